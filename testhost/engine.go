@@ -24,6 +24,10 @@ const (
 	pollEvery   = 10 * time.Millisecond // there is no event for an engine being ready or a foreign process being gone
 )
 
+// closedProxy is a port on which nothing listens. Engines send all pulls there, except those from registries of tests.
+// So an image that a test has not made fails at once, and no public registry is asked.
+const closedProxy = "http://127.0.0.1:9"
+
 // engine is one Docker Engine; cmd is nil while it does not run.
 type engine struct {
 	name, dir, bip string
@@ -60,6 +64,11 @@ func (h *Host) StartEngine(t testing.TB, flags ...string) {
 		"--cgroup-parent", "/" + e.name,
 	}
 	cmd := h.Command(context.Background(), "dockerd", append(args, flags...)...)
+	cmd.Env = append(os.Environ(),
+		"HTTP_PROXY="+closedProxy,
+		"HTTPS_PROXY="+closedProxy,
+		"NO_PROXY=localhost,127.0.0.0/8,10.0.0.0/8",
+	)
 	cmd.Stdout, cmd.Stderr = log, log
 	h.removePidFiles(t)
 	must(t, cmd.Start())
