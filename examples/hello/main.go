@@ -34,11 +34,13 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	go func() {
-		<-ctx.Done()
-		_ = server.Shutdown(context.Background())
+		log.Printf("hello %s listens on %s", version, server.Addr)
+		if err := server.ListenAndServe(); err != http.ErrServerClosed {
+			log.Fatal(err)
+		}
 	}()
-	log.Printf("hello %s listens on %s", version, server.Addr)
-	if err := server.ListenAndServe(); err != http.ErrServerClosed {
+	<-ctx.Done()
+	if err := server.Shutdown(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 }
