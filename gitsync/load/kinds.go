@@ -76,7 +76,7 @@ func notCarriedOut(version, name string, meant object.Kind) string {
 	case !apiVersion.MatchString(version):
 		return "apiVersion is not of the form group/version, such as apps/v1"
 	case strings.EqualFold(meant.Kind, name):
-		const text = "is not known by this name: want apiVersion: %s and kind: %s"
+		const text = "apiVersion and kind do not match: want apiVersion: %s and kind: %s"
 		return fmt.Sprintf(text, meant.GroupVersion(), meant.Kind)
 	case !kindName.MatchString(name) && meant.Kind != "":
 		return fmt.Sprintf("is no kind (did you mean %s?)", meant.Kind)
