@@ -1,10 +1,8 @@
 package router
 
 import (
-	"context"
 	"crypto/tls"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -38,6 +36,7 @@ type endpoint struct {
 	gone    atomic.Bool  // it gets no new requests
 	shunned atomic.Int64 // until then, in Unix nanoseconds, others are tried first
 	ways    [ways]atomic.Pointer[http.Transport]
+	conns   connections
 }
 
 func newEndpoint(address netip.AddrPort) *endpoint {
@@ -67,13 +66,13 @@ func (e *endpoint) via(w way) *http.Transport {
 	if t := e.ways[w].Load(); t != nil {
 		return t
 	}
-	e.ways[w].CompareAndSwap(nil, newTransport(w))
+	e.ways[w].CompareAndSwap(nil, e.newTransport(w))
 	return e.ways[w].Load()
 }
 
-func newTransport(w way) *http.Transport {
+func (e *endpoint) newTransport(w way) *http.Transport {
 	t := &http.Transport{
-		DialContext:            dial,
+		DialContext:            e.conns.dial,
 		DisableCompression:     true, // answers pass as they are
 		MaxIdleConnsPerHost:    maxIdle,
 		IdleConnTimeout:        idleFor,
@@ -95,17 +94,6 @@ func newTransport(w way) *http.Transport {
 		t.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // see ingress.HTTPS
 	}
 	return t
-}
-
-// connectKey is the context key of the time that a rule gives endpoints to accept a connection.
-type connectKey struct{}
-
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	limit := connectIn
-	if own, ok := ctx.Value(connectKey{}).(time.Duration); ok {
-		limit = own
-	}
-	return (&net.Dialer{Timeout: limit}).DialContext(ctx, network, address)
 }
 
 // take makes the endpoint work on one more request, until release. It returns false if the endpoint is gone.
@@ -144,6 +132,7 @@ func retire(endpoints []*endpoint) {
 				t.CloseIdleConnections()
 			}
 		}
+		e.conns.endIfDead() // it may be gone because its node has died
 	}
 }
 

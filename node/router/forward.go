@@ -216,8 +216,8 @@ func isUnsent(err error) bool {
 
 // isCut reports whether the connection ended before there was an answer.
 func isCut(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	var fromKernel syscall.Errno // reset, timed out, unreachable and the like
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &fromKernel)
 }
 
 // limitTime applies the rule's timeouts.

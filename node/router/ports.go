@@ -15,8 +15,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -176,13 +174,7 @@ var errMayReturn = errors.New("another program on this node used it until just n
 
 // limitUnread makes the kernel end connections whose client takes nothing for unreadTime. Accepted connections inherit
 // it.
-func limitUnread(_, _ string, c syscall.RawConn) error {
-	var set error
-	err := c.Control(func(fd uintptr) {
-		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(unreadTime.Milliseconds()))
-	})
-	return errors.Join(err, set)
-}
+func limitUnread(_, _ string, c syscall.RawConn) error { return setUserTimeout(c, unreadTime) }
 
 func (p *ports) newServer(port int32, secure bool) *http.Server {
 	handle := func(w http.ResponseWriter, in *http.Request) { p.router.handle(port, w, in) }
