@@ -17,9 +17,9 @@ import (
 // askers is how many clients ask at the same time: half of them keep their connections.
 const askers = 4
 
-// asker is a client outside of the cluster that never stops asking a host for its front page. Its requests are POST,
-// which Go's client never repeats by itself.
+// asker is a client outside of the cluster that never stops asking a host for its front page.
 type asker struct {
+	method   string
 	answered atomic.Int64
 	stop     func() // waits for the last answers
 
@@ -27,18 +27,20 @@ type asker struct {
 	failed []string // guarded by mu
 }
 
-// ask waits until the cluster's node serves a host with TLS, and then asks it until the test or stop ends that.
+// ask waits until the cluster's node serves a host with TLS, and then asks it until the test or stop ends that. The
+// requests are POST, which neither Go's client nor a router repeats.
 func (c *cluster) ask(t testing.TB, host string) *asker {
+	t.Helper()
+	return c.askBy(t, http.MethodPost, host)
+}
+
+// askBy is like ask, with another method.
+func (c *cluster) askBy(t testing.TB, method, host string) *asker {
 	t.Helper()
 	address := c.host.IP.String() + ":443"
 	client := clientOf(address, false)
-	c.eventually(t, host+" is served", func() error { return askOnce(client, "https://"+host+"/") })
-	return ask(t, host, address)
-}
-
-// ask asks a host at an address until the test or stop ends it.
-func ask(t testing.TB, host, address string) *asker {
-	a := &asker{}
+	c.eventually(t, host+" is served", func() error { return askOnce(client, method, "https://"+host+"/") })
+	a := &asker{method: method}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var all sync.WaitGroup
 	for i := range askers {
@@ -64,7 +66,7 @@ func clientOf(address string, keep bool) *http.Client {
 func (a *asker) run(ctx context.Context, client *http.Client, url string) {
 	defer client.CloseIdleConnections()
 	for ctx.Err() == nil {
-		if err := askOnce(client, url); err != nil {
+		if err := askOnce(client, a.method, url); err != nil {
 			a.mu.Lock()
 			a.failed = append(a.failed, time.Now().Format(time.TimeOnly+".000 ")+err.Error())
 			a.mu.Unlock()
@@ -72,12 +74,20 @@ func (a *asker) run(ctx context.Context, client *http.Client, url string) {
 			continue
 		}
 		a.answered.Add(1)
-		time.Sleep(time.Millisecond) // the cluster needs the processors, too
+		time.Sleep(10 * time.Millisecond) // the cluster needs the processors, too
 	}
 }
 
-func askOnce(client *http.Client, url string) error {
-	resp, err := client.Post(url, "text/plain", strings.NewReader("x"))
+func askOnce(client *http.Client, method, url string) error {
+	var sent io.Reader
+	if method == http.MethodPost {
+		sent = strings.NewReader("x")
+	}
+	req, err := http.NewRequest(method, url, sent)
+	if err != nil {
+		return err
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		return err
 	}

@@ -9,56 +9,63 @@ import (
 	"time"
 )
 
-// BenchmarkIngressChange changes one of 1 000 Ingresses. p50-ms is the median time from the move of the branch until
-// a client gets the new answer, worst-ms the longest.
+// BenchmarkIngressChange changes one of 1 000 Ingresses on three nodes. p50-ms is the median time from the move of the
+// branch until every node gives the new answer, worst-ms the longest. No request may fail meanwhile.
 func BenchmarkIngressChange(b *testing.B) {
 	const ingresses, rounds = 1000, 20
+	const host = "web.example.com"
 	var others strings.Builder
-	for i := 1; i < ingresses; i++ {
+	for i := 2; i < ingresses; i++ {
 		others.WriteString(ingressWithRoot(fmt.Sprintf("host-%d", i), "/") + "---\n")
 	}
-	c := newCluster(b, map[string]string{
-		"web.yaml":     service("web", "ClusterIP", "", ""),
-		"others.yaml":  others.String(),
-		"changed.yaml": ingressWithRoot("changed", "/0"),
+	f := newFleet(b, 3, map[string]string{
+		"mainstay.yaml": aCluster,
+		"web.yaml":      deployment("web", "hello:1.0", 1) + published("web", host),
+		"others.yaml":   others.String(),
+		"changed.yaml":  ingressWithRoot("changed", "/0"),
 	})
-	c.up(b)
-	c.converge(b, c.head(b))
-	client := clientOf(c.host.IP.String()+":80", true)
-	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	leadsTo := func() string {
-		resp, err := client.Get("http://changed.example.com/")
-		if err != nil {
-			return err.Error()
-		}
-		resp.Body.Close()
-		return resp.Header.Get("Location")
-	}
-	c.eventually(b, "the host is served", func() error {
-		if at := leadsTo(); !strings.HasSuffix(at, "/0") {
-			return fmt.Errorf("it leads to %s", at)
-		}
-		return nil
-	})
+	f.awaitRoot(b, "/0")
+	client := f.nodes[0].ask(b, host)
 	var took []time.Duration
 	for b.Loop() {
 		for range rounds {
 			root := fmt.Sprintf("/%d", len(took)+1)
-			next := c.prepare(b, "change", map[string]string{"changed.yaml": ingressWithRoot("changed", root)})
+			next := f.prepare(b, "change", map[string]string{"changed.yaml": ingressWithRoot("changed", root)})
 			time.Sleep(time.Second) // until the cluster is at rest
-			began := c.land(b, next)
-			for !strings.HasSuffix(leadsTo(), root) {
-				if time.Since(began) > patience {
-					b.Fatalf("still leads to %s", leadsTo())
-				}
-				time.Sleep(time.Millisecond)
-			}
+			began := f.land(b, next)
+			f.awaitRoot(b, root)
 			took = append(took, time.Since(began))
 		}
 	}
+	client.check(b)
 	b.ReportMetric(milliseconds(median(took)), "p50-ms")
 	b.ReportMetric(milliseconds(slices.Max(took)), "worst-ms")
 	b.ReportMetric(0, "ns/op")
+}
+
+// awaitRoot waits until every node redirects the front page of changed.example.com to root.
+func (f *fleet) awaitRoot(b *testing.B, root string) {
+	deadline := time.Now().Add(patience)
+	for _, m := range f.nodes {
+		for !strings.HasSuffix(m.redirect(), root) {
+			if time.Now().After(deadline) {
+				b.Fatalf("%s still leads to %s", m.name, m.redirect())
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
+// redirect returns where a node redirects the front page of changed.example.com, or the error.
+func (m *member) redirect() string {
+	client := clientOf(m.host.IP.String()+":80", false)
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	resp, err := client.Get("http://changed.example.com/")
+	if err != nil {
+		return err.Error()
+	}
+	resp.Body.Close()
+	return resp.Header.Get("Location")
 }
 
 // ingressWithRoot returns an Ingress of NAME.example.com whose front page is elsewhere.

@@ -33,14 +33,23 @@ func binary(t testing.TB, importPath string) string {
 	path := testhost.GoBinary(t, importPath)
 	kept := filepath.Join(binaries.dir, filepath.Base(importPath))
 	content, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(kept, content, 0o755)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
+	writeProgram(t, kept, content)
 	binaries.paths[importPath] = kept
 	return kept
+}
+
+// writeProgram writes an executable file. No process is started meanwhile: it would inherit the open file for a moment,
+// and the kernel runs no file that is open for writing.
+func writeProgram(t testing.TB, path string, content []byte) {
+	t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	if err := os.WriteFile(path, content, 0o755); err != nil {
+		t.Fatal(err)
+	}
 }
 
 var binaries = struct {

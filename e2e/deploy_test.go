@@ -28,7 +28,7 @@ func TestPushDeploysAndAnImageChangeRolls(t *testing.T) {
 	client := c.ask(t, host)
 	c.checkSigned(t)
 	c.eventually(t, "the Gateway is served", func() error {
-		return askOnce(clientOf(c.host.IP.String()+":8080", false), "http://gateway."+host+"/")
+		return askOnce(clientOf(c.host.IP.String()+":8080", false), "GET", "http://gateway."+host+"/")
 	})
 	if out := c.kubectl(t, "get", "gateways"); !strings.Contains(out, " True ") {
 		t.Errorf("kubectl get gateways: %s", out)

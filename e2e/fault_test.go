@@ -63,18 +63,7 @@ func TestKilledMainstayRestartsNoContainer(t *testing.T) {
 	c.kill(t)
 	c.upgrade(t)
 	c.up(t)
-	c.eventually(t, "the new version's HTTP router is alone", func() error {
-		var routers []string
-		for name := range c.containers(t) {
-			if strings.HasPrefix(name, "ms_router_") {
-				routers = append(routers, name)
-			}
-		}
-		if len(routers) != 1 || !strings.HasSuffix(routers[0], "_2") {
-			return fmt.Errorf("%v", routers)
-		}
-		return nil
-	})
+	c.awaitSecondRouter(t)
 	client.check(t)
 	if revisions := c.mainstay(t, "get", "revisions", "-o", "name"); strings.Count(revisions, "\n") != 1 {
 		t.Errorf("a restart made revisions:\n%s", revisions)
@@ -89,9 +78,7 @@ func (c *cluster) upgrade(t testing.TB) {
 		t.Fatal(err)
 	}
 	c.bin = filepath.Join(c.host.Dir, "mainstay-next")
-	if err := os.WriteFile(c.bin, append(program, 0), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	writeProgram(t, c.bin, append(program, 0))
 }
 
 // ready waits until there are exactly n Pods, and all are Ready.

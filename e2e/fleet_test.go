@@ -183,7 +183,7 @@ func (f *fleet) containersOn(t testing.TB, nodes ...*member) map[string]containe
 // awaitDNS waits until a node's agent listens for DNS requests.
 func (f *fleet) awaitDNS(t testing.TB, m *member) {
 	t.Helper()
-	f.eventually(t, m.name+" answers DNS requests", func() error {
+	m.eventually(t, m.name+" answers DNS requests", func() error {
 		const port53 = ":0035 "
 		if sockets := m.host.Run(t, "cat", "/proc/net/udp"); !strings.Contains(sockets, port53) {
 			return errors.New("no process listens on port 53:\n" + sockets)
