@@ -18,6 +18,7 @@ import (
 type Listener struct {
 	Name    string // identifies it in Revisions, so it must stay the same
 	Pending bool   // it also wants to know what a commit waits for, not only its end
+	OneEnd  bool   // once it knows how the rollout of a commit ended, it hears of no other outcome
 	// Tell tells it the news. After an error it is told again, and perhaps after a success.
 	Tell func(context.Context, News) error
 }
@@ -88,7 +89,7 @@ func (t *teller) round(ctx context.Context) (next time.Duration, err error) {
 	for _, rev := range all {
 		news := newsOf(view, rev, all)
 		told, _ := rev.Told(t.Name)
-		if told == news.key() || news.State == forge.Pending && !t.Pending {
+		if told == news.key() || news.State == forge.Pending && !t.Pending || t.OneEnd && news.reopens(told) {
 			continue
 		}
 		if told == "" {

@@ -9,7 +9,7 @@ import (
 // Checks returns the listener that sets a check on each commit. open returns the forge, which may change with
 // mainstay.yaml.
 func Checks(open func() (forge.Forge, error)) Listener {
-	return Listener{Name: "forge", Pending: true, Tell: func(ctx context.Context, n News) error {
+	return Listener{Name: "forge", Pending: true, OneEnd: true, Tell: func(ctx context.Context, n News) error {
 		f, err := open()
 		if err != nil {
 			return err

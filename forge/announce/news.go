@@ -69,6 +69,13 @@ func (n News) key() string {
 	return n.Revision.Status.Phase + " " + ended
 }
 
+// reopens reports whether the news would undo or repeat the end of a rollout. told is the key of the last news. That a
+// failed commit was taken back only adds to its reason.
+func (n News) reopens(told string) bool {
+	phase, _, _ := strings.Cut(told, " ")
+	return phase == object.RevisionConverged || phase == object.RevisionFailed && !n.Revision.Status.TakenBack
+}
+
 func counts(s object.RevisionStatus) string {
 	var parts []string
 	for _, c := range []struct {
