@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/go-git/go-git/v5/plumbing"
+
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
@@ -133,6 +135,8 @@ func (r *reviewer) look(ctx context.Context) error {
 	r.seen = headsOf(pulls)
 	for _, pull := range due {
 		delete(r.seen, pull.Ref) // until it is said
+		// If only a newer one were recorded, another leader would take this one for closed.
+		said[pull.Ref] = cmp.Or(said[pull.Ref], plumbing.ZeroHash.String())
 	}
 	for _, pull := range due {
 		last := r.tries[pull.Ref]
