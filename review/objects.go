@@ -64,7 +64,25 @@ func fieldText(f plan.FieldChange) string {
 	case f.New == "":
 		return "removed, was " + code(f.Old)
 	}
-	return code(f.Old) + " → " + code(f.New)
+	before, after := fromDifference(f.Old, f.New)
+	return code(before) + " → " + code(after)
+}
+
+// lead is how many characters are shown before the first difference of long values: about a line of a file.
+const lead = 30
+
+// fromDifference drops the common beginning of two values that are too long to be shown whole. Otherwise a change far
+// down in a file would show the same text twice.
+func fromDifference(before, after string) (string, string) {
+	a, b := []rune(before), []rune(after)
+	common := 0
+	for common < min(len(a), len(b)) && a[common] == b[common] {
+		common++
+	}
+	if max(len(a), len(b)) <= maxValue || common <= lead {
+		return before, after
+	}
+	return "…" + string(a[common-lead:]), "…" + string(b[common-lead:])
 }
 
 // problems lists problems or notes with their places.
