@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -109,16 +108,17 @@ func (r *reviewer) plan(
 		return plan.Report{}, err
 	}
 	set, problems, err := r.loader.Load(ctx, tree)
+	desired, snap := gitsync.Desired(set), r.store.View()
+	defer conceal(&report, snap, desired)
 	if err != nil || len(problems) > 0 {
 		return plan.Report{Problems: problems, Notes: set.Notes}, err
 	}
-	desired, snap := gitsync.Desired(set), r.store.View()
 	if wantedPods(desired) > int64(state.Len[*corev1.Pod](snap))+maxNewPods {
 		return plan.Report{}, &merge.LimitError{Exceeds: fmt.Sprintf("it asks for more than %d new Pods", maxNewPods)}
 	}
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
 	report, err = simulate.Run(ctx, snap, r.Cluster, desired, commit)
-	report.Notes = slices.Clone(set.Notes)
+	report.Notes = set.Notes
 	return report, err
 }
 
