@@ -2,6 +2,7 @@ package review
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
@@ -36,11 +37,32 @@ func (r *Review) Verdict() (good bool, why string) {
 	case r.Report.Held != nil:
 		return false, "Would be held: deletes " + count(r.Report.Held.Deleted, "object")
 	case len(harm) > 0:
-		return false, strings.Join(harm, ", ")
+		return false, strings.Join(append(harm, lostData(&r.Report)...), ", ")
 	case r.Report.Empty():
 		return true, "Changes nothing"
 	}
-	return true, changes(&r.Report)
+	parts := lostData(&r.Report)
+	if len(parts) == 0 || len(r.Report.Objects) > 0 {
+		parts = slices.Insert(parts, 0, changes(&r.Report))
+	}
+	return true, strings.Join(parts, ", ")
+}
+
+// lostData says of how many volumes the commit's message deletes the data, if of any.
+func lostData(report *plan.Report) []string {
+	n := 0
+	for i := range report.Volumes {
+		if report.Volumes[i].Deleted {
+			n++
+		}
+	}
+	switch n {
+	case 0:
+		return nil
+	case 1:
+		return []string{"1 volume loses its data"}
+	}
+	return []string{count(n, "volume") + " lose their data"}
 }
 
 // harms lists what would stop working.
