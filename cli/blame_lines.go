@@ -71,7 +71,7 @@ func blameFile(ctx context.Context, at *gitobject.Commit, path string) ([]*git.L
 var itemPath = regexp.MustCompile(`\[\d+\]$`)
 
 // endOf returns how many lines there are up to the end of a field. A text of several lines is indented more than its
-// key, or than the dash of its item.
+// key, or than the dash of its item. A field without a column is a whole file.
 func endOf(lines []*git.Line, f *SetField) int {
 	inside := f.column
 	first := lines[f.Line-1].Text

@@ -167,7 +167,7 @@ spec:
 	want := map[string]string{
 		"metadata.namespace":                               "app/kustomization.yaml:2app/kustomization.yaml:2",
 		"metadata.labels":                                  "app/kustomization.yaml:7app/kustomization.yaml:7",
-		"data[bad key]":                                    "app/kustomization.yaml:9",
+		"data[bad key]":                                    "app/kustomization.yaml:10",
 		"spec.replicas":                                    "app/merge.yaml:5",
 		container + "[1].image":                            "app/kustomization.yaml:5",
 		container + "[1].imagePullPolicy":                  "base/web.yaml:13",

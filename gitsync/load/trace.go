@@ -59,7 +59,11 @@ func (o *origins) trace(v *value, from *origin) {
 	if from.made {
 		manifest.v = &value{form: formObject, position: from.v.position}
 	}
-	t.mark(v, "", append(versions, manifest), operations, manifest.at(manifest.v.position))
+	versions = append(versions, manifest)
+	if data, ok := b.generatedData(from, manifest.at(manifest.v.position)); ok {
+		versions = append(versions, data)
+	}
+	t.mark(v, "", versions, operations, manifest.at(manifest.v.position))
 	v.position = manifest.at(manifest.v.position)
 }
 
