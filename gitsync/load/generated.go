@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -17,7 +18,7 @@ func (b *build) generatedData(from *origin, at position) (version, bool) {
 		for _, entry := range listed(l.value, generators[from.kind]) {
 			behavior := textOf(entry.get("behavior"))
 			overrides := behavior == "merge" || behavior == "replace"
-			if entry == from.v || overrides && textOf(entry.get("name")) == from.name {
+			if entry == from.v || overrides && slices.Contains(from.names, textOf(entry.get("name"))) {
 				b.placeKeys(places, l, entry)
 			}
 		}

@@ -122,7 +122,7 @@ func (c *copies) replace(l *layer, r kustomize.Replacement) {
 func (c *copies) selected(l *layer, target *kustomize.Target) (all []*origin) {
 	matches := kustomize.Selector(target)
 	for _, o := range c.made.list {
-		if slices.Contains(o.changed, l) && matches(o.kind, o.name, o.built) {
+		if slices.Contains(o.changed, l) && matches(o.kind, o.names...) {
 			all = append(all, o)
 		}
 	}

@@ -77,7 +77,7 @@ func (c *copies) patch() {
 			doublings += plugins[l].copies
 			written += plugins[l].written
 			for _, p := range c.made.patches(l) {
-				if p.copies > 0 && p.selected(o.kind, o.name, o.built) {
+				if p.copies > 0 && p.selected(o.kind, o.names...) {
 					doublings += p.copies
 				}
 			}

@@ -21,6 +21,7 @@ type origin struct {
 	kind    string
 	name    string   // as the manifest has it
 	built   string   // the name after all prefixes and suffixes
+	names   []string // all that it has on the way: an overlay may use any
 	changed []*layer // what may have changed it, the first one first
 	made    bool     // by a generator, which may add a hash to its name
 	size    int      // with what patches and names may add
@@ -123,9 +124,14 @@ func (o *origins) put(from *origin, v *value) {
 		from.kind, from.name = textOf(v.get("kind")), textOf(v.get("metadata").get("name"))
 	}
 	from.built = from.name
+	from.names = []string{from.name}
 	for _, l := range from.changed {
 		from.built = l.NamePrefix + from.built + l.NameSuffix
+		if l.NamePrefix+l.NameSuffix != "" && len(from.built) <= maxNameBytes { // longer ones would add up
+			from.names = append(from.names, from.built)
+		}
 	}
+	from.names = slices.Compact(append(from.names, from.built))
 	from.index = len(o.list)
 	o.list = append(o.list, from)
 	o.kinds[from.kind] = append(o.kinds[from.kind], from)
@@ -220,7 +226,7 @@ type patch struct {
 func (o *origins) patchesOf(from *origin) (all []patch) {
 	for _, l := range slices.Backward(from.changed) {
 		for _, p := range slices.Backward(o.patches(l)) {
-			if p.selected(from.kind, from.name, from.built) {
+			if p.selected(from.kind, from.names...) {
 				all = append(all, p)
 			}
 		}

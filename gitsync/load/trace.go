@@ -13,8 +13,8 @@ import (
 // trace gives each value of a built object the place where a person would edit it. That is the last patch which sets it
 // to what it is, or the field of a kustomization that does, or else the manifest of the object.
 type trace struct {
-	changed []*layer
-	build   *build
+	from  *origin
+	build *build
 }
 
 // version is what one file says about a value.
@@ -43,7 +43,7 @@ func (o *origins) trace(v *value, from *origin) {
 		setPlaces(v, position{line: b.index(b.root.file)<<fileShift | 1, col: 1})
 		return
 	}
-	t := trace{changed: from.changed, build: b}
+	t := trace{from: from, build: b}
 	manifest := version{v: from.v, file: from.file}
 	var versions []version
 	var operations []operation
@@ -220,16 +220,16 @@ func (t *trace) byField(v *value, name string) (position, bool) {
 	if v.form == formObject || v.form == formList {
 		return position{}, false
 	}
-	for _, l := range slices.Backward(t.changed) {
-		if at, ok := l.setting(v, name); ok {
+	for _, l := range slices.Backward(t.from.changed) {
+		if at, ok := l.setting(t.from, v, name); ok {
 			return position{line: t.build.index(l.file)<<fileShift | at.line, col: at.col}, true
 		}
 	}
 	return position{}, false
 }
 
-// setting returns the place of the field in this kustomization that sets a value with this name.
-func (l *layer) setting(v *value, name string) (position, bool) {
+// setting returns the place of the field in this kustomization that sets a value with this name in an object.
+func (l *layer) setting(from *origin, v *value, name string) (position, bool) {
 	switch name {
 	case "namespace":
 		if v.text != l.Namespace {
@@ -238,13 +238,13 @@ func (l *layer) setting(v *value, name string) (position, bool) {
 		return l.place("namespace"), true
 	case "image":
 		for i, image := range l.Images {
-			if repository, _, _ := strings.Cut(v.text, ":"); repository == image.NewName || repository == image.Name {
+			if repository := repositoryOf(v.text); repository == image.NewName || repository == image.Name {
 				return l.place("images[" + strconv.Itoa(i) + "]." + changes(image)), true
 			}
 		}
 	case "replicas":
 		for i, replicas := range l.Replicas {
-			if v.text == strconv.FormatInt(replicas.Count, 10) {
+			if v.text == strconv.FormatInt(replicas.Count, 10) && slices.Contains(from.names, replicas.Name) {
 				return l.place("replicas[" + strconv.Itoa(i) + "].count"), true
 			}
 		}
@@ -261,6 +261,15 @@ func (l *layer) setting(v *value, name string) (position, bool) {
 		return l.place("commonAnnotations[" + name + "]"), true
 	}
 	return l.replacement(name)
+}
+
+// repositoryOf returns an image without its tag and digest. A colon before a slash begins the port of a registry.
+func repositoryOf(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	if colon := strings.LastIndexByte(image, ':'); colon > strings.LastIndexByte(image, '/') {
+		return image[:colon]
+	}
+	return image
 }
 
 // changes returns the field that says what becomes of an image.
