@@ -66,21 +66,21 @@ func (h *Host) receive(w http.ResponseWriter, r *http.Request, by join.Holder) e
 	if err := out.report(p.moves); err != nil {
 		return err
 	}
-	if !deployed.IsZero() && slices.Contains(p.options, optionWait) {
+	if !deployed.New.IsZero() && slices.Contains(p.options, optionWait) {
 		h.wait(r.Context(), deployed, out)
 	}
 	return out.end()
 }
 
 // readAndTake reads the pack of a push, and carries out what it may: see take.
-func (h *Host) readAndTake(ctx context.Context, p *push, in io.Reader, out *terminal) (plumbing.Hash, error) {
+func (h *Host) readAndTake(ctx context.Context, p *push, in io.Reader, out *terminal) (origin.Move, error) {
 	if err := h.pushes.Acquire(ctx, 1); err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	defer h.pushes.Release(1)
 	pack, err := readPack(in)
 	if err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	return h.take(ctx, p, pack, out)
 }

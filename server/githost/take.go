@@ -17,14 +17,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// take carries out a push as far as it may, and returns the commit that is deployed by it, if there is one. After an
+// take carries out a push as far as it may, and returns the move of the followed branch, if there is one. After an
 // error, nothing was carried out.
-func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (deployed plumbing.Hash, err error) {
+func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (deployed origin.Move, err error) {
 	if err := p.checkOptions(); err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	if err := h.turn.Acquire(ctx, 1); err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	defer h.turn.Release(1)
 	repo, err := h.Origin.Open()
@@ -32,22 +32,22 @@ func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (d
 		repo, err = repo.With(pack)
 	}
 	if err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	t := &taking{Host: h, push: p, repo: repo, out: out, branch: h.deployed(repo, p)}
 	t.checkMoves()
 	if _, err := t.needed(); err != nil { // before the cluster reads any of it
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	if err := t.judge(ctx); err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	if err := t.write(ctx); err != nil {
-		return plumbing.ZeroHash, err
+		return origin.Move{}, err
 	}
 	for _, m := range p.accepted() {
 		if m.Name == t.branch {
-			deployed = m.New
+			deployed = m
 		}
 	}
 	return deployed, nil

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -22,10 +23,11 @@ const (
 )
 
 // wait shows what a commit waits for, until it runs or will not.
-func (h *Host) wait(ctx context.Context, commit plumbing.Hash, out *terminal) {
+func (h *Host) wait(ctx context.Context, pushed origin.Move, out *terminal) {
+	commit := pushed.New
 	store, begun := h.Origin.Store, time.Now()
 	for said := ""; time.Since(begun) < waitAtMost; {
-		text, ended := fateOf(store.View(), commit.String())
+		text, ended := fateOf(store.View(), pushed.Name, commit.String())
 		if text != said {
 			out.say("%s", text)
 			said = text
@@ -34,7 +36,7 @@ func (h *Host) wait(ctx context.Context, commit plumbing.Hash, out *terminal) {
 			return
 		}
 		changed := func(r state.Reader) bool {
-			next, _ := fateOf(r, commit.String())
+			next, _ := fateOf(r, pushed.Name, commit.String())
 			return next != said
 		}
 		if store.AwaitFor(ctx, stayEvery, changed) != nil || out.stay() != nil {
@@ -45,12 +47,14 @@ func (h *Host) wait(ctx context.Context, commit plumbing.Hash, out *terminal) {
 }
 
 // fateOf says how far the cluster is with a commit that was pushed, and whether that is the end.
-func fateOf(r state.Reader, commit string) (text string, ended bool) {
+func fateOf(r state.Reader, branch plumbing.ReferenceName, commit string) (text string, ended bool) {
 	cluster := tables.Cluster(r)
 	rev, known := state.Get[*object.Revision](r, state.Key{Name: gitsync.RevisionName(commit)})
-	if cluster == nil || !known || cluster.Status.Head != commit {
+	head := isHead(r, branch, commit)
+	// Until the cluster has seen the branch move, a Revision is that of an earlier push of the same commit.
+	if cluster == nil || !known || head && cluster.Status.Head != commit {
 		switch {
-		case !isHead(r, commit):
+		case !head:
 			return "Another push took its place before the cluster took it in.", true
 		case state.Len[*corev1.Node](r) == 0:
 			return "Waiting for the first node: on a server, `mainstay token create --role agent` says how.", false
@@ -77,12 +81,8 @@ func fateOf(r state.Reader, commit string) (text string, ended bool) {
 	return "Waiting: " + object.OneLine(rev.Status.Message), false
 }
 
-// isHead reports whether a branch points to the commit.
-func isHead(r state.Reader, commit string) bool {
-	for ref := range state.List[*object.GitReference](r, "") {
-		if ref.Spec.Hash == commit && plumbing.ReferenceName(ref.Name).IsBranch() {
-			return true
-		}
-	}
-	return false
+// isHead reports whether the branch points to the commit.
+func isHead(r state.Reader, branch plumbing.ReferenceName, commit string) bool {
+	ref, ok := state.Get[*object.GitReference](r, state.Key{Name: branch.String()})
+	return ok && ref.Spec.Hash == commit
 }

@@ -1,0 +1,37 @@
+package githost
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+// A commit is often also the head of the branch that it was written on.
+func TestWaitingEndsWhenAnotherPushTookItsPlace(t *testing.T) {
+	next := strings.Repeat("b", 40)
+	branch := func(name, hash string) *object.GitReference {
+		ref := &object.GitReference{}
+		ref.Name, ref.Spec.Hash = "refs/heads/"+name, hash
+		return ref
+	}
+	for phase, want := range map[string]string{
+		"":                        "Another push took its place before the cluster took it in.",
+		object.RevisionSuperseded: "Another commit took its place before all of it ran.",
+		object.RevisionConverged:  "All of it runs.",
+	} {
+		cluster := &object.Cluster{Status: object.ClusterStatus{Branch: "main", Head: next, Level: object.Level}}
+		cluster.Name = "home"
+		s := statetest.New(t, cluster, branch("main", next), branch("feature", someHash))
+		if phase != "" {
+			rev := &object.Revision{Status: object.RevisionStatus{Phase: phase}}
+			rev.Name = gitsync.RevisionName(someHash)
+			statetest.Put(t, s, rev)
+		}
+		if got, ended := fateOf(s.View(), "refs/heads/main", someHash); got != want || !ended {
+			t.Errorf("phase %q: %q, ended: %t; want the end %q", phase, got, ended, want)
+		}
+	}
+}
