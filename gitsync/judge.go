@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -33,6 +34,7 @@ type Verdict struct {
 	Hold     *plan.Hold // if not nil, it would be held
 	Failed   bool       // it was taken back before, and would not be tried again
 	Desired  []plan.Desired
+	Deletes  []string        // the claims whose data its message would delete, as namespace/name
 	Begins   *object.Cluster // the new Cluster, if the store has none
 }
 
@@ -63,7 +65,12 @@ func (p Proposal) Judge(
 			v.Begins.Status.Branch = p.Branch
 			tx.Create(v.Begins.DeepCopy())
 		}
+		earlier, known := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
 		result := f.decide(tx, t, time.Now())
+		if !known || earlier.WasRefused() { // a message counts only once
+			kept := func(claim string) bool { return slices.Contains(result.dataKept, claim) }
+			v.Deletes = slices.DeleteFunc(slices.Clone(t.deletes), kept)
+		}
 		v.Problems, v.Hold = result.problems, result.hold
 		v.Failed = result.passedOver
 		return errOnlyAsked

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/server/githost"
@@ -223,6 +225,20 @@ func TestADeletionIsPushedOnceItIsConfirmed(t *testing.T) {
 	ada.must(t, []string{"commit", "-q", "--amend", "-m", "smaller\n\nDelete-Objects: 2"})
 	ada.must(t, words("push CLUSTER main"), "3 Pods stop")
 	until(t, running, "3 Pods are left", converged(3))
+}
+
+func TestAPushSaysThatItsMessageDeletesData(t *testing.T) {
+	s := newOwnSite(t, map[string]string{"web.yaml": web})
+	running, _ := s.start(t)
+	ada := s.person(t, running, s.repo, object.RolePush)
+	ada.must(t, words("push -o wait CLUSTER main"))
+	disk := &corev1.PersistentVolume{}
+	disk.Name = "disk"
+	disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	disk.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "default", Name: "old"}
+	statetest.Put(t, running.store, disk)
+	ada.must(t, []string{"commit", "-q", "--allow-empty", "-m", "tidy up\n\nDelete-Volume: default/old"})
+	ada.must(t, words("push CLUSTER main"), "1 volume loses its data.")
 }
 
 // A cluster that followed another repository goes on with the same history.

@@ -39,7 +39,7 @@ func (d *Duties) Judge(ctx context.Context, pushed gitsync.Proposal) (gitsync.Ve
 	return verdict, err
 }
 
-// Foretell returns what would become of the cluster's Pods if desired were in force.
-func (d *Duties) Foretell(ctx context.Context, desired []plan.Desired) (plan.Report, error) {
-	return simulate.Run(ctx, d.Store.View(), Simulated(), desired, simulate.Commit{})
+// Foretell returns what would become of the cluster's Pods and data if a judged commit were in force.
+func (d *Duties) Foretell(ctx context.Context, v gitsync.Verdict) (plan.Report, error) {
+	return simulate.Run(ctx, d.Store.View(), Simulated(), v.Desired, simulate.Commit{Deletes: v.Deletes})
 }

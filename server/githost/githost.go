@@ -48,7 +48,7 @@ type Config struct {
 	Peers  http.RoundTripper
 
 	Judge    func(context.Context, gitsync.Proposal) (gitsync.Verdict, error)
-	Foretell func(context.Context, []plan.Desired) (plan.Report, error)
+	Foretell func(context.Context, gitsync.Verdict) (plan.Report, error)
 }
 
 // Host is an http.Handler for Path. Make one with New.

@@ -92,7 +92,7 @@ func (t *taking) hold(ctx context.Context, v gitsync.Verdict) (why string) {
 func (t *taking) report(ctx context.Context, v gitsync.Verdict) (plan.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, foretellWithin)
 	defer cancel()
-	return t.Foretell(ctx, v.Desired)
+	return t.Foretell(ctx, v)
 }
 
 // foretell says in one line what the commit will do. A cluster that has not begun to run anything has no plan yet.
