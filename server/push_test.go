@@ -221,7 +221,8 @@ func TestADeletionIsPushedOnceItIsConfirmed(t *testing.T) {
 	ada.must(t, words("rm -q shop.yaml"))
 	ada.must(t, words("commit -q -m smaller"))
 	ada.refused(t, words("push CLUSTER main"),
-		"with namespace shop", "- Deployment shop/web was at shop.yaml:5", "remote: Delete-Objects: 2")
+		"with namespace shop", "- Deployment shop/web was at shop.yaml:5", "- Namespace shop was at",
+		"remote: Delete-Objects: 2")
 	ada.must(t, []string{"commit", "-q", "--amend", "-m", "smaller\n\nDelete-Objects: 2"})
 	ada.must(t, words("push CLUSTER main"), "3 Pods stop")
 	until(t, running, "3 Pods are left", converged(3))

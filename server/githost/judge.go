@@ -3,6 +3,7 @@ package githost
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -76,7 +77,7 @@ func (t *taking) hold(ctx context.Context, v gitsync.Verdict) (why string) {
 	if report, err := t.report(ctx, v); err == nil {
 		deleted := slices.DeleteFunc(report.Objects, func(c plan.ObjectChange) bool { return c.Action != plan.Delete })
 		for _, c := range deleted[:min(shownDeletions, len(deleted))] {
-			t.out.say("  - %s %s/%s was at %s:%d", c.Kind, c.Namespace, c.Name, c.Path, c.Line)
+			t.out.say("  - %s %s was at %s:%d", c.Kind, path.Join(c.Namespace, c.Name), c.Path, c.Line)
 		}
 		if left := len(deleted) - shownDeletions; left > 0 {
 			t.out.say("  … and %d more: `mainstay plan` shows all", left)
