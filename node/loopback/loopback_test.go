@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/testhost"
 )
 
 // patience bounds every wait. Even a busy machine needs far less.
@@ -66,17 +67,6 @@ func say(port int32, text string) (string, error) {
 	return string(answer), err
 }
 
-// freePort returns a port on which nothing listens.
-func freePort(t *testing.T) int32 {
-	t.Helper()
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return int32(l.Addr().(*net.TCPAddr).Port)
-}
-
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -92,7 +82,7 @@ func eventually(t *testing.T, what string, check func() error) {
 
 func TestNodePortsAnswerOnLoopback(t *testing.T) {
 	name := types.NamespacedName{Namespace: "default", Name: "web"}
-	nodePort := freePort(t)
+	nodePort := testhost.ReservePort(t)
 	n := link.NewNetwork()
 	r := New()
 	lead := func(address string) {

@@ -303,7 +303,7 @@ func TestMetricsCountByHostAndStatus(t *testing.T) {
 func TestAPortThatIsInUseIsLeftAlone(t *testing.T) {
 	s := newStage(t)
 	s.ports.returnTime = 3 * time.Second
-	other, err := net.Listen("tcp", "127.0.0.1:0")
+	other, err := net.Listen("tcp", nobody(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/ingress"
+	"github.com/mainstay-cluster/mainstay/testhost"
 )
 
 // patience is generous: a busy machine is 20 times slower.
@@ -109,12 +110,7 @@ func saying(t *testing.T, names ...string) (all []Service) {
 // nobody returns an address where nothing listens.
 func nobody(t *testing.T) netip.AddrPort {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).AddrPort()
+	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testhost.ReservePort(t)))
 }
 
 // request returns a request to the stage. where is a host name and a path.

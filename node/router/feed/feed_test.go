@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/testhost"
 )
 
 // patience is generous: a busy machine is 20 times slower.
@@ -192,15 +193,6 @@ func says(t *testing.T, text string) discoveryv1.Endpoint {
 	return discoveryv1.Endpoint{Addresses: []string{s.Listener.Addr().String()}}
 }
 
-func freePort(t *testing.T) int32 {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return int32(l.Addr().(*net.TCPAddr).Port)
-}
-
 func get(port int32) string { return getPath(port, "/") }
 
 func getPath(port int32, path string) string {
@@ -234,7 +226,7 @@ func answers(port int32, want string) func() string {
 func TestARouterRunsWhileThereIsSomethingToRoute(t *testing.T) {
 	m := newMachine(t)
 	f, stop := following(t, m)
-	port := freePort(t)
+	port := testhost.ReservePort(t)
 	if err := f.Apply(t.Context(), link.NewNetwork(), link.NetworkChange{Whole: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -338,7 +330,7 @@ func TestARouterIsLeftAloneUntilTheNetworkIsKnown(t *testing.T) {
 func TestARouterCatchesUpOnAnUpdateThatItMissed(t *testing.T) {
 	m := newMachine(t)
 	f, stop := following(t, m)
-	port := freePort(t)
+	port := testhost.ReservePort(t)
 	n := network(port, says(t, "one"))
 	_ = f.Apply(t.Context(), n, link.NetworkChange{Whole: true}) // no router runs yet
 	eventually(t, "the host is served", answers(port, "one"))
