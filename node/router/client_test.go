@@ -72,19 +72,24 @@ func TestNoRequestHidesInAnother(t *testing.T) {
 }
 
 func TestClientsAreBounded(t *testing.T) {
-	s := newStage(t)
-	s.ports.headerTime = 100 * time.Millisecond
-	s.ports.pauseTime = 100 * time.Millisecond
 	swallow := serves(t, func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
-	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("web", "/"))}, Services: []Service{serviceAt("web", swallow)}})
 	huge := strings.Repeat("x", maxHeader+8<<10)
 	for name, tc := range map[string]struct{ text, want string }{
 		"huge headers":       {"GET / HTTP/1.1\r\nHost: a\r\nX: " + huge + "\r\n\r\n", "[431]"},
 		"unfinished headers": {"GET / HTTP/1.1\r\nHost: a\r\n", "[]"},
 		"an unfinished body": {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nx", "[408]"},
 		"no host":            {"GET / HTTP/1.1\r\n\r\n", "[400]"},
-		"nonsense":           {"\x16\x03\x01 hello\r\n\r\n", "[400]"},
+		"nonsense":           {"\x16\x03\x01 hello, this is no HTTP\r\n\r\n", "[400]"},
 	} {
+		s := newStage(t)
+		s.ports.pauseTime = 100 * time.Millisecond
+		if !strings.Contains(tc.text, "\r\n\r\n") { // complete headers must not be late on a busy machine
+			s.ports.headerTime = 100 * time.Millisecond
+		}
+		s.Apply(&Update{
+			Hosts:    []ingress.Host{s.host("a", to("web", "/"))},
+			Services: []Service{serviceAt("web", swallow)},
+		})
 		if got := fmt.Sprint(s.raw(tc.text)); got != tc.want {
 			t.Errorf("%s: got %s, want %s", name, got, tc.want)
 		}

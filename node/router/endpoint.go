@@ -118,11 +118,11 @@ func (e *endpoint) isShunned() bool {
 
 // retire returns once the endpoints get no more requests, so that they may be stopped. They finish those that they are
 // working on. Idle connections are closed, since a request on one could cross with the endpoint's end.
-func retire(endpoints []*endpoint) {
+func retire(endpoints []*endpoint, within time.Duration) {
 	for _, e := range endpoints {
 		e.gone.Store(true)
 	}
-	limit := time.Now().Add(lastSent)
+	limit := time.Now().Add(within)
 	for _, e := range endpoints {
 		for e.busy.Load() > 0 && time.Now().Before(limit) {
 			time.Sleep(time.Millisecond)

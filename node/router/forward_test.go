@@ -128,6 +128,7 @@ func TestOnlySafeRequestsAreTriedAgain(t *testing.T) {
 // A node stops a Pod as soon as its routers say that it gets no more requests.
 func TestEndpointsThatAreGoneGetNoMoreRequests(t *testing.T) {
 	s := newStage(t)
+	s.lastSent = patience
 	var stopped, late atomic.Bool
 	stays := says(t, "ok")
 	goes := serves(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -191,7 +192,7 @@ func TestAnEndpointIsGoneWhenItsLastRequestWasSent(t *testing.T) {
 				}
 				time.AfterFunc(tc.works, e.release)
 				start := time.Now()
-				retire([]*endpoint{e})
+				retire([]*endpoint{e}, lastSent)
 				if took := time.Since(start); took != tc.want {
 					t.Errorf("it was gone after %s, want %s", took, tc.want)
 				}
@@ -233,14 +234,23 @@ func TestSlowBackendsAreGivenUp(t *testing.T) {
 			t.Errorf("%s: got %q", path, got)
 		}
 	}
-	resp, err := http.DefaultClient.Do(s.request("GET", "a/begins", ""))
-	if err != nil {
-		t.Fatal(err)
+	// On a busy machine, the time may be up before the answer has begun.
+	for limit := time.Now().Add(patience); time.Now().Before(limit); {
+		resp, err := http.DefaultClient.Do(s.request("GET", "a/begins", ""))
+		if err != nil {
+			continue
+		}
+		got, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if string(got) != "some" {
+			continue
+		}
+		if err == nil {
+			t.Error("an answer that stops in between looks complete")
+		}
+		return
 	}
-	defer resp.Body.Close()
-	if got, err := io.ReadAll(resp.Body); string(got) != "some" || err == nil {
-		t.Errorf("an answer that stops in between: got %q, %v, want an error", got, err)
-	}
+	t.Error("the beginning of an answer never arrives")
 }
 
 func TestAccessLogTellsNoSecretsOfQueries(t *testing.T) {
@@ -302,7 +312,6 @@ func TestMetricsCountByHostAndStatus(t *testing.T) {
 
 func TestAPortThatIsInUseIsLeftAlone(t *testing.T) {
 	s := newStage(t)
-	s.ports.returnTime = 3 * time.Second
 	other, err := net.Listen("tcp", nobody(t).String())
 	if err != nil {
 		t.Fatal(err)
@@ -332,6 +341,9 @@ func TestAPortThatIsInUseIsLeftAlone(t *testing.T) {
 	if _, isOpen := rebooted.ports.doors[taken.Port]; isOpen {
 		t.Error("after a restart of the machine, the router takes the port before the other program starts")
 	}
+	s.ports.mu.Lock()
+	s.ports.returnTime = 0
+	s.ports.mu.Unlock()
 	for limit := time.Now().Add(patience); len(s.Status().Problems) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
 			t.Fatalf("when the port is free: %v", s.Status().Problems)

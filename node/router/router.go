@@ -53,6 +53,8 @@ type Router struct {
 	standIn func() (*tls.Certificate, error)
 	unsaved chan struct{} // capacity 1: there is something new to keep
 
+	lastSent time.Duration // see the constant
+
 	mu       sync.Mutex
 	known    *knowledge               // guarded by mu
 	version  uint64                   // guarded by mu
@@ -79,6 +81,7 @@ func New(cfg Config) *Router {
 		mirrors:      newMirrors(),
 		standIn:      newStandIn(),
 		unsaved:      make(chan struct{}, 1),
+		lastSent:     lastSent,
 		known:        newKnowledge(),
 		sites:        map[string]*site{},
 		services:     map[ServiceName]*service{},
@@ -122,7 +125,7 @@ func (r *Router) Apply(u *Update) Status {
 	r.version++
 	r.mu.Unlock()
 	r.ports.want(wanted)
-	retire(gone)
+	retire(gone, r.lastSent)
 	select {
 	case r.unsaved <- struct{}{}:
 	default:
