@@ -78,6 +78,7 @@ func TestClientsAreBounded(t *testing.T) {
 		"huge headers":       {"GET / HTTP/1.1\r\nHost: a\r\nX: " + huge + "\r\n\r\n", "[431]"},
 		"unfinished headers": {"GET / HTTP/1.1\r\nHost: a\r\n", "[]"},
 		"an unfinished body": {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nx", "[408]"},
+		"a refused body":     {"POST / HTTP/1.1\r\nHost: b\r\nContent-Length: 9\r\n\r\nx", "[404]"},
 		"no host":            {"GET / HTTP/1.1\r\n\r\n", "[400]"},
 		"nonsense":           {"\x16\x03\x01 hello, this is no HTTP\r\n\r\n", "[400]"},
 	} {

@@ -50,6 +50,10 @@ func (r *Router) handle(port int32, w http.ResponseWriter, in *http.Request) {
 	if r.leaving.Load() {
 		w.Header().Set("Connection", "close") // the client's next request goes to the router that has taken over
 	}
+	if in.ProtoMajor == 1 && in.ContentLength != 0 {
+		// net/http reads the body of a refused request, too. An error means that the connection has ended.
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(r.ports.pauseTime))
+	}
 	t := r.table.Load()
 	x := &exchange{
 		ResponseWriter: w,
