@@ -48,6 +48,7 @@ func (x *exchange) forward() {
 }
 
 func (x *exchange) changeAnswer(answer *http.Response) error {
+	x.keepReceiving()
 	if cors := x.route.Filters.CORS; cors != nil {
 		share(answer.Header, x.in.Header.Get("Origin"), cors)
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,25 +33,49 @@ type received struct {
 	io.ReadCloser
 	client *http.ResponseController
 	limit  time.Duration
+	whole  atomic.Bool // all of it was read
 
 	mu   sync.Mutex // held while the client is waited for
 	slow bool       // the client sent nothing for too long; guarded by mu
+	over bool       // the exchange has ended; guarded by mu
 }
 
 // Read implements io.Reader.
 func (r *received) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	switch {
+	case r.whole.Load(): // the transport reads once more, when net/http may have closed the body
+		return 0, io.EOF
+	case r.over:
+		return 0, http.ErrBodyReadAfterClose
+	}
 	_ = r.client.SetReadDeadline(time.Now().Add(r.limit)) // fails if the connection has ended, and so does Read
 	n, err := r.ReadCloser.Read(p)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		r.slow = true
 		return n, errSlow
 	}
-	if err != nil { // the connection may be idle for longer
+	if err == io.EOF { // the connection may be idle for longer
+		r.whole.Store(true)
 		_ = r.client.SetReadDeadline(time.Time{})
 	}
 	return n, err
+}
+
+// keepReceiving lets the rest of a body pass although the answer begins. net/http would discard it, unless this is the
+// last request of its connection.
+func (x *exchange) keepReceiving() {
+	body, ok := x.in.Body.(*received)
+	if !ok || body.whole.Load() {
+		return
+	}
+	x.Header().Set("Connection", "close")
+	x.undo = append(x.undo, func() {
+		body.mu.Lock() // if net/http had to interrupt a Read, it would wait for the rest without a deadline
+		defer body.mu.Unlock()
+		body.over = true
+	})
 }
 
 // tooSlow reports whether the client sent nothing for too long. net/http ends the request's context then, so the error

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -178,4 +179,37 @@ func TestTrailersPass(t *testing.T) {
 	if len(body) != 5000 || err != nil || resp.Trailer.Get("Sum") != "5000" {
 		t.Errorf("%d bytes, %v, trailers %v", len(body), err, resp.Trailer)
 	}
+}
+
+func TestABodyPassesWhileItsAnswerIsUnderWay(t *testing.T) {
+	s := newStage(t)
+	echo := serves(t, func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		_ = http.NewResponseController(w).Flush()
+		_, _ = io.Copy(w, r.Body)
+	})
+	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("echo", "/"))}, Services: []Service{serviceAt("echo", echo)}})
+	conn, err := net.Dial("tcp", s.at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 7\r\n\r\none ")
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprint(conn, "two")
+	if got, err := io.ReadAll(resp.Body); string(got) != "one two" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestAnEarlyAnswerDoesNotLetAClientStayForever(t *testing.T) {
+	s := newStage(t)
+	s.ports.pauseTime = 100 * time.Millisecond
+	early := serves(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })
+	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("web", "/"))}, Services: []Service{serviceAt("web", early)}})
+	s.raw("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nx") // fails unless the connection ends
 }
