@@ -142,6 +142,7 @@ func (x *exchange) sendWithin(t http.RoundTripper, out *http.Request) (*http.Res
 		return answer, err
 	}
 	if both, ok := answer.Body.(io.ReadWriteCloser); ok {
+		context.AfterFunc(ctx, func() { both.Close() }) // the transport no longer watches this connection
 		read.begin()
 		answer.Body = &duplex{ReadWriteCloser: both, idle: read}
 	} else {

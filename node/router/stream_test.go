@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -212,4 +214,29 @@ func TestAnEarlyAnswerDoesNotLetAClientStayForever(t *testing.T) {
 	early := serves(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })
 	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("web", "/"))}, Services: []Service{serviceAt("web", early)}})
 	s.raw("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nx") // fails unless the connection ends
+}
+
+// switched is a backend that has switched protocols on a connection.
+type switched struct{ net.Conn }
+
+func (s switched) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: s.Conn}, nil
+}
+
+func TestAnIdleWebSocketEndsAfterTheReadTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		time.AfterFunc(30*time.Second, func() { fmt.Fprint(far, "ping") })
+		time.AfterFunc(time.Hour, func() { far.Close() })
+		x := &exchange{route: &route{Rule: &ingress.Rule{Timeouts: ingress.Timeouts{Read: time.Minute}}}}
+		start := time.Now()
+		answer, err := x.sendWithin(switched{near}, httptest.NewRequest("GET", "/", nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.Copy(io.Discard, answer.Body)
+		if took := time.Since(start); took != 90*time.Second {
+			t.Errorf("it ended after %s, want a minute after the last message", took)
+		}
+	})
 }
