@@ -54,6 +54,9 @@ func (x *exchange) changeAnswer(answer *http.Response) error {
 	}
 	changeHeaders(answer.Header, &x.route.Filters.Response)
 	changeHeaders(answer.Header, &x.backend.Filters.Response)
+	if answer.Header["Content-Type"] == nil {
+		x.Header()["Content-Type"] = nil // otherwise net/http guesses one
+	}
 	return nil
 }
 

@@ -190,3 +190,15 @@ func TestMirrorsGetCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAnswerWithoutATypeGetsNone(t *testing.T) {
+	s := newStage(t)
+	web := serves(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header()["Content-Type"] = nil
+		fmt.Fprint(w, "<html>")
+	})
+	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("web", "/"))}, Services: []Service{serviceAt("web", web)}})
+	if got := s.get("a/").header["Content-Type"]; got != nil {
+		t.Errorf("its type is %q", got)
+	}
+}
