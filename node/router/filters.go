@@ -24,6 +24,14 @@ func changeHeaders(h http.Header, c *ingress.Headers) {
 	}
 }
 
+// filterAnswer changes the headers of an answer as the rule says.
+func (x *exchange) filterAnswer(h http.Header) {
+	if cors := x.route.Filters.CORS; cors != nil {
+		share(h, x.in.Header.Get("Origin"), cors)
+	}
+	changeHeaders(h, &x.route.Filters.Response)
+}
+
 // changePath returns u with another path. The part that stays is encoded as the client encoded it. path is u's,
 // cleaned.
 func (r *route) changePath(u url.URL, path string, c *ingress.PathChange) url.URL {
@@ -81,6 +89,7 @@ func (x *exchange) redirect(to *ingress.Redirect) {
 		target.Host += ":" + strconv.Itoa(int(port))
 	}
 	x.Header().Set("Location", target.String())
+	x.filterAnswer(x.Header())
 	x.answer(cmp.Or(to.Status, http.StatusFound))
 }
 

@@ -49,10 +49,7 @@ func (x *exchange) forward() {
 
 func (x *exchange) changeAnswer(answer *http.Response) error {
 	x.keepReceiving()
-	if cors := x.route.Filters.CORS; cors != nil {
-		share(answer.Header, x.in.Header.Get("Origin"), cors)
-	}
-	changeHeaders(answer.Header, &x.route.Filters.Response)
+	x.filterAnswer(answer.Header)
 	changeHeaders(answer.Header, &x.backend.Filters.Response)
 	if answer.Header["Content-Type"] == nil {
 		x.Header()["Content-Type"] = nil // otherwise net/http guesses one

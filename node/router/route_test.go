@@ -202,3 +202,19 @@ func TestAnAnswerWithoutATypeGetsNone(t *testing.T) {
 		t.Errorf("its type is %q", got)
 	}
 }
+
+func TestRedirectsGetTheHeadersOfTheirRule(t *testing.T) {
+	s := newStage(t)
+	rule := ingress.Rule{Filters: ingress.Filters{
+		Redirect: &ingress.Redirect{Host: "b"},
+		Response: ingress.Headers{Set: []ingress.Header{{Name: "Cache-Control", Value: "no-store"}}},
+		CORS:     &ingress.CORS{Origins: []string{"*"}},
+	}}
+	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", rule)}})
+	req := s.request("GET", "a/", "")
+	req.Header.Set("Origin", "https://c")
+	got := s.do(req).header
+	if got.Get("Cache-Control") != "no-store" || got.Get("Access-Control-Allow-Origin") != "https://c" {
+		t.Errorf("the headers are %v", got)
+	}
+}
