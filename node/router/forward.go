@@ -64,6 +64,10 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	if len(x.route.query) == 0 {
 		out.URL.RawQuery = r.In.URL.RawQuery // no rule depends on it, so only the backend must understand it
 	}
+	if strings.Contains(strings.ToLower(out.Header.Get("Upgrade")), "h2c") { // later requests would bypass all rules
+		out.Header.Del("Upgrade")
+		out.Header.Del("Connection")
+	}
 	x.sayForWhom(out)
 	for _, filters := range []*ingress.Filters{&x.route.Filters, &x.backend.Filters} {
 		changeHeaders(out.Header, &filters.Request)

@@ -218,3 +218,14 @@ func TestRedirectsGetTheHeadersOfTheirRule(t *testing.T) {
 		t.Errorf("the headers are %v", got)
 	}
 }
+
+func TestBackendsAreNotAskedToSwitchToHTTP2(t *testing.T) {
+	s := newStage(t)
+	web := serves(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["Upgrade"]) })
+	s.Apply(&Update{Hosts: []ingress.Host{s.host("a", to("web", "/"))}, Services: []Service{serviceAt("web", web)}})
+	req := s.request("GET", "a/", "")
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"h2c"}}
+	if got := s.do(req).short(); got != "200 []" {
+		t.Errorf("got %q", got)
+	}
+}
