@@ -2,6 +2,7 @@ package router
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -77,6 +78,10 @@ func (x *exchange) serve(t *table) {
 	}
 	x.site, _ = ingress.Find(t.sites[x.port], x.name)
 	x.route = x.search(t)
+	if secure := x.securedByProxy(t); secure != nil {
+		x.site = secure
+		x.route = x.search(t)
+	}
 	if x.route == nil {
 		x.answer(http.StatusNotFound)
 		return
@@ -103,6 +108,21 @@ func (x *exchange) serve(t *table) {
 	x.forward()
 }
 
+// securedByProxy returns the site that the rule redirects to, if all it wants is HTTPS and a trusted proxy says that
+// the client uses that already. The redirect would be a loop.
+func (x *exchange) securedByProxy(t *table) *site {
+	if !x.proxy || x.route == nil || x.in.TLS != nil || x.in.Header.Get("X-Forwarded-Proto") != "https" {
+		return nil
+	}
+	to := x.route.Filters.Redirect
+	if to == nil || to.Scheme != "https" || to.Host != "" || to.Path != nil {
+		return nil
+	}
+	const httpsPort = 443
+	secure, _ := ingress.Find(t.sites[cmp.Or(to.Port, httpsPort)], x.name)
+	return secure
+}
+
 // search returns the first rule that matches the request: one of its own Host, or else of the wider ones up to
 // Host.Within.
 func (x *exchange) search(t *table) *route {
@@ -114,7 +134,7 @@ func (x *exchange) search(t *table) *route {
 		return found
 	}
 	for name := range ingress.Wider(x.site.Name) {
-		if wider := t.sites[x.port][name]; wider != nil {
+		if wider := t.sites[x.site.Port][name]; wider != nil {
 			found = wider.find(x.in, x.path)
 		}
 		if found != nil || name == x.site.Within {

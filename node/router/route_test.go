@@ -3,6 +3,7 @@ package router
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -227,5 +228,27 @@ func TestBackendsAreNotAskedToSwitchToHTTP2(t *testing.T) {
 	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"h2c"}}
 	if got := s.do(req).short(); got != "200 []" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestAClientThatUsedHTTPSAtATrustedProxyIsNotSentThereAgain(t *testing.T) {
+	s := newStage(t)
+	secure := s.host("a", to("web", "/"))
+	secure.Port = int32(nobody(t).Port())
+	secure.TLS = &ingress.TLS{}
+	redirect := &ingress.Redirect{Status: 308, Scheme: "https", Port: secure.Port}
+	plain := s.host("a", ingress.Rule{Filters: ingress.Filters{Redirect: redirect}})
+	s.Apply(&Update{Hosts: []ingress.Host{plain, secure}, Services: saying(t, "web")})
+	for _, tc := range []struct{ trusted, scheme, want string }{
+		{"127.0.0.0/8", "https", "200 web"},
+		{"127.0.0.0/8", "http", "308 Permanent Redirect"},
+		{"192.0.2.0/24", "https", "308 Permanent Redirect"},
+	} {
+		s.Apply(&Update{Settings: &Settings{TrustedProxies: []netip.Prefix{netip.MustParsePrefix(tc.trusted)}}})
+		req := s.request("GET", "a/", "")
+		req.Header.Set("X-Forwarded-Proto", tc.scheme)
+		if got := s.do(req).short(); got != tc.want {
+			t.Errorf("%+v: got %q", tc, got)
+		}
 	}
 }
