@@ -9,10 +9,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -405,4 +408,17 @@ func TestRoutersAreStartedReplacedAndRemoved(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestANewRouterIsNotToldBeforeItListens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := New(Config{Dir: t.TempDir()})
+		if err := os.WriteFile(filepath.Join(f.Dir, "1.sock"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f.await(t.Context(), 1)
+		if len(f.news) > 0 {
+			t.Error("it is told although only its file exists")
+		}
+	})
 }

@@ -105,16 +105,17 @@ func (f *Feed) noteTaken(ctx context.Context) error {
 // await has a router told what there is to serve as soon as it listens. If that takes too long, it is told later.
 func (f *Feed) await(ctx context.Context, number int) {
 	const again = 10 * time.Millisecond
-	limit := time.After(lookEvery)
+	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+	defer cancel()
+	client := router.NewClient(f.Dir, number)
+	defer client.Close()
 	for {
-		if known, err := router.Numbers(f.Dir); err == nil && slices.Contains(known, number) {
+		if _, err := client.Status(ctx); err == nil {
 			nudge(f.news)
 			return
 		}
 		select {
 		case <-time.After(again):
-		case <-limit:
-			return
 		case <-ctx.Done():
 			return
 		}
