@@ -181,7 +181,7 @@ func TestAnnotationsMeanWhatTheyMeanToIngressNginx(t *testing.T) {
 			`{"match":{"path":{"type":"Prefix","value":"/"}},"limits":{"sources":["10.0.0.0/8","192.0.2.7/32"]}}`},
 		{"/", []string{"auth-type=basic", "auth-secret=users", "auth-realm=Shop"},
 			`{"match":{"path":{"type":"Prefix","value":"/"}},"limits":{"basicAuth":{"realm":"Shop",` +
-				`"users":{"namespace":"shop","name":"users"}}}}`},
+				`"users":{"namespace":"shop","name":"users"}}},"filters":{"request":{"remove":["Authorization"]}}}`},
 		{"/", []string{"app-root=/app"}, `{"match":{"path":{"type":"Exact","value":"/"}},"filters":{"redirect":` +
 			`{"status":302,"path":{"type":"All","value":"/app"}}}}`},
 		{"/", []string{"app-root=/"}, `{"match":{"path":{"type":"Prefix","value":"/"}}}`},

@@ -165,6 +165,7 @@ func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 		Timeouts: s.timeouts,
 	}
 	if s.authType != "" {
+		rule.Filters.Request.Remove = []string{"Authorization"} // a backend would take it for a login of its own
 		rule.Limits.BasicAuth = &ingress.BasicAuth{
 			Realm: s.authRealm,
 			Users: ingress.Secret{Namespace: ing.Namespace, Name: s.authSecret},
