@@ -260,3 +260,16 @@ func TestWhatRoutersCannotCarryOutIsNamed(t *testing.T) {
 		t.Errorf("%v, want one problem with the annotation of Traefik", problems)
 	}
 }
+
+func TestTheSecretWithUsersMayBeNamedWithItsNamespace(t *testing.T) {
+	spec := "rules: [" + path("a", "Prefix", "/", "web") + "]"
+	ing := parse(t, spec, "auth-type=basic", "auth-secret=shop/users")
+	users := Parts("a", ing)[0].Rules[0].Limits.BasicAuth.Users
+	if users.Name != "users" || !slices.Equal(Secrets(ing), []string{"users"}) || len(Problems(ing)) > 0 {
+		t.Errorf("routers read %v and get %v; problems: %v", users, Secrets(ing), Problems(ing))
+	}
+	ing = parse(t, spec, "auth-type=basic", "auth-secret=other/users")
+	if len(Problems(ing)) != 1 || len(Secrets(ing)) > 0 {
+		t.Errorf("from another namespace, routers get %v; problems: %v", Secrets(ing), Problems(ing))
+	}
+}

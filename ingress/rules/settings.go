@@ -113,7 +113,10 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 			add(key, "is not carried out by this version of Mainstay: remove it")
 		}
 	}
+	s.authSecret = strings.TrimPrefix(s.authSecret, ing.Namespace+"/")
 	switch {
+	case strings.Contains(s.authSecret, "/"):
+		add(nginxPrefix+"auth-secret", "must be a Secret in the namespace of the Ingress")
 	case s.forceRedirect && len(ing.Spec.TLS) == 0:
 		add(nginxPrefix+"force-ssl-redirect", "leads to https, which this Ingress does not serve: add spec.tls")
 	case s.authType != "" && s.authSecret == "":
@@ -134,7 +137,11 @@ func pathField(rule, path int) string {
 // UsersOf returns the Secret in which an Ingress keeps the users that may pass, and the field that names it. It is ""
 // if everybody may.
 func UsersOf(ing *networkingv1.Ingress) (secret, field string) {
-	return ing.Annotations[nginxPrefix+"auth-secret"], annotationField(nginxPrefix + "auth-secret")
+	secret = strings.TrimPrefix(strings.TrimSpace(ing.Annotations[nginxPrefix+"auth-secret"]), ing.Namespace+"/")
+	if strings.Contains(secret, "/") {
+		secret = "" // of another namespace, which Problems reports
+	}
+	return secret, annotationField(nginxPrefix + "auth-secret")
 }
 
 // Problems returns what routers cannot carry out of an Ingress.
