@@ -82,7 +82,7 @@ func Parts(host string, all ...*networkingv1.Ingress) []ingress.Host {
 			rules = append(rules, route.Rule)
 		}
 		secure.Rules = append(secure.Rules, rules...)
-		if covered && s.redirectsToHTTPS(ing) {
+		if covered && s.redirectsToHTTPS(ing) || s.forceRedirect && secure.TLS != nil {
 			rules = toHTTPS(rules)
 		}
 		plain.Rules = append(plain.Rules, rules...)

@@ -273,3 +273,15 @@ func TestTheSecretWithUsersMayBeNamedWithItsNamespace(t *testing.T) {
 		t.Errorf("from another namespace, routers get %v; problems: %v", Secrets(ing), Problems(ing))
 	}
 }
+
+func TestAForcedRedirectIsCarriedOutOrRefusedForEachHost(t *testing.T) {
+	const tls = "tls: [{hosts: [a], secretName: s}]\n"
+	ing := parse(t, tls+"rules: ["+path("", "Prefix", "/", "web")+"]", "force-ssl-redirect=true")
+	if got := shown(&Parts(ingress.AnyHost, ing)[0])[0]; got != "Prefix / > 308 https" {
+		t.Errorf("a rule without a host: %s", got)
+	}
+	ing = parse(t, tls+"rules: [{host: a}, {host: b}]", "force-ssl-redirect=true")
+	if problems := Problems(ing); len(problems) != 1 {
+		t.Errorf("with a host that has no TLS, the problems are %v", problems)
+	}
+}

@@ -117,14 +117,22 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 	switch {
 	case strings.Contains(s.authSecret, "/"):
 		add(nginxPrefix+"auth-secret", "must be a Secret in the namespace of the Ingress")
-	case s.forceRedirect && len(ing.Spec.TLS) == 0:
-		add(nginxPrefix+"force-ssl-redirect", "leads to https, which this Ingress does not serve: add spec.tls")
+	case s.forceRedirect && !hasTLSEverywhere(ing):
+		add(nginxPrefix+"force-ssl-redirect", "leads to https, which a host of this Ingress lacks: add it to spec.tls")
 	case s.authType != "" && s.authSecret == "":
 		add(nginxPrefix+"auth-type", "needs a Secret with the users: name it in "+nginxPrefix+"auth-secret")
 	case s.authType == "" && s.authSecret != "":
 		add(nginxPrefix+"auth-secret", "has no effect without "+nginxPrefix+"auth-type: basic")
 	}
 	return s, problems
+}
+
+// hasTLSEverywhere reports whether an Ingress serves all its hosts with TLS.
+func hasTLSEverywhere(ing *networkingv1.Ingress) bool {
+	return !slices.ContainsFunc(Hosts(ing), func(host string) bool {
+		tls, _ := tlsOf(ing, host)
+		return tls == nil
+	})
 }
 
 func annotationField(key string) string { return "metadata.annotations[" + key + "]" }
