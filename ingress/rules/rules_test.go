@@ -285,3 +285,18 @@ func TestAForcedRedirectIsCarriedOutOrRefusedForEachHost(t *testing.T) {
 		t.Errorf("with a host that has no TLS, the problems are %v", problems)
 	}
 }
+
+func TestAnnotationsOfOtherControllersAreRefused(t *testing.T) {
+	for key, want := range map[string]int{
+		"kubernetes.io/ingress.allow-http":       1,
+		"networking.gke.io/managed-certificates": 1,
+		"ingress.cilium.io/tls-passthrough":      1,
+		"kubernetes.io/ingress.class":            0,
+	} {
+		ing := parse(t, "rules: [{host: a}]")
+		ing.Annotations[key] = "false"
+		if problems := Problems(ing); len(problems) != want {
+			t.Errorf("%s: %v, want %d problems", key, problems, want)
+		}
+	}
+}
