@@ -46,8 +46,11 @@ func Keys(ing *networkingv1.Ingress) (keys []string) {
 
 // Secrets returns the names of the Secrets that routers need for an Ingress, sorted. They are in its own namespace.
 func Secrets(ing *networkingv1.Ingress) (names []string) {
+	hosts := Hosts(ing)
 	for _, tls := range ing.Spec.TLS {
-		names = append(names, tls.SecretName)
+		if slices.ContainsFunc(hosts, func(host string) bool { return isFor(tls, host) }) {
+			names = append(names, tls.SecretName)
+		}
 	}
 	users, _ := UsersOf(ing)
 	names = append(names, users)
@@ -111,7 +114,7 @@ func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered 
 		if len(names) == 0 {
 			names = []string{host} // all hosts of the Ingress
 		}
-		if !slices.ContainsFunc(names, func(name string) bool { return Covers(name, host) || Covers(host, name) }) {
+		if !isFor(tls, host) {
 			continue
 		}
 		covered = covered || slices.ContainsFunc(names, func(name string) bool { return Covers(name, host) })
@@ -122,6 +125,12 @@ func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered 
 		}
 	}
 	return found, covered
+}
+
+// isFor reports whether a certificate is for any of the names that a host stands for.
+func isFor(tls networkingv1.IngressTLS, host string) bool {
+	overlaps := func(name string) bool { return Covers(name, host) || Covers(host, name) }
+	return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, overlaps)
 }
 
 // Covers reports whether a host name, which may have a wildcard, stands for all names that another one stands for.

@@ -300,3 +300,10 @@ func TestAnnotationsOfOtherControllersAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutersGetOnlyTheKeysThatTheyServeWith(t *testing.T) {
+	ing := parse(t, "tls: [{hosts: [a], secretName: used}, {hosts: [b], secretName: unused}]\nrules: [{host: a}]")
+	if got := Secrets(ing); !slices.Equal(got, []string{"used"}) {
+		t.Errorf("they get %v", got)
+	}
+}
