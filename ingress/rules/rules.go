@@ -158,7 +158,7 @@ func Join(parts ...ingress.Host) *ingress.Host {
 		}
 	}
 	slices.SortStableFunc(host.Rules, func(a, b ingress.Rule) int {
-		return slices.Compare(precedence(&b.Match), precedence(&a.Match))
+		return slices.Compare(precedence(&b), precedence(&a))
 	})
 	return &host
 }
@@ -174,8 +174,16 @@ func union(first, second []ingress.Secret) []ingress.Secret {
 	return all
 }
 
-// precedence returns numbers that are greater for a match that is to be tried first. The first that differs counts.
-func precedence(m *ingress.Match) []int {
+// anyService begins the path of a GRPCRoute's match that names a method and no service.
+const anyService = "^(?:/[^/]+/"
+
+// precedence returns numbers that are greater for a rule that is to be tried first. The first that differs counts.
+func precedence(r *ingress.Rule) []int {
+	m := &r.Match
+	path, call := strings.TrimPrefix(m.Path.Value, anchored), ""
+	if method, ok := strings.CutPrefix(path, anyService); ok && r.Origin.Kind == "GRPCRoute" {
+		path, call = "/", method // the service counts first
+	}
 	count := func(condition bool) int {
 		if condition {
 			return 1
@@ -184,7 +192,8 @@ func precedence(m *ingress.Match) []int {
 	}
 	return []int{
 		count(m.Path.Type == ingress.Exact),
-		len(strings.TrimPrefix(m.Path.Value, anchored)),
+		len(path),
+		len(call),
 		count(m.Method != ""),
 		len(m.Headers),
 		len(m.Query),

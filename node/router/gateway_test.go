@@ -222,6 +222,19 @@ func TestGatewayConformance(t *testing.T) {
 				"GET x/full/a": "302 http://x/all",
 			},
 		},
+		"GRPCExactMethodMatching, with the precedence of the specification": {
+			manifests: []string{gatewayWith(""), fmt.Sprintf(gatewayHead, "GRPCRoute", "a", "default", `{
+ parentRefs: [{name: gw}], rules: [{},
+ {matches: [{method: {method: Get}}], backendRefs: [{name: v1, port: 81}]},
+ {matches: [{method: {service: shop.Cart}}]},
+ {matches: [{method: {service: shop.Cart, method: Add}}], backendRefs: [{name: v1, port: 81}]}]}`)},
+			want: map[string]string{ // 500 is of the rules without a backend, 503 of those with an unknown port
+				"POST x/shop.Cart/Add": "503 Service Unavailable",
+				"POST x/shop.Cart/Get": "500 Internal Server Error",
+				"POST x/shop.Item/Get": "503 Service Unavailable",
+				"POST x/shop.Item/Add": "500 Internal Server Error",
+			},
+		},
 		"HTTPRouteSimpleSameNamespace": {
 			manifests: []string{gatewayWith(""), routeOf("a", "", "rules: [{"+all+"}]")},
 			want:      map[string]string{"GET x/": "200 v1"},
