@@ -145,18 +145,24 @@ func unfitForRouter(svc *corev1.Service, b *ingress.Backend) string {
 		wanted = fmt.Sprint(b.Port)
 	}
 	var has []string
+	var meant int32
 	for _, port := range svc.Spec.Ports {
+		name := fmt.Sprint(port.Port)
 		switch {
+		case cmp.Or(port.Protocol, corev1.ProtocolTCP) != corev1.ProtocolTCP:
+			name = object.PortText(&port)
 		case port.Port == b.Port, b.Port == 0 && port.Name == b.PortName:
 			return ""
 		case b.Port != 0 && port.TargetPort.IntVal == b.Port:
-			return fmt.Sprintf("has no port %s: want %d, which leads to that port of its Pods", wanted, port.Port)
+			meant = cmp.Or(meant, port.Port)
 		}
-		name := fmt.Sprint(port.Port)
 		if port.Name != "" {
 			name += " (" + object.Shorten(port.Name) + ")"
 		}
 		has = append(has, name)
+	}
+	if meant != 0 {
+		return fmt.Sprintf("has no port %s: want %d, which leads to that port of its Pods", wanted, meant)
 	}
 	return fmt.Sprintf("has no port %s: it has %s", object.Shorten(wanted), strings.Join(has, ", "))
 }

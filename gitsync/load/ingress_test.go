@@ -83,3 +83,17 @@ func TestNoNoteAsksForACertificateThatAnAuthorityWillSign(t *testing.T) {
 		t.Errorf("the notes are %v, want one about the wildcard", set.Notes)
 	}
 }
+
+func TestABackendNeedsATCPPortOfItsService(t *testing.T) {
+	for ports, want := range map[string]string{
+		"{name: a, port: 8080, targetPort: 80}, {name: b, port: 80}": "",
+		"{port: 8080, targetPort: 80}":                               "want 8080",
+		"{port: 80, protocol: UDP}":                                  "it has 80/UDP",
+	} {
+		text := strings.Replace(ingressFor("a", "mainstay", `""`), "{port: 80}", ports, 1)
+		_, problems := loadFiles(t, map[string]string{"a.yaml": text})
+		if got := strings.Join(problems, "; "); want == "" && got != "" || !strings.Contains(got, want) {
+			t.Errorf("%s: %q, want %q", ports, got, want)
+		}
+	}
+}
