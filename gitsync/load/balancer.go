@@ -108,7 +108,10 @@ func openers(all []located) (services []located, others map[string]located) {
 		ports := d.facts.ports
 		if ing, ok := d.Object.(*networkingv1.Ingress); ok {
 			if class, _ := object.IngressClass(ing); object.IngressController(class, classes) == object.IngressRouter {
-				ports = []openPort{{port: "80/TCP"}, {port: "443/TCP"}}
+				ports = []openPort{{port: "80/TCP"}}
+				if len(ing.Spec.TLS) > 0 {
+					ports = append(ports, openPort{port: "443/TCP"})
+				}
 			}
 		}
 		if gw, ok := d.Object.(*gatewayv1.Gateway); ok {

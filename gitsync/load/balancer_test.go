@@ -75,6 +75,13 @@ spec:
 			map[string]string{"a.yaml": balancer("a", 80, ""), "b.yaml": ingressOf("mainstay")},
 			"a.yaml:8:5: Service default/a…Ingress default/site at b.yaml:1",
 		},
+		"an Ingress without TLS": {
+			map[string]string{
+				"a.yaml": balancer("a", 443, ""),
+				"b.yaml": strings.Replace(ingressOf("mainstay"), "80", "443", 1),
+			},
+			"",
+		},
 		"an Ingress of another controller": {
 			map[string]string{"a.yaml": balancer("a", 80, ""), "b.yaml": ingressOf("other") + `---
 apiVersion: networking.k8s.io/v1
