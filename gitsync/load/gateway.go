@@ -229,16 +229,14 @@ func (t tree) certificateNotes(d located, gw *gatewayv1.Gateway, signs bool) (no
 
 // routeNotes says which routes no Gateway leads to, and which want the same requests as another one.
 func (t tree) routeNotes(all []located) (notes []object.Problem) {
-	type wanted struct{ host, match string }
-	type owner struct {
-		located
-		rule rules.Route
-	}
-	owners := map[wanted]owner{}
+	var owners map[requests]owner
 	for _, d := range all {
 		route, ok := object.RouteOf(d.Object)
 		if !ok {
 			continue
+		}
+		if owners == nil {
+			owners = ingressOwners(all)
 		}
 		if len(route.Parents) == 0 {
 			notes = append(notes, d.fieldProblem("spec", "gets no requests: name a Gateway in spec.parentRefs"))
@@ -246,19 +244,51 @@ func (t tree) routeNotes(all []located) (notes []object.Problem) {
 		var rival *owner
 		for _, key := range gateway.Keys(route, t.Gateway) {
 			for _, rule := range gateway.Rules(t, route) {
-				at := wanted{key, fmt.Sprint(rule.Match)}
+				at := requests{key, fmt.Sprint(rule.Match)}
 				own := owner{d, rules.Route{Rule: rule}}
 				switch first, taken := owners[at]; {
 				case !taken:
 					owners[at] = own
-				case rival == nil && first.id != d.id && first.rule.Rivals(&own.rule):
+				case rival == nil && first.id != d.id && first.route.Rivals(&own.route):
 					rival = &first
-					const text = "%s at %s wants the same requests for %s of %s: the older one gets them"
+					winner := "older one"
+					if first.id.kind == "Ingress" {
+						winner = "Ingress"
+					}
+					const text = "%s at %s wants the same requests for %s of %s: the %s gets them"
 					notes = append(notes, d.fieldProblem("spec.rules", text, first.title(), first.place(),
-						object.Shorten(rule.Match.Path.Value), object.Shorten(key)))
+						object.Shorten(rule.Match.Path.Value), object.Shorten(key), winner))
 				}
 			}
 		}
 	}
 	return notes
+}
+
+// requests are those that one match selects at the Host with a key.
+type requests struct{ key, match string }
+
+// ingressOwners returns which requests Ingresses get.
+func ingressOwners(all []located) map[requests]owner {
+	owners := map[requests]owner{}
+	classes := (&cross{}).ingressClasses(all)
+	for _, d := range all {
+		ing, ok := d.Object.(*networkingv1.Ingress)
+		if !ok {
+			continue
+		}
+		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
+			continue
+		}
+		var parts []ingress.Host
+		for _, host := range rules.Hosts(ing) {
+			parts = append(parts, rules.Parts(host, ing)...)
+		}
+		for _, part := range parts {
+			for _, rule := range part.Rules {
+				owners[requests{part.Key(), fmt.Sprint(rule.Match)}] = owner{d, rules.Route{Rule: rule}}
+			}
+		}
+	}
+	return owners
 }

@@ -54,3 +54,28 @@ func TestNotesSayWhatOfTheGatewayAPIIsServedOtherwise(t *testing.T) {
 		t.Errorf("the notes are\n%s", got)
 	}
 }
+
+func TestARouteThatLosesToAnIngressIsNoted(t *testing.T) {
+	const rule = "{host: a.example.com, http: {paths: [{path: /, pathType: Prefix, " +
+		"backend: {service: {name: a, port: {number: 80}}}}]}}"
+	set, problems := loadFiles(t, map[string]string{
+		"old.yaml": strings.Replace(ingressFor("a", "mainstay", `""`), "{host: a.example.com}", rule, 1),
+		"new.yaml": `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge}
+spec: {gatewayClassName: mainstay, listeners: [{name: a, port: 80, protocol: HTTP}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: a}
+spec: {parentRefs: [{name: edge}], hostnames: [a.example.com]}
+`,
+	})
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	const want = "at old.yaml:6 wants the same requests for / of a.example.com:80: the Ingress gets them"
+	if len(set.Notes) != 1 || !strings.HasSuffix(set.Notes[0].String(), want) {
+		t.Errorf("the notes are %v", set.Notes)
+	}
+}

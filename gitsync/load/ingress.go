@@ -22,7 +22,7 @@ type pathOfHost struct {
 	path ingress.Path
 }
 
-// owner is an Ingress that has a path of a host.
+// owner is an Ingress or a route that has a path of a host.
 type owner struct {
 	located
 	route rules.Route
