@@ -95,9 +95,8 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 // are left out: authorities check them only by DNS records.
 func needs(r state.Reader) map[state.Key][]string {
 	needed := map[state.Key][]string{}
-	for key := range hosts.Keys(r) {
-		host, ok := hosts.Get(r, key)
-		if !ok || host.TLS == nil || strings.Contains(host.Name, "*") {
+	for _, host := range hosts.Named(r) {
+		if host.TLS == nil || strings.Contains(host.Name, "*") {
 			continue
 		}
 		for _, secret := range host.TLS.Certificates {

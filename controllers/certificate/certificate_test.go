@@ -207,3 +207,11 @@ func TestADeletedNamespaceGetsNoSecret(t *testing.T) {
 	})
 	s.has("")
 }
+
+func TestAHostThatOnlyTLSNamesNeedsACertificateIfItIsServed(t *testing.T) {
+	served := secure("web", "tls", "shop.example.com")
+	served.Spec.Rules = nil
+	unserved := secure("other", "other", "other.example.com")
+	unserved.Spec.Rules[0].Host = "*.example.org"
+	newShop(t, served, unserved).wants("tls for shop.example.com")
+}

@@ -5,6 +5,7 @@ package hosts
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -61,6 +62,49 @@ func Keys(r state.Reader) iter.Seq[string] {
 			seen[key] = true
 		}
 	}
+}
+
+// Named returns all Hosts, and one more for each name that has a certificate in an Ingress and is served by a rule with
+// a wildcard or without a host. Routers need no Host for such a name, but DNS and authorities must know it.
+func Named(r state.Reader) (all []*ingress.Host) {
+	secure := map[string]*ingress.Host{}
+	for key := range Keys(r) {
+		host, ok := Get(r, key)
+		if !ok {
+			continue
+		}
+		all = append(all, host)
+		if host.TLS != nil && host.Port == rules.HTTPSPort {
+			secure[host.Name] = host
+		}
+	}
+	serves := ServedBy(r)
+	for ing := range state.List[*networkingv1.Ingress](r, "") {
+		if serves(ing) {
+			all = append(all, namedByTLS(ing, secure)...)
+		}
+	}
+	return all
+}
+
+// namedByTLS returns Hosts for the names in an Ingress' spec.tls that wider ones serve with its certificates.
+func namedByTLS(ing *networkingv1.Ingress, secure map[string]*ingress.Host) (all []*ingress.Host) {
+	for _, tls := range ing.Spec.TLS {
+		secret := ingress.Secret{Namespace: ing.Namespace, Name: tls.SecretName}
+		for _, name := range tls.Hosts {
+			wider, ok := ingress.Find(secure, name)
+			if !ok || wider.Name == name || strings.Contains(name, "*") {
+				continue
+			}
+			if slices.Contains(wider.TLS.Certificates, secret) {
+				host := *wider
+				host.Name = name
+				host.TLS = &ingress.TLS{Certificates: []ingress.Secret{secret}}
+				all = append(all, &host)
+			}
+		}
+	}
+	return all
 }
 
 // ServedBy returns a function that reports whether routers serve an Ingress: its class has no other controller.

@@ -33,9 +33,8 @@ const usualTTL = 60
 func Names(r state.Reader, now time.Time) []ingress.Name {
 	all := names{}
 	addresses := Addresses(r)
-	for key := range Keys(r) {
-		host, ok := Get(r, key)
-		if !ok || host.Within != "" && len(host.Rules) == 0 { // a listener that leads nowhere
+	for _, host := range Named(r) {
+		if host.Within != "" && len(host.Rules) == 0 { // a listener that leads nowhere
 			continue
 		}
 		name := all.named(inRecords(host.Name), addresses)
@@ -51,7 +50,11 @@ func Names(r state.Reader, now time.Time) []ingress.Name {
 		if !serves(ing) {
 			continue
 		}
-		for _, host := range rules.Hosts(ing) {
+		own := rules.Hosts(ing)
+		for _, tls := range ing.Spec.TLS {
+			own = append(own, tls.Hosts...)
+		}
+		for _, host := range own {
 			inDNS(all[host], ing.Annotations)
 		}
 	}

@@ -120,3 +120,14 @@ func TestNamesSayWhereTheyLeadAndWhatIsWrong(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestAHostThatOnlyTLSNamesIsListed(t *testing.T) {
+	ing := ingressTo("", "/", "web")
+	ing.Annotations = map[string]string{dnsTTL: "5"}
+	ing.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"shop.example.com"}, SecretName: "tls"}}
+	names := Names(statetest.New(t, cluster(), ing).View(), time.Now())
+	got := names[len(names)-1]
+	if got.Name != "shop.example.com" || got.TTL != 5 || len(got.Leads) != 1 || got.Certificate == nil {
+		t.Errorf("the names are %+v", names)
+	}
+}
