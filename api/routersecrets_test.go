@@ -1,0 +1,91 @@
+package api_test
+
+import (
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+func TestANodeThatBeginsToServeACertificateGetsItAtOnce(t *testing.T) {
+	meta := metav1.ObjectMeta{Namespace: "shop", Name: "site"}
+	edge := map[string]string{"edge": "yes"}
+	selects := func(labels map[string]string) func(*state.Txn) {
+		return func(tx *state.Txn) {
+			cluster := tables.Cluster(tx).DeepCopy()
+			cluster.Spec.Router = &object.RouterSpec{NodeSelector: labels}
+			tx.Update(cluster)
+		}
+	}
+	hasClass := func(class string) func(*state.Txn) {
+		return func(tx *state.Txn) {
+			ing, _ := state.Get[*networkingv1.Ingress](tx, state.Key{Namespace: meta.Namespace, Name: meta.Name})
+			ing = ing.DeepCopy()
+			ing.Spec.IngressClassName = &class
+			tx.Update(ing)
+		}
+	}
+	for name, tc := range map[string]struct{ before, change func(*state.Txn) }{
+		"another selector": {selects(edge), selects(nil)},
+		"another class":    {hasClass("other"), hasClass("mainstay")},
+		"a new label": {selects(edge), func(tx *state.Txn) {
+			node, _ := state.Get[*corev1.Node](tx, state.Key{Name: "n1"})
+			node = node.DeepCopy()
+			node.Labels = edge
+			tx.Update(node)
+		}},
+		"a new class": {hasClass("other"), func(tx *state.Txn) {
+			class := object.BuiltInIngressClass()
+			class.Name = "other"
+			tx.Create(class)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := shopWithFiles(t)
+			statetest.Update(t, s.store, func(tx *state.Txn) {
+				cluster := tables.Cluster(tx).DeepCopy()
+				cluster.Status.Level = object.Level
+				tx.SetStatus(cluster)
+			})
+			statetest.Update(t, s.store, func(tx *state.Txn) {
+				ing := &networkingv1.Ingress{ObjectMeta: meta}
+				ing.Spec.TLS = []networkingv1.IngressTLS{{SecretName: meta.Name}}
+				tx.Create(ing)
+				tx.Create(&corev1.Secret{ObjectMeta: meta})
+			})
+			statetest.Update(t, s.store, tc.before)
+			if got := s.filesAfter(t, tc.change); len(got.Secrets) != 1 {
+				t.Errorf("the node got %+v", got)
+			}
+		})
+	}
+}
+
+// filesAfter returns the answer to a poll of node n1 during which something changes.
+func (s *server) filesAfter(t *testing.T, change func(*state.Txn)) link.FilesResponse {
+	t.Helper()
+	poll := func(ask link.FilesRequest, wait time.Duration) link.FilesResponse {
+		ask.Wait.Duration = wait
+		answer, err := s.agent("n1").Files(t.Context(), ask)
+		if err != nil {
+			t.Error(err)
+		}
+		return answer
+	}
+	ask := link.FilesRequest{Node: "n1"}
+	ask = know(ask, poll(ask, 0))
+	answers := make(chan link.FilesResponse, 1)
+	go func() { answers <- poll(ask, time.Minute) }()
+	poll(ask, 50*time.Millisecond) // gives the other one a head start
+	statetest.Update(t, s.store, change)
+	return <-answers
+}
