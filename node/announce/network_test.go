@@ -20,6 +20,7 @@ import (
 type lan struct {
 	t      *testing.T
 	client netns.NsHandle
+	wiring netns.NsHandle
 	nodes  map[string]*lanNode
 	know   *link.Network // what servers have told all nodes
 	now    time.Time
@@ -39,6 +40,7 @@ func newLAN(t *testing.T) *lan {
 	l := &lan{t: t, nodes: map[string]*lanNode{}, know: balanced(theAddress), now: time.Now()}
 	clear(l.know.Peers)
 	wiring := testhost.NewNetNS(t)
+	l.wiring = wiring
 	l.run(wiring, "ip link add br0 type bridge")
 	l.run(wiring, "ip link set br0 up")
 	plug := func(name, address string) netns.NsHandle {
@@ -51,7 +53,7 @@ func newLAN(t *testing.T) *lan {
 		l.run(wiring, "ip link set "+name+" master br0 up")
 		l.run(ns, "ip addr add "+address+"/24 dev eth0")
 		l.run(ns, "ip link set lo up")
-		l.run(ns, "ip link set eth0 up")
+		l.connect(ns, name)
 		return ns
 	}
 	l.client = plug("client", "192.0.2.9")
@@ -83,6 +85,17 @@ func (l *lan) run(ns netns.NsHandle, command string) {
 			l.t.Fatalf("%s: %v: %s", command, err, out)
 		}
 	})
+}
+
+// connect brings a machine's link up, and waits until the kernel has noticed that at both ends.
+func (l *lan) connect(ns netns.NsHandle, name string) {
+	l.t.Helper()
+	await := func(device, state string) string {
+		check := "ip -d link show dev " + device + " | grep -q 'state " + state + "'"
+		return "for i in $(seq 3000); do " + check + " && exit; sleep 0.01; done; false"
+	}
+	l.run(ns, "ip link set eth0 up; "+await("eth0", "UP"))
+	l.run(l.wiring, await(name, "forwarding"))
 }
 
 // meet makes the nodes' kernels know each other, as pings do.
@@ -174,7 +187,7 @@ func TestAnAddressMovesToTheNextNodeAndBack(t *testing.T) {
 	answers("when the first node is dead", other)
 
 	l.run(l.nodes[usual].ns, "ip link del "+deviceOf("test")) // it starts again
-	l.run(l.nodes[usual].ns, "ip link set eth0 up")
+	l.connect(l.nodes[usual].ns, usual)
 	l.meet()
 	delete(l.nodes[other].lost, usual)
 	l.step(other, watchEvery)
