@@ -92,6 +92,9 @@ func (w *wire) send(m message) error {
 	return nil
 }
 
+// maxLate bounds the packets that ask reads after its time is up. It is more than a socket holds by default.
+const maxLate = 1024
+
 // ask returns the other machines that answer for these addresses in time. The questions name no sender, so that nobody
 // takes them for news.
 func (w *wire) ask(addresses []netip.Addr, within time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
@@ -108,16 +111,22 @@ func (w *wire) ask(addresses []netip.Addr, within time.Duration) (map[netip.Addr
 	}
 	found := map[netip.Addr]net.HardwareAddr{}
 	raw := make([]byte, arpBytes)
-	for end := time.Now().Add(within); len(found) < len(addresses); {
+	late := 0
+	for end := time.Now().Add(within); len(found) < len(addresses) && late < maxLate; {
 		left := time.Until(end)
-		if left <= 0 {
-			break
+		flags := 0
+		if left <= 0 { // answers may have arrived while this process did not run
+			flags = unix.MSG_DONTWAIT
+			late++
 		}
 		timeout := unix.NsecToTimeval(max(left, time.Millisecond).Nanoseconds())
 		if err := unix.SetsockoptTimeval(w.socket, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout); err != nil {
 			return nil, fmt.Errorf("wait for ARP: %w", err)
 		}
-		n, _, err := unix.Recvfrom(w.socket, raw, 0)
+		n, _, err := unix.Recvfrom(w.socket, raw, flags)
+		if errors.Is(err, unix.EAGAIN) && left <= 0 {
+			break
+		}
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			continue
 		}

@@ -273,3 +273,20 @@ func TestTheKernelForgetsAddressesWithoutAnAgent(t *testing.T) {
 		t.Errorf("although no other node could answer, the address stays only for %d s", got)
 	}
 }
+
+func TestAnAnswerCountsThoughTheNodeIsLateToReadIt(t *testing.T) {
+	l := newLAN(t)
+	var w *wire
+	testhost.InNetNS(t, l.client, func() {
+		device, err := net.InterfaceByName("eth0")
+		must(t, err)
+		w, err = openWire(device.Index)
+		must(t, err)
+	})
+	defer w.close()
+	l.meet() // the nodes' questions for each other wait in the socket
+	found, err := w.ask([]netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}, 0)
+	if len(found) == 0 || err != nil {
+		t.Errorf("found %v, %v", found, err)
+	}
+}
