@@ -39,16 +39,16 @@ func (f *Follower) Drain(ctx context.Context, uid types.UID) {
 	case <-ctx.Done():
 		return
 	}
-	if d.used && f.hasOthers() {
+	if d.used && f.hasOtherSenders() {
 		pause(ctx, max(otherNodes, time.Since(start)))
 	}
 }
 
-// hasOthers reports whether the cluster has other nodes.
-func (f *Follower) hasOthers() bool {
+// hasOtherSenders reports whether requests may still be on their way: from other nodes, or from an HTTP router.
+func (f *Follower) hasOtherSenders() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.told.Peers) > 1
+	return len(f.told.Peers) > 1 || len(f.told.Hosts) > 0
 }
 
 // endDrains ends each drain whose Pod gets no new connections by the rules in place.

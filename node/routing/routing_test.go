@@ -22,6 +22,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/ingress"
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
@@ -445,6 +446,20 @@ func TestDrainOnTheOnlyNodeDoesNotWait(t *testing.T) {
 		synctest.Wait()
 		if took := elapsed(t.Context(), "u1"); took != 0 {
 			t.Errorf("drained after %s, want at once", took)
+		}
+	})
+}
+
+// Many servers drop the requests that they have not read yet when they are told to stop.
+func TestDrainLetsAPodReadTheLastRequestsOfTheRouter(t *testing.T) {
+	draining(t, func(t *testing.T, s *server, elapsed drainTimer) {
+		alone := whole(6, terminating())
+		alone.Peers = []link.Peer{{Name: "n1"}}
+		alone.Hosts = []ingress.Host{{Name: "web.example.com", Port: 80}}
+		s.tell(alone)
+		synctest.Wait()
+		if took := elapsed(t.Context(), "u1"); took != otherNodes {
+			t.Errorf("drained after %s, want %s", took, otherNodes)
 		}
 	})
 }
