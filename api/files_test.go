@@ -34,12 +34,22 @@ func shopWithFiles(t *testing.T) *server {
 	for _, obj := range objects {
 		switch o := obj.(type) {
 		case *corev1.Pod:
-			o.Spec.Volumes = volumes
+			mountAll(&o.Spec, volumes)
 		case *appsv1.ReplicaSet:
-			o.Spec.Template.Spec.Volumes = volumes
+			mountAll(&o.Spec.Template.Spec, volumes)
 		}
 	}
 	return serve(t, api.Config{}, objects...)
+}
+
+// mountAll gives a Pod volumes, and a container that mounts them.
+func mountAll(spec *corev1.PodSpec, volumes []corev1.Volume) {
+	reader := corev1.Container{Name: "reader"}
+	for _, v := range volumes {
+		reader.VolumeMounts = append(reader.VolumeMounts, corev1.VolumeMount{Name: v.Name})
+	}
+	spec.Volumes = volumes
+	spec.Containers = append(spec.Containers, reader)
 }
 
 func configMapVolume(name string) corev1.VolumeSource {
@@ -160,7 +170,7 @@ func TestP11MountedSecretsAreForTheNodeThatNeedsThem(t *testing.T) {
 	forged := ran("forged", "n3", "forged", "")
 	forged.Namespace = "shop"
 	unrelated := corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "unrelated"}}
-	forged.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: unrelated}}
+	mountAll(&forged.Spec, []corev1.Volume{{Name: "v", VolumeSource: unrelated}})
 	if _, err := s.agent("n3").Register(t.Context(), registration("n3", forged)); err != nil {
 		t.Fatal(err)
 	}

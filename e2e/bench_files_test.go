@@ -19,7 +19,7 @@ func BenchmarkConfigMapChange(b *testing.B) {
 	fetches := 0
 	for b.Loop() {
 		c := newCrowd(b, nodes, 0)
-		web := deployment("web", "hello:1.0", pods)
+		web := deployment("web", "hello:1.0", pods) + "        volumeMounts: [{name: v, mountPath: /v}]\n"
 		mount := "      volumes: [{name: v, configMap: {name: large}}]\n      containers:\n"
 		files := map[string]string{
 			"web.yaml":   strings.Replace(web, "      containers:\n", mount, 1),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 const (
@@ -59,8 +59,7 @@ func (w *worker) writeFiles(ctx context.Context, pod *corev1.Pod) error {
 		return data.resource(&corev1.Container{}, ref)
 	}
 	var errs []error
-	for i := range pod.Spec.Volumes {
-		v := &pod.Spec.Volumes[i]
+	for _, v := range object.MountedVolumes(&pod.Spec) {
 		if !files.Holds(v) || !known && v.DownwardAPI == nil {
 			continue
 		}
@@ -77,8 +76,12 @@ func (w *worker) writeFiles(ctx context.Context, pod *corev1.Pod) error {
 
 // firstOfFiles returns the name of the first volume that mountFiles writes.
 func firstOfFiles(pod *corev1.Pod) string {
-	i := slices.IndexFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return files.Holds(&v) })
-	return pod.Spec.Volumes[i].Name
+	for _, v := range object.MountedVolumes(&pod.Spec) {
+		if files.Holds(v) {
+			return v.Name
+		}
+	}
+	return ""
 }
 
 // takeFiles notes that the content of volumes may have changed: a container that could not start without it tries again

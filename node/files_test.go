@@ -228,3 +228,13 @@ func TestMountedSecretsReachOnlyTheVolume(t *testing.T) {
 		c.wantsFiles("uid-web", nil)
 	})
 }
+
+func TestAPodDoesNotWaitForAVolumeThatNoContainerMounts(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		pod := aPod("web", mountsConfigMap)
+		pod.Spec.Containers[0].VolumeMounts = nil
+		c.server.bind(pod)
+		c.settle()
+		c.wants("uid-web", "Running app#0:Ready")
+	})
+}

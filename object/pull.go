@@ -59,8 +59,8 @@ func PodImages(spec *corev1.PodSpec) []string {
 			}
 		}
 	}
-	for i := range spec.Volumes {
-		if image := spec.Volumes[i].Image; image != nil && image.PullPolicy != corev1.PullNever {
+	for _, v := range MountedVolumes(spec) {
+		if image := v.Image; image != nil && image.PullPolicy != corev1.PullNever {
 			images = append(images, image.Reference)
 		}
 	}

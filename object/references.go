@@ -137,12 +137,12 @@ func environmentReference(e *corev1.EnvFromSource) Reference {
 	return Reference{}
 }
 
-// MountedReferences yields what the volumes of a Pod refer to. A volume that names keys has a Reference for the object
-// and one for each key.
+// MountedReferences yields what the mounted volumes of a Pod refer to. A volume that names keys has a Reference for
+// the object and one for each key.
 func MountedReferences(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		for i := range spec.Volumes {
-			for r := range volumeReferences(&spec.Volumes[i]) {
+		for i, v := range MountedVolumes(spec) {
+			for r := range volumeReferences(v) {
 				r.Mounted = true
 				r.place.list, r.place.index = "volumes", i
 				if !yield(r) {

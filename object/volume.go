@@ -69,6 +69,30 @@ func SharedVolume(modes []corev1.PersistentVolumeAccessMode) bool {
 	return slices.Contains(modes, corev1.ReadWriteMany) || slices.Contains(modes, corev1.ReadOnlyMany)
 }
 
+// MountedVolumes yields the volumes of a Pod that a container mounts, with their index. As the kubelet does, nodes
+// ignore the others.
+func MountedVolumes(spec *corev1.PodSpec) iter.Seq2[int, *corev1.Volume] {
+	return func(yield func(int, *corev1.Volume) bool) {
+		for i := range spec.Volumes {
+			v := &spec.Volumes[i]
+			mounted := anyMounts(spec.Containers, v.Name) || anyMounts(spec.InitContainers, v.Name)
+			if mounted && !yield(i, v) {
+				return
+			}
+		}
+	}
+}
+
+func anyMounts(containers []corev1.Container, volume string) bool {
+	named := func(m corev1.VolumeMount) bool { return m.Name == volume }
+	for i := range containers {
+		if slices.ContainsFunc(containers[i].VolumeMounts, named) {
+			return true
+		}
+	}
+	return false
+}
+
 // Claims yields the names of a Pod's volumes that are PersistentVolumeClaims, and of these claims.
 func Claims(pod *corev1.Pod) iter.Seq2[string, string] {
 	return func(yield func(volume, claim string) bool) {

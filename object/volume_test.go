@@ -36,3 +36,17 @@ func TestAVolumeIsTiedToItsNode(t *testing.T) {
 		t.Errorf("node = %q, want n1", node)
 	}
 }
+
+func TestOnlyImagesOfMountedVolumesArePulled(t *testing.T) {
+	spec := &corev1.PodSpec{Containers: []corev1.Container{{
+		Image:        "app",
+		VolumeMounts: []corev1.VolumeMount{{Name: "mounted"}},
+	}}}
+	for _, name := range []string{"mounted", "unmounted"} {
+		source := corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: name}}
+		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: name, VolumeSource: source})
+	}
+	if diff := cmp.Diff([]string{"app", "mounted"}, object.PodImages(spec)); diff != "" {
+		t.Errorf("images (-want +got):\n%s", diff)
+	}
+}

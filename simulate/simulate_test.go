@@ -91,6 +91,7 @@ func settings(value string) string {
 func configured(name string) string {
 	text := strings.Replace(deploy(name, "web:1", 2), "default}",
 		`default, annotations: {mainstay.dev/roll-on-config-change: "true"}}`, 1)
+	text = strings.Replace(text, "name: main,", "name: main, volumeMounts: [{name: v, mountPath: /v}],", 1)
 	const volumes = "volumes: [{name: v, configMap: {name: s}}], "
 	return strings.Replace(text, "spec: {containers:", "spec: {"+volumes+"containers:", 1)
 }

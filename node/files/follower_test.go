@@ -25,6 +25,7 @@ func podOf(namespace, name string, secrets ...string) *corev1.Pod {
 		together.Sources = append(together.Sources, source)
 	}
 	p.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{Projected: together}}}
+	p.Spec.Containers = []corev1.Container{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}}
 	return p
 }
 
