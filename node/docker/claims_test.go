@@ -84,6 +84,8 @@ func TestContainersUseTheVolumesOfClaims(t *testing.T) {
 		{"read-only claim", "echo two >/v/f", readOnly, "sh: can't create /v/f: Read-only file system\n"},
 		{"subPath", "ls -A /v | wc -l; echo sub >/v/g", claim(corev1.VolumeMount{SubPath: "a/b"}), "0\n"},
 		{"seen from above", "cat /v/a/b/g", nil, "sub\n"},
+		{"new subPath, not as root", "stat -c %a /v; touch /v/f",
+			both(claim(corev1.VolumeMount{SubPath: "c"}), user(1000)), "777\n"},
 		{"size enforced", "dd if=/dev/zero of=/v/fill bs=1M count=64 2>&1 | grep -o 'No space.*'; rm /v/fill", nil,
 			"No space left on device\n"},
 		{"fsGroup", "stat -c %g:%a /v /v/f; echo more >>/v/f; cat /v/f", both(user(1000), fsGroup(2000, "Always")),

@@ -39,7 +39,7 @@ func bindSubPath(volume, sub, target string) (string, error) {
 	defer root.Close()
 	f, err := root.Open(sub)
 	if errors.Is(err, os.ErrNotExist) {
-		if err = root.MkdirAll(sub, 0o755); err == nil {
+		if err = makeSubPath(root, sub); err == nil {
 			f, err = root.Open(sub)
 		}
 	}
@@ -60,6 +60,24 @@ func bindSubPath(volume, sub, target string) (string, error) {
 		return "", fmt.Errorf("mount on %s: %w", target, err)
 	}
 	return target, nil
+}
+
+// makeSubPath creates a directory in a volume. As in Kubernetes, it gets the mode of the volume's root: whoever may
+// write to the volume may write to it, too.
+func makeSubPath(root *os.Root, sub string) error {
+	info, err := root.Stat(".")
+	if err != nil {
+		return err
+	}
+	if err := root.MkdirAll(sub, 0o755); err != nil {
+		return err
+	}
+	dir, err := root.OpenFile(sub, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Chmod(info.Mode())
 }
 
 // makeTarget creates the mount point for source: a directory for a directory, else a file.
