@@ -73,7 +73,7 @@ func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 		return "", err
 	}
 	source, err := r.mountVolume(ctx, &use.Volume, known)
-	if err != nil || use.Owned {
+	if err != nil || use.Owned || onlyReads(cfg.Pod, claim) {
 		return source, err
 	}
 	if err := setGroup(source, cfg.Pod, &use.Volume); err != nil {
@@ -81,6 +81,17 @@ func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 	}
 	use.Owned = true
 	return source, keepClaimed(file, use)
+}
+
+// onlyReads reports whether a Pod has a claim read-only. As in Kubernetes, its fsGroup then leaves the files alone.
+func onlyReads(pod *corev1.Pod, claim string) bool {
+	declared := volumes{pod: pod}
+	for volume, name := range object.Claims(pod) {
+		if name == claim && !readOnly(declared.volume(volume)) {
+			return false
+		}
+	}
+	return true
 }
 
 func readClaimed(file string) (use claimed, err error) {

@@ -92,6 +92,7 @@ func TestContainersUseTheVolumesOfClaims(t *testing.T) {
 			"2000:2777\n2000:664\none\nmore\n"},
 		{"root changes a file", "chown 0:0 /v/f", nil, ""},
 		{"fsGroup, if the root differs", "stat -c %g /v/f", fsGroup(2000, "OnRootMismatch"), "0\n"},
+		{"fsGroup, read-only claim", "stat -c %g /v/f", both(readOnly, fsGroup(3000, "Always")), "0\n"},
 		{"fsGroup, always", "stat -c %g /v/f", fsGroup(2000, "Always"), "2000\n"},
 	} {
 		changes := []changeSpec{}
