@@ -313,3 +313,14 @@ func (f *fixture) await(t *testing.T, p *corev1.Pod, line string) string {
 	}
 	return out.String()
 }
+
+// P13: docker volume prune must not give a database an empty volume.
+func TestAPrunedVolumeIsNotReplacedByAnEmptyOne(t *testing.T) {
+	v := localVolume("pruned", "16Mi", nil)
+	v.Spec.CSI.Driver = object.DockerVolumes
+	v.Annotations = map[string]string{object.MadeAnnotation: "true"}
+	_, err := newFixture(t).mountVolume(t.Context(), &v, true)
+	if err == nil || !strings.Contains(err.Error(), "not on this node") {
+		t.Errorf("error = %v, want that the data is gone", err)
+	}
+}

@@ -50,6 +50,10 @@ func (r *Runtime) engineVolume(ctx context.Context, pv *corev1.PersistentVolume)
 		return name, r.notOurs(present)
 	}
 	driver, options := driverOptions(pv)
+	if pv.Annotations[object.MadeAnnotation] == "true" && options["device"] == "" { // the engine itself had the data
+		return "", fmt.Errorf("the data of volume %s is not on this node any more: bring back the engine's volume %s, "+
+			"or delete the volume by a commit with a line Delete-Volume", pv.Name, name)
+	}
 	if object.MadeVolume(pv) && shared(driver, options) {
 		if err := r.onShare(ctx, options, func(root string) error { return makePublic(root, pv.Name) }); err != nil {
 			return "", err
