@@ -235,6 +235,21 @@ func TestSharesThatGitDeclares(t *testing.T) {
 	}
 }
 
+func TestAShareThatIsDeclaredAnewIsMountedFromItsNewPlace(t *testing.T) {
+	f := newFixture(t)
+	for _, path := range []string{"/old", "/new"} {
+		pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "share"}}
+		pv.Spec.NFS = &corev1.NFSVolumeSource{Server: "127.0.0.1", Path: path}
+		name, err := f.engineVolume(t.Context(), pv)
+		check(t, err)
+		made, err := f.inspectVolume(t.Context(), name)
+		check(t, err)
+		if got := made.Options["device"]; got != ":"+path {
+			t.Errorf("the engine mounts %s, want :%s", got, path)
+		}
+	}
+}
+
 // This engine cannot mount images. The error must say what can.
 func TestImageVolumesNeedANewEngine(t *testing.T) {
 	f := newFixture(t)

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,13 +44,16 @@ func engineName(volume string) string { return "ms_" + volume }
 // a directory of its own in it.
 func (r *Runtime) engineVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	name := engineName(pv.Name)
+	driver, options := driverOptions(pv)
+	if !object.MadeVolume(pv) { // Git can change its options, and an engine cannot change those of a volume
+		name += fmt.Sprintf("_%.6x", sha256.Sum256([]byte(options["device"]+" "+options["o"])))
+	}
 	switch present, err := r.inspectVolume(ctx, name); {
 	case err != nil:
 		return "", err
 	case present != nil:
 		return name, r.notOurs(present)
 	}
-	driver, options := driverOptions(pv)
 	if pv.Annotations[object.MadeAnnotation] == "true" && options["device"] == "" { // the engine itself had the data
 		return "", fmt.Errorf("the data of volume %s is not on this node any more: bring back the engine's volume %s, "+
 			"or delete the volume by a commit with a line Delete-Volume", pv.Name, name)
