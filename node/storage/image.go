@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mainstay-cluster/mainstay/durable"
 )
 
 const (
@@ -167,7 +169,7 @@ func growMounted(ctx context.Context, image string, size int64) error {
 func growUnmounted(ctx context.Context, dir string, size int64) error {
 	image, undo := filepath.Join(dir, imageFile), filepath.Join(dir, undoFile)
 	if exists(undo) {
-		if err := run(ctx, "e2undo", undo, image); err != nil {
+		if err := undoGrowth(ctx, image, undo); err != nil {
 			return err
 		}
 		if err := syncAndRemove(image, undo); err != nil {
@@ -184,6 +186,23 @@ func growUnmounted(ctx context.Context, dir string, size int64) error {
 		return err
 	}
 	return syncAndRemove(image, undo)
+}
+
+// undoGrowth makes an image whole after resize2fs was interrupted. e2undo refuses an undo file that has no header yet,
+// and an image whose superblock is newer than that header.
+func undoGrowth(ctx context.Context, image, undo string) error {
+	refused := run(ctx, "e2undo", undo, image)
+	if refused == nil {
+		return nil
+	}
+	if run(ctx, "e2fsck", "-f", "-n", image) == nil { // resize2fs had not begun, or was done
+		return nil
+	}
+	// With -f, e2undo would also write blocks that are damaged in the undo file. A dry run finds those.
+	if err := run(ctx, "e2undo", "-f", "-n", undo, image); err != nil {
+		return errors.Join(refused, err)
+	}
+	return run(ctx, "e2undo", "-f", undo, image)
 }
 
 // repair mends what an unclean shutdown has left, as at a machine's start.
@@ -208,7 +227,7 @@ func syncAndRemove(image, undo string) error {
 	if err := os.Remove(undo); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return nil
+	return durable.SyncDir(filepath.Dir(undo)) // it must not come back after a crash, when the image has newer data
 }
 
 // lengthen makes the file of an image at least as long as size.

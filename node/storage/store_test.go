@@ -150,6 +150,30 @@ func TestInterruptedGrowthIsUndoneFirst(t *testing.T) {
 	}
 }
 
+// e2undo refuses the undo file of a resize2fs that was killed at its start, or while it wrote the superblock.
+func TestGrowthGoesOnThoughItsUndoFileIsRefused(t *testing.T) {
+	for name, interrupt := range map[string]func(t *testing.T, image, undo string){
+		"the undo file is empty": func(t *testing.T, _, undo string) { check(t, os.WriteFile(undo, nil, imageMode)) },
+		"the superblock is half written": func(t *testing.T, image, undo string) {
+			check(t, exec.Command("resize2fs", "-f", "-z", undo, image).Run())
+			f, err := os.OpenFile(image, os.O_WRONLY, 0)
+			check(t, err)
+			_, err = f.WriteAt(make([]byte, 4), 1024) // the number of inodes
+			check(t, errors.Join(err, f.Close()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStore(t)
+			write(t, mount(t, s, volumeOf("data", "16Mi", "")), "f", "kept")
+			check(t, s.Release(t.Context()))
+			image := filepath.Join(s.dir, "data", imageFile)
+			check(t, os.Truncate(image, 64<<20))
+			interrupt(t, image, filepath.Join(s.dir, "data", undoFile))
+			wantFile(t, mount(t, s, volumeOf("data", "64Mi", "")), "f", "kept")
+		})
+	}
+}
+
 // Two loop devices of one file, each with a mounted file system, would destroy the data.
 func TestImageInUseIsNeverAttachedTwice(t *testing.T) {
 	s := newStore(t)
