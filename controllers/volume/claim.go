@@ -99,7 +99,7 @@ func remove(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	volume := volumes.Bound(tx, claim)
 	if claim.Annotations[object.EphemeralAnnotation] == "true" && len(volumes.Users(tx, key)) == 0 &&
 		volume != nil && volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
-		volumes.Expire(tx, key, object.Ephemeral, now)
+		volumes.Expire(tx, volume, object.Ephemeral, now)
 	}
 	volumes.RemoveClaim(tx, claim, now)
 }

@@ -263,6 +263,14 @@ func TestWhatBecomesOfAClaim(t *testing.T) {
 			want:   "Bound disk 2Gi",
 		},
 		"gets its old volume back": {volume: []changeVolume{unseen}, want: "Bound disk 2Gi"},
+		"is ephemeral, and gets the volume of its running Pod back": {
+			claim: []changeClaim{func(c *corev1.PersistentVolumeClaim) {
+				c.Annotations = map[string]string{object.EphemeralAnnotation: "true"}
+			}},
+			volume: []changeVolume{unseen},
+			others: []object.Object{user()},
+			want:   "Bound disk 2Gi",
+		},
 		"has lost its volume":      {claim: []changeClaim{having("disk")}, want: "Lost disk"},
 		"is being deleted":         {claim: []changeClaim{going}, want: "gone"},
 		"is being deleted, in use": {claim: []changeClaim{going}, others: []object.Object{user()}, want: "Pending"},

@@ -437,13 +437,30 @@ func TestARestoredSnapshotDeletesNoData(t *testing.T) {
 	}
 }
 
-// The data of an ephemeral volume goes with its Pod, and only with it.
-func TestEphemeralDataGoesWithItsPod(t *testing.T) {
-	const pod = `{apiVersion: v1, kind: Pod, metadata: {name: job, namespace: shop}, spec: {
+// job has an ephemeral volume, whose claim is called job-tmp.
+const job = `{apiVersion: v1, kind: Pod, metadata: {name: job, namespace: shop}, spec: {
   containers: [{name: main, image: 'job:1'}], volumes: [{name: tmp, ephemeral: {volumeClaimTemplate: {spec: {
   accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]}}`
+
+// P13: an ephemeral volume neither gets nor deletes what an earlier claim of the same name has left.
+func TestAnEphemeralVolumeLeavesReleasedDataAlone(t *testing.T) {
+	const lasting = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: job-tmp, namespace: shop},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
 	e := newEstate(t, "n1")
-	e.commit(anchor, shop, pod)
+	e.commit(anchor, shop, lasting, strings.Replace(database, "claimName: data", "claimName: job-tmp", 1))
+	before := e.volumeOf("job-tmp")
+	e.commit(anchor, shop)
+	e.commit(anchor, shop, job)
+	e.commit(anchor, shop)
+	if got := e.data(); !slices.Equal(got, []string{before.Name}) {
+		t.Errorf("data %v, want %s", got, before.Name)
+	}
+}
+
+// The data of an ephemeral volume goes with its Pod, and only with it.
+func TestEphemeralDataGoesWithItsPod(t *testing.T) {
+	e := newEstate(t, "n1")
+	e.commit(anchor, shop, job)
 	if volume := e.volumeOf("job-tmp"); volume == nil || len(e.data()) != 1 {
 		t.Fatalf("volume %v, data %v", volume, e.data())
 	}

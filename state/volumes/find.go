@@ -55,7 +55,7 @@ func Own(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persistent
 	}
 	var newest *corev1.PersistentVolume
 	for volume := range state.ListBy(r, tables.VolumesByClaim, state.KeyOf(claim).String()) {
-		if doomed(volume) || !sameKind(claim, volume) {
+		if doomed(volume) || !sameKind(claim, volume) || !inherits(r, claim, volume) {
 			continue
 		}
 		if newest == nil || newest.CreationTimestamp.Before(&volume.CreationTimestamp) {
@@ -63,6 +63,15 @@ func Own(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persistent
 		}
 	}
 	return newest
+}
+
+// inherits reports whether a claim may get a volume because it has the name of the volume's last claim. The claim of an
+// ephemeral volume would take the data with it. So it only gets back what its Pod used before the cluster was rebuilt.
+func inherits(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
+	if claim.Annotations[object.EphemeralAnnotation] != "true" || !object.MadeVolume(volume) {
+		return true
+	}
+	return volume.Spec.ClaimRef.UID == "" && len(Users(r, state.KeyOf(claim))) > 0
 }
 
 // mayTake reports whether a claim can have the volume that it names: one that is free, or that a claim of its namespace

@@ -51,7 +51,11 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	if claim, exists := state.Get[*corev1.PersistentVolumeClaim](tx, key); exists {
 		RemoveClaim(tx, claim, now)
 	}
-	return Expire(tx, key, object.Ordered, now)
+	found := false
+	for _, volume := range slices.Collect(state.ListBy(tx, tables.VolumesByClaim, key.String())) {
+		found = Expire(tx, volume, object.Ordered, now) || found
+	}
+	return found
 }
 
 // Recall withdraws all orders of DeleteData since a time, as far as the data still exists: the commits that gave them
@@ -88,22 +92,17 @@ func Ownerless(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	return len(claim.OwnerReferences) > 0
 }
 
-// Expire has the data of a claim deleted once the claim is gone. A new claim of its name, as a StatefulSet makes it,
-// gets another volume. why is a value of object.UnwantedAnnotation. Expire returns false if there is no data.
-func Expire(tx *state.Txn, claim state.Key, why string, now time.Time) bool {
-	var expired []*corev1.PersistentVolume
-	for volume := range state.ListBy(tx, tables.VolumesByClaim, claim.String()) {
-		if object.MadeVolume(volume) && !goes(volume) {
-			expired = append(expired, volume)
-		}
+// Expire has the data of a volume deleted once its claim is gone. A new claim of that name, as a StatefulSet makes it,
+// gets another volume. why is a value of object.UnwantedAnnotation. Expire returns false if there is no data to delete.
+func Expire(tx *state.Txn, volume *corev1.PersistentVolume, why string, now time.Time) bool {
+	if !object.MadeVolume(volume) || goes(volume) {
+		return false
 	}
-	for _, volume := range expired {
-		changed := volume.DeepCopy()
-		SetKeptUntil(changed, now)
-		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.UnwantedAnnotation, why)
-		tx.Update(changed)
-	}
-	return len(expired) > 0
+	changed := volume.DeepCopy()
+	SetKeptUntil(changed, now)
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.UnwantedAnnotation, why)
+	tx.Update(changed)
+	return true
 }
 
 // Unclaim makes a volume from an old snapshot look for its claim by name, as if a node had just reported it. A claim
