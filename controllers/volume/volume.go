@@ -114,13 +114,15 @@ func isFor(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.Persis
 func release(tx *state.Txn, volume *corev1.PersistentVolume, lost bool, now time.Time) time.Duration {
 	until, decided := volumes.KeptUntil(volume)
 	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
-	if !object.MadeVolume(volume) || retained && !decided {
+	// If this store has never seen the claim, as after a rebuild, nothing says that anybody has removed it.
+	unseen := volume.Spec.ClaimRef.UID == ""
+	if !object.MadeVolume(volume) || (retained || unseen) && !decided {
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
 		return 0
 	}
 	changed := volume.DeepCopy()
 	if !decided {
-		until = now.Add(keepFor(tx, volume))
+		until = now.Add(keepFor(tx))
 		volumes.SetKeptUntil(changed, until)
 	}
 	left := until.Sub(now)
@@ -170,16 +172,11 @@ func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	return false
 }
 
-// keepFor returns how long the data of a released volume is kept: as long as the repository says. If this store has
-// never seen the volume's claim, as after a rebuild, nobody has removed it, and it may only be late. So a short time in
-// the repository does not count then.
-func keepFor(r state.Reader, volume *corev1.PersistentVolume) time.Duration {
+// keepFor returns how long the data of a released volume is kept: as long as the repository says.
+func keepFor(r state.Reader) time.Duration {
 	keep := object.KeepVolumes
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.KeepVolumes != nil {
 		keep = cluster.Spec.KeepVolumes.Duration
-	}
-	if volume.Spec.ClaimRef.UID == "" {
-		return max(keep, object.KeepVolumes)
 	}
 	return max(keep, leastKept)
 }

@@ -138,7 +138,7 @@ func TestWhatBecomesOfAVolume(t *testing.T) {
 			want:   "Released 0s erase",
 		},
 		"its claim is gone":        {want: "Released 48h0m0s"},
-		"its claim was never seen": {volume: []changeVolume{unseen}, want: "Released 720h0m0s"},
+		"its claim was never seen": {volume: []changeVolume{unseen}, want: "Released"},
 		"kept a little longer":     {volume: []changeVolume{keptFor(time.Hour)}, want: "Released 1h0m0s"},
 		"its time is over":         {volume: []changeVolume{keptFor(0)}, want: "Released 0s erase"},
 		"a Pod may still use it":   {[]changeVolume{keptFor(0)}, []object.Object{user()}, "Released 0s"},

@@ -106,7 +106,7 @@ func Expire(tx *state.Txn, volume *corev1.PersistentVolume, why string, now time
 }
 
 // Unclaim makes a volume from an old snapshot look for its claim by name, as if a node had just reported it. A claim
-// may have come back since, so the time until which the volume is kept begins anew, and no order to delete it counts.
+// may have come back since, so neither the time until which the volume was kept counts, nor an order to delete it.
 func Unclaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 	free := volume.DeepCopy()
 	for _, order := range []string{object.KeptUntilAnnotation, object.UnwantedAnnotation, object.EraseAnnotation} {
