@@ -151,7 +151,8 @@ func mayReturn(r state.Reader, volume *corev1.PersistentVolume) bool {
 }
 
 // isAwaited reports whether a StatefulSet will make the volume's claim again. It makes the claims of each Pod just
-// before it starts the Pod, often one after the other, so that may take longer than the data is kept.
+// before it starts the Pod, often one after the other, so that may take longer than the data is kept. Unless
+// scaling down deletes its claims, it also counts on the data of Pods that it does not want now.
 func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	claim := volume.Spec.ClaimRef
 	prefix, ordinal, ok := object.SplitOrdinal(claim.Name)
@@ -160,7 +161,9 @@ func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	}
 	for set := range state.List[*appsv1.StatefulSet](r, claim.Namespace) {
 		place := ordinal - object.FirstOrdinal(set)
-		if place < 0 || place >= int(ptr.Deref(set.Spec.Replicas, 1)) {
+		surplus := place < 0 || place >= int(ptr.Deref(set.Spec.Replicas, 1))
+		policy := set.Spec.PersistentVolumeClaimRetentionPolicy
+		if surplus && policy != nil && policy.WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
 			continue
 		}
 		for i := range set.Spec.VolumeClaimTemplates {

@@ -207,6 +207,9 @@ func TestDataStaysUntilItsStatefulSetHasStartedThePod(t *testing.T) {
 	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
 	set.Spec.Replicas = ptr.To[int32](3)
 	set.Spec.VolumeClaimTemplates = []corev1.PersistentVolumeClaim{{ObjectMeta: metav1.ObjectMeta{Name: "data"}}}
+	set.Spec.PersistentVolumeClaimRetentionPolicy = &appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{
+		WhenScaled: appsv1.DeletePersistentVolumeClaimRetentionPolicyType,
+	}
 	for claim, kept := range map[string]bool{"data-db-2": true, "data-db-3": false, "logs-db-2": false} {
 		ofClaim := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef.Name = claim }
 		s := newStore(t, aVolume(keptFor(0), ofClaim), set)

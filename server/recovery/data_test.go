@@ -256,6 +256,22 @@ func TestDataOutlivesWhatDeclaredIt(t *testing.T) {
 	}
 }
 
+// P13: a StatefulSet that comes back makes no claims for the Pods that it had scaled down.
+func TestARevertKeepsTheDataOfAStatefulSetThatIsScaledDown(t *testing.T) {
+	paused := queue + "\n  replicas: 0"
+	e := newEstate(t, "n1")
+	e.commit(anchor, shop, queue)
+	before := e.volumeOf("data-queue-0")
+	e.commit(anchor, shop, paused)
+	e.commit(anchor, shop)
+	e.commit(anchor, shop, paused)
+	e.now = e.now.Add(2 * object.KeepVolumes)
+	e.settle()
+	if got := e.data(); !slices.Equal(got, []string{before.Name}) {
+		t.Errorf("data %v, want %s", got, before.Name)
+	}
+}
+
 func TestReleasedDataIsDeletedWhenItsTimeIsOver(t *testing.T) {
 	e := newEstate(t, "n1")
 	settings := `{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}, spec: {keepVolumes: 48h}}`
