@@ -93,7 +93,7 @@ func takenIn(reported *corev1.PersistentVolume, node string) *corev1.PersistentV
 // machine has another name now.
 func moved(r state.Reader, volume *corev1.PersistentVolume, node string) bool {
 	before := object.VolumeNode(volume)
-	if before == "" || before == node {
+	if before == "" || before == node || !object.MadeVolume(volume) {
 		return false
 	}
 	_, exists := state.Get[*corev1.Node](r, state.Key{Name: before})

@@ -74,3 +74,14 @@ func TestStatusTellsWhichVolumesNeedAttention(t *testing.T) {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
 	}
 }
+
+func TestStatusTellsWhereADeclaredVolumeIs(t *testing.T) {
+	v := volumeFor("a", "", corev1.VolumeBound, "")
+	host := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: "In", Values: []string{"n1"}}
+	v.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
+		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{host}}},
+	}}
+	if got := volumeSummary([]*corev1.PersistentVolume{v}, nil, nil).places(); got != "1 on n1" {
+		t.Errorf("got %q, want 1 on n1", got)
+	}
+}

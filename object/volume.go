@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -128,8 +129,15 @@ func VolumeNode(volume *corev1.PersistentVolume) string {
 	if affinity == nil || affinity.Required == nil || len(affinity.Required.NodeSelectorTerms) != 1 {
 		return ""
 	}
-	for _, r := range affinity.Required.NodeSelectorTerms[0].MatchFields {
-		if r.Key == nodeNameField && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
+	term := &affinity.Required.NodeSelectorTerms[0]
+	// Declared volumes name their node by the label, which is always the node's name.
+	return cmp.Or(onlyValue(term.MatchFields, nodeNameField), onlyValue(term.MatchExpressions, corev1.LabelHostname))
+}
+
+// onlyValue returns the one value that requirements allow for a key, "" if they name none or several.
+func onlyValue(requirements []corev1.NodeSelectorRequirement, key string) string {
+	for _, r := range requirements {
+		if r.Key == key && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
 			return r.Values[0]
 		}
 	}

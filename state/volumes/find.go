@@ -167,7 +167,7 @@ func Reaches(volume *corev1.PersistentVolume, node *corev1.Node) bool {
 	if affinity == nil || affinity.Required == nil {
 		return true
 	}
-	if only := object.VolumeNode(volume); only != "" {
+	if only := object.VolumeNode(volume); only != "" && object.MadeVolume(volume) {
 		return only == node.Name
 	}
 	selector, err := nodeaffinity.NewNodeSelector(affinity.Required)
