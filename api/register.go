@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (
@@ -168,18 +169,18 @@ func writeRegistration(tx *state.Txn, req link.Registration) (link.Registered, e
 	}
 	out.PodCIDR = node.Spec.PodCIDR
 	takeInVolumes(tx, name, req.Volumes)
-	switch {
-	case !known:
+	if known {
+		tx.Update(node)
+		tx.SetStatus(node)
+	} else {
 		tx.Create(node)
-		out.Adopted = adopt(tx, cluster, node, req)
-		return out, nil
-	case !object.Joined(before): // declared in Git before it joined
-		out.Adopted = adopt(tx, cluster, node, req)
-	default:
-		updatePods(tx, req, before, node)
 	}
-	tx.Update(node)
-	tx.SetStatus(node)
+	if known && object.Joined(before) { // Git may declare a node before it joins
+		updatePods(tx, req, before, node)
+		return out, nil
+	}
+	out.Adopted = adopt(tx, cluster, node, req)
+	volumes.RestoreBindings(tx, name, req.Volumes)
 	return out, nil
 }
 

@@ -26,10 +26,16 @@ type Commit struct {
 // Apply writes the whole plan to tx. If an object that it writes has changed since the plan was computed, the
 // transaction conflicts, and the caller must compute the plan again.
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
+	newVolumes := false
 	for i := range p.Changes {
 		change := &p.Changes[i]
 		change.writeObject(tx, now)
 		change.writeSource(tx, commit)
+		_, isVolume := change.After.(*corev1.PersistentVolume)
+		newVolumes = newVolumes || isVolume && change.Action == Create
+	}
+	if newVolumes {
+		volumes.Reserve(tx)
 	}
 }
 

@@ -101,15 +101,11 @@ func (v *View) findVolume(c *claimed) (blocked string) {
 	case volumes.Immediate(class) && !c.isNew:
 		return "pod has unbound immediate PersistentVolumeClaims"
 	}
-	c.free = volumes.Free(v.current, c.claim)
-	awaited := volumes.Awaited(v.current)
-	if len(awaited) > 0 && slices.ContainsFunc(c.free, roams) {
-		c.free, c.awaited = slices.DeleteFunc(c.free, roams), awaited
-	}
-	if !volumes.Makes(class) || c.claim.Spec.Selector != nil {
+	if c.awaited = volumes.Awaited(v.current); len(c.awaited) > 0 {
 		return ""
 	}
-	if c.awaited = awaited; len(awaited) == 0 {
+	c.free = volumes.Free(v.current, c.claim)
+	if volumes.Makes(class) && c.claim.Spec.Selector == nil {
 		c.makes = class
 	}
 	return ""

@@ -37,11 +37,8 @@ func claims() engine.Controller {
 		}),
 		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 			for volume, claim := range object.Claims(pod) {
-				key := state.Key{Namespace: pod.Namespace, Name: claim}
-				stored, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
-				usedUnbound := ok && stored.Spec.VolumeName == "" && volumes.Using(pod)
-				if usedUnbound || object.PodFinished(pod) || volumes.Ephemeral(pod, volume) != nil {
-					add(key)
+				if object.PodFinished(pod) || volumes.Ephemeral(pod, volume) != nil {
+					add(state.Key{Namespace: pod.Namespace, Name: claim})
 				}
 			}
 		}),
@@ -117,35 +114,15 @@ func bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 		markLost(tx, claim) // the volume that it names is missing
 		return
 	}
-	if used := mayBeInUse(tx, claim); len(used) > 0 {
-		// Between equals, a guess could give the Pod's next container the data of another claim.
-		if len(used) == 1 || used[0].Spec.Capacity.Storage().Cmp(*used[1].Spec.Capacity.Storage()) < 0 {
-			volumes.Bind(tx, claim, used[0], now)
-		}
-		return
-	}
 	class, _, ok := volumes.ClassOf(tx, claim)
-	if !ok || !volumes.Immediate(class) {
+	if !ok || !volumes.Immediate(class) || len(volumes.Awaited(tx)) > 0 {
 		return
 	}
 	if free := volumes.Free(tx, claim); len(free) > 0 {
 		volumes.Bind(tx, claim, free[0], now)
-	} else if volumes.Makes(class) && claim.Spec.Selector == nil && len(volumes.Awaited(tx)) == 0 {
+	} else if volumes.Makes(class) && claim.Spec.Selector == nil {
 		volumes.Make(tx, claim, "", now)
 	}
-}
-
-// mayBeInUse returns the declared volumes that a running Pod may be using for an unbound claim, the smallest first. A
-// rebuilt cluster has such Pods.
-func mayBeInUse(r state.Reader, claim *corev1.PersistentVolumeClaim) []*corev1.PersistentVolume {
-	for _, pod := range volumes.Users(r, state.KeyOf(claim)) {
-		node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName})
-		if ok && pod.Status.Phase != corev1.PodPending {
-			elsewhere := func(v *corev1.PersistentVolume) bool { return !volumes.Reaches(v, node) }
-			return slices.DeleteFunc(volumes.Free(r, claim), elsewhere)
-		}
-	}
-	return nil
 }
 
 // markLost gives a claim that was Bound the phase Lost. It is bound again if the volume comes back.

@@ -201,39 +201,3 @@ func TestNoClaimGetsAnEmptyVolumeWhileANodeMayBringItsData(t *testing.T) {
 		}
 	})
 }
-
-// Nodes do not tell a rebuilt cluster which declared volumes their Pods use. Another claim must not get one of them.
-func TestTheClaimOfARunningPodGetsTheDeclaredVolumeOnItsNode(t *testing.T) {
-	for name, tc := range map[string]struct {
-		mode  storagev1.VolumeBindingMode
-		other string // the node of a second volume of the same size
-		want  string
-	}{
-		"bound at once":        {storagev1.VolumeBindingImmediate, "n2", "Bound disk 2Gi"},
-		"bound with its Pod":   {storagev1.VolumeBindingWaitForFirstConsumer, "n2", "Bound disk 2Gi"},
-		"either could be used": {storagev1.VolumeBindingImmediate, "n1", "Pending"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				class := aClass("disks", object.NoProvisioner)
-				class.VolumeBindingMode = &tc.mode
-				free := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef, v.Spec.StorageClassName = nil, "disks" }
-				other := aVolume(declared, free)
-				other.Name, other.Spec.NodeAffinity = "another", object.OnNode(tc.other)
-				claim := aClaim(func(c *corev1.PersistentVolumeClaim) { c.Spec.StorageClassName = &class.Name })
-				s := newStore(t, class, claim, other, aVolume(declared, free))
-				if tc.mode == storagev1.VolumeBindingImmediate {
-					statetest.Put(t, s, user())
-					run(t, s)
-				} else { // the node comes back late
-					run(t, s)
-					statetest.Put(t, s, user())
-					synctest.Wait()
-				}
-				if got := describe(s.View(), state.KeyOf(claim)); got != tc.want {
-					t.Errorf("got %q, want %q", got, tc.want)
-				}
-			})
-		})
-	}
-}

@@ -69,7 +69,7 @@ func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 		return "", fmt.Errorf("error processing PVC %s/%s: PVC is not bound", cfg.Pod.Namespace, claim)
 	}
 	defer r.volumeLocks.lock(use.Volume.Name)()
-	if err := keepClaimed(file, use); err != nil {
+	if err := errors.Join(keepClaimed(file, use), r.keepBinding(&use.Volume)); err != nil {
 		return "", err
 	}
 	source, err := r.mountVolume(ctx, &use.Volume, known)
@@ -155,7 +155,8 @@ func setGroup(dir string, pod *corev1.Pod, pv *corev1.PersistentVolume) error {
 func (r *Runtime) Volumes(ctx context.Context) ([]corev1.PersistentVolume, error) {
 	local, err := r.volumes.List()
 	others, engineErr := r.engineVolumes(ctx)
-	return append(local, others...), errors.Join(err, engineErr)
+	declared, bindingsErr := r.bindings()
+	return slices.Concat(local, others, declared), errors.Join(err, engineErr, bindingsErr)
 }
 
 // GrowVolume implements runtime.Runtime.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -135,6 +136,7 @@ func TestVolumesThatGitDeclares(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "static-" + name}}
 			v.Spec.PersistentVolumeSource = tc.source
+			v.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: name}
 			if tc.mode != "" {
 				v.Spec.VolumeMode = &tc.mode
 			}
@@ -142,6 +144,13 @@ func TestVolumesThatGitDeclares(t *testing.T) {
 			if tc.want == "" {
 				if got := f.say(t, name, "cat /v/f"); got != "from the host" {
 					t.Errorf("got %q", got)
+				}
+				listed, err := f.Volumes(t.Context())
+				check(t, err)
+				if !slices.ContainsFunc(listed, func(l corev1.PersistentVolume) bool {
+					return l.Name == v.Name && *l.Spec.ClaimRef == *v.Spec.ClaimRef
+				}) {
+					t.Errorf("the node does not remember the volume's claim: %v", listed)
 				}
 				return
 			}

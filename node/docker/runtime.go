@@ -222,7 +222,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := []error{r.removeRouters(ctx, labelRouter)}
+	errs := []error{r.removeRouters(ctx, labelRouter), os.RemoveAll(filepath.Join(r.config.DataDir, bindingsDir))}
 	for _, p := range pods {
 		errs = append(errs, r.RemovePod(ctx, p.Pod.UID))
 	}

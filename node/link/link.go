@@ -39,7 +39,7 @@ type Registration struct {
 	// yet.
 	Pods []corev1.Pod `json:"pods"`
 	// Volumes are all volumes whose data is on the node, as a server once gave them to it. The server takes in those
-	// that it does not know.
+	// that it does not know. Of volumes that Git declares, it takes only which claim had them.
 	Volumes []corev1.PersistentVolume `json:"volumes,omitempty"`
 }
 

@@ -12,7 +12,8 @@ import (
 // Volumes is the part of a Runtime that keeps volumes which outlive Pods. StartContainer makes them. Only EraseVolume
 // ever deletes their data: not the removal of a Pod, nor a volume that no server mentions.
 type Volumes interface {
-	// Volumes lists the volumes whose data is on this node, with their present capacity. If some
+	// Volumes lists the volumes whose data is on this node, with their present capacity. Of those that Git
+	// declares, it lists each that was ever mounted here, with at least its claim and when that was bound. If some
 	// cannot be read, it returns the others and an error.
 	Volumes(ctx context.Context) ([]corev1.PersistentVolume, error)
 

@@ -143,7 +143,7 @@ func Erased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 }
 
 // Awaited returns the nodes of a rebuilt cluster that have not come back, and may have the data of any claim. Before
-// they have, or are removed, no claim may get an empty volume.
+// they have, or are removed, no claim may get a new or free volume.
 func Awaited(r state.Reader) (nodes []string) {
 	cluster := tables.Cluster(r)
 	if cluster == nil {

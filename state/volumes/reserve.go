@@ -1,0 +1,93 @@
+package volumes
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// bindingsAnnotation of a Node lists the bindings that it has reported, until their volumes are declared. Nodes may
+// return to a rebuilt cluster before its first commit is in force.
+const bindingsAnnotation = "mainstay.dev/bindings"
+
+// binding says which claim had a declared volume. Git does not know that, so nodes remember it.
+type binding struct {
+	Volume    string    `json:"volume"`
+	Namespace string    `json:"namespace"`
+	Claim     string    `json:"claim"`
+	Since     time.Time `json:"since"`
+}
+
+// RestoreBindings reserves the declared volumes that a returning node reports for the claims that had them.
+func RestoreBindings(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
+	var bindings []binding
+	for i := range reported {
+		volume := &reported[i]
+		if claim := volume.Spec.ClaimRef; claim != nil && !object.MadeVolume(volume) {
+			bindings = append(bindings, binding{
+				Volume:    volume.Name,
+				Namespace: claim.Namespace,
+				Claim:     claim.Name,
+				Since:     ptr.Deref(volume.Status.LastPhaseTransitionTime, metav1.Time{}).UTC(),
+			})
+		}
+	}
+	if stored, ok := state.Get[*corev1.Node](tx, state.Key{Name: node}); ok && len(bindings) > 0 {
+		setBindings(tx, stored, bindings)
+		Reserve(tx)
+	}
+}
+
+// Reserve applies the bindings whose volumes exist by now. If nodes disagree, the newest binding wins. Call it in the
+// transaction that declares volumes, so that no other claim can take them first.
+func Reserve(tx *state.Txn) {
+	due := takeBindings(tx)
+	slices.SortStableFunc(due, func(a, b binding) int { return b.Since.Compare(a.Since) })
+	for _, b := range due {
+		volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: b.Volume})
+		if volume.Spec.ClaimRef != nil {
+			continue
+		}
+		claim := metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Claim}
+		reserved := volume.DeepCopy()
+		reserved.Spec.ClaimRef = referTo(&corev1.PersistentVolumeClaim{ObjectMeta: claim})
+		tx.Update(reserved)
+	}
+}
+
+// takeBindings removes the bindings of existing volumes from all nodes, and returns them.
+func takeBindings(tx *state.Txn) (due []binding) {
+	for _, node := range slices.Collect(state.List[*corev1.Node](tx, "")) {
+		var all, later []binding
+		if json.Unmarshal([]byte(node.Annotations[bindingsAnnotation]), &all) != nil {
+			continue // it has none
+		}
+		for _, b := range all {
+			if _, exists := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: b.Volume}); exists {
+				due = append(due, b)
+			} else {
+				later = append(later, b)
+			}
+		}
+		if len(later) < len(all) {
+			setBindings(tx, node, later)
+		}
+	}
+	return due
+}
+
+func setBindings(tx *state.Txn, node *corev1.Node, bindings []binding) {
+	changed := node.DeepCopy()
+	delete(changed.Annotations, bindingsAnnotation)
+	if text, err := json.Marshal(bindings); err == nil && len(bindings) > 0 {
+		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, bindingsAnnotation, string(text))
+	}
+	tx.Update(changed)
+}
