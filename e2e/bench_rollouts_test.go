@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -11,7 +12,7 @@ func BenchmarkRollouts(b *testing.B) {
 	const host = "web.example.com"
 	f := newFleet(b, 2, map[string]string{
 		"mainstay.yaml": aCluster,
-		"web.yaml":      deployment("web", "hello:1.0", 2),
+		"web.yaml":      surging("hello:1.0"),
 		"outside.yaml":  published("web", host),
 	})
 	client := f.nodes[0].ask(b, host)
@@ -19,9 +20,15 @@ func BenchmarkRollouts(b *testing.B) {
 	for b.Loop() {
 		rollouts++
 		image := fmt.Sprintf("hello:%d.0", 1+rollouts%2)
-		f.converge(b, f.commit(b, image, map[string]string{"web.yaml": deployment("web", image, 2)}))
+		f.converge(b, f.commit(b, image, map[string]string{"web.yaml": surging(image)}))
 	}
 	client.check(b)
 	b.ReportMetric(float64(client.answered.Load()), "requests")
 	b.ReportMetric(float64(len(client.failed)), "failed")
+}
+
+// surging returns a Deployment that replaces both of its Pods at once.
+func surging(image string) string {
+	const strategy = "\nspec:\n  strategy: {rollingUpdate: {maxSurge: 2, maxUnavailable: 0}}\n"
+	return strings.Replace(deployment("web", image, 2), "\nspec:\n", strategy, 1)
 }
