@@ -34,7 +34,7 @@ func hook(ctx context.Context, rt runtime.Runtime, h *corev1.LifecycleHandler, t
 		return callHook(ctx, h.HTTPGet, t)
 	}
 	if h.Sleep == nil {
-		return check(ctx, rt, corev1.ProbeHandler{TCPSocket: h.TCPSocket}, t)
+		return check(ctx, corev1.ProbeHandler{TCPSocket: h.TCPSocket}, t)
 	}
 	if !pause(ctx, time.Duration(h.Sleep.Seconds)*time.Second) {
 		return context.Cause(ctx)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,9 @@ const (
 	// answerTimeout is how long to wait for the engine's answer after a command has timed out. If it answers, the
 	// command hangs; if not, the engine does.
 	answerTimeout = 2 * time.Second
+	// execStart is how long an engine may take to start a probe's command. As with containerd in Kubernetes, that is
+	// not part of the probe's timeout.
+	execStart = 30 * time.Second
 )
 
 // target is the attempt that a probe or a hook is about.
@@ -31,11 +35,9 @@ type target struct {
 	IP        string // of the Pod
 }
 
-// check runs a probe's handler once. It returns nil for success; a check that ctx cuts short has failed.
-func check(ctx context.Context, rt runtime.Runtime, h corev1.ProbeHandler, t target) error {
+// check runs a handler that uses the network, once. It returns nil for success; a check that ctx cuts short has failed.
+func check(ctx context.Context, h corev1.ProbeHandler, t target) error {
 	switch {
-	case h.Exec != nil:
-		return checkExec(ctx, rt, func() (int, []byte, error) { return rt.Probe(ctx, t.ID, h.Exec.Command) })
 	case h.HTTPGet != nil:
 		return checkHTTP(ctx, h.HTTPGet, t)
 	case h.TCPSocket != nil:
@@ -66,8 +68,9 @@ type doubtful struct{ error }
 func checkExec(ctx context.Context, rt runtime.Runtime, run func() (int, []byte, error)) error {
 	code, output, err := run()
 	if err != nil {
-		if ctx.Err() != nil && answers(ctx, rt) {
-			return context.Cause(ctx) // the engine answers, so the command hangs
+		late := ctx.Err() != nil || errors.Is(err, runtime.ErrProbeTimeout)
+		if late && answers(ctx, rt) {
+			return cmp.Or(context.Cause(ctx), err) // the engine answers, so the command hangs
 		}
 		return undecided{err}
 	}

@@ -21,7 +21,7 @@ func probeGRPC(t *testing.T, addr, service string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	h := corev1.ProbeHandler{GRPC: &corev1.GRPCAction{Port: int32(portOf(t, addr)), Service: ptr.To(service)}}
-	return check(ctx, nil, h, local(&corev1.Container{}))
+	return check(ctx, h, local(&corev1.Container{}))
 }
 
 // grpcServer starts a server with gRPC's own library and returns its address.
@@ -106,7 +106,7 @@ func TestGRPCProbeOfASilentServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	h := corev1.ProbeHandler{GRPC: &corev1.GRPCAction{Port: int32(portOf(t, l.Addr().String()))}}
-	if err := check(ctx, nil, h, local(&corev1.Container{})); err == nil || ctx.Err() == nil {
+	if err := check(ctx, h, local(&corev1.Container{})); err == nil || ctx.Err() == nil {
 		t.Errorf("err = %v after %v", err, ctx.Err())
 	}
 }

@@ -95,7 +95,7 @@ func TestHTTPProbe(t *testing.T) {
 			c := &corev1.Container{Name: "app", Ports: []corev1.ContainerPort{web}}
 			ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(tc.timeout, time.Minute))
 			defer cancel()
-			err = check(ctx, nil, corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
+			err = check(ctx, corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
 				Path:        tc.path,
 				Port:        intstr.FromString("web"),
 				Scheme:      cmp.Or(tc.scheme, corev1.URISchemeHTTP),
@@ -125,7 +125,7 @@ func TestRequestsLookLikeTheKubelets(t *testing.T) {
 	overTLS := at
 	overTLS.Scheme = corev1.URISchemeHTTPS
 	probe := func(a corev1.HTTPGetAction) error {
-		return check(t.Context(), nil, corev1.ProbeHandler{HTTPGet: &a}, local(&corev1.Container{Name: "app"}))
+		return check(t.Context(), corev1.ProbeHandler{HTTPGet: &a}, local(&corev1.Container{Name: "app"}))
 	}
 	callHook := func(a corev1.HTTPGetAction) error {
 		return hook(t.Context(), nil, &corev1.LifecycleHandler{HTTPGet: &a}, local(&corev1.Container{Name: "app"}))
@@ -184,15 +184,15 @@ func TestTCPProbe(t *testing.T) {
 	n := portOf(t, l.Addr().String())
 	probe := corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt(n)}}
 	c := &corev1.Container{Name: "app"}
-	if err := check(context.Background(), nil, probe, local(c)); err != nil {
+	if err := check(context.Background(), probe, local(c)); err != nil {
 		t.Errorf("open port: %v", err)
 	}
 	l.Close()
-	if err := check(context.Background(), nil, probe, local(c)); err == nil {
+	if err := check(context.Background(), probe, local(c)); err == nil {
 		t.Error("closed port: want an error")
 	}
 	probe.TCPSocket.Port = intstr.FromString("web")
-	err = check(context.Background(), nil, probe, local(c))
+	err = check(context.Background(), probe, local(c))
 	if err == nil || !strings.Contains(err.Error(), "has no port web") {
 		t.Errorf("unknown port: err = %v", err)
 	}
@@ -208,7 +208,8 @@ func testExecProbe(t *testing.T) {
 	try := func(command string) error {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
-		return check(ctx, engine, execOf(command), at)
+		p := prober{rt: engine, execs: make(chan struct{}, 1), target: at}
+		return p.check(ctx, &corev1.Probe{ProbeHandler: execOf(command)})
 	}
 	if err := try("true"); err != nil {
 		t.Errorf("success: %v", err)

@@ -120,18 +120,7 @@ func (t *tally) add(err error) bool {
 
 // try runs the probe once and records a failure as an Event.
 func (p *prober) try(ctx context.Context, kind probeKind, probe *corev1.Probe) error {
-	timeout := probeTimeout(probe)
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %s", timeout))
-	defer cancel()
-	if probe.Exec != nil {
-		select {
-		case p.execs <- struct{}{}:
-			defer func() { <-p.execs }()
-		case <-ctx.Done():
-			return undecided{context.Cause(ctx)}
-		}
-	}
-	err := check(ctx, p.rt, probe.ProbeHandler, p.target)
+	err := p.check(ctx, probe)
 	if errors.As(err, new(doubtful)) {
 		p.record("ProbeWarning", fmt.Sprintf("%s probe warning: %s", kind, err))
 		return nil
@@ -142,11 +131,43 @@ func (p *prober) try(ctx context.Context, kind probeKind, probe *corev1.Probe) e
 	if kind != readiness && probe.Exec == nil && deaf(ctx, p.rt) {
 		return undecided{errDeaf}
 	}
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
-	}
-	if !errors.Is(ctx.Err(), context.Canceled) {
+	if ctx.Err() == nil {
 		p.record("Unhealthy", fmt.Sprintf("%s probe failed: %s", kind, err))
+	}
+	return err
+}
+
+// check runs the probe once, within its timeout.
+func (p *prober) check(ctx context.Context, probe *corev1.Probe) error {
+	timeout := probeTimeout(probe)
+	late := fmt.Errorf("no answer within %s", timeout)
+	if probe.Exec != nil {
+		return p.exec(ctx, probe.Exec.Command, timeout, late)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, late)
+	defer cancel()
+	err := check(ctx, probe.ProbeHandler, p.target)
+	if err == nil || ctx.Err() == nil || errors.As(err, new(undecided)) || errors.As(err, new(doubtful)) {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// exec runs a probe's command when it is its turn. It returns late if the command takes too long.
+func (p *prober) exec(ctx context.Context, command []string, timeout time.Duration, late error) error {
+	select {
+	case p.execs <- struct{}{}:
+		defer func() { <-p.execs }()
+	case <-time.After(timeout):
+		return undecided{late}
+	case <-ctx.Done():
+		return undecided{context.Cause(ctx)}
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, execStart+timeout, late)
+	defer cancel()
+	err := checkExec(ctx, p.rt, func() (int, []byte, error) { return p.rt.Probe(ctx, p.target.ID, command, timeout) })
+	if errors.Is(err, runtime.ErrProbeTimeout) && !errors.As(err, new(undecided)) {
+		return late
 	}
 	return err
 }

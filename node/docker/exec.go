@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -31,18 +32,21 @@ const (
 
 // Exec implements runtime.Runtime.
 func (r *Runtime) Exec(ctx context.Context, id string, command []string) (int, []byte, error) {
-	return r.exec(ctx, id, command, hookMark)
+	return r.exec(ctx, id, command, hookMark, 0)
 }
 
 // Probe implements runtime.Runtime.
-func (r *Runtime) Probe(ctx context.Context, id string, command []string) (int, []byte, error) {
-	return r.exec(ctx, id, command, probeMark)
+func (r *Runtime) Probe(ctx context.Context, id string, command []string, timeout time.Duration) (int, []byte, error) {
+	return r.exec(ctx, id, command, probeMark, timeout)
 }
 
-func (r *Runtime) exec(ctx context.Context, id string, command []string, kind string) (int, []byte, error) {
+// exec runs a command whose processes are marked by kind. A timeout of 0 is no limit.
+func (r *Runtime) exec(
+	ctx context.Context, id string, command []string, kind string, timeout time.Duration,
+) (int, []byte, error) {
 	try := strings.Join([]string{id, r.self, strconv.FormatInt(r.execs.Add(1), 10)}, ".")
 	r.underWay.Store(try, true)
-	ended, output, err := r.runExec(ctx, id, container.ExecOptions{
+	ended, output, err := r.runExec(ctx, id, timeout, container.ExecOptions{
 		Cmd:          command,
 		Env:          []string{kind + try},
 		AttachStdout: true,
@@ -67,13 +71,23 @@ func (r *Runtime) exec(ctx context.Context, id string, command []string, kind st
 // runExec runs a command until it or ctx ends. It returns the last known state of the command, which is zero if it did
 // not start.
 func (r *Runtime) runExec(
-	ctx context.Context, id string, options container.ExecOptions,
+	ctx context.Context, id string, timeout time.Duration, options container.ExecOptions,
 ) (last container.ExecInspect, output []byte, err error) {
 	created, err := r.cli().ContainerExecCreate(ctx, id, options)
 	if err != nil {
 		return container.ExecInspect{}, nil, err
 	}
 	known := container.ExecInspect{ExecID: created.ID}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var timer sync.WaitGroup
+	defer timer.Wait()
+	defer cancel(nil)
+	if timeout > 0 {
+		timer.Go(func() {
+			r.awaitTimeout(ctx, created.ID, timeout)
+			cancel(runtime.ErrProbeTimeout)
+		})
+	}
 	conn, err := r.cli().ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
 	if err != nil {
 		return known, nil, err
@@ -101,7 +115,25 @@ func (r *Runtime) runExec(
 	}
 }
 
-// maxExecWait is the longest pause between two checks whether a command that closed its output has exited.
+// awaitTimeout returns timeout after a command has started, or when ctx ends. The start can take seconds, because it
+// counts against the container's CPU limit. No event announces it: exec_start comes before.
+func (r *Runtime) awaitTimeout(ctx context.Context, execID string, timeout time.Duration) {
+	for started := false; !started; {
+		select {
+		case <-time.After(maxExecWait):
+		case <-ctx.Done():
+			return
+		}
+		inspected, err := r.inspectExec(ctx, execID)
+		started = err == nil && inspected.Pid != 0
+	}
+	select {
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+}
+
+// maxExecWait is the longest pause between two checks whether a command has started or exited.
 const maxExecWait = 250 * time.Millisecond
 
 func (r *Runtime) inspectExec(ctx context.Context, execID string) (container.ExecInspect, error) {

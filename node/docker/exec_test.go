@@ -2,7 +2,6 @@ package docker
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // listing returns all processes of a container, including zombies, except ps itself.
@@ -49,10 +50,8 @@ func TestNothingThatAProbeStartedOutlivesIt(t *testing.T) {
 			if tc.hangs {
 				limit = 2 * time.Second
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			defer cancel()
-			_, _, err := f.Probe(ctx, id, []string{"sh", "-c", tc.probe})
-			if errors.Is(err, context.DeadlineExceeded) != tc.hangs {
+			_, _, err := f.Probe(t.Context(), id, []string{"sh", "-c", tc.probe}, limit)
+			if errors.Is(err, runtime.ErrProbeTimeout) != tc.hangs {
 				t.Errorf("error = %v", err)
 			}
 			if after := f.listing(t, id); after != before {
@@ -60,6 +59,22 @@ func TestNothingThatAProbeStartedOutlivesIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Otherwise a busy engine or a small CPU limit would have healthy containers restarted.
+func TestTheStartOfAProbeIsNotPartOfItsTimeout(t *testing.T) {
+	const timeout = 5 * time.Second
+	f := newFixture(t)
+	id := f.run(t, pod("slow", "sleep", "600")).ID
+	f.host.FreezeEngine(t)
+	done := make(chan error, 1)
+	go func() {
+		_, _, err := f.Probe(t.Context(), id, []string{"true"}, timeout)
+		done <- err
+	}()
+	time.Sleep(timeout + time.Second) // of an engine that starts nothing
+	f.host.ThawEngine(t)
+	check(t, <-done)
 }
 
 // A container that creates its own control groups, such as one with systemd, moves its first process into one of them.
@@ -73,9 +88,8 @@ func TestProbesEndInContainersWithTheirOwnControlGroups(t *testing.T) {
 	check(t, os.Mkdir(filepath.Join(group, "inner"), 0o755))
 	check(t, os.WriteFile(filepath.Join(group, "inner", processList), bytes.TrimSpace(first), 0o644))
 	before := f.listing(t, id)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if _, _, err := f.Probe(ctx, id, []string{"sleep", "1000"}); !errors.Is(err, context.DeadlineExceeded) {
+	_, _, err = f.Probe(t.Context(), id, []string{"sleep", "1000"}, time.Second)
+	if !errors.Is(err, runtime.ErrProbeTimeout) {
 		t.Errorf("error = %v", err)
 	}
 	if after := f.listing(t, id); after != before {
@@ -88,7 +102,7 @@ func TestWhatAHookStartedMayGoOn(t *testing.T) {
 	id := f.run(t, pod("hook", "sleep", "600")).ID
 	_, _, err := f.Exec(t.Context(), id, []string{"sh", "-c", "sleep 1000 >/dev/null 2>&1 &"})
 	check(t, err)
-	_, _, err = f.Probe(t.Context(), id, []string{"true"})
+	_, _, err = f.Probe(t.Context(), id, []string{"true"}, time.Minute)
 	check(t, err)
 	if now := f.listing(t, id); !strings.Contains(now, "sleep 1000") {
 		t.Errorf("processes are\n%s", now)
@@ -115,7 +129,7 @@ func TestTheNextProbeEndsLeftoversOfEarlierOnes(t *testing.T) {
 		if now := f.listing(t, id); now == before {
 			t.Fatalf("there is no other probe:\n%s", now)
 		}
-		_, _, err = f.Probe(t.Context(), id, []string{"true"})
+		_, _, err = f.Probe(t.Context(), id, []string{"true"}, time.Minute)
 		check(t, err)
 		now := f.listing(t, id)
 		if (now == before) != ends {
@@ -129,7 +143,7 @@ func TestTheNextProbeEndsLeftoversOfEarlierOnes(t *testing.T) {
 func TestExitCodeOfACommandThatClosedItsOutput(t *testing.T) {
 	f := newFixture(t)
 	id := f.run(t, pod("quiet", "sleep", "600")).ID
-	code, _, err := f.Probe(t.Context(), id, []string{"sh", "-c", "exec >&- 2>&-; sleep 1; exit 3"})
+	code, _, err := f.Probe(t.Context(), id, []string{"sh", "-c", "exec >&- 2>&-; sleep 1; exit 3"}, time.Minute)
 	if code != 3 || err != nil {
 		t.Errorf("exit code %d, %v", code, err)
 	}

@@ -83,8 +83,9 @@ type Runtime interface {
 	// ends first, the command and all processes that it has started are killed.
 	Exec(ctx context.Context, id string, command []string) (exitCode int, output []byte, err error)
 
-	// Probe is like Exec, but processes that the command has started are always killed when it ends.
-	Probe(ctx context.Context, id string, command []string) (exitCode int, output []byte, err error)
+	// Probe is like Exec, but processes that the command has started are always killed when it ends. The error is
+	// ErrProbeTimeout if the command runs longer than timeout. The time to start it does not count.
+	Probe(ctx context.Context, id string, command []string, timeout time.Duration) (code int, output []byte, err error)
 
 	// Logs streams a container's output. The caller closes it.
 	Logs(ctx context.Context, id string, opts LogOptions) (io.ReadCloser, error)
@@ -109,6 +110,9 @@ var ErrNoFiles = errors.New("the volume's files were not written yet")
 
 // ErrNotFound is returned by Exec and Logs for a container that does not exist.
 var ErrNotFound = errors.New("no such container")
+
+// ErrProbeTimeout is returned by Probe for a command that ran too long.
+var ErrProbeTimeout = errors.New("the command timed out")
 
 // ErrImageNeverPull is returned if imagePullPolicy is Never and the image is not on the node.
 var ErrImageNeverPull = errors.New("image is not present and its pull policy is Never")

@@ -253,8 +253,14 @@ func (f *Fake) Exec(ctx context.Context, id string, command []string) (int, []by
 }
 
 // Probe implements runtime.Runtime. Its outcome is that of Exec.
-func (f *Fake) Probe(ctx context.Context, id string, command []string) (int, []byte, error) {
-	return f.exec(ctx, "Probe", id, command)
+func (f *Fake) Probe(ctx context.Context, id string, command []string, timeout time.Duration) (int, []byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, runtime.ErrProbeTimeout)
+	defer cancel()
+	code, output, err := f.exec(ctx, "Probe", id, command)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return code, output, err
 }
 
 func (f *Fake) exec(ctx context.Context, method, id string, command []string) (int, []byte, error) {
