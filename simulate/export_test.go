@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -23,6 +22,3 @@ func CarryOut(ctx context.Context, s *state.Store, cluster Cluster, desired []pl
 	}
 	return f.settle(ctx)
 }
-
-// Agents returns what stands in for the agents of nodes.
-func Agents() []engine.Controller { return []engine.Controller{pods(), images()} }

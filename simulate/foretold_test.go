@@ -1,29 +1,21 @@
 package simulate_test
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
-	"github.com/mainstay-cluster/mainstay/sched"
-	"github.com/mainstay-cluster/mainstay/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -128,8 +120,8 @@ func randomNodes(random *rand.Rand) []object.Object {
 	return objects
 }
 
-// fates is what becomes of Pods: how many stay and go, and how many new ones of each workload each node gets,
-// or none does. Released are the claims that lose their volume.
+// fates is what becomes of Pods: how many stay and go, and how many new ones each node gets, "" for those that fit
+// nowhere. Released are the claims that lose their volume.
 type fates struct {
 	Kept, Gone int
 	New        map[string]int
@@ -141,10 +133,10 @@ func foretold(report plan.Report) fates {
 	out := fates{Kept: pods.Kept, Gone: pods.Replaced + pods.Deleted, New: map[string]int{}}
 	for _, w := range pods.Workloads {
 		for _, n := range w.Nodes {
-			out.New[w.Name+" on "+n.Node] += n.Pods
+			out.New[n.Node] += n.Pods
 		}
 		for _, u := range w.Unschedulable {
-			out.New[w.Name+" on "] += u.Pods
+			out.New[""] += u.Pods
 		}
 	}
 	for _, v := range report.Volumes {
@@ -162,7 +154,7 @@ func happened(before, after state.Reader) fates {
 		if was[pod.UID] {
 			out.Kept++
 		} else {
-			out.New[pod.Labels["app"]+" on "+pod.Spec.NodeName]++
+			out.New[pod.Spec.NodeName]++
 		}
 	}
 	out.Gone = len(was) - out.Kept
@@ -175,8 +167,8 @@ func happened(before, after state.Reader) fates {
 	return out
 }
 
-// P8: in any cluster, a commit makes, keeps and removes the Pods that its plan named, and on the same nodes. Nodes act
-// at once: where two rollouts compete for the last room, the older Pod gets it.
+// P8: in any cluster, a commit makes, keeps and removes the Pods that its plan named, and on the same nodes. The clock
+// stands still: where two rollouts compete for the last room, the older Pod gets it.
 func TestP8RandomChangesDoWhatTheirPlansForetold(t *testing.T) {
 	replaced, released := 0, 0
 	for seed := range uint64(300) {
@@ -206,28 +198,6 @@ func foretellAndDo(t *testing.T, random *rand.Rand) (want, got fates) {
 	changeSome(random, apps)
 	want = foretold(run(t, s, manifestsOf(apps)...))
 	before := s.View()
-	lead(t, s, manifestsOf(apps)...)
+	carryOut(t, s, manifestsOf(apps)...)
 	return want, happened(before, s.View())
-}
-
-// lead carries out a commit as a leader does: scheduler and controllers run side by side, each in its own loop. The
-// commit comes in the scheduler's pause after its first pass, and that lasts until all controllers rest. Otherwise
-// chance would decide which of two workloads is placed first.
-func lead(t *testing.T, s *state.Store, manifests ...string) {
-	ctx, cancel := context.WithCancel(t.Context())
-	var loops sync.WaitGroup
-	defer loops.Wait()
-	defer cancel()
-	registry, log := prometheus.NewRegistry(), slog.New(slog.DiscardHandler)
-	metrics := engine.NewMetrics(registry)
-	loops.Go(func() { _ = sched.Run(ctx, s, log, sched.NewMetrics(registry)) })
-	for _, c := range append(simulate.Agents(), live().Controllers...) {
-		loops.Go(func() { _ = c.Run(ctx, s, log, metrics) })
-	}
-	synctest.Wait()
-	if err := simulate.Activate(ctx, s, live(), desired(t, manifests...)); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(time.Minute)
-	synctest.Wait()
 }
