@@ -1,12 +1,12 @@
 package duties
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +19,7 @@ import (
 func TestEachReasonForAnUnreadableRepositoryIsLoggedOnce(t *testing.T) {
 	repo := filepath.Join(t.TempDir(), "repo")
 	synctest.Test(t, func(t *testing.T) {
-		var said bytes.Buffer // read only while readCluster waits
+		var said lockedLog
 		d := &Duties{
 			Peers:   &peers.Peers{Log: slog.New(slog.NewTextHandler(&said, nil))},
 			Members: &members.Members{},
@@ -49,4 +49,22 @@ func TestEachReasonForAnUnreadableRepositoryIsLoggedOnce(t *testing.T) {
 			t.Error("the cluster is known")
 		}
 	})
+}
+
+// lockedLog is a log that a test may read while it is written. To the race detector, virtual time orders nothing.
+type lockedLog struct {
+	mu   sync.Mutex
+	text strings.Builder // guarded by mu
+}
+
+func (l *lockedLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *lockedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
