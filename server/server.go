@@ -92,14 +92,19 @@ func run(ctx context.Context, cfg Config, beside func(*server) []part) error {
 // run starts every part, and returns once all have ended: when a part fails, or when asked ends. In that case, a leader
 // first hands over to another server, while all parts still work.
 func (s *server) run(asked context.Context, listener net.Listener, beside ...part) error {
+	socket, err := s.admin.Listen() // first, so that commands work as soon as the API answers
+	if err != nil {
+		return err
+	}
 	until, end := context.WithCancelCause(context.WithoutCancel(asked))
 	defer end(nil)
 	g, ctx := errgroup.WithContext(until)
 	serve := func(ctx context.Context) error { return s.serve(ctx, listener) }
+	administer := func(ctx context.Context) error { return s.admin.Run(ctx, socket) }
 	lead := func(ctx context.Context) error { return s.raft.Lead(ctx, s.duties.Run) }
 	parts := []part{
 		serve,            // the API, the agents' requests and the other servers' on one port
-		s.admin.Run,      // the admin socket, for commands on this machine
+		administer,       // the admin socket, for commands on this machine
 		s.members.Belong, // keeps this server on the list of servers
 		s.trust.Run,      // follows the cluster's CA
 		s.beats.Run,      // passes nodes' heartbeats on to the leader
@@ -125,7 +130,7 @@ func (s *server) run(asked context.Context, listener net.Listener, beside ...par
 			return context.Cause(ctx)
 		}
 	})
-	err := g.Wait()
+	err = g.Wait()
 	if asked.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil
 	}

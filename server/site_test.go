@@ -133,7 +133,14 @@ func (s *site) run(t *testing.T, beside func(*server) []part) (running *server, 
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- running.run(ctx, listener, beside(running)...) }()
+	begun := make(chan struct{})
+	parts := append(beside(running), func(context.Context) error { close(begun); return nil })
+	go func() { done <- running.run(ctx, listener, parts...) }()
+	select {
+	case <-begun: // the admin socket is open
+	case err := <-done:
+		done <- err // for stop
+	}
 	stopped := false
 	stop = func() error {
 		if stopped {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -53,17 +54,22 @@ func New(p *peers.Peers, parts Parts) *Server {
 	return s
 }
 
-// Run serves the admin socket until ctx ends.
-func (s *Server) Run(ctx context.Context) error {
+// Listen opens the admin socket.
+func (s *Server) Listen() (net.Listener, error) {
 	path := filepath.Join(s.DataDir, socketFile)
 	// The data directory is locked, so an existing socket is an earlier process's.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("serve the admin socket: %w", err)
+		return nil, fmt.Errorf("serve the admin socket: %w", err)
 	}
 	listener, err := socket.Listen(path)
 	if err != nil {
-		return fmt.Errorf("serve the admin socket: %w", err)
+		return nil, fmt.Errorf("serve the admin socket: %w", err)
 	}
+	return listener, nil
+}
+
+// Run serves the admin socket until ctx ends, and closes it.
+func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	web := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second, ConnContext: withPeer}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
