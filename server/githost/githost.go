@@ -104,8 +104,7 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this is the cluster's Git repository: git clone "+URL(r.Host), http.StatusNotFound)
 		return
 	}
-	_, password, _ := r.BasicAuth()
-	holder, err := h.Holder(password)
+	holder, err := h.authenticate(r)
 	if err != nil {
 		w.Header().Set("WWW-Authenticate", `Basic realm="the cluster's repository; the password is a token"`)
 		http.Error(w, err.Error(), http.StatusUnauthorized)
@@ -134,6 +133,20 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil && r.Context().Err() == nil {
 		h.Log.Debug("a request of git was not answered whole", "service", service, "token", holder.Token, "err", err)
 	}
+}
+
+// authenticate returns who holds the request's token. Before it refuses one, it catches up with the leader: the token
+// may be newer than this server's state.
+func (h *Host) authenticate(r *http.Request) (join.Holder, error) {
+	_, password, _ := r.BasicAuth()
+	holder, err := h.Holder(password)
+	if err == nil || password == "" {
+		return holder, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), currentWithin)
+	defer cancel()
+	_ = h.Current(ctx) // without a quorum, this server's state decides
+	return h.Holder(password)
 }
 
 // passedOn marks a request that another server has passed on. It is not passed on again: two servers that take each
