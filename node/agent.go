@@ -27,15 +27,15 @@ import (
 )
 
 const (
-	// startsAtOnce is how many starts keep an engine on two cores busy. With more, each single Pod would wait longer.
+	// startsAtOnce is enough concurrent starts to keep a two-core engine busy. More would only slow each Pod down.
 	startsAtOnce = 6
 	// settleTime is how long the node's registration waits for readiness probes and the list of images.
 	settleTime = time.Second
-	// actAlone is how long workers wait for a server after the agent's start. Pods that were deleted meanwhile should
-	// not be restarted first, and Pods that crashed must not wait long.
+	// actAlone is how long workers wait for a server after the agent's start. The wait avoids restarting Pods that were
+	// deleted in the meantime. It is short so that crashed Pods come back soon.
 	actAlone = 2 * time.Second
-	// silentIsNotReady is how long the engine may be silent before the node is no longer Ready and gets no new Pods. A
-	// restart of the engine takes less. Running Pods are left alone.
+	// silentIsNotReady is how long the engine may be silent before the node is no longer Ready and gets no new Pods. An
+	// engine restart takes less time than this. Running Pods are left alone.
 	silentIsNotReady = 20 * time.Second
 )
 
@@ -46,17 +46,18 @@ type Config struct {
 	Address string     // host:port where LogHandler is served; "" if it is not
 	Version string     // of Mainstay, shown as the node's kubelet version
 	NodeIP  netip.Addr // zero: HostIP
-	DataDir string     // keeps the Pod range for restarts without a server; "": nothing is kept
+	DataDir string     // stores the Pod range for restarts without a server; "" stores nothing
 	Client  *link.Client
 	// Learned, if not nil, is called with the addresses of all servers whenever they change.
 	Learned func(servers []string)
-	// Told, if not nil, is called after each poll with what identifies the servers' CA.
+	// Told, if not nil, is called after each poll with the identifier of the servers' CA.
 	Told    func(mark string)
 	Runtime runtime.Runtime
 	Routers []routing.Router // apply the cluster's network on this node
 	Ping    routing.Ping     // see routing.Config
-	// PortUsers returns which of some ports, such as 80/TCP, programs of this machine use at an address, and their
-	// names. If nil, no conflicts with LoadBalancers and HTTP routers are reported.
+	// PortUsers reports which of the given ports, such as 80/TCP, are in use at an address of this machine. It maps
+	// each to the name of the program that uses it. If nil, no conflicts with LoadBalancers and HTTP routers are
+	// reported.
 	PortUsers func(at netip.Addr, ports map[string]bool) (map[string]string, error)
 	// Networks returns the local networks in which this machine can answer for addresses of LoadBalancers. If nil, it
 	// answers for none.
@@ -64,8 +65,8 @@ type Config struct {
 	Metrics  *prometheus.Registry // nil: none are registered
 	Log      *slog.Logger
 	// Secrets, if not nil, is called with the data of Secrets that the cluster's Hosts need, as soon as they are known
-	// and at each change. The data of one that does not exist is nil. Nodes without a router get none. It must not
-	// block.
+	// and at each change. A Secret that does not exist has nil data. Nodes without a router get no Secrets. The
+	// function must not block.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
 }
 
@@ -184,7 +185,7 @@ func newAgent(cfg Config) (*agent, error) {
 	return a, nil
 }
 
-// newTools returns what the workers share, except the routes and files.
+// newTools returns the dependencies that the workers share, except the routes and files.
 func newTools(cfg *Config) *tools {
 	m := newMetrics(cfg.Metrics)
 	return &tools{
@@ -208,7 +209,7 @@ func newTools(cfg *Config) *tools {
 func (a *agent) firstLook(ctx context.Context) (got look, ok bool) {
 	var wait time.Duration
 	begun := time.Now()
-	told := false
+	reported := false
 	for {
 		info, err := a.info(ctx)
 		if err == nil {
@@ -227,8 +228,8 @@ func (a *agent) firstLook(ctx context.Context) (got look, ok bool) {
 		if wait == 0 {
 			a.cfg.Log.Warn("the container engine does not answer; is it running?", "err", err)
 		}
-		if !told && time.Since(begun) >= silentIsNotReady {
-			told = a.reportSilence(ctx, err)
+		if !reported && time.Since(begun) >= silentIsNotReady {
+			reported = a.reportSilence(ctx, err)
 		}
 		wait = double(wait, firstRetry, maxRetry)
 		if !pause(ctx, wait) {
@@ -260,7 +261,7 @@ func (a *agent) deliver(ctx context.Context, l look) {
 		uid := p.Pod.UID
 		shown[uid] = true
 		w := a.workers[uid]
-		_, known := a.have[uid] // a known Pod without a worker was removed, and a server has yet to hear of it
+		_, known := a.have[uid] // known but no worker: removed, and no server has been told yet
 		switch {
 		case w != nil:
 			w.see(l.Number, p)
@@ -320,8 +321,8 @@ func (a *agent) employ(ctx context.Context, w *worker) {
 	})
 }
 
-// buryPod forgets the worker of a removed Pod. If a server wanted the Pod removed, the reporter tells it so until it
-// has acknowledged the removal.
+// buryPod forgets the worker of a removed Pod. If a server asked for the removal, the reporter keeps reporting it until
+// the server acknowledges it.
 func (a *agent) buryPod(w *worker) {
 	a.mu.Lock()
 	delete(a.workers, w.ref.UID)

@@ -19,7 +19,7 @@ type backoff struct {
 	Delay time.Duration
 }
 
-// after returns the back-off once an attempt that ran for this long has been restarted.
+// after returns the next back-off, following the restart of an attempt that ran for the given time.
 func (b backoff) after(ran time.Duration) backoff {
 	if ran >= forgiveAfter {
 		b.Delay = 0
@@ -27,7 +27,7 @@ func (b backoff) after(ran time.Duration) backoff {
 	return backoff{Delay: double(b.Delay, firstBackoff, maxBackoff)}
 }
 
-// wait returns how long to wait between the end of an attempt that ran for this long and its restart.
+// wait returns how long to wait between the end of an attempt that ran for the given time and its restart.
 func (b backoff) wait(ran time.Duration) time.Duration {
 	if ran >= forgiveAfter {
 		return 0
@@ -35,7 +35,7 @@ func (b backoff) wait(ran time.Duration) time.Duration {
 	return b.Delay
 }
 
-// recall estimates the back-off that an earlier agent had reached, from the time it let pass between two attempts.
+// recall estimates the back-off that an earlier agent had reached, from the gap between two attempts.
 func recall(previous, latest *attempt) backoff {
 	if latest == nil || latest.Attempt == 0 {
 		return backoff{}

@@ -15,19 +15,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// envData is what a container's environment can refer to. ConfigMaps and Secrets are those of the Pod's namespace, by
-// name.
+// envData holds the values that a container's environment can refer to. ConfigMaps and Secrets come from the Pod's
+// namespace and are keyed by name.
 type envData struct {
 	Pod         *corev1.Pod
 	PodIP       string
 	HostIPs     []string
-	Allocatable corev1.ResourceList // the node's, in place of limits that are not set
+	Allocatable corev1.ResourceList // the node's resources; the default for unset limits
 	ConfigMaps  map[string]*corev1.ConfigMap
 	Secrets     map[string]*corev1.Secret
-	Services    []*corev1.Service // that the container gets variables for
+	Services    []*corev1.Service // the container gets variables for these
 }
 
-// take sets the ConfigMaps and Secrets, none for nil.
+// take replaces the ConfigMaps and Secrets with those in config. A nil config clears them.
 func (s *envData) take(config *link.ConfigResponse) {
 	s.ConfigMaps = map[string]*corev1.ConfigMap{}
 	s.Secrets = map[string]*corev1.Secret{}
@@ -72,8 +72,8 @@ func environment(c *corev1.Container, s envData) ([]string, error) {
 	return env, nil
 }
 
-// declare adds a container's env to values, and returns the names that are new there. A value may refer to earlier ones
-// and to links.
+// declare adds a container's env to values, and returns the names that it added. A value may refer to earlier variables
+// and to Service links.
 func (s *envData) declare(c *corev1.Container, values map[string]string, links []variable) (added []string, err error) {
 	lookup := func(name string) (string, bool) {
 		if v, ok := values[name]; ok {
@@ -105,7 +105,7 @@ func (s *envData) declare(c *corev1.Container, values map[string]string, links [
 	return added, nil
 }
 
-// all adds a whole ConfigMap or Secret to into.
+// all copies every key of a ConfigMap or Secret into the map.
 func (s *envData) all(from *corev1.EnvFromSource, into map[string]string) error {
 	if ref := from.ConfigMapRef; ref != nil {
 		cm, err := s.configMap(ref.Name, ref.Optional)
@@ -167,7 +167,7 @@ func (s *envData) noKey(kind, name, key string) error {
 	return fmt.Errorf("couldn't find key %s in %s %s/%s", key, kind, s.Pod.Namespace, name)
 }
 
-// configMap returns nil and no error for an optional one that does not exist.
+// configMap returns nil and no error for an optional ConfigMap that does not exist.
 func (s *envData) configMap(name string, optional *bool) (*corev1.ConfigMap, error) {
 	if cm := s.ConfigMaps[name]; cm != nil || ptr.Deref(optional, false) {
 		return cm, nil
@@ -207,7 +207,7 @@ var limitedResources = []corev1.ResourceName{
 	corev1.ResourceEphemeralStorage,
 }
 
-// resource resolves a resourceFieldRef. A limit that is not set is what the node can allocate.
+// resource resolves a resourceFieldRef. An unset limit defaults to the node's allocatable amount.
 func (s *envData) resource(c *corev1.Container, ref *corev1.ResourceFieldSelector) (string, error) {
 	if ref.ContainerName != "" {
 		for other := range containers(s.Pod) {

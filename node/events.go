@@ -17,12 +17,13 @@ import (
 
 const (
 	component = "mainstay-agent"
-	// eventsGap is the least time between two batches of Events. The first one after a quiet time goes at once.
+	// eventsGap is the minimum time between two batches of Events. The first batch after an idle period is sent at
+	// once.
 	eventsGap = time.Second
-	// forgetEventAfter is when a repeated Event becomes a new one instead of being counted. Kubernetes' number.
+	// forgetEventAfter is the gap after which a repeated Event counts as a new one. Same value as in Kubernetes.
 	forgetEventAfter = 10 * time.Minute
-	// maxEventsAtOnce keeps a request well below the 500 Events that a server takes at once. A larger request would be
-	// refused however often it is repeated.
+	// maxEventsAtOnce keeps a request well below the 500 Events that a server accepts per request. A larger request
+	// would be refused on every retry.
 	maxEventsAtOnce = 100
 	// maxUnsentEvents bounds how many Events wait for a server. The oldest are dropped.
 	maxUnsentEvents = 1000
@@ -31,7 +32,7 @@ const (
 	eventRefill   = 5 * time.Minute
 )
 
-// eventKey identifies an Event. One with the same key is counted as a repetition.
+// eventKey identifies an Event. Another Event with the same key is counted as a repetition.
 type eventKey struct {
 	Object  types.UID
 	Field   string
@@ -54,7 +55,7 @@ type recorder struct {
 
 	mu      sync.Mutex
 	seen    map[eventKey]*corev1.Event // guarded by mu
-	unsent  []eventKey                 // in the order they came; guarded by mu
+	unsent  []eventKey                 // in arrival order; guarded by mu
 	queued  map[eventKey]bool          // guarded by mu
 	budgets map[types.UID]*budget      // guarded by mu
 	last    int64                      // the number in the newest Event's name; guarded by mu
@@ -130,7 +131,7 @@ func (r *recorder) record(pod *corev1.Pod, field, kind, reason, message string) 
 	nudge(r.wake)
 }
 
-// newEvent returns an Event with a name of its own and a count of 0. The caller holds mu.
+// newEvent returns an Event with a unique name and a count of 0. The caller holds mu.
 func (r *recorder) newEvent(pod *corev1.Pod, key eventKey, now metav1.Time) *corev1.Event {
 	r.last = max(now.UnixNano(), r.last+1)
 	return &corev1.Event{
@@ -219,7 +220,7 @@ func (r *recorder) take() []eventKey {
 	return batch
 }
 
-// copies returns the Events themselves, as they are now.
+// copies returns current copies of the Events in a batch.
 func (r *recorder) copies(batch []eventKey) []corev1.Event {
 	r.mu.Lock()
 	defer r.mu.Unlock()

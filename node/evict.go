@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// measureEvery is how often the disk use of Pods with a limit is measured, at most. The kubelet's interval.
+	// measureEvery is the minimum interval between checks of Pods with a disk limit. The kubelet uses the same.
 	measureEvery = 10 * time.Second
-	// measureRest keeps the cost below one percent of a core: the agent rests so many times as long as it has measured.
+	// measureRest keeps the cost below one percent of a core: after a measurement, the agent sleeps this many times as
+	// long as the measurement took.
 	measureRest = 100
-	// evictedGrace is how long the containers of an evicted Pod have to stop. The kubelet's number.
+	// evictedGrace is how long the containers of an evicted Pod have to stop. Same value as in the kubelet.
 	evictedGrace = time.Second
-	// measureTimeout bounds the measuring of one Pod.
+	// measureTimeout bounds the measurement of one Pod.
 	measureTimeout = 5 * time.Minute
 )
 
-// watchDisk evicts Pods that take more of the disk than their limits allow, until ctx ends.
+// watchDisk evicts Pods that use more disk space than their limits allow, until ctx ends.
 func (a *agent) watchDisk(ctx context.Context) error {
 	rest := measureEvery
 	for pause(ctx, rest) {
@@ -36,7 +37,7 @@ func (a *agent) watchDisk(ctx context.Context) error {
 	return nil
 }
 
-// checkDisk evicts the Pod if it takes too much of the disk.
+// checkDisk evicts the Pod if it uses too much disk space.
 func (w *worker) checkDisk(ctx context.Context) {
 	pod := w.snapshot()
 	if !limitsDisk(pod) || pod.Status.Phase != corev1.PodRunning && pod.Status.Phase != corev1.PodPending {
@@ -54,7 +55,7 @@ func (w *worker) checkDisk(ctx context.Context) {
 	}
 }
 
-// limitsDisk reports whether anything limits how much of the disk a Pod may take.
+// limitsDisk reports whether a Pod has any limit on its disk usage.
 func limitsDisk(pod *corev1.Pod) bool {
 	for i := range pod.Spec.Volumes {
 		if limit := diskLimit(&pod.Spec.Volumes[i]); limit != nil {
@@ -66,7 +67,8 @@ func limitsDisk(pod *corev1.Pod) bool {
 	return limited
 }
 
-// diskLimit returns the limit of an emptyDir volume on disk, nil if it has none. The kernel enforces those in memory.
+// diskLimit returns the limit of an emptyDir volume on disk, nil if it has none. The kernel enforces the limits of
+// memory-backed volumes.
 func diskLimit(v *corev1.Volume) *resource.Quantity {
 	e := v.EmptyDir
 	if e == nil || e.Medium == corev1.StorageMediumMemory || e.SizeLimit == nil || e.SizeLimit.Sign() <= 0 {
@@ -75,7 +77,7 @@ func diskLimit(v *corev1.Volume) *resource.Quantity {
 	return e.SizeLimit
 }
 
-// excess returns why a Pod must be evicted, in the kubelet's words; "" if it keeps its limits.
+// excess returns why a Pod must be evicted, in the kubelet's words; "" if it is within its limits.
 func excess(pod *corev1.Pod, use runtime.DiskUse) string {
 	var all int64
 	for i := range pod.Spec.Volumes {

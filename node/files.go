@@ -19,8 +19,7 @@ const (
 	// filesTimeout is how long the first container of a Pod waits for its ConfigMaps and Secrets before its status says
 	// so. Servers send them with the Pod itself.
 	filesTimeout = 5 * time.Second
-	// filesRetry is the pause before the files of running containers are written again after that has failed, for
-	// example because a disk is full.
+	// filesRetry is the delay before a failed update of running containers' files is retried, such as on a full disk.
 	filesRetry = 10 * time.Second
 )
 
@@ -29,12 +28,12 @@ var errNoFilesYet = errors.New("no server has sent the ConfigMaps and Secrets of
 // podVolumes writes the files of one Pod's configMap, secret, downwardAPI and projected volumes. The zero value is
 // ready.
 type podVolumes struct {
-	mu      sync.Mutex // held while files are written, since updates come while a step is under way
-	removed bool       // nothing may be written any more; guarded by mu
+	mu      sync.Mutex // held while writing files, since an update can run concurrently with a step
+	removed bool       // no more writes are allowed; guarded by mu
 }
 
-// mountFiles writes the files that a container needs. If containers of the Pod have run before, what they mount exists
-// already. So they start again without a server, and also if a ConfigMap is gone (P5).
+// mountFiles writes the files that a container needs. If the Pod has run before, the mounted files already exist, so
+// its containers can restart without a server or after a ConfigMap was deleted (P5).
 func (w *worker) mountFiles(ctx context.Context, s start) (missing error) {
 	if s.first {
 		ctx, cancel := context.WithTimeoutCause(ctx, filesTimeout, errNoFilesYet)
@@ -46,7 +45,7 @@ func (w *worker) mountFiles(ctx context.Context, s start) (missing error) {
 	return w.writeFiles(ctx, s.pod)
 }
 
-// writeFiles brings the files of all volumes up to date, as far as servers have told what is in them.
+// writeFiles updates the files of all volumes whose content is known.
 func (w *worker) writeFiles(ctx context.Context, pod *corev1.Pod) error {
 	w.volumes.mu.Lock()
 	defer w.volumes.mu.Unlock()
@@ -84,8 +83,7 @@ func firstOfFiles(pod *corev1.Pod) string {
 	return ""
 }
 
-// takeFiles notes that the content of volumes may have changed: a container that could not start without it tries again
-// at once.
+// takeFiles records that volume content may have changed. A container that was waiting for it retries at once.
 func (w *worker) takeFiles() {
 	w.stale = true
 	for _, t := range w.known.Tracks {
@@ -96,7 +94,7 @@ func (w *worker) takeFiles() {
 	}
 }
 
-// syncFiles updates the files of running containers. It does not wait for the step under way, which may take long.
+// syncFiles updates the files of running containers. It does not wait for the current step, which may be slow.
 func (w *worker) syncFiles(ctx context.Context) {
 	if !w.stale || !w.known.anyAlive() {
 		return // the next start writes them
@@ -115,7 +113,7 @@ func (w *worker) syncFiles(ctx context.Context) {
 	})
 }
 
-// unmountFiles waits until no file is being written, and forbids it from then on.
+// unmountFiles waits for any write in progress and blocks further writes.
 func (w *worker) unmountFiles() {
 	w.volumes.mu.Lock()
 	defer w.volumes.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/routing"
 )
 
-// secretsOfHosts follows which Secrets the cluster's Hosts need, and has them fetched.
+// secretsOfHosts returns a Router that tracks which Secrets the cluster's Hosts need and requests them.
 func (a *agent) secretsOfHosts() routing.Router {
 	apply := func(_ context.Context, n *link.Network, changed link.NetworkChange) error {
 		if !changed.Whole && len(changed.Hosts) == 0 {

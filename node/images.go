@@ -11,8 +11,8 @@ const (
 	// imagesTimeout is long because engines with containerd's image store compute the size of each image every time,
 	// which takes seconds.
 	imagesTimeout = 2 * time.Minute
-	// After each list the agent rests for imagesFactor times as long as it took, between the two bounds: a build
-	// changes images many times.
+	// After each listing the agent sleeps imagesFactor times as long as the listing took, within these bounds. This
+	// throttles listings during a build, which changes images many times.
 	imagesFactor  = 10
 	minImagesRest = 2 * time.Second
 	maxImagesRest = time.Minute

@@ -10,17 +10,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// inbox holds what a worker has not processed yet: the newest Pod, and every result and end since.
+// inbox holds a worker's unprocessed input: the newest Pod, probe results and container exits.
 type inbox struct {
 	pod     *corev1.Pod // nil: no change
 	gone    bool        // the server no longer knows the Pod
 	results []result
 	ended   []end
-	evicted string // why the Pod must go, "" if it need not
+	evicted string // reason for evicting the Pod; "" if there is none
 	files   bool   // the content of volumes may have changed
 }
 
-// end means that a container has ended. Looks with lower numbers than shown may still have it running.
+// end records that a container has exited. Looks numbered below shown may still list it as running.
 type end struct {
 	id    string
 	shown uint64
@@ -45,27 +45,28 @@ func (in *inbox) removal() bool {
 	return in.gone || in.pod != nil && in.pod.DeletionTimestamp != nil
 }
 
-// assign posts the Pod as the server wants it.
+// assign sends the worker the Pod as the server wants it.
 func (w *worker) assign(pod *corev1.Pod) {
 	w.post(func(in *inbox) { in.pod, in.gone = pod, false })
 }
 
-// dismiss posts that the server no longer knows the Pod.
+// dismiss tells the worker that the server no longer knows the Pod.
 func (w *worker) dismiss() { w.post(func(in *inbox) { in.gone = true }) }
 
-// postResult posts a probe's result.
+// postResult sends the worker a probe's result.
 func (w *worker) postResult(r result) {
 	w.post(func(in *inbox) { in.results = append(in.results, r) })
 }
 
-// see shows the worker a look at its Pod, with a zero Pod if the engine has none. It wakes the worker only for news.
+// see shows the worker a look at its Pod, with a zero Pod if the engine has none. It wakes the worker only if the look
+// is new information.
 func (w *worker) see(number uint64, p runtime.Pod) {
 	if w.view.show(number, p) {
 		nudge(w.wake)
 	}
 }
 
-// takeIn updates what is known from the inbox and the view.
+// takeIn updates the observed state from the inbox and the view.
 func (w *worker) takeIn(now time.Time) {
 	w.mu.Lock()
 	in := w.inbox
@@ -100,7 +101,7 @@ func (w *worker) takeIn(now time.Time) {
 	}
 }
 
-// takePod applies the Pod as the server has it. The first status from the server is where our own reports start.
+// takePod applies the Pod as the server has it. The first status received is the baseline for the agent's own reports.
 func (w *worker) takePod(pod *corev1.Pod) {
 	if pod.DeletionTimestamp != nil && w.desired.Pod.DeletionTimestamp == nil {
 		w.retry = time.Time{}
@@ -125,7 +126,7 @@ func (w *worker) takePod(pod *corev1.Pod) {
 	w.recallHealth()
 }
 
-// recallHealth trusts the server's memory of running attempts until this agent's own probes have answered.
+// recallHealth takes the health of running attempts from the server's status until this agent's probes have run.
 func (w *worker) recallHealth() {
 	for c := range containers(w.desired.Pod) {
 		last := w.known.latest(c.Name)
@@ -136,7 +137,7 @@ func (w *worker) recallHealth() {
 		recalled := newHealth(c, last, &w.known.Last)
 		if recalled.Started && !h.Started {
 			h.Started = true
-			w.endProbes(h.ID) // they begin again, without the startup probe
+			w.endProbes(h.ID) // they restart, without the startup probe
 		}
 		if !h.Probed {
 			h.Ready = recalled.Ready
@@ -188,7 +189,7 @@ func (w *worker) inspect() {
 	}
 }
 
-// newHealth returns the health of an attempt that was not seen before: what the server remembers of it, if anything.
+// newHealth returns the initial health of a newly seen attempt, using the server's last status if that covers it.
 func newHealth(c *corev1.Container, a *attempt, known *corev1.PodStatus) health {
 	h := health{
 		ID:      a.ID,

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// minGrace is the least time between SIGTERM and SIGKILL, however long preStop took. Kubernetes' number.
+	// minGrace is the minimum time between SIGTERM and SIGKILL, however long preStop took. Same value as in Kubernetes.
 	minGrace = 2 * time.Second
-	// maxDrain bounds the wait until Services send new connections to other Pods: servers that do not answer must not
-	// hold up a stop. On a node where dozens of processes compete for the processor it takes seconds.
+	// maxDrain bounds the wait until Services send new connections to other Pods, so that unreachable servers cannot
+	// hold up a stop. Draining takes seconds on a node where dozens of processes compete for the CPU.
 	maxDrain = 10 * time.Second
-	// stopSlack is how long beyond the grace period the engine may take before the call is given up and repeated.
+	// stopSlack is how long beyond the grace period the engine may take before the call is cancelled and retried.
 	stopSlack = 30 * time.Second
 )
 
-// hook runs a lifecycle handler. Processes that its command leaves in the background go on: some hooks start a program
-// that way.
+// hook runs a lifecycle handler. Processes that its command leaves in the background keep running, because some hooks
+// start a program that way.
 func hook(ctx context.Context, rt runtime.Runtime, h *corev1.LifecycleHandler, t target) error {
 	if h.Exec != nil {
 		return checkExec(ctx, rt, func() (int, []byte, error) { return rt.Exec(ctx, t.ID, h.Exec.Command) })

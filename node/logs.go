@@ -23,9 +23,9 @@ import (
 // logBuffer is how many bytes of a log are read at once. A followed log is passed on as it grows.
 const logBuffer = 32 << 10
 
-// LogHandler serves containers' output as plain text, at link.PathLogs. The query selects from it: uid of the Pod,
+// LogHandler serves containers' output as plain text, at link.PathLogs. The query parameters are: uid of the Pod,
 // previous=true for the attempt before the newest, follow=true, tail=N lines, since=RFC3339, timestamps=true, limit=N
-// bytes. Errors are Status objects. The handler authenticates nobody: the caller must.
+// bytes. Errors are Status objects. The caller must authenticate requests; the handler does not.
 func LogHandler(rt runtime.Runtime) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+link.PathLogs+"{namespace}/{pod}/{container}", func(w http.ResponseWriter, r *http.Request) {
@@ -47,7 +47,7 @@ type wantedLog struct {
 	Options   runtime.LogOptions
 }
 
-// serveLog answers a request. It returns an error only if the answer has not begun.
+// serveLog answers a request. It returns an error only if it has not started writing the response.
 func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime) error {
 	want, err := parseLog(r)
 	if err != nil {
@@ -75,7 +75,7 @@ func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime) error 
 	return nil
 }
 
-// stream passes on output as it comes. The answer has begun, so an error can only end it.
+// stream forwards output as it arrives. The response has already started, so an error just ends it.
 func stream(w http.ResponseWriter, from io.Reader) {
 	out := http.NewResponseController(w)
 	_ = out.Flush() // a transport that cannot flush sends everything at the end
@@ -114,7 +114,7 @@ func parseLog(r *http.Request) (wantedLog, error) {
 	return want, p.err
 }
 
-// params reads a query and keeps the first error in it.
+// params parses query parameters and records the first error.
 type params struct {
 	q   url.Values
 	err error

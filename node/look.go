@@ -14,23 +14,24 @@ const (
 	lookEvery = 10 * time.Second
 	// lookTimeout bounds one look: an engine that hangs must not hang the agent.
 	lookTimeout = 10 * time.Second
-	// After each look the looker rests for restFactor times the look's duration, between the two bounds. Looks thus
-	// never take more than a sixth of a core while the engine is busy. After a quiet time the first one begins at once.
+	// After each look the looker sleeps restFactor times as long as the look took, within these bounds. So looks use at
+	// most a sixth of a core while the engine is busy. The first look after an idle period starts at once.
 	restFactor = 5
 	minRest    = 20 * time.Millisecond
 	maxRest    = 400 * time.Millisecond
-	// eventsRetry is the pause before the agent subscribes again to events that have ended.
+	// eventsRetry is the delay before the agent resubscribes after the event stream ends.
 	eventsRetry = 200 * time.Millisecond
 )
 
-// look is one look at the whole engine.
+// look is one listing of all Pods on the engine.
 type look struct {
 	Number uint64 // counts up: a look with a higher number began later
 	Pods   []runtime.Pod
 	Err    error
 }
 
-// looker looks at the engine when asked, when the engine reports a change, and regularly. One look serves all workers.
+// looker looks at the engine when asked, when the engine reports a change, and periodically. One look serves all
+// workers.
 type looker struct {
 	rt      runtime.Runtime
 	log     *slog.Logger

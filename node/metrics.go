@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics counts what the agent does. No metric has a label for a single object.
+// metrics counts what the agent does. There are no per-object labels.
 type metrics struct {
 	actions *prometheus.CounterVec // by action and outcome
 	starts  prometheus.Histogram

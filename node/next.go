@@ -47,7 +47,7 @@ type action struct {
 	Again     time.Time // for idle; zero: when something changes
 }
 
-// next returns the one thing to do now for a Pod, given what is desired and what is known. All policy is here.
+// next returns the one thing to do now for a Pod, given the desired and the observed state. All policy is here.
 func next(d desired, o *observed) action {
 	if d.stop() {
 		return nextToStop(d, o)
@@ -148,8 +148,8 @@ func restarts(pod *corev1.Pod, ended *attempt) bool {
 	}
 }
 
-// nextRepair returns what must be done to existing attempts: those that are paused, sick, outdated or superfluous, or
-// whose postStart hook is due. ok is false if there is nothing.
+// nextRepair returns the next action for an existing attempt that is paused, unhealthy, outdated or no longer needed,
+// or whose postStart hook is due. ok is false if there is none.
 func nextRepair(d desired, o *observed) (a action, ok bool) {
 	for c := range containers(d.Pod) {
 		all := o.Attempts[c.Name]
@@ -206,7 +206,7 @@ func repair(d desired, o *observed, c *corev1.Container, a *attempt) (action, bo
 	return action{}, false
 }
 
-// outdated reports whether an attempt was made from another spec than the container has now.
+// outdated reports whether an attempt was created from a spec that differs from the container's current one.
 func outdated(a *attempt, c *corev1.Container) bool {
 	return a.SpecHash != "" && a.SpecHash != runtime.ContainerHash(c)
 }

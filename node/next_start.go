@@ -9,8 +9,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// nextStart finds the container to start next and returns what it still lacks: its image, a sandbox, or just the start.
-// An image that cannot be pulled holds up only the containers that run it and those that wait for them.
+// nextStart finds the container to start next and returns the action it needs: pull its image, create a sandbox, or
+// start it. An image that cannot be pulled holds up only the containers that use it and any containers that wait for
+// them.
 func nextStart(d desired, o *observed) action {
 	c, again := due(d, o)
 	if at, _ := deadline(d, o); !at.IsZero() {
@@ -32,7 +33,7 @@ func nextStart(d desired, o *observed) action {
 	}
 }
 
-// imagePresent reports whether the image of the container's next attempt was made present for just that attempt.
+// imagePresent reports whether the image was pulled or found specifically for the container's next attempt.
 func imagePresent(o *observed, c *corev1.Container) bool {
 	i := o.track(c.Name).Image
 	return i.Ref == c.Image && i.Attempt == nextAttempt(o, c.Name)
@@ -57,7 +58,7 @@ func due(d desired, o *observed) (*corev1.Container, time.Time) {
 	var again time.Time
 	begun := appsBegun(d, o)
 	if !begun && !anyWantsStart(d, o) {
-		return nil, again // containers that outlived their sandbox may run to their end
+		return nil, again // containers that outlived their sandbox may run to completion
 	}
 	for i := range d.Pod.Spec.InitContainers {
 		c := &d.Pod.Spec.InitContainers[i]
@@ -132,7 +133,7 @@ func wantsStart(d desired, o *observed, last *attempt) bool {
 	}
 }
 
-// startsAt returns when a container that should run may start, given its back-off and the problems of earlier tries.
+// startsAt returns when a container that should run may start, given its back-off and earlier failures.
 func startsAt(o *observed, c *corev1.Container) time.Time {
 	t := o.track(c.Name)
 	var at time.Time

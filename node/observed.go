@@ -41,7 +41,7 @@ func (d desired) grace() time.Duration {
 // attempt is what is known of one run of a container.
 type attempt struct {
 	runtime.Container
-	Lost    bool      // it vanished from the engine; the rest is what was last known
+	Lost    bool      // it vanished from the engine; the other fields are the last known values
 	Unknown bool      // it vanished while it ran, so its exit code is unknown
 	Noticed time.Time // when it was first seen in its current state
 }
@@ -84,7 +84,7 @@ type image struct {
 
 // health is what probes and hooks have found out about one attempt.
 type health struct {
-	ID      string // the attempt's on the engine
+	ID      string // the attempt's container ID
 	Started bool   // no startup probe, or it succeeded
 	Ready   bool   // no readiness probe, or it succeeds
 	Probed  bool   // no readiness probe, or it has answered
@@ -97,7 +97,7 @@ type sickness struct {
 	Grace   *int64 // seconds, from the probe; nil: the Pod's grace period
 }
 
-// track is what is remembered of one container from attempt to attempt.
+// track is the state of one container that carries over from one attempt to the next.
 type track struct {
 	Image   image
 	Hold    problem
@@ -116,7 +116,7 @@ type observed struct {
 	Attempts    map[string][]attempt // by container, oldest first
 	Tracks      map[string]*track    // by container
 	Ended       map[string]bool      // by ID: containers that have ended after the newest look
-	Config      *link.ConfigResponse // last fetched ConfigMaps and Secrets; nil for never
+	Config      *link.ConfigResponse // last fetched ConfigMaps and Secrets; nil before the first fetch
 	Last        corev1.PodStatus     // the last status reported; at first the server's
 	Evicted     string               // why the Pod was evicted by this node; "" if it was not
 	Removed     bool                 // nothing of the Pod is left on the engine
@@ -163,8 +163,8 @@ func (o *observed) here(a *attempt) bool {
 // it running.
 func (o *observed) ended(a *attempt) bool { return o.Ended[a.ID] || o.Ended[o.Sandbox.ID] }
 
-// takenAway reports whether an attempt did not end by itself: it was removed by hand, or its sandbox is gone. Such an
-// end is no crash, so no back-off follows.
+// takenAway reports whether an attempt did not end by itself: it was removed by hand, or its sandbox is gone. That is
+// not a crash, so no back-off follows.
 func (o *observed) takenAway(a *attempt) bool { return a.Lost || !o.here(a) }
 
 // healthOf returns an attempt's health: the zero value unless the container's track is about this attempt.
@@ -208,7 +208,7 @@ func (o *observed) altered(pod *corev1.Pod) *attempt {
 // unseen reports whether the agent has started the attempt and no look has shown it yet, so its ID is unknown.
 func (a *attempt) unseen() bool { return a.alive() && a.ID == "" }
 
-// anyUnseen reports whether a look must complete what is known of the attempts.
+// anyUnseen reports whether any attempt has been started but not yet shown by a look.
 func (o *observed) anyUnseen() bool {
 	for _, all := range o.Attempts {
 		if slices.ContainsFunc(all, func(a attempt) bool { return a.unseen() }) {
@@ -218,7 +218,7 @@ func (o *observed) anyUnseen() bool {
 	return false
 }
 
-// merge updates o with a fresh look. Attempts that have vanished are kept as lost, so that restart counts go on.
+// merge updates o with a fresh look. Attempts that have vanished are kept as lost, so that restart counts do not reset.
 func (o *observed) merge(p runtime.Pod) {
 	o.Sandbox = p.Sandbox
 	clear(o.Ended)
@@ -239,8 +239,8 @@ func (o *observed) merge(p runtime.Pod) {
 	o.Attempts = fresh
 }
 
-// withLost adds to the attempts of a fresh look those that have vanished since the look before, if they are among the
-// newest keptOfEach.
+// withLost appends to fresh the attempts that have vanished since the previous look, if they are among the newest
+// keptOfEach.
 func withLost(fresh, before []attempt, now time.Time) []attempt {
 	shown := func(n int) bool {
 		return slices.ContainsFunc(fresh, func(a attempt) bool { return a.Attempt == n })
@@ -271,7 +271,7 @@ func (o *observed) find(id string) *attempt {
 	return nil
 }
 
-// lose returns the attempt as it is remembered after it has vanished.
+// lose returns a copy of the attempt that is marked as vanished.
 func (a *attempt) lose(now time.Time) attempt {
 	lost := *a
 	if lost.State != runtime.Exited {

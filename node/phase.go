@@ -72,7 +72,8 @@ func phaseOf(s *corev1.PodStatus, d desired, o *observed) corev1.PodPhase {
 	}
 }
 
-// initialized reports whether every init container has done its part. It must have if an app container has run.
+// initialized reports whether every init container has completed, or started in the case of a sidecar. That is implied
+// if an app container has run.
 func initialized(s *corev1.PodStatus, d desired, o *observed) bool {
 	return appHasRun(d, o) || len(incomplete(s, d)) == 0
 }
@@ -85,7 +86,7 @@ func appHasRun(d desired, o *observed) bool {
 	})
 }
 
-// incomplete names the init containers that have not done their part.
+// incomplete names the init containers that have not completed, and the sidecars that have not started.
 func incomplete(s *corev1.PodStatus, d desired) []string {
 	var list []string
 	for i := range d.Pod.Spec.InitContainers {

@@ -23,9 +23,9 @@ import (
 
 const (
 	// pollWait is how long a server may hold a poll. Each poll is a heartbeat, so it must be shorter than the time
-	// after which servers take a silent node for dead.
+	// after which servers consider a silent node dead.
 	pollWait = 10 * time.Second
-	// networkFile keeps the Pod range, in the data directory.
+	// networkFile is the file in the data directory that stores the Pod range.
 	networkFile = "network.json"
 )
 
@@ -66,11 +66,11 @@ func (a *agent) poll(ctx context.Context) error {
 	return nil
 }
 
-// errBackwards means that a server's store is not the one that the node is registered with. Pods that are gone from it
-// may just be lost.
+// errBackwards means that a server's store is not the one that the node is registered with. A Pod that is missing from
+// it may have been lost rather than deleted.
 var errBackwards = errors.New("the server's store has begun anew")
 
-// unknown reports whether a server does not know this node.
+// unknown reports whether err means that the server does not know this node.
 func unknown(err error) bool {
 	return apierrors.IsNotFound(err) || apierrors.IsConflict(err) || errors.Is(err, errBackwards)
 }
@@ -102,8 +102,8 @@ func (a *agent) once(ctx context.Context, after uint64, wait metav1.Duration) (u
 		Node:  a.cfg.Name,
 		After: after,
 		Have:  have,
-		Pull:  a.pull.told(),
-		Erase: a.keep.told(),
+		Pull:  a.pull.requested(),
+		Erase: a.keep.pendingErase(),
 		Wait:  wait,
 	})
 	if err != nil {
@@ -125,7 +125,7 @@ func (a *agent) once(ctx context.Context, after uint64, wait metav1.Duration) (u
 	return resp.Version, nil
 }
 
-// learn updates the servers' addresses, and has them kept for a restart.
+// learn updates the servers' addresses, and passes changes to cfg.Learned, so that they survive a restart.
 func (a *agent) learn(servers []string) {
 	if a.cfg.Client.Learn(servers) && a.cfg.Learned != nil {
 		a.cfg.Learned(servers)
@@ -139,7 +139,7 @@ func (a *agent) apply(ctx context.Context, resp link.PodsResponse) {
 	a.heard = true
 	for i := range resp.Pods {
 		pod := &resp.Pods[i]
-		_, known := a.have[pod.UID] // a known Pod without a worker was removed, and the server has yet to hear of it
+		_, known := a.have[pod.UID] // known but no worker: removed, and the server has not been told yet
 		a.have[pod.UID] = pod.ResourceVersion
 		if w := a.workers[pod.UID]; w != nil {
 			w.assign(pod)
@@ -158,7 +158,7 @@ func (a *agent) apply(ctx context.Context, resp link.PodsResponse) {
 	}
 }
 
-// register tells a server about this node and its Pods, and returns the store's version that has them.
+// register tells a server about this node and its Pods, and returns the store version that includes them.
 func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	a.settle(ctx)
 	r := link.Registration{Cluster: a.cfg.Cluster, Address: a.cfg.Address, Pods: []corev1.Pod{}}
@@ -242,7 +242,7 @@ func (a *agent) configure(ctx context.Context, got link.Registered) error {
 	return nil
 }
 
-// keepRange keeps the Pod range for recallNetwork.
+// keepRange saves the Pod range for recallNetwork.
 func (a *agent) keepRange(network runtime.Network) error {
 	if a.cfg.DataDir == "" {
 		return nil
@@ -257,8 +257,8 @@ func (a *agent) keepRange(network runtime.Network) error {
 	return durable.ReplaceFile(filepath.Join(a.cfg.DataDir, networkFile), raw)
 }
 
-// noteMove logs that the node has another Pod range than before: a rebuilt server gave the old one to another node
-// while this one was away. Pods with old addresses restart, since nobody could reach them.
+// noteMove logs that the node has a different Pod range now, which happens if a rebuilt server gave the old one to
+// another node while this one was away. Pods with old addresses restart, since nobody could reach them.
 func (a *agent) noteMove(to netip.Prefix) {
 	a.mu.Lock()
 	from := a.network.PodCIDR
@@ -271,7 +271,7 @@ func (a *agent) noteMove(to netip.Prefix) {
 }
 
 // useNetwork applies a Pod range. If that fails, the node is not Ready and its condition says why; running Pods are
-// still taken care of.
+// still managed.
 func (a *agent) useNetwork(ctx context.Context, network runtime.Network) {
 	err := a.cfg.Runtime.Configure(ctx, network)
 	if ctx.Err() != nil {

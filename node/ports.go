@@ -10,8 +10,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// portsInUse returns which of the ports that LoadBalancers and HTTP routers have on all nodes something else uses here,
-// and what: a program of the machine, or a Pod with a hostPort. It returns nil if that cannot be found out.
+// portsInUse returns the port conflicts on this node. LoadBalancers and HTTP routers claim ports on all nodes; the
+// result maps each contested port to its other user, a local program or a Pod with a hostPort. It returns nil if the
+// users cannot be determined.
 func (a *agent) portsInUse() map[string]string {
 	balanced := a.tools.routes.BalancedPorts()
 	wanted := a.tools.routes.RoutedPorts()
@@ -43,7 +44,7 @@ func (a *agent) portsInUse() map[string]string {
 	return used
 }
 
-// hostPorts returns the ports that a Pod has at an address of its node.
+// hostPorts returns the host ports that a Pod binds at the node address own.
 func hostPorts(pod *corev1.Pod, own netip.Addr) (ports []string) {
 	if pod.Spec.HostNetwork {
 		return nil // its programs are found by their sockets

@@ -9,22 +9,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// When a node is under pressure. Memory, disk and inodes have the kubelet's defaults; it has none for the others.
+// Thresholds for node pressure. Memory, disk and inodes use the kubelet's defaults; it has none for the others.
 const (
 	minMemory = 100 << 20 // bytes
 	minDisk   = 15        // percent of the disk that holds images
 	minInodes = 5         // percent
 	minPIDs   = 10        // percent
-	// At minConnections the kernel begins to drop connections early that are about to close.
+	// At minConnections the kernel starts evicting connections that are about to close.
 	minConnections = 5   // percent
 	everything     = 100 // percent
-	// pressureLasts is how long a node stays under pressure after that was last measured: freed room is often taken
-	// again at once.
+	// pressureLasts is how long a pressure condition stays true after it was last observed, because freed resources are
+	// often used up again at once.
 	pressureLasts = 5 * time.Minute
 )
 
-// pressure is a condition that says whether the node is running out of something. Kubernetes' own ones keep new Pods
-// off the node.
+// pressure is a condition that says whether the node is running out of something. The standard Kubernetes conditions
+// keep new Pods off the node.
 type pressure struct {
 	condition corev1.NodeConditionType
 	low       string // the reason if there is pressure
@@ -73,10 +73,10 @@ var pressures = []pressure{
 // below reports whether less than percent of a share is free.
 func below(s runtime.Share, percent uint64) bool { return s.Free*everything < s.All*percent }
 
-// strain is when each pressure was last measured.
+// strain records when each kind of pressure was last observed.
 type strain map[corev1.NodeConditionType]time.Time
 
-// note records which pressures there are now.
+// note records the kinds of pressure that room shows now.
 func (s strain) note(room runtime.Room, now time.Time) {
 	for _, p := range pressures {
 		if p.measured(room) && p.under(room) {
@@ -85,8 +85,8 @@ func (s strain) note(room runtime.Room, now time.Time) {
 	}
 }
 
-// conditions returns one condition for each pressure, without times. The texts hold no figures, so that a condition
-// changes only when the pressure does.
+// conditions returns one condition for each pressure, without timestamps. The messages contain no measurements, so that
+// a condition changes only when the pressure does.
 func (s strain) conditions(room runtime.Room, now time.Time) (all []corev1.NodeCondition) {
 	for _, p := range pressures {
 		c := corev1.NodeCondition{Type: p.condition, Status: corev1.ConditionFalse, Reason: p.fine}

@@ -49,10 +49,10 @@ func check(ctx context.Context, h corev1.ProbeHandler, t target) error {
 	}
 }
 
-// errEngineSilent is why calls to an engine that hangs are given up.
+// errEngineSilent is the cause when a call to a hung engine times out.
 var errEngineSilent = errors.New("the container engine does not answer")
 
-// errDeaf means that the host cannot open a connection, so that its probes say nothing.
+// errDeaf means that the host cannot open a connection, so a failed probe proves nothing.
 var errDeaf = errors.New("the kernel's table of connections is full")
 
 // undecided is an error that says nothing about the container: the engine does not answer, or the host cannot open
@@ -61,10 +61,10 @@ type undecided struct{ error }
 
 func (u undecided) Unwrap() error { return u.error }
 
-// doubtful is an error that counts as a success but is shown to people.
+// doubtful is an error that counts as a success but is reported as a warning.
 type doubtful struct{ error }
 
-// checkExec judges the command that run executes.
+// checkExec calls run and turns the command's outcome into a probe result.
 func checkExec(ctx context.Context, rt runtime.Runtime, run func() (int, []byte, error)) error {
 	code, output, err := run()
 	if err != nil {
@@ -93,8 +93,8 @@ func ask(ctx context.Context, rt runtime.Runtime) (runtime.Info, error) {
 	return rt.Info(ctx)
 }
 
-// deaf reports whether the kernel drops new connections, those of probes too, because its table of connections is full.
-// No container must be restarted for that.
+// deaf reports whether the conntrack table is full, so that the kernel drops new connections, including those of
+// probes. That must not cause a container restart.
 func deaf(ctx context.Context, rt runtime.Runtime) bool {
 	info, err := ask(ctx, rt)
 	return err == nil && info.Room.Connections.All > 0 && below(info.Room.Connections, 1)

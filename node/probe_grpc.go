@@ -19,8 +19,8 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// gRPC's health protocol is one call with one small message each way, over HTTP/2 without TLS. It is written out here
-// because gRPC's own client makes the program half as large again: it links templates, and the linker must keep every
+// gRPC's health protocol is one call with one small message each way, over HTTP/2 without TLS. It is implemented here
+// because the gRPC client library makes the binary 50% larger: it links templates, and the linker must keep every
 // method that a template could call.
 const (
 	grpcCheck         = "/grpc.health.v1.Health/Check"

@@ -30,7 +30,7 @@ func userAgent(purpose string) string {
 	return "kube-" + purpose + "/" + version.DefaultKubeBinaryVersion
 }
 
-// checkHTTP checks as the kubelet does, with its own code.
+// checkHTTP runs an HTTP probe, using the kubelet's code.
 func checkHTTP(ctx context.Context, a *corev1.HTTPGetAction, t target) error {
 	req, err := httpRequest(ctx, a, t, forProbe)
 	if err != nil {
@@ -72,7 +72,7 @@ func callHook(ctx context.Context, a *corev1.HTTPGetAction, t target) error {
 	return err
 }
 
-// maxHookAnswer is how many bytes of an answer are read, so that an application can finish a short one.
+// maxHookAnswer is how many bytes of a response are read, so that the application can finish writing a short one.
 const maxHookAnswer = 10 << 10
 
 // call sends a request and discards the answer.

@@ -46,7 +46,7 @@ type prober struct {
 }
 
 // run probes until ctx ends, the startup probe has failed, or nothing is left to probe. The startup and liveness probes
-// end with vital.
+// stop when the context vital ends.
 func (p *prober) run(ctx, vital context.Context) {
 	c := p.target.Container
 	if c.StartupProbe != nil && !p.passed && !p.loop(vital, startup, c.StartupProbe) {
@@ -97,11 +97,11 @@ func (p *prober) loop(ctx context.Context, kind probeKind, probe *corev1.Probe) 
 	}
 }
 
-// tally counts equal outcomes in a row.
+// tally counts consecutive successes or failures.
 type tally struct {
-	good    int // successes in a row that make a verdict
-	bad     int // failures in a row that make one
-	run     int // outcomes like the last one in a row
+	good    int // success threshold
+	bad     int // failure threshold
+	run     int // length of the current streak
 	failing bool
 }
 
@@ -153,7 +153,7 @@ func (p *prober) check(ctx context.Context, probe *corev1.Probe) error {
 	return context.Cause(ctx)
 }
 
-// exec runs a probe's command when it is its turn. It returns late if the command takes too long.
+// exec runs a probe's command once an exec slot is free. It returns late if the command takes too long.
 func (p *prober) exec(ctx context.Context, command []string, timeout time.Duration, late error) error {
 	select {
 	case p.execs <- struct{}{}:

@@ -7,14 +7,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// probes ends the running probes of one attempt.
+// probes holds the cancel functions for one attempt's probes.
 type probes struct {
 	end      context.CancelFunc // ends all of them
 	endVital context.CancelFunc // ends the startup and liveness probes, which can restart the container
 }
 
 // syncProbes starts the probes of every running attempt and ends those of all others. While a Pod is being stopped only
-// its readiness probe goes on: the others could only restart a container that is about to end.
+// its readiness probe keeps running: the others could only restart a container that is about to end.
 func (w *worker) syncProbes(ctx context.Context) {
 	wanted := map[string]bool{}
 	for c := range containers(w.desired.Pod) {
@@ -92,7 +92,7 @@ func (w *worker) takeResult(r result) {
 		h.Ready = r.Err == nil
 	case startup:
 		if h.Started {
-			return // a server has meanwhile told that it had started
+			return // a server has since reported that it had started
 		}
 		h.Started = r.Err == nil
 		w.sicken(h, r)

@@ -12,11 +12,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// publish derives the Pod's status from what is known, and reports it if it has changed.
+// publish derives the Pod's status from the observed state, and reports it if it has changed.
 func (w *worker) publish() {
 	o := w.known
 	if o.anyUnseen() {
-		return // the next look tells the attempt's ID
+		return // the next look provides the attempt's ID
 	}
 	s := podStatus(w.desired, o)
 	w.measure(&s)
@@ -48,9 +48,9 @@ func localOf(s *corev1.PodStatus) routing.Local {
 	return routing.Local{Ready: readyIn(s) == corev1.ConditionTrue, Address: s.PodIP}
 }
 
-// leaving reports whether the Pod has ended and is about to free its host ports. Servers give the ports away as soon as
-// they hear of the end, so until the ports are free they only hear that the Pod is not ready. If freeing them has
-// failed, they hear of the end at once.
+// leaving reports whether the Pod has ended and is about to free its host ports. Servers reassign the ports as soon as
+// they learn that the Pod has ended, so until the ports are free it is only reported as not ready. If freeing the ports
+// fails, the end is reported at once.
 func (w *worker) leaving() bool {
 	return w.delay == 0 && w.mayAct() && next(w.desired, w.known).Verb == endSandbox
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// pullsAtOnce is low to leave the network to Pods that are waiting for images right now.
+	// pullsAtOnce is low to leave bandwidth for Pods that are waiting for images right now.
 	pullsAtOnce = 2
 	// maxRemembered bounds how many images are remembered as pulled ahead. Servers ask again for forgotten ones.
 	maxRemembered = 50
@@ -33,7 +33,7 @@ type puller struct {
 	changed func() // called when the result of ahead has changed
 
 	mu     sync.Mutex
-	wanted []string         // images, as last told by a server; guarded by mu
+	wanted []string         // images, as last requested by a server; guarded by mu
 	pulls  map[string]*pull // by wanted image; guarded by mu
 	pulled []string         // images on the node that are or were wanted, oldest first; guarded by mu
 	busy   int              // how many pulls are running; guarded by mu
@@ -82,8 +82,8 @@ func (p *puller) want(images []string) {
 	p.changed()
 }
 
-// told returns the images that a server last asked for.
-func (p *puller) told() []string {
+// requested returns the images that a server last asked for.
+func (p *puller) requested() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.wanted)
@@ -182,8 +182,8 @@ func (p *puller) forget(image string) {
 	p.pulled = slices.DeleteFunc(p.pulled, func(known string) bool { return known == image })
 }
 
-// verify checks that the images pulled ahead are still on the node. It has missing ones pulled again if they are still
-// wanted.
+// verify checks that the images pulled ahead are still on the node. Missing images that are still wanted are pulled
+// again.
 func (p *puller) verify(ctx context.Context) {
 	p.mu.Lock()
 	pulled := slices.Clone(p.pulled)
@@ -208,7 +208,7 @@ func (p *puller) verify(ctx context.Context) {
 
 // ahead is what a node reports about images to pull ahead.
 type ahead struct {
-	Pulled   []string // images on the node, under the names that servers wanted them by
+	Pulled   []string // images on the node, under the names that servers requested
 	Failures string   // why others could not be pulled; "" if none has failed
 }
 

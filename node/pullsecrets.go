@@ -13,7 +13,7 @@ import (
 // podSecrets fetches the Secrets that a Pod names for its images.
 type podSecrets struct {
 	fetch  runtime.PullSecrets // nil if the Pod names none
-	failed bool                // they were needed, but could not be fetched
+	failed bool                // the Secrets were needed but could not be fetched
 }
 
 // pullSecrets returns the Secrets that a Pod names, to be used for one of its images.
@@ -40,7 +40,7 @@ func (t *tools) secretsFor(r link.PullRequest) runtime.PullSecrets {
 	return func(ctx context.Context) ([]corev1.Secret, error) {
 		got, err := t.client.PullSecrets(ctx, r)
 		if apierrors.IsNotFound(err) {
-			return nil, nil // the server is too old to know of pull Secrets
+			return nil, nil // the server is too old to support pull Secrets
 		}
 		return got.Secrets, err
 	}

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// maxPods is how many Pods a node takes. Kubernetes' number.
+	// maxPods is how many Pods a node accepts. Same value as in Kubernetes.
 	maxPods = 110
-	// maxImages is how many images a node reports besides those pulled ahead, the largest first. Kubernetes' number.
+	// maxImages is how many images a node reports in addition to those pulled ahead, largest first. Same value as in
+	// Kubernetes.
 	maxImages = 50
 	// Mainstay's own conditions on the Node.
 	conditionLiveRestore = "LiveRestore"
@@ -57,7 +58,8 @@ func newNode(cfg *Config, ips []string, v vitals, now time.Time) *corev1.Node {
 	}
 }
 
-// nodeStatus returns the node's status. Times of conditions are right only where they changed: see keepTimes.
+// nodeStatus returns the node's status. All conditions carry the time now; keepTimes restores the times of unchanged
+// ones.
 func nodeStatus(cfg *Config, ips []string, v vitals, now time.Time) corev1.NodeStatus {
 	s := corev1.NodeStatus{
 		Capacity:    capacity(v.Info),
@@ -88,7 +90,7 @@ func nodeStatus(cfg *Config, ips []string, v vitals, now time.Time) corev1.NodeS
 	return s
 }
 
-// capacity returns what the host has, and how many Pods it takes.
+// capacity returns the host's resources and its Pod limit.
 func capacity(info runtime.Info) corev1.ResourceList {
 	list := info.Capacity.DeepCopy()
 	if list == nil {
@@ -112,7 +114,7 @@ func allocatable(info runtime.Info) corev1.ResourceList {
 }
 
 // images returns the images to report: the largest ones, and all that were pulled ahead, under the names that servers
-// wanted them by.
+// requested.
 func images(all []corev1.ContainerImage, pulled []string) []corev1.ContainerImage {
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b corev1.ContainerImage) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) })
@@ -249,7 +251,7 @@ func hostIPs(configured netip.Addr) []string {
 	return []string{configured.String()}
 }
 
-// architecture fills in the agent's architecture if the engine does not tell its own.
+// architecture fills in the agent's architecture if the engine does not report one.
 func architecture(info *runtime.Info) {
 	if info.Architecture == "" {
 		info.Architecture = goruntime.GOARCH

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// urgentGap and calmGap are the least time between two reports. The first one after a quiet time goes at once.
+	// urgentGap and calmGap are the minimum times between reports. The first report after an idle period is sent at
+	// once.
 	urgentGap = 100 * time.Millisecond
 	calmGap   = time.Second
 )
@@ -29,8 +30,7 @@ const (
 	urgent
 )
 
-// reporter sends statuses to a server: only the latest of each Pod, and again if that fails, unless a newer one has
-// come.
+// reporter sends the latest status of each Pod to a server. It retries a failed status unless a newer one replaces it.
 type reporter struct {
 	node   string
 	client *link.Client
@@ -45,7 +45,7 @@ type reporter struct {
 	removed  map[types.UID]link.PodRef    // not yet acknowledged; guarded by mu
 	volumes  map[string]link.VolumeReport // newest unsent; guarded by mu
 	status   *corev1.NodeStatus           // newest unsent; guarded by mu
-	most     urgency                      // of what is unsent; guarded by mu
+	most     urgency                      // highest among the unsent updates; guarded by mu
 	wake     chan struct{}                // capacity 1: a token, not a queue
 }
 
@@ -68,7 +68,7 @@ func (r *reporter) set(s link.PodStatus, u urgency) {
 	r.change(u, func() { r.statuses[s.UID] = s })
 }
 
-// remove queues the news that nothing of a Pod is left on the node.
+// remove queues a report that nothing of a Pod is left on the node.
 func (r *reporter) remove(ref link.PodRef) {
 	r.change(urgent, func() {
 		delete(r.statuses, ref.UID)
@@ -86,7 +86,7 @@ func (r *reporter) setNode(s *corev1.NodeStatus, u urgency) {
 	r.change(u, func() { r.status = s })
 }
 
-// forget drops all unsent news of a Pod.
+// forget drops all unsent updates about a Pod.
 func (r *reporter) forget(uid types.UID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +94,7 @@ func (r *reporter) forget(uid types.UID) {
 	delete(r.removed, uid)
 }
 
-// change applies fn to the unsent news and wakes run.
+// change applies fn to the unsent updates and wakes run.
 func (r *reporter) change(u urgency, fn func()) {
 	r.mu.Lock()
 	fn()
@@ -164,7 +164,7 @@ func (r *reporter) pending() (bool, urgency) {
 	return len(r.statuses)+len(r.removed)+len(r.volumes) > 0 || r.status != nil, r.most
 }
 
-// take moves the unsent news into a report. Removals stay until they are acknowledged.
+// take moves the unsent updates into a report. Removals stay until they are acknowledged.
 func (r *reporter) take() link.Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -182,7 +182,7 @@ func (r *reporter) take() link.Report {
 	return report
 }
 
-// putBack queues the content of a failed report again, unless something newer has come.
+// putBack requeues the content of a failed report, except for parts that newer updates have replaced.
 func (r *reporter) putBack(report link.Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,16 +13,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// linksWait is how long a container's start waits until the node knows which Services there are. Then a container
-// starts with its last environment, or without Services if it never ran.
+// linksWait is how long a container's start waits for the list of Services. After that, the container starts with its
+// last environment, or without Services if it never ran.
 const linksWait = 5 * time.Second
 
 // apiService is the Service, in the default namespace, that every container gets variables for.
 const apiService = "kubernetes"
 
-// services returns the Services that a Pod's containers get variables for. known is false if the node has not learned
-// of any for so long that the container should start without them.
-func (w *worker) services(ctx context.Context, pod *corev1.Pod) (told []*corev1.Service, known bool) {
+// services returns the Services that a Pod's containers get variables for. known is false if the list of Services has
+// not arrived within linksWait.
+func (w *worker) services(ctx context.Context, pod *corev1.Pod) (services []*corev1.Service, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, linksWait)
 	defer cancel()
 	select {
@@ -31,27 +31,27 @@ func (w *worker) services(ctx context.Context, pod *corev1.Pod) (told []*corev1.
 		return nil, false
 	}
 	own, _ := w.routes.Services(pod.Namespace)
-	first, _ := w.routes.Services(metav1.NamespaceDefault)
-	return linked(pod, own, first), true
+	defaults, _ := w.routes.Services(metav1.NamespaceDefault)
+	return linked(pod, own, defaults), true
 }
 
-// linked returns the Services that a Pod's containers get variables for, ordered by name: the API's, from the default
-// namespace, and those of the Pod's own namespace unless the Pod opts out.
-func linked(pod *corev1.Pod, own, first []*corev1.Service) []*corev1.Service {
-	told := map[string]*corev1.Service{}
-	for _, svc := range first {
+// linked returns the Services that a Pod's containers get variables for, ordered by name: the API Service from the
+// default namespace, and the Services in the Pod's own namespace unless the Pod opts out.
+func linked(pod *corev1.Pod, own, defaults []*corev1.Service) []*corev1.Service {
+	byName := map[string]*corev1.Service{}
+	for _, svc := range defaults {
 		if svc.Name == apiService {
-			told[svc.Name] = svc
+			byName[svc.Name] = svc
 		}
 	}
 	if pod.Spec.EnableServiceLinks == nil || *pod.Spec.EnableServiceLinks {
 		for _, svc := range own {
-			told[svc.Name] = svc
+			byName[svc.Name] = svc
 		}
 	}
-	services := make([]*corev1.Service, 0, len(told))
-	for _, name := range slices.Sorted(maps.Keys(told)) {
-		services = append(services, told[name])
+	services := make([]*corev1.Service, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		services = append(services, byName[name])
 	}
 	return services
 }
@@ -59,7 +59,7 @@ func linked(pod *corev1.Pod, own, first []*corev1.Service) []*corev1.Service {
 // variable is an environment variable.
 type variable struct{ name, value string }
 
-// linkVariables returns the same variables for Services as Kubernetes: its own, and those of Docker's links.
+// linkVariables returns the variables that Kubernetes sets for Services, including the Docker-style link variables.
 func linkVariables(services []*corev1.Service) (all []variable) {
 	for _, svc := range services {
 		ip := svc.Spec.ClusterIP

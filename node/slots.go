@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// slots bounds how many starts the engine works on at once. Containers go before sandboxes, so that a Pod that has
-// begun is finished before another one begins: the first Pod is ready early, and the last one no later.
+// slots bounds how many starts the engine works on at once. Containers have priority over sandboxes, so that one Pod
+// finishes starting before the next begins. The first Pod is then ready sooner, and the last one is not delayed.
 type slots struct {
 	mu         sync.Mutex
 	free       int             // guarded by mu
@@ -16,8 +16,7 @@ type slots struct {
 
 func newSlots(n int) *slots { return &slots{free: n} }
 
-// acquire waits in queue, &s.containers or &s.sandboxes, for a slot. The caller must release it unless there is an
-// error.
+// acquire waits for a slot in queue, which is &s.containers or &s.sandboxes. On success the caller must call release.
 func (s *slots) acquire(ctx context.Context, queue *[]chan struct{}) error {
 	s.mu.Lock()
 	if s.free > 0 {
@@ -25,23 +24,23 @@ func (s *slots) acquire(ctx context.Context, queue *[]chan struct{}) error {
 		s.mu.Unlock()
 		return nil
 	}
-	turn := make(chan struct{})
-	*queue = append(*queue, turn)
+	granted := make(chan struct{})
+	*queue = append(*queue, granted)
 	s.mu.Unlock()
 	select {
-	case <-turn:
+	case <-granted:
 		return nil
 	case <-ctx.Done():
-		s.leave(queue, turn)
+		s.leave(queue, granted)
 		return context.Cause(ctx)
 	}
 }
 
 // leave gives up a place in the queue. If the slot came at the last moment, leave passes it on.
-func (s *slots) leave(queue *[]chan struct{}, turn chan struct{}) {
+func (s *slots) leave(queue *[]chan struct{}, granted chan struct{}) {
 	s.mu.Lock()
 	for i, waiting := range *queue {
-		if waiting == turn {
+		if waiting == granted {
 			*queue = append((*queue)[:i], (*queue)[i+1:]...)
 			s.mu.Unlock()
 			return

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// start is what is needed to start one attempt of a container.
+// start holds the inputs for starting one attempt of a container.
 type start struct {
 	pod       *corev1.Pod
 	container *corev1.Container
@@ -21,7 +21,7 @@ type start struct {
 	sandbox   runtime.Sandbox
 	data      envData
 	config    *link.ConfigResponse // last known; nil for none
-	env       []string             // of the attempt before, if the spec is the same; nil if unknown
+	env       []string             // the previous attempt's, if the spec is the same; nil if unknown
 }
 
 // start starts one attempt of a container.
@@ -130,8 +130,8 @@ func (w *worker) notStarted(ctx context.Context, s start, err error) (effect, er
 }
 
 // environment resolves the attempt's environment. Without a server it uses the ConfigMaps and Secrets last known, or
-// else the environment of the attempt before. The outcome is not part of the container's spec, so a Service that comes
-// later restarts nothing.
+// else the environment of the previous attempt. The result is not part of the container's spec, so a Service that is
+// added later causes no restart.
 func (w *worker) environment(ctx context.Context, s start) ([]string, *link.ConfigResponse, error) {
 	config := s.config
 	if needsConfig(s.container) || usesClaim(s.pod, s.container) {

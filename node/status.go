@@ -45,8 +45,8 @@ const (
 // containerIDPrefix precedes an engine's container ID in the API.
 const containerIDPrefix = "docker://"
 
-// podStatus returns the status that a kubelet would report for what is known of a Pod. Conditions that are as they were
-// in o.Last keep their transition times.
+// podStatus returns the status that a kubelet would report for the observed state. Conditions that are unchanged from
+// o.Last keep their transition times.
 func podStatus(d desired, o *observed) corev1.PodStatus {
 	s := corev1.PodStatus{
 		ObservedGeneration: d.Pod.Generation,
@@ -212,7 +212,7 @@ func waiting(d desired, o *observed, c *corev1.Container) *corev1.ContainerState
 	}
 }
 
-// notYetStarted returns the reason with which a Pod's containers wait before anything is wrong with them.
+// notYetStarted returns the waiting reason for containers that have not started and have had no error.
 func notYetStarted(pod *corev1.Pod) string {
 	if len(pod.Spec.InitContainers) > 0 {
 		return reasonInitializing
@@ -228,7 +228,7 @@ func sandboxMessage(o *observed) string {
 	return o.SandboxHold.Message
 }
 
-// held returns how a problem is shown. As in Kubernetes, a failed pull changes its reason while it waits.
+// held returns the waiting state for a problem. As in Kubernetes, ErrImagePull soon turns into ImagePullBackOff.
 func held(p problem, image string, now time.Time) *corev1.ContainerStateWaiting {
 	if p.Reason == reasonErrImagePull && !now.Before(p.Since.Add(pullShownAs)) {
 		return &corev1.ContainerStateWaiting{
@@ -284,7 +284,7 @@ func statusOf(s *corev1.PodStatus, name string) *corev1.ContainerStatus {
 	return nil
 }
 
-// lastOf returns the last termination that a status knows of. A container that still ran then was lost.
+// lastOf returns the last termination recorded in a status. A container recorded as running is treated as lost.
 func lastOf(s *corev1.ContainerStatus) corev1.ContainerState {
 	switch {
 	case s.State.Terminated != nil:

@@ -14,10 +14,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// engineTimeout bounds a step. An engine that takes longer hangs, so the step is given up and repeated.
+// engineTimeout bounds a step. If the engine takes longer, it is assumed to hang, and the step is cancelled and
+// retried.
 const engineTimeout = 2 * time.Minute
 
-// begin starts an action. run goes on meanwhile, and gets the outcome from done.
+// begin starts an action in a goroutine. The outcome is sent to done, where run receives it.
 func (w *worker) begin(ctx context.Context, a action, done chan<- step) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	switch a.Verb {
@@ -25,7 +26,7 @@ func (w *worker) begin(ctx context.Context, a action, done chan<- step) {
 		w.mu.Lock()
 		w.cancel = cancel
 		if w.inbox.removal() {
-			cancel(errSuperseded) // the removal came while run decided
+			cancel(errSuperseded) // the removal arrived while run was choosing the action
 		}
 		w.mu.Unlock()
 	}
@@ -66,11 +67,11 @@ func (w *worker) end(s step) {
 // lookFirst forbids steps until a new look has shown the outcome of the last one.
 func (w *worker) lookFirst() { w.view.halt(w.looker.request()) }
 
-// effect records a step's outcome in what is known.
+// effect records a step's outcome in the observed state.
 type effect = func(o *observed)
 
-// prepare returns the function that carries out an action. It runs beside run, so it has its own copies of all it
-// needs.
+// prepare returns the function that carries out an action. The function runs concurrently with run, so it captures
+// copies of its inputs.
 func (w *worker) prepare(a action) func(context.Context) (effect, error) {
 	pod, c := w.desired.Pod, containerOf(w.desired.Pod, a.Container)
 	switch a.Verb {
@@ -155,7 +156,7 @@ func (w *worker) victims() []victim {
 	return victims
 }
 
-// hold sets *at to problem p and delays the retry: the more often a step fails for the same reason, the longer.
+// hold sets *at to problem p and delays the retry. The delay doubles each time the step fails for the same reason.
 func hold(o *observed, at *problem, p problem, first, most time.Duration) {
 	p.Since = o.Now
 	if at.Reason == p.Reason {
@@ -225,7 +226,7 @@ func (w *worker) endSandbox(ctx context.Context) (effect, error) {
 	}, nil
 }
 
-// at names an address at the end of a message, if it is known.
+// at returns " at ADDRESS" for the end of a message, or "" if the address is unknown.
 func at(address netip.Addr) string {
 	if !address.IsValid() {
 		return ""
@@ -265,7 +266,7 @@ func (w *worker) postStart(ctx context.Context, pod *corev1.Pod, t target) (effe
 	}, nil
 }
 
-// startOf gathers all that is needed to start attempt n of a container.
+// startOf gathers the inputs for starting attempt n of a container.
 func (w *worker) startOf(pod *corev1.Pod, c *corev1.Container, n int) start {
 	s := start{
 		pod:       pod,

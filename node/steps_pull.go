@@ -14,7 +14,7 @@ import (
 const (
 	// pullTimeout is longer than any pull takes. The runtime ends pulls that stall.
 	pullTimeout = 6 * time.Hour
-	// pullNoticed is how long it may take to make an image present before an Event says that it is being pulled.
+	// pullNoticed is how long EnsureImage may take before a Pulling Event is recorded.
 	pullNoticed = time.Second
 )
 
@@ -27,14 +27,14 @@ func (w *worker) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Container,
 	noticed := time.AfterFunc(pullNoticed, func() {
 		w.recorder.normal(pod, c.Name, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
 	})
-	asked := w.pullSecrets(pod, c.Image)
-	id, err := w.rt.EnsureImage(ctx, c.Image, c.ImagePullPolicy, asked.fetch)
+	secrets := w.pullSecrets(pod, c.Image)
+	id, err := w.rt.EnsureImage(ctx, c.Image, c.ImagePullPolicy, secrets.fetch)
 	present := noticed.Stop() && c.ImagePullPolicy != corev1.PullAlways
-	if err != nil && asked.failed && n > 0 {
+	if err != nil && secrets.failed && n > 0 {
 		if here, missing := w.rt.EnsureImage(ctx, c.Image, corev1.PullNever, nil); missing == nil {
 			id = here
 			err = nil
-			present = true // P5: without a server, what ran before starts again
+			present = true // P5: without a server, a container that ran before must still restart
 		}
 	}
 	if err != nil {
@@ -68,8 +68,8 @@ func (w *worker) notPulled(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 	return func(o *observed) { hold(o, &o.track(c.Name).Hold, p, firstBackoff, maxBackoff) }, err
 }
 
-// presentAnyway helps people who build images on the node itself: for an image without a tag, or with the tag latest,
-// Kubernetes' default policy is Always.
+// presentAnyway is a hint for people who build images on the node itself. For an image without a tag, or with the tag
+// latest, Kubernetes' default policy is Always.
 const presentAnyway = "; the node has an image of this name, and runs it with imagePullPolicy: IfNotPresent"
 
 // has reports whether the engine has an image.

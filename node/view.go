@@ -7,20 +7,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// view is what a worker sees of its Pod on the engine. It comes in numbered looks, of which only the newest counts. A
-// look that began before the worker's last step may miss what that step did, so the step expires it. The zero value
-// has seen nothing. Safe for concurrent use.
+// view holds the newest look at one Pod. A look that began before the worker's last step may miss that step's effect,
+// so each step expires the earlier looks. The zero value has seen nothing. Safe for concurrent use.
 type view struct {
 	mu      sync.Mutex
 	number  uint64      // of the newest look; 0 once it was taken
 	pod     runtime.Pod // as the newest look showed it
 	fence   uint64      // looks with lower numbers have expired
-	current bool        // a look was taken since the last expire; until then the next one is news, whatever it shows
+	current bool        // a look was taken since the last expire; if false, any look wakes the worker
 	halted  bool        // no step may begin before the next look is taken
 }
 
-// show hands over a look at the Pod, with a zero Pod if the engine has none. It reports whether the worker must wake up
-// for it.
+// show stores a look at the Pod, with a zero Pod if the engine has none. It reports whether the worker must wake up for
+// it.
 func (v *view) show(number uint64, pod runtime.Pod) (news bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -32,7 +31,7 @@ func (v *view) show(number uint64, pod runtime.Pod) (news bool) {
 	return news
 }
 
-// take returns what the newest look shows. ok is false if that was taken before, or has expired.
+// take returns the Pod as of the newest look. ok is false if that look was already taken or has expired.
 func (v *view) take() (pod runtime.Pod, ok bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -68,7 +67,7 @@ func (v *view) clear() bool {
 	return !v.halted
 }
 
-// sameLook reports whether two looks at a Pod show the same.
+// sameLook reports whether two looks at a Pod show the same state.
 func sameLook(a, b *runtime.Pod) bool {
 	return a.Sandbox == b.Sandbox && slices.EqualFunc(a.Containers, b.Containers, func(x, y runtime.Container) bool {
 		return x.ID == y.ID &&

@@ -14,7 +14,7 @@ import (
 // nodeEvery is how often the node's own status is refreshed.
 const nodeEvery = 10 * time.Second
 
-// reportSoon has the node's status refreshed and sent at once.
+// reportSoon triggers an immediate refresh and report of the node's status.
 func (a *agent) reportSoon() { nudge(a.news) }
 
 // watchNode keeps the node's own status up to date until ctx ends.
@@ -60,7 +60,7 @@ func (a *agent) refreshNode(ctx context.Context, u urgency) {
 }
 
 // reportSilence reports that the engine does not answer. The node cannot register because of that, but a server may
-// know it from an earlier run. It returns whether a server took the report.
+// know it from an earlier run. It returns whether a server accepted the report.
 func (a *agent) reportSilence(ctx context.Context, why error) bool {
 	now := metav1.NewTime(time.Now().Truncate(time.Second))
 	ready, engine := readyAndEngine(vitals{EngineError: why.Error(), Silent: silentIsNotReady})

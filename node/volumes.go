@@ -24,13 +24,13 @@ type keeper struct {
 	log    *slog.Logger
 	report func(link.VolumeReport)
 
-	mu     sync.Mutex
-	doomed []string                     // volumes to erase, as last told by a server; guarded by mu
-	small  map[string]resource.Quantity // the capacities that volumes should have, as last told; guarded by mu
-	wake   chan struct{}                // capacity 1: there are orders, or a container has started with a volume
+	mu      sync.Mutex
+	toErase []string                     // volumes to erase, from the last poll; guarded by mu
+	toGrow  map[string]resource.Quantity // target capacity by volume, from the last poll; guarded by mu
+	wake    chan struct{}                // capacity 1: there are orders, or a container has started with a volume
 
 	reported map[string]string // capacities by volume; belongs to run
-	tried    map[string]string // by volume: the capacity that it was last enlarged to, or could not be; belongs to run
+	tried    map[string]string // last capacity attempted for each volume, successful or not; belongs to run
 }
 
 func newKeeper(t *tools) *keeper {
@@ -48,29 +48,29 @@ func newKeeper(t *tools) *keeper {
 // knows that it was carried out.
 func (k *keeper) order(erase []string, grow map[string]resource.Quantity) {
 	k.mu.Lock()
-	k.doomed = erase
-	k.small = grow
+	k.toErase = erase
+	k.toGrow = grow
 	k.mu.Unlock()
 	if len(erase)+len(grow) > 0 {
 		nudge(k.wake)
 	}
 }
 
-// told returns the volumes that a server last wanted erased.
-func (k *keeper) told() []string {
+// pendingErase returns the volumes that a server last wanted erased.
+func (k *keeper) pendingErase() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.Clone(k.doomed)
+	return slices.Clone(k.toErase)
 }
 
 // run works until ctx ends.
 func (k *keeper) run(ctx context.Context) error {
 	var delay time.Duration
 	for {
-		k.growSmall(ctx)
+		k.growVolumes(ctx)
 		k.reportSizes(ctx)
 		var again <-chan time.Time
-		if k.eraseDoomed(ctx) {
+		if k.eraseVolumes(ctx) {
 			delay = 0
 		} else {
 			delay = double(delay, firstRetry, maxRetry)
@@ -85,13 +85,13 @@ func (k *keeper) run(ctx context.Context) error {
 	}
 }
 
-// eraseDoomed erases the volumes that the last answer of a server names. It returns false if some are still there.
-func (k *keeper) eraseDoomed(ctx context.Context) (done bool) {
+// eraseVolumes erases the volumes listed in the last poll response. It returns false if some are still there.
+func (k *keeper) eraseVolumes(ctx context.Context) (done bool) {
 	done = true
-	for _, name := range k.told() {
+	for _, name := range k.pendingErase() {
 		switch err := k.rt.EraseVolume(ctx, name); {
 		case err == nil:
-			if k.reported[name] != "" { // the order may come once more before the server knows
+			if k.reported[name] != "" { // the server may repeat the order before it gets the report
 				k.log.Info("volume erased, as a server ordered", "volume", name)
 			}
 			delete(k.reported, name)
@@ -109,13 +109,13 @@ func (k *keeper) eraseDoomed(ctx context.Context) (done bool) {
 	return done
 }
 
-// growSmall enlarges the volumes that the last answer of a server names. It tries each capacity once: what cannot grow
-// now grows when a Pod next starts with it.
-func (k *keeper) growSmall(ctx context.Context) {
+// growVolumes enlarges the volumes listed in the last poll response. It tries each capacity once. A volume that cannot
+// grow now grows when a Pod next starts with it.
+func (k *keeper) growVolumes(ctx context.Context) {
 	k.mu.Lock()
-	small := k.small
+	toGrow := k.toGrow
 	k.mu.Unlock()
-	for name, size := range small {
+	for name, size := range toGrow {
 		if k.tried[name] == size.String() {
 			continue
 		}
@@ -153,12 +153,12 @@ func volumesOf(config *link.ConfigResponse) map[string]corev1.PersistentVolume {
 	return config.Volumes
 }
 
-// awaitUsers returns an error while a Pod that is being stopped uses one of the container's volumes, unless that may be
-// shared: two databases that write to the same files destroy them. Servers wait for that, too, but not for the Pods of
-// a node that was silent, which they have given up.
+// awaitUsers returns an error while a terminating Pod still uses one of the container's volumes, unless the volume may
+// be shared. Two databases that write to the same files corrupt them. Servers wait for this too, but not for Pods that
+// they gave up on while the node was unreachable.
 func (w *worker) awaitUsers(s start, volumes map[string]corev1.PersistentVolume) error {
 	if !s.first {
-		return nil // it has used them beside the others before
+		return nil // the Pod has already used the volumes alongside the others
 	}
 	for volume, claim := range object.Claims(s.pod) {
 		pv, known := volumes[claim]

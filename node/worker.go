@@ -18,7 +18,7 @@ import (
 // errSuperseded is why a step ends early when the Pod's removal has made it pointless.
 var errSuperseded = errors.New("the Pod is being removed")
 
-// tools is what all workers share.
+// tools holds the dependencies that all workers share.
 type tools struct {
 	rt          runtime.Runtime
 	client      *link.Client
@@ -39,8 +39,8 @@ type tools struct {
 	released    chan struct{}    // closed once workers may act: a server has answered, or none did in time
 }
 
-// worker brings one Pod to the desired state, one step at a time. run owns what the worker knows; others reach it
-// through the inbox and the view.
+// worker brings one Pod to the desired state, one step at a time. run owns the worker's state; other goroutines
+// communicate with it through the inbox and the view.
 type worker struct {
 	*tools
 	log  *slog.Logger
@@ -53,7 +53,7 @@ type worker struct {
 	inbox    inbox                   // guarded by mu
 	pod      *corev1.Pod             // as desired, with the newest status known here; guarded by mu
 	unwanted bool                    // a server wants the Pod removed, or does not know it; guarded by mu
-	cancel   context.CancelCauseFunc // ends the step under way once the Pod's removal makes it pointless; guarded by mu
+	cancel   context.CancelCauseFunc // cancels the current step if the Pod's removal makes it pointless; guarded by mu
 	wake     chan struct{}           // capacity 1: a token, not a queue
 	settled  chan struct{}           // closed when snapshot shows all that can be known without acting
 
@@ -63,11 +63,11 @@ type worker struct {
 	retry    time.Time     // a step failed: the next one waits until then
 	delay    time.Duration // the delay after the last failed step; 0 if the last step succeeded
 	adopted  bool          // the Pod was on the engine before this agent started
-	assigned bool          // a server has sent the Pod, so it takes reports about it
-	stale    bool          // the files of running containers may be old
-	measured bool          // the time it took to start is in the metrics
+	assigned bool          // a server has sent the Pod, so it accepts reports about it
+	stale    bool          // the files of running containers may be out of date
+	measured bool          // the Pod's start time has been recorded in the metrics
 	probers  map[string]probes
-	probing  sync.WaitGroup // and updates of files
+	probing  sync.WaitGroup // tracks probes and file updates
 }
 
 // newWorker returns the worker of a Pod that a server has assigned.
@@ -89,8 +89,8 @@ func newWorker(t *tools, pod *corev1.Pod) *worker {
 	return w
 }
 
-// newAdopter returns the worker of a Pod that was found on the engine. Until a server says otherwise, the Pod is
-// desired as it was made.
+// newAdopter returns the worker of a Pod that was found on the engine. Until a server says otherwise, the desired state
+// is the spec that the Pod was created with.
 func newAdopter(t *tools, number uint64, found runtime.Pod) *worker {
 	w := newWorker(t, found.Pod)
 	w.adopted = true
@@ -164,7 +164,7 @@ func (w *worker) mayAct() bool {
 	}
 }
 
-// decide returns the next action: to wait, if the last step failed a moment ago.
+// decide returns the next action, or idle while the retry delay after a failed step lasts.
 func (w *worker) decide() action {
 	a := next(w.desired, w.known)
 	if a.Verb != finish && a.Verb != idle && time.Now().Before(w.retry) {
@@ -173,8 +173,7 @@ func (w *worker) decide() action {
 	return a
 }
 
-// await waits until something changes, a step ends or the time again comes, whichever is first. A zero again never
-// comes.
+// await blocks until something changes, a step ends or the deadline again passes. A zero again means no deadline.
 func (w *worker) await(ctx context.Context, again time.Time, done <-chan step) (s step, stepped bool) {
 	var due <-chan time.Time
 	if !again.IsZero() {
