@@ -10,12 +10,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// bindingsDir, in Config.DataDir, has a file for each volume that Git declares and a Pod has mounted here. It outlives
-// the Pod: a rebuilt cluster has no other way to learn which claim had the volume.
+// bindingsDir, in Config.DataDir, holds a file for each Git-declared volume that a Pod has mounted here. The file
+// outlives the Pod, because a rebuilt cluster has no other way to learn which claim the volume was bound to.
 const bindingsDir = "bindings"
 
-// keepBinding records which claim has a volume that Git declares. Other volumes keep that with their data.
-func (r *Runtime) keepBinding(pv *corev1.PersistentVolume) error {
+// saveBinding records the claim that a Git-declared volume is bound to. Other volumes store this with their data.
+func (r *Runtime) saveBinding(pv *corev1.PersistentVolume) error {
 	if object.MadeVolume(pv) || pv.Spec.ClaimRef == nil {
 		return nil
 	}
@@ -23,10 +23,10 @@ func (r *Runtime) keepBinding(pv *corev1.PersistentVolume) error {
 	kept.Volume.Name = pv.Name
 	kept.Volume.Spec.ClaimRef = pv.Spec.ClaimRef
 	kept.Volume.Status.LastPhaseTransitionTime = pv.Status.LastPhaseTransitionTime
-	return keepClaimed(filepath.Join(r.config.DataDir, bindingsDir, filepath.Base(pv.Name)+".json"), kept)
+	return saveClaimed(filepath.Join(r.config.DataDir, bindingsDir, filepath.Base(pv.Name)+".json"), kept)
 }
 
-// bindings returns what keepBinding has recorded.
+// bindings returns the volumes that saveBinding has recorded.
 func (r *Runtime) bindings() (volumes []corev1.PersistentVolume, err error) {
 	files, err := filepath.Glob(filepath.Join(r.config.DataDir, bindingsDir, "*.json"))
 	for _, file := range files {

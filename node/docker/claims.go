@@ -20,18 +20,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// claimsDir, in the directory of a Pod, has a file for each claim that the Pod's containers use. It is there before the
-// volume is mounted, and goes with the Pod's containers.
+// claimsDir, in the directory of a Pod, holds a file for each claim that the Pod's containers use. The file is written
+// before the volume is mounted, and removed with the Pod's containers.
 const claimsDir = "claims"
 
-// claimed is what a Pod's directory keeps of a claim.
+// claimed is the content of a file in claimsDir.
 type claimed struct {
 	Volume corev1.PersistentVolume
-	Owned  bool // the Pod's fsGroup was given to the volume
+	Owned  bool // the Pod's fsGroup has been applied to the volume
 }
 
-// mountClaims mounts the volumes of all claims that a container uses, and adds where their data is to sources, by the
-// name that the Pod gives the volume.
+// mountClaims mounts the volumes of all claims that a container uses, and adds each one's mount source to sources,
+// keyed by the volume's name in the Pod.
 func (r *Runtime) mountClaims(
 	ctx context.Context, cfg runtime.ContainerConfig, podDir string, sources map[string]string,
 ) error {
@@ -53,8 +53,8 @@ func mounts(c *corev1.Container, volume string) bool {
 	return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == volume })
 }
 
-// mountClaim mounts the volume of one claim and returns where its data is. It records the volume in file. If cfg does
-// not say which volume the claim has, it is the recorded one, and its data must exist already.
+// mountClaim mounts the volume of one claim and returns its mount source. It records the volume in file. If cfg does
+// not name the claim's volume, the recorded one is used, and its data must already exist.
 func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, file, claim string) (string, error) {
 	use, err := readClaimed(file)
 	if err != nil {
@@ -69,7 +69,7 @@ func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 		return "", fmt.Errorf("error processing PVC %s/%s: PVC is not bound", cfg.Pod.Namespace, claim)
 	}
 	defer r.volumeLocks.lock(use.Volume.Name)()
-	if err := errors.Join(keepClaimed(file, use), r.keepBinding(&use.Volume)); err != nil {
+	if err := errors.Join(saveClaimed(file, use), r.saveBinding(&use.Volume)); err != nil {
 		return "", err
 	}
 	source, err := r.mountVolume(ctx, &use.Volume, known)
@@ -80,10 +80,11 @@ func (r *Runtime) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 		return "", fmt.Errorf("applyFSGroup failed for vol %s: %w", use.Volume.Name, err)
 	}
 	use.Owned = true
-	return source, keepClaimed(file, use)
+	return source, saveClaimed(file, use)
 }
 
-// onlyReads reports whether a Pod has a claim read-only. As in Kubernetes, its fsGroup then leaves the files alone.
+// onlyReads reports whether a Pod uses a claim only read-only. As in Kubernetes, its fsGroup then leaves the files
+// alone.
 func onlyReads(pod *corev1.Pod, claim string) bool {
 	declared := volumes{pod: pod}
 	for volume, name := range object.Claims(pod) {
@@ -105,7 +106,7 @@ func readClaimed(file string) (use claimed, err error) {
 	return use, err
 }
 
-func keepClaimed(file string, use claimed) error {
+func saveClaimed(file string, use claimed) error {
 	raw, err := json.Marshal(use)
 	if err != nil {
 		return err
@@ -116,8 +117,8 @@ func keepClaimed(file string, use claimed) error {
 	return durable.ReplaceFile(file, raw)
 }
 
-// mountVolume returns where the data of a volume is: a path, or the name of a volume of the engine. Unless create is
-// set, a volume on this node must exist already.
+// mountVolume returns a volume's mount source: a path, or the name of a Docker volume. Unless create is set, a volume
+// on this node must exist already.
 func (r *Runtime) mountVolume(ctx context.Context, pv *corev1.PersistentVolume, create bool) (string, error) {
 	if ptr.Deref(pv.Spec.VolumeMode, corev1.PersistentVolumeFilesystem) == corev1.PersistentVolumeBlock {
 		return "", fmt.Errorf("volume %s has volumeMode Block, which is not supported: use Filesystem", pv.Name)
@@ -141,7 +142,7 @@ func (r *Runtime) mountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 	}
 }
 
-// setGroup gives a volume to the Pod's fsGroup. As in Kubernetes, hostPath volumes and shares stay as they are.
+// setGroup applies the Pod's fsGroup to a volume. As in Kubernetes, it skips hostPath volumes and network shares.
 func setGroup(dir string, pod *corev1.Pod, pv *corev1.PersistentVolume) error {
 	security := pod.Spec.SecurityContext
 	if security == nil || security.FSGroup == nil || pv.Spec.HostPath != nil || !filepath.IsAbs(dir) {
@@ -203,7 +204,7 @@ func (r *Runtime) volumeUsed(name string) (bool, error) {
 }
 
 // releaseClaims forgets which volumes a Pod uses, once none of its containers runs. Volumes that no other Pod uses are
-// unmounted; they and their data stay.
+// unmounted but not deleted.
 func (r *Runtime) releaseClaims(podDir string) error {
 	files, err := filepath.Glob(filepath.Join(podDir, claimsDir, "*.json"))
 	if err != nil {

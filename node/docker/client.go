@@ -55,7 +55,7 @@ func (r *Runtime) cli() *client.Client {
 	return r.engine.client
 }
 
-// renew replaces the client if the engine's API version has changed. Calls that use the former client can finish.
+// renew replaces the client if the engine's API version has changed. Calls that use the old client can finish.
 func (e *engine) renew(ctx context.Context) error {
 	ctx, cancel := within(ctx, readTimeout, "ping")
 	defer cancel()
@@ -76,5 +76,5 @@ func (e *engine) renew(ctx context.Context) error {
 		e.version, e.client, next = ping.APIVersion, next, e.client
 	}
 	e.mu.Unlock()
-	return next.Close() // by now the former client, unless the version is the same
+	return next.Close() // next is now the old client, unless the version is unchanged
 }

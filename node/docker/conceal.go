@@ -14,7 +14,7 @@ import (
 const concealedProgram = "the engine could not run the container's program, " +
 	"whose name comes from its environment and is not shown"
 
-// concealed hides the text of an error of the engine's that names a program. errors.Is still sees the error behind it.
+// concealed hides the text of an engine error that names a program. errors.Is still matches the wrapped error.
 type concealed struct{ err error }
 
 func (c concealed) Error() string { return conceal(c.err.Error()) }
@@ -53,7 +53,7 @@ func programExpanded(spec *corev1.Container, command, args []string) bool {
 		return true
 	case len(spec.Command) > 0:
 		return len(command) == 0 || command[0] != spec.Command[0]
-	case len(spec.Args) > 0: // the program, if the image names none
+	case len(spec.Args) > 0: // the program, if the image has no entrypoint
 		return len(args) == 0 || args[0] != spec.Args[0]
 	default:
 		return false

@@ -114,8 +114,8 @@ func logConfig() container.LogConfig {
 }
 
 // Bounds of the OOM score, by which the kernel chooses what to kill first when memory runs out. Kubernetes gives
-// Guaranteed Pods -997. Some engines, such as those in many virtual machines' containers, may not go below zero, and a
-// container with that score would not even start there.
+// Guaranteed Pods -997. Some engines, such as many that run in containers on virtual machines, cannot set a negative
+// score, and a container with that score would not even start there.
 const (
 	guaranteedOOM = 0
 	bestEffortOOM = 1000
@@ -141,7 +141,7 @@ func oomScore(p *corev1.Pod, c *corev1.Container) int {
 	case guaranteed:
 		return guaranteedOOM
 	default:
-		// One step per MiB requested gives the same order as Kubernetes, without knowing how much the host has.
+		// One step per MiB requested gives the same order as Kubernetes, without knowing the host's memory size.
 		steps := int(math.Min(float64(request.Value()>>20), bestEffortOOM-3))
 		return max(2, bestEffortOOM-1-steps)
 	}

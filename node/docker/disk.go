@@ -28,7 +28,7 @@ func diskAt(path string) (disk, error) {
 type containerd struct {
 	socket string
 	config string // file
-	root   string // directory, unless config names another
+	root   string // directory, unless config overrides it
 }
 
 var systemContainerd = containerd{
@@ -37,7 +37,7 @@ var systemContainerd = containerd{
 	root:   "/var/lib/containerd",
 }
 
-// snapshotter is the type of the containerd plugins that store images and what containers write.
+// snapshotter is the type of the containerd plugins that store images and containers' writable layers.
 const snapshotter = "io.containerd.snapshotter.v1"
 
 // imageStore returns the directory where containerd keeps images for the engine, or "" if the engine keeps them itself,

@@ -71,8 +71,8 @@ func (r *Runtime) written(ctx context.Context, id string) (int64, error) {
 	return size, err
 }
 
-// sizeOf returns how much space the files in a directory take. It counts a file with several names once, and stays on
-// the directory's file system.
+// sizeOf returns how much space the files in a directory take. It counts hard-linked files once, and stays on the
+// directory's file system.
 func sizeOf(ctx context.Context, dir string) (total int64, err error) {
 	type inode struct{ device, number uint64 }
 	counted := map[inode]bool{}
@@ -82,7 +82,7 @@ func sizeOf(ctx context.Context, dir string) (total int64, err error) {
 			err = context.Cause(ctx)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // it was removed meanwhile, or never made
+			return nil // it was removed meanwhile, or never created
 		}
 		if err != nil {
 			return err

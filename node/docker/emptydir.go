@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// emptyDir creates the directory of an emptyDir volume, as a tmpfs for the medium Memory. An existing directory keeps
+// emptyDir creates the directory of an emptyDir volume, or a tmpfs if the medium is Memory. An existing directory keeps
 // the mode that containers gave it, so a new one must have the right mode from the moment it appears.
 func (v volumes) emptyDir(name string, e *corev1.EmptyDirVolumeSource) (string, error) {
 	path := filepath.Join(v.dir, volumesDir, name)

@@ -25,36 +25,36 @@ import (
 )
 
 const (
-	labelVolume = "mainstay.dev/volume" // of the engine's volumes: the PersistentVolume as JSON, without its options
+	labelVolume = "mainstay.dev/volume" // on Docker volumes: the PersistentVolume as JSON, without options
 	localDriver = "local"
 	// driverParameter is the parameter of a StorageClass that names the driver; all others are the driver's options.
 	driverParameter = "driver"
-	// subPathVersion is the first version of the engine's API that can mount a part of a volume.
+	// subPathVersion is the first version of the engine's API that can mount a subdirectory of a volume.
 	subPathVersion = "1.45"
 )
 
-// sharedTypes are the file systems of which several volumes can be directories.
+// sharedTypes lists the file system types where several volumes can share one export, each in its own directory.
 var sharedTypes = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "none"}
 
 // engineName returns the name of the engine's volume for a PersistentVolume.
 func engineName(volume string) string { return "ms_" + volume }
 
-// engineVolume makes the engine's volume for a PersistentVolume unless it exists, and returns its name. The engine
+// engineVolume creates the Docker volume for a PersistentVolume unless it exists, and returns its name. The engine
 // mounts it when a container starts. If the option "device" names a directory that volumes can share, each volume gets
 // a directory of its own in it.
 func (r *Runtime) engineVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	name := engineName(pv.Name)
 	driver, options := driverOptions(pv)
-	if !object.MadeVolume(pv) { // Git can change its options, and an engine cannot change those of a volume
+	if !object.MadeVolume(pv) { // Git can change the options, but Docker volumes are immutable
 		name += fmt.Sprintf("_%.6x", sha256.Sum256([]byte(options["device"]+" "+options["o"])))
 	}
 	switch present, err := r.inspectVolume(ctx, name); {
 	case err != nil:
 		return "", err
 	case present != nil:
-		return name, r.notOurs(present)
+		return name, r.checkOwner(present)
 	}
-	if pv.Annotations[object.MadeAnnotation] == "true" && options["device"] == "" { // the engine itself had the data
+	if pv.Annotations[object.MadeAnnotation] == "true" && options["device"] == "" { // the data was on the engine
 		return "", fmt.Errorf("the data of volume %s is not on this node any more: bring back the engine's volume %s, "+
 			"or delete the volume by a commit with a line Delete-Volume", pv.Name, name)
 	}
@@ -75,7 +75,7 @@ func (r *Runtime) engineVolume(ctx context.Context, pv *corev1.PersistentVolume)
 	}
 	ctx, cancel := within(ctx, changeTimeout, "create volume "+name)
 	defer cancel()
-	made, err := r.cli().VolumeCreate(ctx, enginevolume.CreateOptions{
+	created, err := r.cli().VolumeCreate(ctx, enginevolume.CreateOptions{
 		Name:       name,
 		Driver:     driver,
 		DriverOpts: options,
@@ -84,18 +84,18 @@ func (r *Runtime) engineVolume(ctx context.Context, pv *corev1.PersistentVolume)
 	if err != nil {
 		return "", fmt.Errorf("create volume %s with driver %s: %w", name, driver, because(ctx, err))
 	}
-	return name, r.notOurs(&made)
+	return name, r.checkOwner(&created)
 }
 
-// notOurs returns an error if a volume of the engine was not made for this cluster.
-func (r *Runtime) notOurs(v *enginevolume.Volume) error {
+// checkOwner returns an error if a Docker volume was not created for this cluster.
+func (r *Runtime) checkOwner(v *enginevolume.Volume) error {
 	if v.Labels[labelCluster] != r.config.Cluster {
 		return fmt.Errorf("the engine has a volume %s that is not Mainstay's: remove or rename it", v.Name)
 	}
 	return nil
 }
 
-// inspectVolume returns a volume of the engine, nil if there is none.
+// inspectVolume returns a Docker volume, or nil if it does not exist.
 func (r *Runtime) inspectVolume(ctx context.Context, name string) (*enginevolume.Volume, error) {
 	ctx, cancel := within(ctx, readTimeout, "inspect volume "+name)
 	defer cancel()
@@ -140,8 +140,8 @@ func shared(driver string, options map[string]string) bool {
 	return driver == localDriver && options["device"] != "" && slices.Contains(sharedTypes, options["type"])
 }
 
-// onShare calls do with the directory that the options of the engine's own driver name. It mounts it meanwhile, as the
-// engine does: without helper programs.
+// onShare temporarily mounts the share that the local driver's options describe, and calls do with the mount point.
+// Like the engine, it uses no mount helper programs.
 func (r *Runtime) onShare(ctx context.Context, options map[string]string, do func(root string) error) error {
 	if err := os.MkdirAll(r.config.DataDir, dirMode); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (r *Runtime) onShare(ctx context.Context, options map[string]string, do fun
 	return errors.Join(do(dir), syscall.Unmount(dir, 0))
 }
 
-// withAddress replaces the name of the server in mount options by its address, because the kernel knows no names.
+// withAddress resolves the server name in mount options to an address, because the kernel cannot resolve names.
 func withAddress(ctx context.Context, options string) (string, error) {
 	all := strings.Split(options, ",")
 	for i, option := range all {
@@ -184,7 +184,7 @@ func withAddress(ctx context.Context, options string) (string, error) {
 	return strings.Join(all, ","), nil
 }
 
-// makePublic makes a directory in which all users may write, unless it exists.
+// makePublic creates a world-writable directory, unless it exists.
 func makePublic(root, name string) error {
 	path := filepath.Join(root, name)
 	if err := os.Mkdir(path, publicDirMode); errors.Is(err, os.ErrExist) {
@@ -195,7 +195,7 @@ func makePublic(root, name string) error {
 	return os.Chmod(path, publicDirMode)
 }
 
-// engineVolumes returns the PersistentVolumes that Mainstay has made with drivers of the engine.
+// engineVolumes returns the PersistentVolumes that Mainstay provisioned with Docker volume drivers.
 func (r *Runtime) engineVolumes(ctx context.Context) (all []corev1.PersistentVolume, err error) {
 	ctx, cancel := within(ctx, readTimeout, "list volumes")
 	defer cancel()
@@ -212,12 +212,12 @@ func (r *Runtime) engineVolumes(ctx context.Context) (all []corev1.PersistentVol
 	return all, nil
 }
 
-// eraseEngineVolume removes the engine's volume for a PersistentVolume. If Mainstay has made the PersistentVolume, its
-// directory on a share goes, too.
+// eraseEngineVolume removes the engine's volume for a PersistentVolume. If Mainstay provisioned the PersistentVolume,
+// its directory on a share is removed too.
 func (r *Runtime) eraseEngineVolume(ctx context.Context, volume string) error {
 	name := engineName(volume)
 	v, err := r.inspectVolume(ctx, name)
-	if v == nil || err != nil || r.notOurs(v) != nil {
+	if v == nil || err != nil || r.checkOwner(v) != nil {
 		return err
 	}
 	var pv corev1.PersistentVolume
@@ -242,7 +242,7 @@ func (r *Runtime) eraseEngineVolume(ctx context.Context, volume string) error {
 	return nil
 }
 
-// engineMount returns the mount of a volume of the engine, or of the directory sub in it. A source that begins with
+// engineMount returns the mount for a Docker volume, or of the directory sub in it. A source that begins with
 // imagePrefix is an image.
 func (r *Runtime) engineMount(source, sub string) (mount.Mount, error) {
 	if image, ok := strings.CutPrefix(source, imagePrefix); ok {

@@ -39,7 +39,7 @@ func (r *Runtime) Events(ctx context.Context) iter.Seq2[runtime.Event, error] {
 		for _, action := range followedActions { // a filter by label would exclude the events of images
 			filter.Add("event", string(action))
 		}
-		// The engine answers a moment before the subscription starts. With Since, it repeats the events in between.
+		// The engine answers a moment before the subscription starts. With Since, it replays the events in that gap.
 		messages, errs := r.cli().Events(ctx, events.ListOptions{Filters: filter, Since: timestamp(time.Now())})
 		select {
 		case err := <-errs: // the subscription failed

@@ -23,8 +23,8 @@ import (
 // maxOutput is how many bytes of a command's output are kept: enough for the message of a probe.
 const maxOutput = 10 << 10
 
-// Environment variables that mark every process a command starts, even after it has left the command's session. What a
-// probe started is killed when the probe ends; what a hook started may go on.
+// Environment variables that mark every process a command starts, even after it has left the command's session. A
+// probe's processes are killed when the probe ends; a hook's processes may keep running.
 const (
 	hookMark  = "MAINSTAY_EXEC="
 	probeMark = "MAINSTAY_PROBE="
@@ -96,16 +96,16 @@ func (r *Runtime) runExec(
 	// A hijacked connection ignores ctx.
 	stop := context.AfterFunc(ctx, conn.Close)
 	defer stop()
-	said := &limited{rest: maxOutput}
-	if _, err := stdcopy.StdCopy(said, said, conn.Reader); err != nil || ctx.Err() != nil {
-		return known, nil, cmp.Or(context.Cause(ctx), err) // output that ended because ctx did is no success
+	captured := &limited{rest: maxOutput}
+	if _, err := stdcopy.StdCopy(captured, captured, conn.Reader); err != nil || ctx.Err() != nil {
+		return known, nil, cmp.Or(context.Cause(ctx), err) // output cut short by ctx is not a success
 	}
 	// The engine records a command's exit a little after its output has ended, and a command may close its output and
-	// go on.
+	// keep running.
 	for wait := time.Millisecond; ; wait = min(2*wait, maxExecWait) {
 		inspected, err := r.inspectExec(ctx, created.ID)
 		if err != nil || !inspected.Running {
-			return cmp.Or(inspected, known), said.Bytes(), err
+			return cmp.Or(inspected, known), captured.Bytes(), err
 		}
 		select {
 		case <-time.After(wait):
@@ -115,8 +115,8 @@ func (r *Runtime) runExec(
 	}
 }
 
-// awaitTimeout returns timeout after a command has started, or when ctx ends. The start can take seconds, because it
-// counts against the container's CPU limit. No event announces it: exec_start comes before.
+// awaitTimeout blocks until a command has been running for timeout, or ctx ends. Starting the command can take seconds,
+// because that counts against the container's CPU limit. It polls, because the exec_start event fires too early.
 func (r *Runtime) awaitTimeout(ctx context.Context, execID string, timeout time.Duration) {
 	for started := false; !started; {
 		select {
@@ -143,8 +143,8 @@ func (r *Runtime) inspectExec(ctx context.Context, execID string) (container.Exe
 	return inspected, because(ctx, err)
 }
 
-// isLeftover reports whether a process was started by a probe of this container that is over. Such a process remains if
-// the agent was killed during the probe, or if the engine was so busy that it started the command after the probe's
+// isLeftover reports whether a process was started by a finished probe of this container. Such a process remains if the
+// agent was killed during the probe, or if the engine was so busy that it started the command after the probe's
 // timeout. Probes of containers that run inside this one do not count.
 func (r *Runtime) isLeftover(id string, p *process) bool {
 	try := p.value(probeMark)

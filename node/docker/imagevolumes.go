@@ -12,13 +12,13 @@ import (
 const (
 	// imageVersion is the first version of the engine's API that can mount images.
 	imageVersion = "1.48"
-	imagePrefix  = "image:" // of a source that engineMount takes for an image
+	imagePrefix  = "image:" // marks a source as an image for engineMount
 )
 
 var errNoImageVolumes = errors.New("image volumes need Docker Engine 28 or newer")
 
-// pullVolumes makes the images present that a container mounts as volumes, and adds them to sources by the volume's
-// name.
+// pullVolumes ensures that the images which a container mounts as volumes are present. It adds them to sources, keyed
+// by volume name.
 func (r *Runtime) pullVolumes(ctx context.Context, cfg runtime.ContainerConfig, sources map[string]string) error {
 	for i := range cfg.Pod.Spec.Volumes {
 		v := &cfg.Pod.Spec.Volumes[i]

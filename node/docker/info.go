@@ -37,7 +37,7 @@ func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
 	if err != nil {
 		return runtime.Info{}, fmt.Errorf("size of the engine's disk at %s: %w", engine.DockerRootDir, err)
 	}
-	images := own // the disk with images and what containers write
+	images := own // the disk with images and writable layers
 	if dir := imageStore(&engine, systemContainerd); dir != "" {
 		if images, err = diskAt(dir); err != nil {
 			return runtime.Info{}, fmt.Errorf("size of the disk with images at %s: %w", dir, err)
@@ -47,7 +47,7 @@ func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
 	info.Room = room(own, images)
 	for _, dir := range []string{r.VolumesDir(), r.config.DataDir} { // the first one exists if there are volumes
 		if volumes, err := diskAt(dir); err == nil && volumes.Space.All >= 1<<30 {
-			whole := volumes.Space.All >> 30 << 30 // easier to read, and the rest is no room for another volume
+			whole := volumes.Space.All >> 30 << 30 // round down to GiB: easier to read, and the rest fits no volume
 			info.Capacity[object.VolumesDisk] = *resource.NewQuantity(int64(whole), resource.BinarySI)
 			break
 		}

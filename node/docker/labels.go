@@ -75,8 +75,8 @@ func (r *Runtime) labels(p *corev1.Pod, container string, attempt int) (map[stri
 	return labels, nil
 }
 
-// identify returns the identity in a container's labels. It returns false if the container is not one of this cluster,
-// or if its labels are damaged.
+// identify returns the identity in a container's labels. It returns false if the container does not belong to this
+// cluster, or if its labels are damaged.
 func (r *Runtime) identify(labels map[string]string) (identity, bool) {
 	if labels[labelCluster] != r.config.Cluster || labels[labelUID] == "" || labels[labelContainer] == "" {
 		return identity{}, false

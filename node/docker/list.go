@@ -71,8 +71,8 @@ func (r *Runtime) addLeftovers(pods map[types.UID]*runtime.Pod) error {
 	return nil
 }
 
-// ownPorts returns the addresses of the sandboxes that are connected to the network, by container ID. Those from a
-// range that the node had earlier are left out.
+// ownPorts returns the addresses of the sandboxes that are connected to the network, by container ID. Addresses from
+// the node's former Pod ranges are left out.
 func (r *Runtime) ownPorts() (map[string]netip.Addr, error) {
 	r.mu.Lock()
 	network := r.network
@@ -96,8 +96,8 @@ func (r *Runtime) list(ctx context.Context, labels ...string) ([]container.Summa
 }
 
 // isCopy reports whether a container merely inherited its labels: `docker commit` stores them in an image, and every
-// container that is run from it gets them. Such a container was created later than its labels say. A slow engine may be
-// late as well, but then the container has the name that belongs to the labels, and names are unique.
+// container that is run from it gets them. Such a container was created later than its labels say. A slow engine can
+// cause such a delay too, but then the container's name matches its labels, and names are unique.
 func (r *Runtime) isCopy(c container.Summary) bool {
 	id, ours := r.identify(c.Labels)
 	if !ours {
@@ -114,8 +114,7 @@ func (r *Runtime) isCopy(c container.Summary) bool {
 	return true
 }
 
-// createdWithin is how soon after its labels were written a container must have been created to be certainly the one
-// that they were written for.
+// createdWithin is the longest gap between a container's labelCreated and its creation that rules out inherited labels.
 const createdWithin = 10 * time.Second
 
 // addTo adds a listed container to its Pod in pods.
@@ -193,7 +192,7 @@ func (r *Runtime) attempt(
 	return details, nil
 }
 
-// details returns what only an inspection shows: state, exit code, times and environment.
+// details returns the fields that only an inspection shows: state, exit code, times and environment.
 func (r *Runtime) details(
 	ctx context.Context, c *container.Summary, id identity, p *corev1.Pod,
 ) (runtime.Container, error) {
@@ -258,7 +257,7 @@ func describe(c container.InspectResponse) runtime.Container {
 	return d
 }
 
-// parseTime parses a time of the engine's. The result is zero for the engine's zero time.
+// parseTime parses a timestamp from the engine. The result is zero for the engine's zero time.
 func parseTime(s string) time.Time {
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil || t.Year() <= 1 {

@@ -19,8 +19,8 @@ const (
 	maxLine = 1 << 20
 	// enginePiece is the length at which the engine splits a line into pieces.
 	enginePiece = 16 << 10
-	// maxPiece is more than a piece and its timestamp take, even if each byte is invalid UTF-8 and was replaced by
-	// three others.
+	// maxPiece exceeds the size of a piece with its timestamp, even if every byte was invalid UTF-8 and became a
+	// three-byte replacement character.
 	maxPiece = 4 * enginePiece
 )
 
@@ -28,7 +28,7 @@ const (
 type engineLog struct {
 	cli      *client.Client
 	id       string
-	terminal bool // the container has one, so its output is a single stream without frames
+	terminal bool // the container has a TTY, so its output is a single stream without frames
 }
 
 // piece is a line, or a part of a long line, as the engine stores it. Only the last part ends with a newline.
@@ -49,8 +49,8 @@ func (e engineLog) open(ctx context.Context, options container.LogsOptions) (io.
 // the container writes something.
 const openTimeout = time.Second
 
-// openSoon is like open but returns within openTimeout. answer then waits for the engine. The error is that of open, if
-// it came within that time.
+// openSoon is like open but returns within openTimeout. Calling answer blocks until the engine responds. err is open's
+// error if open failed within the timeout.
 func (e engineLog) openSoon(
 	ctx context.Context, options container.LogsOptions,
 ) (answer func() (io.ReadCloser, error), err error) {
@@ -131,7 +131,7 @@ type logLines struct {
 	times bool                // write each line's time before it
 	wants func(l lineID) bool // called once for each line, in order
 
-	lines   [2]logLine // the line that each stream is at
+	lines   [2]logLine // the current line of each stream
 	unended lineID     // the last line written, if it has no newline yet; else zero
 }
 
@@ -145,13 +145,13 @@ type lineID struct {
 type logLine struct {
 	lineID
 	stamp   []byte
-	text    []byte // what has not been written yet
+	text    []byte // the part not yet written
 	decided bool   // wants was called for it
-	wanted  bool   // what wants returned
+	wanted  bool   // the result of wants
 }
 
-// take adds a piece to its line. A piece with another time starts a new line, even if the previous line has no newline:
-// its program may have exited, and some engines lose the newline of a long line.
+// take adds a piece to its line. A piece with a different timestamp starts a new line, even if the previous line has no
+// newline: its program may have exited, and some engines lose the newline of a long line.
 func (l *logLines) take(stream int, p piece) error {
 	line := &l.lines[stream]
 	if line.at != p.at {

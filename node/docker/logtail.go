@@ -14,7 +14,7 @@ const (
 	// tailSlack is how many pieces the container may write between two requests to the engine without a line being
 	// missed.
 	tailSlack = 100
-	// tailGrowth is the factor by which more pieces are requested if the last ones did not contain enough whole lines.
+	// tailGrowth multiplies the number of requested pieces when a response has too few whole lines.
 	tailGrowth = 8
 	// maxTail is more lines than a container's log can have.
 	maxTail = 1 << 28
@@ -28,8 +28,8 @@ type logStart struct {
 	begun  bool   // reached has returned true
 }
 
-// reached reports whether the first wanted line has come, which may be l itself. If the container has written so much
-// that the engine's answer no longer contains that line, the output starts with the first line that is new.
+// reached reports whether the first wanted line has been seen, which may be l itself. If the container has written so
+// much that the engine's answer no longer contains that line, the output starts with the first line that is new.
 func (s *logStart) reached(l lineID) bool {
 	s.begun = s.begun || s.first == lineID{} || l == s.first || l.at > s.newest
 	return s.begun
@@ -69,7 +69,7 @@ type lastPieces struct {
 	pieces int      // how many there are
 	oldest int64    // time of the first piece
 	newest int64    // time of the newest piece
-	lines  []lineID // that the pieces belong to
+	lines  []lineID // the lines that the pieces belong to
 }
 
 // look reads the last pieces of the log.

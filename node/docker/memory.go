@@ -14,10 +14,10 @@ import (
 // is not valid at all. An inspection of an exited container is always valid, because that does not change any more.
 const trustFor = 30 * time.Second
 
-// memory caches what the engine has answered. Everything in it can be lost at any time.
+// memory caches the engine's responses. Everything in it can be lost at any time.
 type memory struct {
 	mu        sync.Mutex           // guards all fields
-	listeners int                  // running Events sequences
+	listeners int                  // number of active Events streams
 	entries   map[string]*entry    // by container ID
 	sandboxes map[types.UID]string // container IDs by Pod; nil until Pods was called
 	copies    map[string]bool      // containers that only inherited their labels, as of the previous list
@@ -168,7 +168,7 @@ func (m *memory) noteCopy(id string) bool {
 	return isNew
 }
 
-// keep drops all containers that are not among these ids, except those that are being started.
+// keep evicts all containers that are not among these ids, except those that are being started.
 func (m *memory) keep(ids map[string]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

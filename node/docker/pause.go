@@ -46,17 +46,17 @@ func newPauseImage(goarch string) (pauseImage, error) {
 	if err != nil {
 		return pauseImage{}, err
 	}
-	made := pauseImage{name: pauseRepository + ":" + hash(config)[:12]}
+	img := pauseImage{name: pauseRepository + ":" + hash(config)[:12]}
 	manifest, err := json.Marshal([]map[string]any{{
 		"Config":   "config.json",
-		"RepoTags": []string{made.name},
+		"RepoTags": []string{img.name},
 		"Layers":   []string{"layer.tar"},
 	}})
 	if err != nil {
 		return pauseImage{}, err
 	}
-	made.archive, err = pack([]packed{{"manifest.json", manifest}, {"config.json", config}, {"layer.tar", layer}})
-	return made, err
+	img.archive, err = pack([]packed{{"manifest.json", manifest}, {"config.json", config}, {"layer.tar", layer}})
+	return img, err
 }
 
 func hash(content []byte) string {
@@ -104,8 +104,8 @@ func (r *Runtime) loadPause(ctx context.Context) error {
 	return streamError(answer.Body, func(progress) {})
 }
 
-// removePause removes the sandbox images of all versions from the engine. One that a container of another cluster still
-// uses stays.
+// removePause removes the sandbox images of all versions from the engine. An image that another cluster's container
+// still uses is kept.
 func (r *Runtime) removePause(ctx context.Context) error {
 	ctx, cancel := within(ctx, changeTimeout, "remove the sandbox image")
 	defer cancel()

@@ -2,19 +2,20 @@ package docker
 
 import "embed"
 
-// pausePrograms holds the program of a sandbox for each architecture: a static Linux executable of some two hundred
-// bytes, smaller than any compiler makes one. Beside the programs are their sources, in Go's assembler. After a change
-// to a source, assemble them again:
+// pausePrograms holds the program of a sandbox for each architecture: a static Linux executable of about 200 bytes,
+// smaller than any compiler's output. The sources are next to the programs, in Go assembly. After changing a source,
+// reassemble them:
 //
 //	go test ./node/docker -run TestPauseProgramsMatchTheirSources -update
 //
-// Every changed byte gives the sandbox image another name, so each node loads it once more.
+// Any change gives the sandbox image a new name, so every node has to load it again.
 //
 //go:embed pause/*.elf
 var pausePrograms embed.FS
 
-// pauseProgram returns all that runs in a sandbox: it holds the namespaces, reaps orphans where the Pod shares its
-// process namespace, and ends at once on SIGTERM or SIGINT. It returns an error for an architecture that has none.
+// pauseProgram returns the only program that runs in a sandbox. It holds the namespaces, reaps orphans where the Pod
+// shares its process namespace, and ends at once on SIGTERM or SIGINT. pauseProgram returns an error for an unsupported
+// architecture.
 func pauseProgram(goarch string) ([]byte, error) {
 	return pausePrograms.ReadFile("pause/" + goarch + ".elf")
 }

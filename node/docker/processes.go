@@ -93,7 +93,7 @@ func processes(group string) map[int]process {
 		if err != nil || !entry.IsDir() {
 			return nil // the group is gone by now
 		}
-		list, _ := os.ReadFile(filepath.Join(path, processList)) // an error means the same
+		list, _ := os.ReadFile(filepath.Join(path, processList)) // an error also means that it is gone
 		for _, field := range strings.Fields(string(list)) {
 			pid, _ := strconv.Atoi(field)
 			if p, ok := readProcess(pid); ok {
@@ -130,7 +130,7 @@ const (
 	maxEndPause = 50 * time.Millisecond
 )
 
-// endAll kills those of a control group's processes that find returns. It repeats this until find returns none, because
+// endAll kills the processes that find selects from a control group. It repeats this until find returns none, because
 // the processes may start others meanwhile.
 func endAll(group string, find func(all map[int]process) map[int]process) error {
 	killed := map[int]string{} // start times by pid
@@ -143,7 +143,7 @@ func endAll(group string, find func(all map[int]process) map[int]process) error 
 			killed[pid] = p.start
 		}
 		late := time.Since(begun) > endTimeout
-		if len(found) == 0 || late && !more { // killed ones may take long to free much memory, or to wait for a disk
+		if len(found) == 0 || late && !more { // a killed process can be slow to free memory or finish disk I/O
 			return nil
 		}
 		if late {

@@ -63,8 +63,8 @@ func watchPull(giveUp func(error)) *pullWatch {
 	return w
 }
 
-// note extends the time limit if a message shows progress. Some engines repeat ten times a second how far a download
-// is, or for how many seconds they have been unpacking. Neither is progress.
+// note extends the time limit if a message shows progress. Some engines repeat a download's byte count, or the seconds
+// spent unpacking, ten times a second. Neither is progress.
 func (w *pullWatch) note(p progress) {
 	if p.ProgressDetail.Units == "s" {
 		p.ProgressDetail.Current = 0

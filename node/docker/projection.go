@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Names in the root of a volume, as the kubelet has them: programs watch ..data to learn of new content.
+// Names in the root of a volume, the same as the kubelet's. Programs watch ..data to detect new content.
 const (
 	dataLink   = "..data"
 	nextLink   = "..data_tmp"
@@ -27,7 +27,7 @@ const (
 
 const (
 	dataDirMode = 0o755
-	// groupMayRead is what the Pod's fsGroup gets, in addition to a file's own mode.
+	// groupMayRead holds the mode bits added to each file when the Pod has an fsGroup.
 	groupMayRead = 0o440
 )
 
@@ -36,7 +36,7 @@ func holdsFiles(v *corev1.Volume) bool {
 	return v.ConfigMap != nil || v.Secret != nil || v.DownwardAPI != nil || v.Projected != nil
 }
 
-// WriteFiles implements runtime.Runtime. Everything but the content of ConfigMaps lies in memory.
+// WriteFiles implements runtime.Runtime. All volumes except configMap volumes are stored on a tmpfs.
 func (r *Runtime) WriteFiles(_ context.Context, p *corev1.Pod, volume string, files []runtime.File) error {
 	dir, err := r.podDir(string(p.UID))
 	if err != nil {
@@ -75,9 +75,9 @@ func (v volumes) files(name string) (string, error) {
 	return root, nil
 }
 
-// project makes files the whole content of a volume. A reader sees either all of the old files or all of the new ones,
-// because the visible names are links through ..data, which changes at once. Unless group is negative, the files belong
-// to that group.
+// project replaces the content of a volume with files. A reader sees either all of the old files or all of the new
+// ones, because the visible names are links through ..data, which is swapped atomically. Unless group is negative, the
+// files belong to that group.
 func project(root string, files []runtime.File, group int) error {
 	before, _ := os.Readlink(filepath.Join(root, dataLink))
 	if before == "" || !holds(filepath.Join(root, before), files) {
@@ -92,7 +92,7 @@ func project(root string, files []runtime.File, group int) error {
 			return errors.Join(err, os.RemoveAll(next))
 		}
 	}
-	return showFiles(root, files)
+	return linkFiles(root, files)
 }
 
 // holds reports whether a directory has exactly these files.
@@ -132,7 +132,7 @@ func writeFiles(dir string, files []runtime.File, group int) error {
 		if err := os.WriteFile(path, f.Data, 0o600); err != nil {
 			return err
 		}
-		// The owner comes first, since a change of it can clear bits of the mode.
+		// Change the owner first, because chown can clear mode bits.
 		if err := errors.Join(os.Lchown(path, -1, group), os.Chmod(path, f.Mode)); err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func writeFiles(dir string, files []runtime.File, group int) error {
 	})
 }
 
-// replaceLink makes ..data lead to another directory.
+// replaceLink atomically points ..data at another directory.
 func replaceLink(root, to string) error {
 	next := filepath.Join(root, nextLink)
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by an agent that was killed
@@ -161,8 +161,8 @@ func replaceLink(root, to string) error {
 	return os.Rename(next, filepath.Join(root, dataLink))
 }
 
-// showFiles makes the links by which containers find the files, and removes what no longer leads anywhere.
-func showFiles(root string, files []runtime.File) error {
+// linkFiles creates the symlinks through which containers see the files, and removes stale links and old directories.
+func linkFiles(root string, files []runtime.File) error {
 	shown := map[string]bool{}
 	for _, f := range files {
 		name, _, _ := strings.Cut(f.Path, "/")
@@ -172,7 +172,7 @@ func showFiles(root string, files []runtime.File) error {
 		shown[name] = true
 		link := filepath.Join(root, name)
 		if _, err := os.Lstat(link); !errors.Is(err, fs.ErrNotExist) {
-			continue // it is the link already, or a place at which a container has mounted something else
+			continue // the link exists, or a container has a mount point here
 		}
 		if err := os.Symlink(filepath.Join(dataLink, name), link); err != nil {
 			return err
@@ -193,8 +193,9 @@ func showFiles(root string, files []runtime.File) error {
 	return err
 }
 
-// makePlaces creates what containers mount inside of such volumes. An engine could not, because they are read-only.
-func (v volumes) makePlaces(mounts []mount.Mount) error {
+// makeMountPoints creates the mount points for mounts nested inside volumes that WriteFiles wrote. The engine cannot,
+// because those volumes are mounted read-only.
+func (v volumes) makeMountPoints(mounts []mount.Mount) error {
 	for _, outer := range mounts {
 		if declared := v.volume(filepath.Base(outer.Source)); declared == nil || !holdsFiles(declared) ||
 			outer.Source != filepath.Join(v.dir, volumesDir, declared.Name) {
@@ -205,7 +206,7 @@ func (v volumes) makePlaces(mounts []mount.Mount) error {
 			if err != nil || place == "." || !filepath.IsLocal(place) {
 				continue
 			}
-			if err := makePlace(outer.Source, place, inner.Source); err != nil {
+			if err := makeMountPoint(outer.Source, place, inner.Source); err != nil {
 				return fmt.Errorf("mount %s inside of volume %s: %w", inner.Target, filepath.Base(outer.Source), err)
 			}
 		}
@@ -213,13 +214,13 @@ func (v volumes) makePlaces(mounts []mount.Mount) error {
 	return nil
 }
 
-// makePlace creates a directory or a file in a volume, as the source of a mount is one, unless something is there.
-func makePlace(volume, place, source string) error {
+// makeMountPoint creates a mount point in a volume, unless it exists: a directory or a file, to match the source.
+func makeMountPoint(volume, place, source string) error {
 	path := filepath.Join(volume, place)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !filepath.IsAbs(source) { // a volume of the engine
+	if !filepath.IsAbs(source) { // a Docker volume
 		return os.MkdirAll(path, dataDirMode)
 	}
 	info, err := os.Stat(source)

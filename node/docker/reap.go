@@ -13,9 +13,8 @@ import (
 
 // A killed process stays a zombie until its parent reaps it. The parent of orphans is the container's first process,
 // which often reaps nothing, so killing a shell together with its children leaves a zombie each time. Killing the
-// children first is no better: the shell would go on with what it does after a failure, perhaps restarting a healthy
-// program. So the parent is stopped with ptrace while its children die. Then it may do nothing but reap them, until it
-// is killed itself.
+// children first is no better: the shell would run its failure path, perhaps restarting a healthy program. So the
+// parent is stopped with ptrace while its children die. It is then allowed only to reap them, and is killed afterwards.
 
 // reapTimeout bounds the wait for one process: a parent reaps its children within microseconds.
 const reapTimeout = 250 * time.Millisecond
@@ -25,7 +24,7 @@ func endFamily(found map[int]process) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// Only the thread that traces a process can detach from it. This one stays locked, so it ends with the
+		// Only the thread that traces a process can detach from it. This thread stays locked, so it ends with the
 		// goroutine, and the kernel detaches it from every process.
 		runtime.LockOSThread()
 		f := processFamily{found: found, handles: map[int]*os.Process{}}

@@ -71,7 +71,7 @@ func (r *Runtime) remove(ctx context.Context, id string, options container.Remov
 	return nil
 }
 
-// EndSandbox implements runtime.Runtime. The container stays, because it records since when the Pod has been here. It
+// EndSandbox implements runtime.Runtime. The container stays, because it records when the Pod arrived on this node. It
 // is stopped last, so that if this agent is killed meanwhile, the next one sees a running sandbox and ends it again.
 func (r *Runtime) EndSandbox(ctx context.Context, uid types.UID) error {
 	defer r.pods.lock(string(uid))()
@@ -90,7 +90,7 @@ func (r *Runtime) endSandbox(ctx context.Context, uid types.UID) error {
 	if err != nil {
 		return err
 	}
-	if err := unmountBelow(dir); err != nil { // frees the memory of volumes in memory
+	if err := unmountBelow(dir); err != nil { // frees memory-backed volumes
 		return err
 	}
 	for _, c := range list {

@@ -19,7 +19,7 @@ import (
 const (
 	resolvFile = "resolv.conf"
 	resolvPath = "/etc/resolv.conf"
-	// Limits of common resolvers, as Kubernetes has them.
+	// Limits of common resolvers, the same as in Kubernetes.
 	maxNameservers = 3
 	maxSearches    = 32
 	maxSearchChars = 2048
@@ -28,7 +28,8 @@ const (
 // resolv is the content of a resolv.conf.
 type resolv struct{ nameservers, searches, options []string }
 
-// parseResolv parses a resolv.conf as the kubelet does: the last search line counts, and the last of equal options.
+// parseResolv parses a resolv.conf as the kubelet does: the last search line wins, as does the last option of each
+// name.
 func parseResolv(text string) (r resolv) {
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
@@ -95,7 +96,7 @@ func dnsPolicy(p *corev1.Pod) corev1.DNSPolicy {
 	}
 }
 
-// podResolv returns a Pod's resolv.conf: that of its DNS policy, extended by its dnsConfig. cluster holds the
+// podResolv returns a Pod's resolv.conf: the one for its DNS policy, extended by its dnsConfig. cluster holds the
 // nameservers for the cluster's names, the node's own first.
 func podResolv(p *corev1.Pod, cluster []netip.Addr, host resolv) resolv {
 	var r resolv
@@ -103,7 +104,7 @@ func podResolv(p *corev1.Pod, cluster []netip.Addr, host resolv) resolv {
 	case corev1.DNSClusterFirst:
 		services := "svc." + object.ClusterDomain
 		if p.Spec.DNSConfig != nil {
-			// The Pod's own nameservers are more important than a second one of the cluster's.
+			// The Pod's own nameservers are more important than the cluster's second nameserver.
 			own := append([]string{cluster[0].String()}, p.Spec.DNSConfig.Nameservers...)
 			left := maxNameservers + 1 - len(unique(own))
 			cluster = cluster[:max(1, min(len(cluster), left))]
@@ -129,7 +130,7 @@ func podResolv(p *corev1.Pod, cluster []netip.Addr, host resolv) resolv {
 	return r.limited()
 }
 
-// mergeOptions adds options, each in place of one with the same name.
+// mergeOptions adds options, each replacing any option with the same name.
 func mergeOptions(options []string, more []corev1.PodDNSConfigOption) []string {
 	for _, o := range more {
 		text := o.Name
@@ -141,7 +142,7 @@ func mergeOptions(options []string, more []corev1.PodDNSConfigOption) []string {
 	return options
 }
 
-// withOption adds an option, in place of one with the same name.
+// withOption adds an option, replacing any option with the same name.
 func withOption(options []string, added string) []string {
 	name, _, _ := strings.Cut(added, ":")
 	others := slices.DeleteFunc(options, func(old string) bool {

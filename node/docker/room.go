@@ -10,8 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// room returns how much of each resource is free on this host, where the engine runs, too. Of the disks, the scarcest
-// counts. A value that cannot be read is zero, which means that it is not measured.
+// room returns how much of each resource is free on this host, which is also the engine's host. For disks it uses the
+// fullest one. A value that cannot be read is zero, which means that it is not measured.
 func room(disks ...disk) runtime.Room {
 	return runtime.Room{
 		Memory:      available(read("/proc/meminfo")),
@@ -22,8 +22,8 @@ func room(disks ...disk) runtime.Room {
 	}
 }
 
-// compareFree compares which part of each is free. An unlimited resource, such as inodes on btrfs, counts as entirely
-// free.
+// compareFree compares the free fractions of two resources. An unlimited resource, such as inodes on btrfs, counts as
+// entirely free.
 func compareFree(a, b runtime.Share) int {
 	part := func(s runtime.Share) float64 {
 		if s.All == 0 {
@@ -37,11 +37,11 @@ func compareFree(a, b runtime.Share) int {
 // kernel is the directory of the kernel's own settings.
 const kernel = "/proc/sys/kernel/"
 
-// conntrack is the common beginning of the paths that describe the kernel's table of connections. Each network
-// namespace has its own table.
+// conntrack is the common prefix of the paths that describe the kernel's table of connections. Each network namespace
+// has its own table.
 const conntrack = "/proc/sys/net/netfilter/nf_conntrack_"
 
-// free returns how much of a resource is free when so much of it is taken.
+// free returns a resource's Share, given the used amount and the total.
 func free(taken, all uint64) runtime.Share {
 	return runtime.Share{Free: all - min(all, taken), All: all}
 }

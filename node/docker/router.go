@@ -23,23 +23,23 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Labels of a router's container, besides labelCluster. It has none of a Pod's.
+// Labels of a router's container, besides labelCluster. It has no Pod labels.
 const (
 	labelRouter        = "mainstay.dev/router" // its number
 	labelRouterProgram = "mainstay.dev/router-program"
 )
 
 const (
-	routerDir   = "router"   // in Config.DataDir; has the routers' sockets
-	programsDir = "programs" // in Config.DataDir; has copies of the programs that routers run
-	// routerGrace is longer than routers take for the last answers.
+	routerDir   = "router"   // in Config.DataDir; holds the routers' sockets
+	programsDir = "programs" // in Config.DataDir; holds copies of the programs that routers run
+	// routerGrace is longer than a router needs to finish its open requests.
 	routerGrace = 15 * time.Second
 )
 
 // RouterDir returns the directory that the agent shares with its routers.
 func (r *Runtime) RouterDir() string { return filepath.Join(r.config.DataDir, routerDir) }
 
-// Program returns what identifies the program of new routers by its content.
+// Program returns the content hash of the program that new routers run.
 func (r *Runtime) Program() (string, error) { return r.program() }
 
 func hashOf(path string) (string, error) {
@@ -55,7 +55,7 @@ func hashOf(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil))[:12], nil
 }
 
-// ownProgram is the program that runs, even if its file was replaced since.
+// ownProgram is the path of the running executable. It stays valid even if the file has been replaced.
 const ownProgram = "/proc/self/exe"
 
 // Routers returns the routers of this cluster on this machine.
@@ -73,7 +73,7 @@ func (r *Runtime) Routers(ctx context.Context) (routers []runtime.Router, err er
 	return routers, err
 }
 
-// HostPorts returns the TCP ports of this machine that lead to Pods, with the Pods' names.
+// HostPorts returns the TCP host ports that are forwarded to Pods, with the Pods' names.
 func (r *Runtime) HostPorts(ctx context.Context) (map[int32]string, error) {
 	pods, err := r.Pods(ctx)
 	taken := map[int32]string{}
@@ -91,8 +91,7 @@ func (r *Runtime) HostPorts(ctx context.Context) (map[int32]string, error) {
 	return taken, err
 }
 
-// StartRouter starts a router with a copy of this program. The engine starts it again after a crash, and with
-// the machine.
+// StartRouter starts a router with a copy of this program. The engine restarts it after a crash or a reboot.
 func (r *Runtime) StartRouter(ctx context.Context, number int) error {
 	program, err := r.copyProgram(ctx)
 	if err != nil {
@@ -119,8 +118,8 @@ func (r *Runtime) StartRouter(ctx context.Context, number int) error {
 	return r.startByID(ctx, id)
 }
 
-// routerConfig describes the container of a router: this program in the host's network, with the right to open any port
-// and no other.
+// routerConfig describes the container of a router: this program in the host's network, with no capability except
+// binding to privileged ports.
 func (r *Runtime) routerConfig(number int, program string) (*container.Config, *container.HostConfig) {
 	const inside, shared = "/mainstay", "/router"
 	hash := filepath.Base(program)
@@ -150,7 +149,7 @@ func (r *Runtime) routerConfig(number int, program string) (*container.Config, *
 	return config, host
 }
 
-// copyProgram copies the program of routers to where an upgrade does not replace it, and returns the path. Copies that
+// copyProgram copies the router's executable to a place that upgrades do not touch, and returns the path. Copies that
 // no router needs are removed.
 func (r *Runtime) copyProgram(ctx context.Context) (string, error) {
 	hash, err := r.program()
@@ -174,7 +173,7 @@ func (r *Runtime) copyProgram(ctx context.Context) (string, error) {
 	return path, copyFile(path, r.config.Program)
 }
 
-// checkStatic refuses a program that needs a loader, since a router's container has none.
+// checkStatic refuses a program that needs a dynamic loader, since a router's container has none.
 func checkStatic(path string) error {
 	program, err := elf.Open(path)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package docker runs Pods on a Docker Engine. It is the real runtime.Runtime and the only importer of Docker's client.
 // A Pod consists of a sandbox container, which holds the network namespace that podnet connects, and one container per
 // attempt of each of the Pod's containers. Containers are identified by their labels; their names are only for people.
-// Anything without the cluster's label is never touched. All state is in the engine: what is kept in memory is a cache.
-// Start at Runtime.EnsureSandbox.
+// Anything without the cluster's label is never touched. All state is in the engine: memory holds only a cache. Start
+// at Runtime.EnsureSandbox.
 package docker
 
 import (
@@ -36,13 +36,13 @@ const (
 // Config configures a Runtime.
 type Config struct {
 	Cluster string     // the cluster's id; containers of other clusters are left alone
-	Host    string     // address of the engine, in the form of $DOCKER_HOST; empty: that, or Docker's default
+	Host    string     // engine address, like $DOCKER_HOST; if empty, that variable or Docker's default
 	DataDir string     // the directory for volumes and files of Pods
 	NodeIP  netip.Addr // reported as the address of Pods on the host's network; may be zero
 	Log     *slog.Logger
 	// RegistryConfig is a file with the node's credentials for registries; see logins.Node.
 	RegistryConfig string
-	Program        string // what routers run, a static program; empty: this program
+	Program        string // the static executable that routers run; defaults to this program
 }
 
 // Runtime implements runtime.Runtime.
@@ -122,7 +122,7 @@ func (r *Runtime) Configure(ctx context.Context, network runtime.Network) error 
 }
 
 // SetPeers makes the Pods of exactly these nodes reachable from here; the list includes this node. If it is called
-// before Configure, it takes effect then. See podnet.Network.SetPeers for the errors.
+// before Configure, it takes effect when Configure is called. See podnet.Network.SetPeers for the errors.
 func (r *Runtime) SetPeers(ctx context.Context, peers []podnet.Peer) error {
 	r.mu.Lock()
 	r.peers = peers
@@ -232,7 +232,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 
 const podsDir = "pods"
 
-// VolumesDir is the directory in Config.DataDir that has the volumes which outlive Pods, by cluster.
+// VolumesDir is the directory in Config.DataDir for volumes that outlive Pods, with a subdirectory per cluster.
 const VolumesDir = "volumes"
 
 // VolumesDir returns the directory of this cluster's volumes.
@@ -240,7 +240,7 @@ func (r *Runtime) VolumesDir() string {
 	return filepath.Join(r.config.DataDir, VolumesDir, r.config.Cluster)
 }
 
-// podDir returns the directory that holds everything of a Pod that is not in the engine.
+// podDir returns the directory that holds all of a Pod's state outside the engine.
 func (r *Runtime) podDir(uid string) (string, error) {
 	if uid == "." || !filepath.IsLocal(uid) || filepath.Base(uid) != uid {
 		return "", fmt.Errorf("the Pod's uid %q cannot name a directory", uid)
@@ -254,7 +254,7 @@ func within(ctx context.Context, limit time.Duration, doing string) (context.Con
 	return context.WithTimeoutCause(ctx, limit, tooLong)
 }
 
-// because returns the reason why ctx ended if it has, and else err. Without an error it returns nil.
+// because returns ctx's cause in place of err if ctx has ended. It returns nil if err is nil.
 func because(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -53,7 +53,7 @@ func (r *Runtime) ensureSandbox(ctx context.Context, p *corev1.Pod) (runtime.San
 			return runtime.Sandbox{}, err
 		}
 	}
-	if c.State.Paused { // by hand; Pods does not report a paused sandbox as running
+	if c.State.Paused { // paused by hand; Pods does not report a paused sandbox as running
 		if err := r.UnpauseContainer(ctx, c.ID); err != nil {
 			return runtime.Sandbox{}, err
 		}
@@ -84,7 +84,7 @@ func (r *Runtime) ensureSandbox(ctx context.Context, p *corev1.Pod) (runtime.San
 }
 
 // usable reports whether a Pod's sandbox has been running since it was created, and its address, if it has one, is in
-// the node's range. A sandbox that was restarted has another network namespace than the containers that joined it
+// the node's range. A sandbox that was restarted has a different network namespace from the containers that joined it
 // before.
 func usable(network *podnet.Network, p *corev1.Pod, c *container.InspectResponse) (bool, error) {
 	if c == nil || !c.State.Running || !parseTime(c.State.FinishedAt).IsZero() {
@@ -156,8 +156,8 @@ func (r *Runtime) findSandbox(ctx context.Context, p *corev1.Pod) (*container.In
 	return &found, err
 }
 
-// replaceSandbox creates and starts a new sandbox. Before that, it removes the old one, if any, and stops what shared
-// its network.
+// replaceSandbox creates and starts a new sandbox. Before that, it removes the old one, if any, and stops the
+// containers that shared its network.
 func (r *Runtime) replaceSandbox(
 	ctx context.Context, p *corev1.Pod, old *container.InspectResponse,
 ) (*container.InspectResponse, error) {
@@ -165,7 +165,7 @@ func (r *Runtime) replaceSandbox(
 		return nil, err
 	}
 	id, err := r.createSandbox(ctx, p)
-	if cerrdefs.IsNotFound(err) { // the sandbox image
+	if cerrdefs.IsNotFound(err) { // the sandbox image is missing
 		if err = r.loadPause(ctx); err == nil {
 			id, err = r.createSandbox(ctx, p)
 		}
@@ -232,7 +232,7 @@ func (r *Runtime) createSandbox(ctx context.Context, p *corev1.Pod) (string, err
 	if err != nil {
 		return "", err
 	}
-	// The ID and not the name: engines with containerd's image store resolve the name of each container's image
+	// Use the ID rather than the name: engines with containerd's image store resolve the name of each container's image
 	// whenever they list containers, which takes longer than everything else.
 	config.Image = image.ID
 	id, _, err := r.create(ctx, containerName(p, sandboxName, 0), config, host)
@@ -312,8 +312,8 @@ func kernelName(p *corev1.Pod) (string, error) {
 }
 
 // create creates a container, or adopts the one that has the same name and labels, left by an earlier try whose answer
-// was lost. A container that has only the name is foreign: it stays, and create returns an error. adopted is nil for a
-// new container.
+// was lost. A container with the same name but other labels is not ours: it is left alone, and create returns an error.
+// adopted is nil for a new container.
 func (r *Runtime) create(
 	ctx context.Context, name string, config *container.Config, host *container.HostConfig,
 ) (id string, adopted *container.InspectResponse, err error) {

@@ -62,8 +62,8 @@ func bindSubPath(volume, sub, target string) (string, error) {
 	return target, nil
 }
 
-// makeSubPath creates a directory in a volume. As in Kubernetes, it gets the mode of the volume's root: whoever may
-// write to the volume may write to it, too.
+// makeSubPath creates a directory in a volume. As in Kubernetes, it gets the mode of the volume's root: anyone who may
+// write to the volume may also write to the directory.
 func makeSubPath(root *os.Root, sub string) error {
 	info, err := root.Stat(".")
 	if err != nil {

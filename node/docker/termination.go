@@ -19,7 +19,7 @@ const (
 	defaultMessage = "/dev/termination-log"
 )
 
-// Limits for termination messages, as Kubernetes has them.
+// Limits for termination messages, the same as in Kubernetes.
 const (
 	maxMessage          = 4096
 	maxFallbackMessage  = 2048
@@ -67,7 +67,7 @@ func (r *Runtime) terminationMessage(
 	}
 	defer stream.Close()
 	last := tailBuffer{limit: maxFallbackMessage}
-	_, _ = io.Copy(&last, stream) // what came before an error is better than nothing
+	_, _ = io.Copy(&last, stream) // partial output is better than nothing
 	return string(last.text)
 }
 

@@ -59,10 +59,10 @@ func (r *Runtime) prepareMounts(
 	if err != nil { // running without a termination message is better than not running
 		r.config.Log.Warn("a container starts without a termination message file: it cannot be made",
 			"pod", podName(cfg.Pod), "container", cfg.Container.Name, "err", err)
-		return mounts, v.makePlaces(mounts)
+		return mounts, v.makeMountPoints(mounts)
 	}
 	mounts = append(mounts, message)
-	return mounts, v.makePlaces(mounts)
+	return mounts, v.makeMountPoints(mounts)
 }
 
 func mounted(mounts []mount.Mount, target string) bool {
@@ -78,9 +78,9 @@ func mounted(mounts []mount.Mount, target string) bool {
 type volumes struct {
 	pod *corev1.Pod
 	dir string // the Pod's directory
-	// ready has what was prepared before, by volume: the path of a claim's data, or what engineMount takes.
+	// ready holds the sources prepared so far, by volume name: a claim's path, or a source for engineMount.
 	ready map[string]string
-	// engineMount returns the mount of a volume or image of the engine, or of a directory in it.
+	// engineMount returns the mount for a Docker volume or image, or of a directory in it.
 	engineMount func(source, sub string) (mount.Mount, error)
 }
 
