@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// askers is how many clients ask at the same time: half of them keep their connections.
+// askers is the number of concurrent clients. Half of them reuse their connections.
 const askers = 4
 
-// asker is a client outside of the cluster that never stops asking a host for its front page.
+// asker is a client outside the cluster that continuously requests a host's front page.
 type asker struct {
 	method   string
 	answered atomic.Int64
@@ -27,14 +27,14 @@ type asker struct {
 	failed []string // guarded by mu
 }
 
-// ask waits until the cluster's node serves a host with TLS, and then asks it until the test or stop ends that. The
-// requests are POST, which neither Go's client nor a router repeats.
+// ask waits until the cluster's node serves a host with TLS, and then sends requests until the test ends or stop is
+// called. It uses POST, which neither Go's client nor a router retries.
 func (c *cluster) ask(t testing.TB, host string) *asker {
 	t.Helper()
 	return c.askBy(t, http.MethodPost, host)
 }
 
-// askBy is like ask, with another method.
+// askBy is like ask, but uses the given HTTP method.
 func (c *cluster) askBy(t testing.TB, method, host string) *asker {
 	t.Helper()
 	address := c.host.IP.String() + ":443"
@@ -74,7 +74,7 @@ func (a *asker) run(ctx context.Context, client *http.Client, url string) {
 			continue
 		}
 		a.answered.Add(1)
-		time.Sleep(10 * time.Millisecond) // the cluster needs the processors, too
+		time.Sleep(10 * time.Millisecond) // the cluster needs CPU time, too
 	}
 }
 
@@ -111,7 +111,7 @@ func (a *asker) check(t testing.TB) {
 	}
 }
 
-// published returns a Service and an Ingress that lead a host name to a Deployment.
+// published returns a Service and an Ingress that route a host name to a Deployment.
 func published(name, host string) string {
 	return service(name, "ClusterIP", "", "") + fmt.Sprintf(`---
 apiVersion: networking.k8s.io/v1
@@ -127,7 +127,7 @@ spec:
 `, name, host)
 }
 
-// routed returns a Gateway on port 8080 and an HTTPRoute that lead a host name to a Service.
+// routed returns a Gateway on port 8080 and an HTTPRoute that route a host name to a Service.
 func routed(name, host string) string {
 	return fmt.Sprintf(`apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

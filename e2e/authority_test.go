@@ -21,10 +21,10 @@ import (
 // authorityAt is where the test's certificate authority listens, on its cluster's host.
 const authorityAt = "127.0.0.1:14000"
 
-// signedHost leads to each machine itself. So nobody is asked for its address.
+// signedHost resolves to the local machine everywhere, so no DNS server is queried.
 const signedHost = "localhost"
 
-// signing has the cluster's settings, which name the authority.
+// signing holds cluster settings that use the test CA.
 const signing = `apiVersion: mainstay.dev/v1alpha1
 kind: Cluster
 metadata: {name: test}
@@ -32,7 +32,7 @@ spec:
   certificates: {authority: "https://` + authorityAt + `/dir", contact: ops@example.com, acceptTerms: true}
 `
 
-// signed returns an Ingress that needs a certificate of the authority.
+// signed returns an Ingress that needs a certificate from the test CA.
 func signed(service string) string {
 	return fmt.Sprintf(`apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -90,7 +90,7 @@ func (c *cluster) startAuthority(t *testing.T) {
 	})
 }
 
-// checkSigned waits until clients from outside get a certificate of the authority.
+// checkSigned waits until external clients are served a certificate from the test CA.
 func (c *cluster) checkSigned(t *testing.T) {
 	t.Helper()
 	c.eventually(t, "the authority has signed a certificate", func() error {

@@ -63,8 +63,8 @@ func (f *fleet) loadBalancers(t *testing.T) {
 	f.takenOver(t, own)
 }
 
-// takenOver disconnects the node that answers for an address, and fails the test if no other one answers before the
-// server can have heard of it.
+// takenOver disconnects the node that answers for an address, and fails the test unless another node takes over before
+// the server could have noticed.
 func (f *fleet) takenOver(t *testing.T, address netip.Addr) {
 	var owner *member
 	for _, m := range f.nodes {
@@ -90,7 +90,7 @@ func (f *fleet) takenOver(t *testing.T, address netip.Addr) {
 
 // asks sends a request to Service outside, on a new connection.
 func asks(address netip.Addr) error {
-	const soon = 300 * time.Millisecond // the test never stops asking, so it need not wait long for an answer
+	const soon = 300 * time.Millisecond // the test retries continuously, so a short timeout is enough
 	client := http.Client{Timeout: soon, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get("http://" + address.String() + outsidePort + "/")
 	if err != nil {
@@ -99,7 +99,7 @@ func asks(address netip.Addr) error {
 	return response.Body.Close()
 }
 
-// isAt returns an error unless kubectl's column for external addresses shows these for Service outside.
+// isAt returns an error unless kubectl's EXTERNAL-IP column shows the given addresses for Service outside.
 func (f *fleet) isAt(addresses string) error {
 	out, err := f.try("get", "service", "outside")
 	if err == nil && !strings.Contains(out, " "+addresses+" ") {

@@ -16,7 +16,7 @@ import (
 const changes = 11
 
 // BenchmarkImageChange changes the image of a Deployment with two replicas. p50-ms is the median time from the move of
-// the branch until the engine has created the first new container. own-ms is the part until Mainstay requests that
+// the branch until the engine has created the first new container. own-ms is the time until Mainstay requests that
 // container, including the engine's answers to earlier requests. engine-ms is the rest.
 func BenchmarkImageChange(b *testing.B) {
 	c := newCluster(b, map[string]string{"web.yaml": sleepers("web", "hello:1.0", 2)})
@@ -110,8 +110,8 @@ func creations(b *testing.B, c *cluster) times {
 	return seen
 }
 
-// tap starts a proxy in front of the engine and returns the path of its socket. asked gets the times at which requests
-// to create a container passed.
+// tap starts a proxy in front of the engine and returns the path of its socket. The asked queue receives the time of
+// each request to create a container.
 func tap(b *testing.B, c *cluster) (path string, asked times) {
 	path = filepath.Join(c.host.Dir, "tap.sock")
 	asked = make(times, 1024)

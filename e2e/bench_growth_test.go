@@ -19,11 +19,11 @@ const bundled = 125
 
 // growth is what a number of objects costs a server.
 type growth struct {
-	active  time.Duration // from the move of the branch until the commit is in force
+	active  time.Duration // from the move of the branch until the commit is active
 	cpu     time.Duration // CPU time for that and for what controllers do afterwards
-	next    time.Duration // until a commit that changes one small file is in force; a median
-	bundle  time.Duration // until a commit that changes one object in a file of 500 is in force
-	restart time.Duration // from the server's start until a commit made while it was down is in force
+	next    time.Duration // until a commit that changes one small file is active; a median
+	bundle  time.Duration // until a commit that changes one object in a file of 500 is active
+	restart time.Duration // from the server's start until a commit made while it was down is active
 	peak    float64       // memory in MiB
 }
 
@@ -105,14 +105,14 @@ func bundle(i int, version string) (name, text string) {
 	return fmt.Sprintf("bundles/%d.yaml", i), all.String()
 }
 
-// activate commits files and returns the time from the move of the branch until the commit is in force.
+// activate commits files and returns the time from the move of the branch until the commit is active.
 func (c *crowd) activate(b *testing.B, message string, files map[string]string) time.Duration {
 	b.Helper()
 	return c.activateSeenBy(b, c.api, message, files)
 }
 
 // restart stops the server, makes a commit and starts the server again. It returns the time from the start until the
-// commit is in force.
+// commit is active.
 func (c *crowd) restart(b *testing.B) time.Duration {
 	b.Helper()
 	check(b, c.proc.Process.Signal(syscall.SIGTERM))
@@ -131,7 +131,7 @@ func (c *crowd) restart(b *testing.B) time.Duration {
 	return time.Since(began)
 }
 
-// inForce reports whether the server answers and the commit is in force.
+// inForce reports whether the server answers and the commit is active.
 func (c *crowd) inForce(commit string) bool {
 	response, err := c.api.client.Get(c.api.base + revisions + "/" + commit[:12])
 	if err != nil {

@@ -31,7 +31,7 @@ func BenchmarkIngressChange(b *testing.B) {
 		for range rounds {
 			root := fmt.Sprintf("/%d", len(took)+1)
 			next := f.prepare(b, "change", map[string]string{"changed.yaml": ingressWithRoot("changed", root)})
-			time.Sleep(time.Second) // until the cluster is at rest
+			time.Sleep(time.Second) // until the cluster is idle
 			began := f.land(b, next)
 			f.awaitRoot(b, root)
 			took = append(took, time.Since(began))
@@ -68,7 +68,7 @@ func (m *member) redirect() string {
 	return resp.Header.Get("Location")
 }
 
-// ingressWithRoot returns an Ingress of NAME.example.com whose front page is elsewhere.
+// ingressWithRoot returns an Ingress for NAME.example.com that redirects its front page.
 func ingressWithRoot(name, root string) string {
 	return fmt.Sprintf(`apiVersion: networking.k8s.io/v1
 kind: Ingress

@@ -64,7 +64,7 @@ func BenchmarkEndpointGone(b *testing.B) {
 			if !strings.HasPrefix(name, "ms_app_") {
 				continue
 			}
-			time.Sleep(rand.N(fullLook)) // so that the kill comes at a random time between two full looks of the agent
+			time.Sleep(rand.N(fullLook)) // so that the kill comes at a random time between full resyncs
 			lastFailure := dialRepeatedly(through.IP.String() + nodePort)
 			killed := time.Now()
 			dying.host.API(b, "POST", "/containers/"+c.ID+"/kill", nil, nil)

@@ -22,9 +22,9 @@ parameters: {size: open}
 volumeBindingMode: WaitForFirstConsumer
 `
 
-// BenchmarkPostgres compares the transactions a second of PostgreSQL in a Pod with those of the same container with a
-// directory of the host: open-of-docker with a volume that may grow as it likes, sized-of-docker with an enforced size.
-// pgbench connects from within each container's network, so that only the disk differs.
+// BenchmarkPostgres compares PostgreSQL's transactions per second in a Pod with the same container on a host directory.
+// open-of-docker is the ratio for a volume without a size limit, sized-of-docker for one with an enforced size. pgbench
+// connects from within each container's network, so that only the disk differs.
 func BenchmarkPostgres(b *testing.B) {
 	sized := strings.ReplaceAll(database, "db", "sized")
 	sized = strings.Replace(sized, databasePort, "30433", 1)
@@ -70,7 +70,7 @@ func BenchmarkPostgres(b *testing.B) {
 
 var transactions = regexp.MustCompile(`tps = ([0-9.]+)`)
 
-// pgbench runs this machine's pgbench in the network of a process.
+// pgbench runs this machine's pgbench in the network namespace of a process.
 func (c *cluster) pgbench(b *testing.B, pid int, args ...string) (string, error) {
 	b.Helper()
 	program := testhost.PostgresProgram(b, "pgbench")
@@ -80,7 +80,7 @@ func (c *cluster) pgbench(b *testing.B, pid int, args ...string) (string, error)
 }
 
 // dockerRunPostgres does what `docker run -v DIRECTORY:/var/lib/postgresql/data postgres:15` does. It returns the
-// container's process.
+// container's PID.
 func (c *cluster) dockerRunPostgres(b *testing.B) int {
 	b.Helper()
 	dir := filepath.Join(c.host.Dir, "postgres")

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	settle = 10 * time.Second // after the start, before the measurement
+	settle = 10 * time.Second // pause between startup and the measurement
 	idle   = 20 * time.Second // the length of the measurement
 )
 
@@ -73,7 +73,7 @@ func BenchmarkKilled(b *testing.B) {
 		c.registered(b, known)
 		c.awaitReady(b, replicas)
 		took = append(took, time.Since(began))
-		time.Sleep(2 * time.Second) // in which Mainstay could wrongly touch containers
+		time.Sleep(2 * time.Second) // gives Mainstay time to touch containers by mistake
 		if diff := cmp.Diff(before, c.containers(b)); diff != "" || len(before) != 2*replicas {
 			b.Errorf("P5: of %d containers, some were touched:\n%s", len(before), diff)
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// BenchmarkRollouts rolls a Deployment out on two nodes, again and again, while clients outside of the cluster never
-// stop asking. No request may fail. For 1 000 rollouts: -benchtime 1000x.
+// BenchmarkRollouts rolls a Deployment out on two nodes, repeatedly, while external clients send requests continuously.
+// No request may fail. For 1 000 rollouts: -benchtime 1000x.
 func BenchmarkRollouts(b *testing.B) {
 	const host = "web.example.com"
 	f := newFleet(b, 2, map[string]string{

@@ -41,7 +41,7 @@ func BenchmarkFourThousandObjects(b *testing.B) {
 		resident = max(resident, c.memory(b, "VmRSS"))
 		for i := range nextCommits {
 			next = append(next, c.activate(b, "one", oneApplication(i, fmt.Sprint("1.", i))))
-			time.Sleep(1100 * time.Millisecond) // Mainstay delays commits that follow faster
+			time.Sleep(1100 * time.Millisecond) // Mainstay delays commits that arrive in quicker succession
 		}
 		c.assertNothingWritten(b)
 		plans = append(plans, c.planOfEverything(b))

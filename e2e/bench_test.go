@@ -91,8 +91,7 @@ func list[T any](b *testing.B, a *api, path string) []T {
 	return all.Items
 }
 
-// watch starts to watch an API path. The returned function waits for an object that is as wanted, and returns when it
-// was seen.
+// watch starts to watch an API path. The returned function waits for a matching object, and returns when it was seen.
 func watch[T any](b *testing.B, a *api, path string, wanted func(T) bool) func() time.Time {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(noContext, 2*patience)

@@ -42,7 +42,7 @@ func binary(t testing.TB, importPath string) string {
 }
 
 // writeProgram writes an executable file. No process is started meanwhile: it would inherit the open file for a moment,
-// and the kernel runs no file that is open for writing.
+// and the kernel refuses to execute a file that is open for writing.
 func writeProgram(t testing.TB, path string, content []byte) {
 	t.Helper()
 	syscall.ForkLock.RLock()

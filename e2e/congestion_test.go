@@ -65,7 +65,7 @@ func (f *fleet) conntrackFull(t *testing.T, m *member, probers []prober) {
 		p.steady(t, patience)
 	}
 	t.Logf("steady after %s", time.Since(begun))
-	// A connection may still succeed in the moment in which the kernel removes many old ones.
+	// A connection may still succeed just as the kernel removes many old ones.
 	f.eventually(t, m.name+" refuses connections", func() error {
 		conn, err := net.DialTimeout("tcp", m.host.IP.String()+":9015", time.Second)
 		if err != nil {

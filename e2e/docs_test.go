@@ -34,7 +34,7 @@ func TestLinksBetweenPagesWork(t *testing.T) {
 	}
 }
 
-// Whoever begins with the README must find every page.
+// Every page must be reachable by links from the README.
 func TestEveryPageIsReachableFromTheReadme(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:]+\.md)`)
 	unread := pages(t, "..")
@@ -56,8 +56,8 @@ func TestEveryPageIsReachableFromTheReadme(t *testing.T) {
 	}
 }
 
-// pages returns the text of each Markdown file below a directory. It skips testdata: parts of generated pages lie
-// there, and their links only work in the whole page.
+// pages returns the text of each Markdown file below a directory. It skips testdata: that holds fragments of generated
+// pages, whose links only work in the assembled page.
 func pages(t *testing.T, root string) map[string]string {
 	t.Helper()
 	found := map[string]string{}

@@ -51,7 +51,7 @@ func TestKilledMainstayRestartsNoContainer(t *testing.T) {
 	c.up(t)
 	c.converge(t, c.head(t))
 	client := c.ask(t, host)
-	before := c.containers(t) // with the HTTP router's
+	before := c.containers(t) // including the HTTP router's container
 	for range 3 {
 		c.kill(t)
 		c.up(t)
@@ -70,7 +70,7 @@ func TestKilledMainstayRestartsNoContainer(t *testing.T) {
 	}
 }
 
-// upgrade makes the next start use another program: the same one with a byte at its end, which changes nothing.
+// upgrade makes the next start use a different binary: the same program with one harmless byte appended.
 func (c *cluster) upgrade(t testing.TB) {
 	t.Helper()
 	program, err := os.ReadFile(c.bin)

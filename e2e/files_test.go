@@ -21,11 +21,11 @@ stringData: {token: c4n4ry}
 
 // fileCase is a volume v, mounted at /v, and what a container finds there.
 type fileCase struct {
-	volume string // the source of the volume
+	volume string // the volume source
 	mount  string // more fields of the mount
 	pod    string // more fields of the Pod's spec
 	script string
-	want   string // of the output, as words
+	want   string // the expected output, as words
 }
 
 // fileCases has a case for each field of configMap, secret, downwardAPI and projected volumes.
@@ -174,7 +174,7 @@ spec:
 `, name, f.pod, f.script, f.mount, f.volume)
 }
 
-// fileReader runs a container that has nothing to do but to be looked into.
+// fileReader runs an idle container whose files the tests inspect.
 var fileReader = fileCase{volume: "configMap: {name: settings}}, {name: w, secret: {secretName: keys}",
 	mount: "readOnly: true}, {name: w, mountPath: /w}, {name: v, mountPath: /once, subPath: colour"}
 
@@ -243,7 +243,7 @@ func (c *cluster) filesFollow(t *testing.T) {
 	}
 }
 
-// filesStay kills Mainstay, and checks that a container that dies meanwhile has its files when it is back.
+// filesStay kills Mainstay, and checks that a container that dies meanwhile still has its files after it restarts.
 func (c *cluster) filesStay(t *testing.T) {
 	c.kill(t)
 	before := c.reader(t)

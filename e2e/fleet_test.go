@@ -48,7 +48,7 @@ func newFleet(t testing.TB, n int, files map[string]string) *fleet {
 	return f
 }
 
-// newServer starts a server without nodes. Of files it commits only mainstay.yaml, the cluster's settings.
+// newServer starts a server without nodes. From files, it commits only mainstay.yaml, the cluster's settings.
 func newServer(t testing.TB, files map[string]string) *fleet {
 	t.Helper()
 	network := testhost.NewNetwork(t)

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// moment is when a request is held.
+// moment is the point at which a request is held.
 type moment int
 
 const (

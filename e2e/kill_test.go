@@ -16,7 +16,7 @@ const (
 	parts       = 60 // ConfigMaps in each commit, which make it larger than a log entry
 )
 
-// generation returns the objects of the n-th commit. Each contains n, so that a mix of two commits gives itself away.
+// generation returns the objects of the n-th commit. Each contains n, so that a mix of two commits can be detected.
 func generation(n int) string {
 	const object = `---
 apiVersion: v1
@@ -56,7 +56,7 @@ func (c *cluster) seen() (string, error) {
 
 var errMix = errors.New("a mix of commits")
 
-// P2 and P10: when it is killed at any instant of an activation, the cluster shows the whole old or the whole new
+// P2 and P10: if Mainstay is killed at any instant of an activation, the cluster shows the whole old or the whole new
 // commit.
 func TestKilledAtAnyInstantShowsOneCommitWhole(t *testing.T) {
 	c := newCluster(t, map[string]string{"parts.yaml": generation(0)})

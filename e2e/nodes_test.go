@@ -90,7 +90,7 @@ func (f *fleet) undisturbedOn(t *testing.T, nodes []*member, probers []prober, f
 		counts = append(counts, p.steady(t, patience))
 	}
 	fault()
-	time.Sleep(2 * time.Second) // of more requests, which could fail because of the fault
+	time.Sleep(2 * time.Second) // send more requests, which the fault could still break
 	for i, p := range probers {
 		p.faultless(t, counts[i])
 	}
@@ -117,7 +117,7 @@ func TestManyNodes(t *testing.T) {
 		f.undisturbed(t, []prober{probers[0], byAddress}, func() {
 			for _, m := range f.nodes {
 				m.kill(t)
-				time.Sleep(time.Second) // of requests without an agent
+				time.Sleep(time.Second) // send requests while no agent runs
 				f.startAgent(t, m)
 				f.awaitDNS(t, m) // it answers DNS requests for the next node while that has no agent
 			}
@@ -135,7 +135,7 @@ func TestManyNodes(t *testing.T) {
 	t.Run("the server restarts", func(t *testing.T) {
 		f.undisturbed(t, probers, func() {
 			f.kill(t)
-			time.Sleep(3 * time.Second) // of requests without a server
+			time.Sleep(3 * time.Second) // send requests while no server runs
 			f.serve(t)
 			f.awaitNode(t, "n3", "Ready")
 		})
@@ -143,7 +143,7 @@ func TestManyNodes(t *testing.T) {
 	t.Run("an engine with live-restore is killed", func(t *testing.T) {
 		f.undisturbed(t, probers, func() {
 			n2.host.KillEngine(t)
-			time.Sleep(time.Second) // of requests without an engine
+			time.Sleep(time.Second) // send requests while no engine runs
 			n2.host.StartEngine(t)
 		})
 	})

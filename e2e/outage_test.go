@@ -20,7 +20,7 @@ const (
 	notReadyAfter = 22 * time.Second
 	// probesFail is how long a Pod's readiness probes take to fail on a loaded machine.
 	probesFail = 30 * time.Second
-	// unevenly is longer than the time between the first and the last node that become NotReady after the same fault.
+	// unevenly is longer than the time between the first and the last node becoming NotReady after the same fault.
 	unevenly = 10 * time.Second
 )
 
@@ -129,7 +129,7 @@ func (f *fleet) disconnected(t *testing.T, a, b *member, through prober) {
 	})
 }
 
-// webOn returns a Pod of web on a node, but not the given one, and the name of its app container.
+// webOn returns a Pod of web on a node, other than the given Pod, and the name of its app container.
 func (m *member) webOn(t testing.TB, not string) (pod, name string) {
 	t.Helper()
 	for name := range m.containers(t) {
@@ -190,8 +190,8 @@ func (m *member) restartsKilled(t *testing.T) (pod, name string) {
 	return pod, name
 }
 
-// avoidsFrozen freezes a container of web, but not of the given Pod. Service web must avoid it as soon as its readiness
-// probes fail.
+// avoidsFrozen freezes a container of web, in a Pod other than the given one. Service web must avoid it as soon as its
+// readiness probes fail.
 func (f *fleet) avoidsFrozen(t *testing.T, m *member, not string) {
 	frozen, name := m.webOn(t, not)
 	pid := m.containers(t)[name].Pid
@@ -209,7 +209,7 @@ func (f *fleet) avoidsFrozen(t *testing.T, m *member, not string) {
 	})
 	counts := through.steady(t, probesFail)
 	t.Logf("the Service avoids the frozen Pod after %s", time.Since(begun))
-	time.Sleep(2 * time.Second) // of requests
+	time.Sleep(2 * time.Second) // let requests run
 	through.faultless(t, counts)
 	if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 		t.Fatal(err)
@@ -273,14 +273,14 @@ func (f *fleet) cutOffUntilReplaced(t *testing.T, m *member, probers []prober) {
 		t.Errorf("the node's return changed Pods:\n%s", diff)
 	}
 	untouched(t, elsewhere, f.containersOn(t, others...))
-	time.Sleep(2 * time.Second) // of requests
+	time.Sleep(2 * time.Second) // let requests run
 	for i, p := range probers {
 		p.faultless(t, counts[i])
 	}
 }
 
 // mostNodesGone cuts most nodes off from the server for longer than evictAfter. No Pod may be replaced: if most nodes
-// are silent, the fault is more likely to be the server's.
+// are silent, the server is more likely at fault.
 func (f *fleet) mostNodesGone(t *testing.T, lost []*member, probers []prober) {
 	f.converge(t, f.commit(t, "web 2.0 on all nodes", map[string]string{
 		"mainstay.yaml": strings.Replace(shop["mainstay.yaml"], "5s", unevenly.String(), 1),

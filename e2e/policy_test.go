@@ -10,7 +10,7 @@ import (
 )
 
 // policies are NetworkPolicies in two namespaces. Pods in locked may only send DNS requests. Pods in guarded accept no
-// connections, except that "open" accepts some from the cluster. %s is a range of addresses without that exception.
+// connections, except that "open" accepts some from the cluster. %s is an address range excluded from that exception.
 const policies = `apiVersion: v1
 kind: Namespace
 metadata: {name: locked}
@@ -128,8 +128,8 @@ func (f *fleet) podRange(t *testing.T, m *member) string {
 	return node.Spec.PodCIDR
 }
 
-// reachesOnly waits until a prober gets answers from the URLs in reaches, and only timeouts from the rest of all. Names
-// must be resolved in any case.
+// reachesOnly waits until a prober gets answers from the URLs in reaches, and only timeouts from the other URLs in all.
+// DNS must work for every URL.
 func (f *fleet) reachesOnly(t *testing.T, who string, p prober, all, reaches []string) {
 	t.Helper()
 	const many = 30

@@ -19,7 +19,7 @@ import (
 
 const databasePort = "30432"
 
-// database is PostgreSQL as people declare it.
+// database is a typical PostgreSQL manifest.
 const database = `apiVersion: v1
 kind: Service
 metadata: {name: db}
@@ -162,7 +162,7 @@ func (f *fleet) losesPower(t *testing.T, m *member, disk *testhost.Disk) {
 }
 
 // keepsItsData cuts a node off for longer than Pods may stay on a silent node. The database must wait for its data, and
-// not begin anew on the other node.
+// not start empty on the other node.
 func (f *fleet) keepsItsData(t *testing.T, m, other *member) {
 	before := m.containers(t)
 	f.drop(t, "ip saddr "+m.host.IP.String())
@@ -199,7 +199,7 @@ func (f *fleet) removedAndReverted(t *testing.T, m *member) {
 	f.converge(t, f.head(t))
 }
 
-// rebuilt loses the server with all its data, and starts a new one that knows the repository alone.
+// rebuilt destroys the server and its data, and starts a new one that has only the repository.
 func (f *fleet) rebuilt(t *testing.T) {
 	before := f.containersOn(t, f.nodes...)
 	f.kill(t)
@@ -252,7 +252,7 @@ func openLedger(t *testing.T, f *fleet, m *member) *ledger {
 
 // query runs an SQL statement and returns the result's lines.
 func (l *ledger) query(ctx context.Context, statement string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a connection to a machine without power never ends
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // connections to a dead machine hang
 	defer cancel()
 	address := fmt.Sprintf("host=%s port=%s user=postgres connect_timeout=3", l.node.host.IP, databasePort)
 	out, err := exec.CommandContext(ctx, l.psql, "-XqAt", "-d", address, "-c", statement).CombinedOutput()
@@ -265,7 +265,7 @@ func (l *ledger) query(ctx context.Context, statement string) ([]string, error) 
 func (l *ledger) write(ctx context.Context) {
 	for number := 1; ctx.Err() == nil; number++ {
 		if _, err := l.query(ctx, fmt.Sprintf("INSERT INTO paid VALUES (%d)", number)); err != nil {
-			time.Sleep(50 * time.Millisecond) // the database is away
+			time.Sleep(50 * time.Millisecond) // the database is down
 			continue
 		}
 		l.mu.Lock()
@@ -280,7 +280,7 @@ func (l *ledger) soFar() []string {
 	return l.acked[:len(l.acked):len(l.acked)]
 }
 
-// complete waits until the database has acknowledged another transaction, and fails the test if one from before is
+// complete waits until the database has acknowledged another transaction, and fails the test if an earlier one is
 // missing.
 func (l *ledger) complete(t *testing.T) {
 	t.Helper()

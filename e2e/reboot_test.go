@@ -16,7 +16,7 @@ import (
 // fullLook is the interval at which agents look at all containers, even without events.
 const fullLook = 10 * time.Second
 
-// settledAfter is the age from which Mainstay's container can no longer be confused with a copy.
+// settledAfter is the age after which Mainstay's container can no longer be confused with a copy.
 const settledAfter = 12 * time.Second
 
 // packetLoss drops a third of the packets from nodes to the server. Everything must still work, only slower.
@@ -112,7 +112,7 @@ func (m *member) resetNetwork(t *testing.T) {
 		name, _, _ := strings.Cut(rest, ":")
 		name, _, _ = strings.Cut(name, "@")
 		if name != "lo" && name != "eth0" {
-			_ = m.host.Command(t.Context(), "ip", "link", "del", name).Run() // fails if it went with its other end
+			_ = m.host.Command(t.Context(), "ip", "link", "del", name).Run() // may be gone with its veth peer
 		}
 	}
 }

@@ -15,8 +15,8 @@ metadata: {name: n2}
 spec: {taints: [{key: maintenance, effect: NoExecute}]}
 `
 
-// TestNoRequestFromOutsideFails asks the HTTP routers of several nodes while Pods, agents, the server and nodes come
-// and go.
+// TestNoRequestFromOutsideFails sends requests to the HTTP routers of several nodes while Pods, agents, the server and
+// nodes come and go.
 func TestNoRequestFromOutsideFails(t *testing.T) {
 	t.Parallel()
 	const host = "web.example.com"
@@ -55,7 +55,7 @@ func TestNoRequestFromOutsideFails(t *testing.T) {
 		client.check(t)
 	}
 
-	t.Log("a node dies") // A POST that was on its way there is lost, so this client reads.
+	t.Log("a node dies") // A POST in flight to that node is lost, so this client uses GET.
 	n3.webOn(t, "")
 	reader := n1.askBy(t, http.MethodGet, host)
 	f.awaitAnswers(t, reader)
@@ -64,7 +64,7 @@ func TestNoRequestFromOutsideFails(t *testing.T) {
 	reader.check(t)
 }
 
-// awaitAnswers waits for so many more answers that each of a few Pods has had requests.
+// awaitAnswers waits for enough further responses that each of a few Pods has served some.
 func (c *cluster) awaitAnswers(t testing.TB, a *asker) {
 	t.Helper()
 	want := a.answered.Load() + 100

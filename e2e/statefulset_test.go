@@ -96,7 +96,7 @@ func TestMembersOfAStatefulSetKeepTheirNamesAndData(t *testing.T) {
 	}
 }
 
-// findEachOther has one member ask the other by its name.
+// findEachOther makes one member reach the other by its name.
 func (c *cluster) findEachOther(t *testing.T) {
 	t.Helper()
 	get, err := os.ReadFile(binary(t, "github.com/mainstay-cluster/mainstay/e2e/get"))
@@ -156,7 +156,7 @@ func TestAMemberOnALostNodeWaitsUntilGitSaysThatTheNodeIsGone(t *testing.T) {
 	})
 }
 
-// placed is where a Pod is.
+// placed describes where a Pod runs.
 type placed struct{ uid, node string }
 
 func (f *fleet) member(t *testing.T, name string) placed {

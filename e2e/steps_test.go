@@ -19,7 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 )
 
-// lives are the lives of Pods whose agent is killed twice: at a step of the Pod's start and at one of its end.
+// lives lists Pod lifecycles in which the agent is killed twice: at one step of the Pod's start, and at one of its
+// removal.
 var lives = []struct{ start, end step }{
 	{
 		start: step{"after creating the sandbox", "POST", "name=ms_POD_step_", answered, 0},
@@ -132,7 +133,8 @@ func (f *fleet) killAt(t *testing.T, m *member, reached <-chan struct{}, step st
 	f.startAgent(t, m, args...)
 }
 
-// awaitStepPod waits until the engine runs each container of the Pod exactly n times, and has no others of it.
+// awaitStepPod waits until the engine runs each container of the Pod exactly n times, and the Pod has no other
+// containers.
 func (f *fleet) awaitStepPod(t *testing.T, m *member, killed string, n int) {
 	t.Helper()
 	want := map[string]int{}
@@ -203,7 +205,7 @@ func (m *member) podTraces(t testing.TB) traces {
 	return found
 }
 
-// slowImage is an image whose registry does not send it before give is called.
+// slowImage is an image that its registry withholds until give is called.
 type slowImage struct {
 	name  string
 	asked chan struct{} // closed at the first request for one of its layers

@@ -48,7 +48,7 @@ func hostTraces(t testing.TB, host *testhost.Host) traces {
 }
 
 var (
-	// volatile matches what changes by itself.
+	// volatile matches output that changes on its own.
 	volatile = regexp.MustCompile(strings.Join([]string{
 		`^\d+: `, // index of a link
 		`^#.*`,   // comments, which contain the time
@@ -63,7 +63,7 @@ var (
 	spaces = regexp.MustCompile(`\s+`)
 )
 
-// stableLines returns a text's lines without what changes by itself, sorted.
+// stableLines returns a text's lines without their volatile parts, sorted.
 func stableLines(text string) []string {
 	var lines []string
 	for line := range strings.Lines(text) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// programmed is how long nodes may take to carry out an active commit.
+// programmed is how long nodes may take to program their networks for an active commit.
 const programmed = time.Second
 
 // probePod returns a Pod that runs e2e/probe for some URLs. The results are served on a port of the Pod and on the same
@@ -33,8 +33,8 @@ spec:
 `, name, spec, port, args)
 }
 
-// ways returns URLs that lead to Pods in different ways, each with a description: those to try from a Pod, and those to
-// try from a Pod in its host's network.
+// ways returns URLs that reach Pods by different paths, each with a description. One set is for ordinary Pods, the
+// other for Pods in the host's network.
 func (f *fleet) ways() (fromPod, fromHost map[string]string) {
 	n1 := f.nodes[0]
 	n2 := f.nodes[1]
@@ -95,7 +95,7 @@ func (f *fleet) waysToPods(t *testing.T) {
 	} {
 		p := prober{at: from.at}
 		before := p.steady(t, patience)
-		time.Sleep(time.Second) // of requests
+		time.Sleep(time.Second) // let requests run
 		after := p.look(t)
 		for url, way := range from.ways {
 			answered := after[url].OK - before[url].OK

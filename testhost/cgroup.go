@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// cgroups is where control groups are: below one directory for each controller in version 1, or right here in version
-// 2.
+// cgroups is the cgroup mount point. Version 1 has a subdirectory for each controller; version 2 has its groups
+// directly here.
 const cgroups = "/sys/fs/cgroup"
 
 // makeCgroup makes the control group for a host's containers, with the CPU share of 64 ordinary processes. By default
@@ -33,7 +33,7 @@ func makeCgroup(host string) error {
 	return nil
 }
 
-// removeCgroups removes the control groups of the site's hosts, and those that containers left in them because their
+// removeCgroups removes the control groups of the site's hosts, including child groups left by containers because their
 // shim was killed.
 func (s *site) removeCgroups() error {
 	unified, _ := filepath.Glob(filepath.Join(cgroups, s.name+"-*"))

@@ -26,9 +26,9 @@ func (h *Host) Delay(t testing.TB, mean, jitter time.Duration) (end func()) {
 	h.inSwitch(t, "link add "+bridge+" type bridge\ntuntap add "+near+" mode tap\ntuntap add "+far+" mode tap\n"+
 		"link set "+bridge+" up\nlink set "+near+" master "+bridge+" up\nlink set "+far+" master "+switchBridge+" up")
 	socket := filepath.Join(h.Dir, "delay")
-	hub := h.between(t, near, "vde_switch", "--hub", "--tap", near, "--sock", socket)
+	hub := h.startWire(t, near, "vde_switch", "--hub", "--tap", near, "--sock", socket)
 	delay := fmt.Sprintf("%d+%d", mean.Milliseconds(), jitter.Milliseconds())
-	filter := h.between(t, far, "wirefilter", "-v", socket+":tap://"+far, "-d", delay)
+	filter := h.startWire(t, far, "wirefilter", "-v", socket+":tap://"+far, "-d", delay)
 	h.inSwitch(t, "link set "+h.port+" master "+bridge)
 	end = sync.OnceFunc(func() {
 		filter.tell(t, "delay 0")
@@ -59,9 +59,9 @@ type wire struct {
 	input io.WriteCloser
 }
 
-// between starts a program in the switch's namespace and waits until the bridge forwards packets from the tap device.
+// startWire starts a program in the switch's namespace and waits until the bridge forwards packets from the tap device.
 // The kernel takes up to a second for that after the program has started.
-func (h *Host) between(t testing.TB, tap string, program ...string) *wire {
+func (h *Host) startWire(t testing.TB, tap string, program ...string) *wire {
 	t.Helper()
 	args := append([]string{"--net=" + filepath.Join("/run/netns", h.switchNS)}, program...)
 	w := &wire{cmd: exec.Command("nsenter", args...)}

@@ -40,9 +40,9 @@ func NewDisk(t testing.TB, size int64) *Disk {
 // mount mounts the image. The kernel frees the loop device on unmount, and the memory of files as they are deleted.
 func (d *Disk) mount() error { return tryRun("mount", "-o", "loop,discard", d.image, d.Dir) }
 
-// Freeze blocks all writes to the disk until thaw is called. The disk thaws by itself after most, or as soon as this
+// Freeze blocks all writes to the disk until thaw is called. The disk thaws by itself after timeout, or as soon as this
 // process ends.
-func (d *Disk) Freeze(most time.Duration) (thaw func() error, err error) {
+func (d *Disk) Freeze(timeout time.Duration) (thaw func() error, err error) {
 	dir, err := os.Open(d.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("freeze a disk: %w", err)
@@ -50,7 +50,7 @@ func (d *Disk) Freeze(most time.Duration) (thaw func() error, err error) {
 	defer dir.Close()
 	// The keeper waits until its input closes. It holds the directory open, so it can thaw the disk even after an
 	// unmount.
-	keeper := exec.Command("sh", "-c", `timeout "$0" cat; fsfreeze --unfreeze /dev/fd/3`, fmt.Sprint(most.Seconds()))
+	keeper := exec.Command("sh", "-c", `timeout "$0" cat; fsfreeze --unfreeze /dev/fd/3`, fmt.Sprint(timeout.Seconds()))
 	keeper.ExtraFiles = []*os.File{dir}
 	keeper.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C in the terminal must not end it
 	input, err := keeper.StdinPipe()
@@ -98,8 +98,9 @@ func (d *Disk) RestorePower() error {
 	return d.mount()
 }
 
-// Rot replaces bytes on the disk, everywhere they occur, by others of the same length. The page cache stays as it was.
-func (d *Disk) Rot(written, now []byte) error {
+// Rot simulates bit rot: it overwrites every occurrence of from on the disk with to, which must have the same length.
+// The page cache is not updated.
+func (d *Disk) Rot(from, to []byte) error {
 	content, err := os.ReadFile(d.image)
 	if err != nil {
 		return err
@@ -109,9 +110,9 @@ func (d *Disk) Rot(written, now []byte) error {
 		return err
 	}
 	defer image.Close()
-	for at := bytes.Index(content, written); at >= 0; at = bytes.Index(content, written) {
-		copy(content[at:], now)
-		if _, err := image.WriteAt(now, int64(at)); err != nil {
+	for at := bytes.Index(content, from); at >= 0; at = bytes.Index(content, from) {
+		copy(content[at:], to)
+		if _, err := image.WriteAt(to, int64(at)); err != nil {
 			return err
 		}
 	}

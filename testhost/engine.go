@@ -24,8 +24,8 @@ const (
 	pollEvery   = 10 * time.Millisecond // there is no event for an engine being ready or a foreign process being gone
 )
 
-// closedProxy is a port on which nothing listens. Engines send all pulls there, except those from registries of tests.
-// So an image that a test has not made fails at once, and no public registry is asked.
+// closedProxy is a port on which nothing listens. Engines send all pulls there, except pulls from a test's own
+// registry. So an image that a test has not made fails at once, and no public registry is asked.
 const closedProxy = "http://127.0.0.1:9"
 
 // engine is one Docker Engine; cmd is nil while it does not run.

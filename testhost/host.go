@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Host is a Linux host with a Docker Engine. It is removed when the test ends. On an error its methods fail the test
-// that they are given.
+// Host is a Linux host with a Docker Engine. It is removed when the test ends. Its methods fail the given test on any
+// error.
 type Host struct {
 	Name   string     // unique on the machine, e.g. mst3-1
 	Dir    string     // holds the host's files and is removed with it; short enough for paths of unix sockets

@@ -157,7 +157,7 @@ func TestMachineIsLeftAsItWas(t *testing.T) {
 	}
 }
 
-// victimReport is how the killed process of TestMachineIsLeftAsItWas tells what it made.
+// victimReport lists what the process that TestMachineIsLeftAsItWas kills has created.
 const victimReport = "site=%s container=%d command=%d disk=%s\n"
 
 // loopFiles returns the files behind all loop devices.

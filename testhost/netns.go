@@ -8,17 +8,17 @@ import (
 )
 
 // NewNetNS makes an empty network namespace that is removed when the test ends.
-func NewNetNS(t testing.TB) (made netns.NsHandle) {
+func NewNetNS(t testing.TB) (ns netns.NsHandle) {
 	t.Helper()
 	own, err := netns.Get()
 	must(t, err)
 	defer own.Close()
 	InNetNS(t, own, func() {
-		made, err = netns.New() // also enters the new namespace, which InNetNS leaves again
+		ns, err = netns.New() // also enters the new namespace, which InNetNS leaves again
 		must(t, err)
 	})
-	t.Cleanup(func() { made.Close() })
-	return made
+	t.Cleanup(func() { ns.Close() })
+	return ns
 }
 
 // InNetNS runs fn in a network namespace. Sockets that fn opens stay in that namespace.

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReservePort returns a TCP port of 127.0.0.1 on which nothing listens. Until the test ends, the kernel gives it only
-// to those who ask for it by number.
+// ReservePort returns a TCP port on 127.0.0.1 that nothing listens on. Until the test ends, the kernel does not hand it
+// out as an ephemeral port, but it can be bound explicitly.
 func ReservePort(t testing.TB) int32 {
 	t.Helper()
 	check := func(err error) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// postgresEntry prepares an empty data directory, as the usual image of PostgreSQL does, and starts the server.
+// postgresEntry prepares an empty data directory, as the official PostgreSQL image does, and starts the server.
 const postgresEntry = `#!/bin/sh
 set -e
 export PGDATA=${PGDATA:-/var/lib/postgresql/data}
@@ -21,8 +21,8 @@ chmod 0700 "$PGDATA" # fsGroup has let the group in, and PostgreSQL refuses that
 exec postgres -c listen_addresses='*' -c unix_socket_directories=/tmp "$@"
 `
 
-// PostgresImage creates an image on the host that runs this machine's PostgreSQL, Debian's package. Nobody needs a
-// password.
+// PostgresImage creates an image on the host from the PostgreSQL installed on this machine (Debian's package). The
+// server requires no password.
 func (h *Host) PostgresImage(t testing.TB, names ...string) {
 	t.Helper()
 	programs, share := postgresDirs(t)
@@ -41,7 +41,7 @@ func PostgresProgram(t testing.TB, name string) string {
 	return filepath.Join(programs, name)
 }
 
-// postgresDirs returns where Debian's package has its programs, and what they need to run.
+// postgresDirs returns the directories of PostgreSQL's binaries and of their shared data files.
 func postgresDirs(t testing.TB) (programs, share string) {
 	t.Helper()
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
@@ -53,7 +53,7 @@ func postgresDirs(t testing.TB) (programs, share string) {
 	return programs, filepath.Join("/usr/share/postgresql", filepath.Base(filepath.Dir(programs)))
 }
 
-// tree returns everything below a directory of this machine, to be at the same place in an image.
+// tree returns all files below a local directory as image entries with the same paths.
 func tree(t testing.TB, dir string) (files []file) {
 	t.Helper()
 	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -72,7 +72,7 @@ func tree(t testing.TB, dir string) (files []file) {
 	return files
 }
 
-// libraries returns the shared libraries that programs need, each once, at the places where they are looked for.
+// libraries returns the shared libraries that programs need, without duplicates, at the paths that ldd reports.
 func libraries(t testing.TB, programs ...string) (files []file) {
 	t.Helper()
 	output, err := exec.Command("ldd", programs...).Output()

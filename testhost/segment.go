@@ -19,11 +19,11 @@ type Segment struct {
 	Data     string
 }
 
-// OutOfWindow is a distance from the expected sequence number at which connection tracking of every kernel calls a
-// segment invalid.
+// OutOfWindow is an offset from the expected sequence number that makes conntrack, on any kernel, treat a segment as
+// invalid.
 const OutOfWindow = 1 << 30
 
-// Send sends the segment from the calling goroutine's network namespace. It is no error if the namespace's firewall
+// Send sends the segment from the calling goroutine's network namespace. It is not an error if the namespace's firewall
 // drops it.
 func (s Segment) Send(t testing.TB) {
 	t.Helper()

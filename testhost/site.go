@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	prefix      = "mst" // begins every name that this package gives
+	prefix      = "mst" // prefix of every name that this package creates
 	maxSites    = 200   // a site's number is the third byte of its addresses
 	gatewayHost = 254   // the last byte of the test process's address in every network
 )

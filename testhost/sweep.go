@@ -95,8 +95,8 @@ func (s *site) killProcesses() error {
 	}
 }
 
-// processes lists the site's processes, children before their parents. They are everything in its network namespaces;
-// its engines with their containerd and shims, recognised by their command lines; and all descendants of these.
+// processes lists the site's processes, children before their parents. It finds every process in the site's network
+// namespaces, its engines with their containerd and shims (by command line), and all their descendants.
 func (s *site) processes() []int {
 	var found []int
 	children, namespaces := map[int][]int{}, s.namespaces()
@@ -150,7 +150,7 @@ func (s *site) owns(pid int) bool {
 	return bytes.Contains(cmdline, []byte(s.dir+"/")) || bytes.Contains(cmdline, []byte("-namespace\x00"+s.name+"-"))
 }
 
-// parentOf returns a process's parent and its state as the kernel's letter; "Z", a zombie, if there is no such process.
+// parentOf returns a process's parent and its one-letter state. If there is no such process, the state is "Z" (zombie).
 func parentOf(pid int) (parent int, state string) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

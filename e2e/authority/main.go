@@ -1,5 +1,5 @@
 // Command authority is a certificate authority for tests: Pebble, Let's Encrypt's own test server, at 127.0.0.1. It
-// checks hosts on port 80, wherever /etc/hosts leads them.
+// validates hosts on port 80, at the addresses that /etc/hosts gives for them.
 package main
 
 import (
@@ -21,8 +21,8 @@ func main() {
 	os.Setenv("PEBBLE_VA_NOSLEEP", "1")
 	quiet := log.New(io.Discard, "", 0)
 	store := db.NewMemoryStore()
-	checks := va.New(quiet, 80, 443, false, "", store)
-	signs := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {}})
-	front := wfe.New(quiet, store, checks, signs, []string{"pebble.test"}, true, false, 0, 0)
+	validator := va.New(quiet, 80, 443, false, "", store)
+	issuer := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {}})
+	front := wfe.New(quiet, store, validator, issuer, []string{"pebble.test"}, true, false, 0, 0)
 	log.Fatal(http.ListenAndServeTLS(os.Args[1], os.Args[2], os.Args[3], front.Handler()))
 }

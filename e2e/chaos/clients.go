@@ -28,10 +28,11 @@ type clients struct {
 // clientStream keeps the random numbers of clients apart from those of faults and pushes.
 const clientStream = 1 << 33
 
-// newClients makes two readers for each server, two watchers for each kind, a prober, a writer and a maker of tokens.
+// newClients makes two readers for each server, two watchers for each kind, a prober, a writer and a client that
+// creates tokens.
 func (c *cluster) newClients(seed uint64) *clients {
 	stream := uint64(clientStream)
-	dice := func() *rand.Rand {
+	rng := func() *rand.Rand {
 		stream++
 		return rand.New(rand.NewPCG(seed, stream))
 	}
@@ -42,7 +43,7 @@ func (c *cluster) newClients(seed uint64) *clients {
 			all.readers = append(all.readers, &reader{
 				client: c.newClient(name),
 				server: s,
-				dice:   dice(),
+				rng:    rng(),
 				record: c.record,
 				now:    c.now,
 			})
@@ -55,7 +56,7 @@ func (c *cluster) newClients(seed uint64) *clients {
 				client:  c.newClient(name),
 				kind:    kind,
 				servers: c.servers,
-				dice:    dice(),
+				rng:     rng(),
 				now:     c.now,
 			})
 		}
@@ -64,11 +65,11 @@ func (c *cluster) newClients(seed uint64) *clients {
 	all.writer = &writer{
 		client:  c.newClient("writer"),
 		servers: c.servers,
-		dice:    dice(),
+		rng:     rng(),
 		now:     c.now,
 	}
-	makers := dice()
-	all.tokens = func(ctx context.Context) { c.makeTokens(ctx, makers) }
+	tokenRNG := rng()
+	all.tokens = func(ctx context.Context) { c.makeTokens(ctx, tokenRNG) }
 	return &all
 }
 
@@ -109,9 +110,9 @@ func (a *clients) end(c *cluster) {
 const maxTokenGap = 3 * time.Second
 
 // makeTokens creates tokens on random servers until ctx ends. The acknowledged ones must never be lost.
-func (c *cluster) makeTokens(ctx context.Context, dice *rand.Rand) {
-	for sleep(ctx, upTo(dice, maxTokenGap)) {
-		s := c.servers[dice.IntN(len(c.servers))]
+func (c *cluster) makeTokens(ctx context.Context, rng *rand.Rand) {
+	for sleep(ctx, upTo(rng, maxTokenGap)) {
+		s := c.servers[rng.IntN(len(c.servers))]
 		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 		token, err := s.command(bounded, "token", "create", "--role", "agent", "--data-dir", s.data)
 		cancel()
@@ -141,11 +142,11 @@ func (c *cluster) final() error {
 		if err != nil {
 			return err
 		}
-		said := history.Server{Name: s.name, Parts: read.Parts}
+		state := history.Server{Name: s.name, Parts: read.Parts}
 		for line := range strings.Lines(listed) {
-			said.Tokens = append(said.Tokens, strings.Fields(line)[0])
+			state.Tokens = append(state.Tokens, strings.Fields(line)[0])
 		}
-		c.history.Final = append(c.history.Final, said)
+		c.history.Final = append(c.history.Final, state)
 	}
 	return nil
 }

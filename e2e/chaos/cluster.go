@@ -25,14 +25,14 @@ const (
 	port = ":7443"
 	// patience bounds every wait for a cluster without faults. Even a loaded machine needs far less.
 	patience = 2 * time.Minute
-	// pollEvery is the interval between checks of states that send no event.
+	// pollEvery is the interval for polling state that has no change notification.
 	pollEvery = 50 * time.Millisecond
 	// leaderTimeout bounds the search for the leader, as servers with faults may not answer.
 	leaderTimeout = 500 * time.Millisecond
 )
 
-// cluster has real servers, each on a host of its own, simulated nodes that only speak the agents' protocol, and a
-// repository.
+// cluster consists of real servers, each on a host of its own, simulated nodes that only speak the agents' protocol,
+// and a repository.
 type cluster struct {
 	t       testing.TB
 	dir     string // holds the servers' logs and, after a failure, the history
@@ -52,7 +52,7 @@ type cluster struct {
 }
 
 // newCluster starts a cluster. It returns when all servers are voters and have the first commit.
-func newCluster(t testing.TB, o Options, bin, dir string) *cluster {
+func newCluster(t testing.TB, opts Options, bin, dir string) *cluster {
 	t.Helper()
 	c := &cluster{
 		t:        t,
@@ -62,16 +62,16 @@ func newCluster(t testing.TB, o Options, bin, dir string) *cluster {
 		counts:   map[Kind]int{},
 	}
 	network := testhost.NewNetwork(t)
-	for i := range o.Servers {
+	for i := range opts.Servers {
 		s := c.newServer(network.BareHost(t), fmt.Sprintf("s%d", i+1), bin)
-		if o.ShortLogs {
+		if opts.ShortLogs {
 			s.env = append(s.env, shortLogVariable+"=1")
 		}
 		c.servers = append(c.servers, s)
 	}
 	t.Cleanup(c.end)
 	c.history.Pushes = []history.Push{{Parts: fewParts}}
-	c.repo = newRepository(t, filepath.Join(c.servers[0].host.Dir, "repo"), o.Seed)
+	c.repo = newRepository(t, filepath.Join(c.servers[0].host.Dir, "repo"), opts.Seed)
 	first := c.servers[0]
 	c.must(first.start())
 	c.eventually("the first server answers", first.isUp)

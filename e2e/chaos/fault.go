@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// begin begins a fault and returns a function that repairs it.
+// begin starts a fault and returns a function that repairs it.
 func (c *cluster) begin(f Fault, victim *server) (repair func() error, err error) {
-	dice := rand.New(rand.NewPCG(f.Dice, 0))
+	rng := rand.New(rand.NewPCG(f.Dice, 0))
 	switch f.Kind {
 	case Kill:
 		return victim.start, victim.end(syscall.SIGKILL)
@@ -33,14 +33,14 @@ func (c *cluster) begin(f Fault, victim *server) (repair func() error, err error
 		return victim.disconnect(c.others(victim), "daddr")
 	case Split:
 		others := c.others(victim)
-		return victim.disconnect(others[dice.IntN(len(others)):][:1], "saddr", "daddr")
+		return victim.disconnect(others[rng.IntN(len(others)):][:1], "saddr", "daddr")
 	case Stall:
 		return victim.stall()
 	case Full:
 		return victim.fill()
 	case Damage:
 		err := victim.end(syscall.SIGKILL)
-		return func() error { return victim.restartDamaged(dice) }, err
+		return func() error { return victim.restartDamaged(rng) }, err
 	case Fail:
 		return victim.repairDisk, victim.order(Step{Point: "before append a batch", Action: "fail"})
 	case Power:
@@ -89,7 +89,7 @@ func (s *server) block(rules ...string) (repair func() error, err error) {
 	return repair, s.run("nft", strings.Join(commands, "; "))
 }
 
-// errNoFault is returned by the repair of a fault that never happened, because the server did not reach its point.
+// errNoFault is returned by the repair of a fault that never happened, because the server did not reach its failpoint.
 var errNoFault = errors.New("the fault did not happen")
 
 // withdraw removes the server's order. It returns errNoFault if the server had not carried it out.
@@ -104,7 +104,7 @@ func (s *server) withdraw() error {
 	}
 }
 
-// repairDisk ends a failure of the disk. If the server met the failure, it exits, and is started again.
+// repairDisk ends a disk failure. If the server hit the failure, repairDisk waits for it to exit and restarts it.
 func (s *server) repairDisk() error {
 	err := s.withdraw()
 	if err == nil {
@@ -119,17 +119,17 @@ func (s *server) repairDisk() error {
 // damages are the ways to damage a file.
 var damages = []struct {
 	name   string
-	damage func(dice *rand.Rand, path string, size int64) error
+	damage func(rng *rand.Rand, path string, size int64) error
 }{
 	{"remove the content", func(_ *rand.Rand, path string, _ int64) error { return os.Truncate(path, 0) }},
-	{"cut off the end", func(dice *rand.Rand, path string, size int64) error {
-		return os.Truncate(path, dice.Int64N(size))
+	{"cut off the end", func(rng *rand.Rand, path string, size int64) error {
+		return os.Truncate(path, rng.Int64N(size))
 	}},
 	{"flip bits", flip},
 }
 
 // flip flips bits at random places of a file, enough to hit something that the server reads.
-func flip(dice *rand.Rand, path string, size int64) error {
+func flip(rng *rand.Rand, path string, size int64) error {
 	const bits = 64
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -138,11 +138,11 @@ func flip(dice *rand.Rand, path string, size int64) error {
 	defer f.Close()
 	b := make([]byte, 1)
 	for range bits {
-		at := dice.Int64N(size)
+		at := rng.Int64N(size)
 		if _, err := f.ReadAt(b, at); err != nil {
 			return err
 		}
-		b[0] ^= 1 << dice.IntN(8)
+		b[0] ^= 1 << rng.IntN(8)
 		if _, err := f.WriteAt(b, at); err != nil {
 			return err
 		}
@@ -152,19 +152,19 @@ func flip(dice *rand.Rand, path string, size int64) error {
 
 // restartDamaged damages the log or a snapshot of a stopped server and starts it. It returns when the server votes
 // again: until then its disk counts as lost, and a majority of disks must survive.
-func (s *server) restartDamaged(dice *rand.Rand) error {
+func (s *server) restartDamaged(rng *rand.Rand) error {
 	files := []string{filepath.Join(s.data, "raft", "raft.db")}
 	snapshots, err := filepath.Glob(filepath.Join(s.data, "raft", "snapshots", "*", "state.bin"))
 	if err != nil {
 		return err
 	}
 	files = append(files, snapshots...)
-	path := files[dice.IntN(len(files))]
+	path := files[rng.IntN(len(files))]
 	info, err := os.Stat(path)
 	if err == nil {
-		how := damages[dice.IntN(len(damages))]
+		how := damages[rng.IntN(len(damages))]
 		s.remark("%s of %s, which has %d bytes", how.name, path, info.Size())
-		err = how.damage(dice, path, info.Size())
+		err = how.damage(rng, path, info.Size())
 	}
 	if err != nil {
 		return fmt.Errorf("damage %s: %w", path, err)

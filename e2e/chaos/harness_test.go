@@ -18,15 +18,15 @@ func TestFaultsHitTheServerTheyAreMeantFor(t *testing.T) {
 	if got := choose(all, b, Fault{Target: Leader}); got != b {
 		t.Errorf("a fault for leader b hits %s", got.name)
 	}
-	for dice := range uint64(100) {
-		if got := choose(all, b, Fault{Target: Follower, Dice: dice}); got == b {
+	for rng := range uint64(100) {
+		if got := choose(all, b, Fault{Target: Follower, Dice: rng}); got == b {
 			t.Fatal("a fault for a follower hits the leader")
 		}
 	}
 	seen := map[*server]bool{}
-	for dice := range uint64(100) {
-		seen[choose(all, nil, Fault{Target: Leader, Dice: dice})] = true
-		seen[choose([]*server{a}, b, Fault{Target: Leader, Dice: dice})] = true // another lane has reserved the leader
+	for rng := range uint64(100) {
+		seen[choose(all, nil, Fault{Target: Leader, Dice: rng})] = true
+		seen[choose([]*server{a}, b, Fault{Target: Leader, Dice: rng})] = true // another lane has reserved the leader
 	}
 	if len(seen) != len(all) {
 		t.Errorf("without a leader only %d of %d servers are chosen", len(seen), len(all))
@@ -97,7 +97,7 @@ func TestSomeKillsMustHitAnActivation(t *testing.T) {
 	}
 }
 
-// exits simulates that the server's process exits by itself.
+// exits simulates a spontaneous exit of the server's process.
 func (s *server) exits(t *testing.T) {
 	t.Helper()
 	proc := exec.Command("false")

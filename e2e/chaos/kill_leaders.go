@@ -18,7 +18,7 @@ type leaderKills struct {
 	early int             // kills after which another server did not show the commit yet
 }
 
-// sufficient returns an error if many leaders were killed, but none before its commit was in force.
+// sufficient returns an error if many leaders were killed, but none before its commit was active.
 func (k leaderKills) sufficient() error {
 	const many = 50
 	if len(k.took) > many && k.early == 0 {
@@ -27,16 +27,16 @@ func (k leaderKills) sufficient() error {
 	return nil
 }
 
-// killLeaders kills one leader after another, until ctx ends or it has killed that many.
-func (c *cluster) killLeaders(ctx context.Context, most int) (k leaderKills, err error) {
-	dice := rand.New(rand.NewPCG(c.repo.dice.Uint64(), 0))
-	for len(k.took) < most && ctx.Err() == nil {
+// killLeaders kills one leader after another, until ctx ends or it has killed limit leaders.
+func (c *cluster) killLeaders(ctx context.Context, limit int) (k leaderKills, err error) {
+	rng := rand.New(rand.NewPCG(c.repo.rng.Uint64(), 0))
+	for len(k.took) < limit && ctx.Err() == nil {
 		leader := c.leader(ctx)
 		if leader == nil {
 			sleep(ctx, pollEvery)
 			continue
 		}
-		if err := c.killLeader(leader, dice, &k); err != nil {
+		if err := c.killLeader(leader, rng, &k); err != nil {
 			return k, err
 		}
 	}
@@ -44,15 +44,15 @@ func (c *cluster) killLeaders(ctx context.Context, most int) (k leaderKills, err
 }
 
 // killLeader pushes a commit, kills the leader during its activation, and waits until all servers show the commit.
-func (c *cluster) killLeader(leader *server, dice *rand.Rand, k *leaderKills) error {
-	kind := []commitKind{small, large}[dice.IntN(2)]
-	generation, err := c.push(kind, fewParts+dice.IntN(manyParts))
+func (c *cluster) killLeader(leader *server, rng *rand.Rand, k *leaderKills) error {
+	kind := []commitKind{small, large}[rng.IntN(2)]
+	generation, err := c.push(kind, fewParts+rng.IntN(manyParts))
 	if err != nil {
 		return err
 	}
 	// Halving the bound at random makes short times as likely as long ones.
 	const halvings = 8
-	time.Sleep(upTo(dice, longestActivation>>dice.IntN(halvings)))
+	time.Sleep(upTo(rng, longestActivation>>rng.IntN(halvings)))
 	if err := leader.end(syscall.SIGKILL); err != nil {
 		return err
 	}

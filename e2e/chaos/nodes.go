@@ -31,7 +31,7 @@ type nodes struct {
 	all    sync.WaitGroup
 }
 
-// newNodes starts the agents. They do not join, which other tests cover, but get their certificates directly from the
+// newNodes starts the agents. They skip joining, which other tests cover, and get their certificates directly from the
 // CA in the first server's data directory.
 func (c *cluster) newNodes() (*nodes, error) {
 	ca, err := pki.Open(filepath.Join(c.servers[0].data, "pki"), time.Now)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// partsPath lists the objects that carry their commit's generation. There are no others.
+	// partsPath lists the objects that carry their commit's generation. No other ConfigMaps exist there.
 	partsPath = "/api/v1/namespaces/default/configmaps"
 	// maxPause is the longest pause between two reads of a client.
 	maxPause = 80 * time.Millisecond
@@ -46,7 +46,7 @@ type page struct {
 type reader struct {
 	*client
 	server *server
-	dice   *rand.Rand
+	rng    *rand.Rand
 	newest uint64 // newest version seen
 	failed int    // failed requests, which are normal during faults
 	record func(history.Read)
@@ -56,7 +56,7 @@ type reader struct {
 // run reads until ctx ends.
 func (r *reader) run(ctx context.Context) {
 	ways := []func(context.Context, *history.Read) error{r.current, r.current, r.pages, r.one, r.local, r.atLeast}
-	for sleep(ctx, upTo(r.dice, maxPause)) {
+	for sleep(ctx, upTo(r.rng, maxPause)) {
 		read := history.Read{
 			Client: r.name,
 			Server: r.server.name,
@@ -64,7 +64,7 @@ func (r *reader) run(ctx context.Context) {
 			Parts:  map[string]int{},
 			Began:  r.now(),
 		}
-		err := ways[r.dice.IntN(len(ways))](ctx, &read)
+		err := ways[r.rng.IntN(len(ways))](ctx, &read)
 		read.Ended = r.now()
 		if err != nil {
 			r.failed++
@@ -92,7 +92,7 @@ func (r *reader) pages(ctx context.Context, read *history.Read) error {
 	}
 }
 
-// local lists the objects as the server has them.
+// local lists the objects from the server's local state.
 func (r *reader) local(ctx context.Context, read *history.Read) error {
 	read.Level = history.Local
 	return r.list(ctx, read, "?resourceVersion=0")
@@ -108,7 +108,7 @@ func (r *reader) atLeast(ctx context.Context, read *history.Read) error {
 // one reads a single object, one that every commit has.
 func (r *reader) one(ctx context.Context, read *history.Read) error {
 	var m configMap
-	err := r.get(ctx, r.server, fmt.Sprintf("%s/part-%d", partsPath, r.dice.IntN(fewParts)), &m)
+	err := r.get(ctx, r.server, fmt.Sprintf("%s/part-%d", partsPath, r.rng.IntN(fewParts)), &m)
 	if missing := (*statusError)(nil); errors.As(err, &missing) && missing.code == http.StatusNotFound {
 		err = nil // the object must always exist, so record the empty answer: the judge rejects it
 	} else if err == nil {

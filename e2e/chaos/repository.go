@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	fewParts  = 4 // the least objects of a valid commit; small commits have up to three times as many
+	fewParts  = 4 // minimum number of objects in a valid commit; small commits have up to three times as many
 	manyParts = 60
 	// padding is added to every object of a large commit, to make the commit larger than a log entry.
 	padding = 10 << 10
@@ -54,13 +54,13 @@ var commitKinds = []commitKind{small, small, small, small, small, small, large, 
 // repository is the Git worktree in which commits are made. It is not safe for concurrent use.
 type repository struct {
 	path string
-	dice *rand.Rand
+	rng  *rand.Rand
 }
 
 // newRepository makes a repository with a first commit.
 func newRepository(t testing.TB, path string, seed uint64) *repository {
 	t.Helper()
-	r := &repository{path: path, dice: rand.New(rand.NewPCG(seed, 1<<32))}
+	r := &repository{path: path, rng: rand.New(rand.NewPCG(seed, 1<<32))}
 	err := os.MkdirAll(path, 0o755)
 	for _, args := range [][]string{
 		{"init", "-q", "-b", "main"},
@@ -90,11 +90,11 @@ func (r *repository) git(args ...string) error {
 
 // next chooses the kind of the next commit and its number of objects.
 func (r *repository) next() (commitKind, int) {
-	switch kind := commitKinds[r.dice.IntN(len(commitKinds))]; kind {
+	switch kind := commitKinds[r.rng.IntN(len(commitKinds))]; kind {
 	case large:
 		return kind, manyParts
 	case small:
-		return kind, fewParts + r.dice.IntN(2*fewParts)
+		return kind, fewParts + r.rng.IntN(2*fewParts)
 	default:
 		return kind, 0
 	}
@@ -134,11 +134,11 @@ func (r *repository) head() (string, error) {
 
 // replace replaces all files of the worktree.
 func (r *repository) replace(files map[string]string) error {
-	there, err := os.ReadDir(r.path)
+	entries, err := os.ReadDir(r.path)
 	if err != nil {
 		return err
 	}
-	for _, entry := range there {
+	for _, entry := range entries {
 		if _, wanted := files[entry.Name()]; wanted || entry.IsDir() {
 			continue
 		}
@@ -154,7 +154,8 @@ func (r *repository) replace(files map[string]string) error {
 	return nil
 }
 
-// manifest returns the objects of a commit, as YAML. It has at least fewParts, also if the commit is to be rejected.
+// manifest returns the objects of a commit, as YAML. There are at least fewParts of them, even if the commit is to be
+// rejected.
 func manifest(generation int, kind commitKind, parts int) string {
 	const object = `---
 apiVersion: v1
@@ -194,9 +195,9 @@ const (
 
 // pushCommits pushes commits until ctx ends.
 func (c *cluster) pushCommits(ctx context.Context) error {
-	for sleep(ctx, upTo(c.repo.dice, maxPushGap)) {
-		if c.repo.dice.IntN(hideOneIn) == 0 {
-			if err := c.repo.hide(ctx, upTo(c.repo.dice, maxHidden)); err != nil {
+	for sleep(ctx, upTo(c.repo.rng, maxPushGap)) {
+		if c.repo.rng.IntN(hideOneIn) == 0 {
+			if err := c.repo.hide(ctx, upTo(c.repo.rng, maxHidden)); err != nil {
 				return err
 			}
 		}

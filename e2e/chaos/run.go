@@ -29,29 +29,29 @@ type Options struct {
 // program is the program under test.
 const program = "github.com/mainstay-cluster/mainstay/cmd/mainstay"
 
-// Run injects faults into as many servers at a time as the cluster may lose, each by a schedule of its own. It fails
-// the test if a client saw anything inconsistent, or if the cluster does not recover after the last fault.
-func Run(t testing.TB, o Options) {
+// Run injects faults into as many servers at a time as the cluster may lose, each on its own schedule. It fails the
+// test if a client saw anything inconsistent, or if the cluster does not recover after the last fault.
+func Run(t testing.TB, opts Options) {
 	t.Helper()
-	c := newObserved(t, o)
+	c := newObserved(t, opts)
 	var lanes []func(context.Context) error
-	for lane := range uint64(o.Servers-1) / 2 {
-		schedule := Schedule(o.Seed, lane, o.For)
+	for lane := range uint64(opts.Servers-1) / 2 {
+		schedule := Schedule(opts.Seed, lane, opts.For)
 		lanes = append(lanes, func(ctx context.Context) error { return c.lane(ctx, schedule) })
 	}
-	c.observe(o, append(lanes, c.pushCommits)...)
+	c.observe(opts, append(lanes, c.pushCommits)...)
 	c.check(c.verdict())
 }
 
-// KillLeaders kills the leader during one activation after another, until it has killed that many or o.For is over. It
-// fails the test as Run does, and also if any answer shows neither the last commit nor the one before it. It returns
-// how many leaders it killed.
-func KillLeaders(t testing.TB, o Options, most int) int {
+// KillLeaders kills the leader during one activation after another, until it has killed limit leaders or opts.For is
+// over. It fails the test as Run does, and also if any answer shows neither the last commit nor the one before it. It
+// returns how many leaders it killed.
+func KillLeaders(t testing.TB, opts Options, limit int) int {
 	t.Helper()
-	c := newObserved(t, o)
+	c := newObserved(t, opts)
 	var k leaderKills
-	c.observe(o, func(ctx context.Context) (err error) {
-		k, err = c.killLeaders(ctx, most)
+	c.observe(opts, func(ctx context.Context) (err error) {
+		k, err = c.killLeaders(ctx, limit)
 		return err
 	})
 	if count := len(k.took); count > 0 {
@@ -65,14 +65,14 @@ func KillLeaders(t testing.TB, o Options, most int) int {
 }
 
 // TakeSteps injects a fault at each step of activating a commit, taking a snapshot and transferring leadership. The
-// seed decides the order. It goes through all steps rounds times, or until o.For is over, and returns how many it has
-// taken. Before the first one, the leader's disk hangs once. TakeSteps fails the test as KillLeaders does.
-func TakeSteps(t testing.TB, o Options, rounds int) int {
+// seed decides the order. It goes through all steps rounds times, or until opts.For is over, and returns how many it
+// has taken. Before the first one, the leader's disk hangs once. TakeSteps fails the test as KillLeaders does.
+func TakeSteps(t testing.TB, opts Options, rounds int) int {
 	t.Helper()
-	c := newObserved(t, o)
-	steps := Steps(o.Seed)
+	c := newObserved(t, opts)
+	steps := Steps(opts.Seed)
 	taken := 0
-	c.observe(o, func(ctx context.Context) (err error) {
+	c.observe(opts, func(ctx context.Context) (err error) {
 		if err := c.surviveStall(ctx); err != nil {
 			return err
 		}
@@ -85,35 +85,36 @@ func TakeSteps(t testing.TB, o Options, rounds int) int {
 }
 
 // newObserved makes a cluster, and a directory for its logs and history that is kept if the test fails.
-func newObserved(t testing.TB, o Options) *cluster {
+func newObserved(t testing.TB, opts Options) *cluster {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "mainstay-chaos-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d servers for %s, seed %d; if this fails, logs and history are in %s", o.Servers, o.For, o.Seed, dir)
+	t.Logf("%d servers for %s, seed %d; if this fails, logs and history are in %s",
+		opts.Servers, opts.For, opts.Seed, dir)
 	t.Cleanup(func() {
 		if !t.Failed() {
 			os.RemoveAll(dir)
 		}
 	})
-	return newCluster(t, o, testhost.GoBinary(t, program, "-tags", "chaos"), dir)
+	return newCluster(t, opts, testhost.GoBinary(t, program, "-tags", "chaos"), dir)
 }
 
-// observe runs the disturbances side by side for o.For, and then waits until the cluster has recovered. Clients record
-// all the time what they see.
-func (c *cluster) observe(o Options, disturbances ...func(context.Context) error) {
+// observe runs the disturbances concurrently for opts.For, and then waits until the cluster has recovered. Clients
+// record what they see throughout.
+func (c *cluster) observe(opts Options, disturbances ...func(context.Context) error) {
 	c.eventually("all Pods run", c.nodes.complete)
 	before := c.nodes.running()
 	recording, stop := context.WithCancel(context.Background())
-	clients := c.newClients(o.Seed)
+	clients := c.newClients(opts.Seed)
 	c.history.From = c.now()
 	clients.begin(recording)
 
 	// An interrupt only ends the disturbances early, so that a long run is still judged.
 	interrupted, ignore := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer ignore()
-	err := disturb(interrupted, o.For, disturbances)
+	err := disturb(interrupted, opts.For, disturbances)
 	err = errors.Join(err, c.recover(clients))
 	stop()
 	clients.end(c)
@@ -131,7 +132,7 @@ func (c *cluster) observe(o Options, disturbances ...func(context.Context) error
 	c.report(clients)
 }
 
-// disturb runs the disturbances side by side until the time is over or ctx ends.
+// disturb runs the disturbances concurrently until the time is up or ctx ends.
 func disturb(ctx context.Context, within time.Duration, disturbances []func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -22,7 +22,7 @@ const (
 	Split     Kind = "split"     // no traffic between it and one other server; the rest reach both
 	Shut      Kind = "shut"      // accepts no new connections; existing ones keep working
 	Transfer  Kind = "transfer"  // told to transfer its leadership
-	Stall     Kind = "stall"     // its disk hangs and all writes wait; it may exit for that
+	Stall     Kind = "stall"     // its disk hangs and all writes wait; this may make it exit
 	Full      Kind = "full"      // its disk has no free block
 	Damage    Kind = "damage"    // killed; a file of its log is truncated or has bits flipped before it starts again
 	Fail      Kind = "fail"      // its next write fails with EIO, so that it exits; started again
@@ -52,7 +52,7 @@ func (f Fault) String() string {
 	return fmt.Sprintf("after %s: %s %s for %s (%x)", f.Rest, f.Kind, f.Target, f.Hold, f.Dice)
 }
 
-// menu lists how likely each kind of fault is, and how long it holds at most, not counting minHold.
+// menu lists how likely each kind of fault is, and how long it lasts at most, not counting minHold.
 var menu = []struct {
 	kind   Kind
 	weight int
@@ -83,13 +83,13 @@ const (
 	longestStall = 8 * time.Second
 )
 
-// Schedule returns faults to inject one after another within a time. The same arguments give the same schedule.
-// Schedules with different lanes are meant to run side by side.
+// Schedule returns faults to inject one after another within the given duration. The same arguments give the same
+// schedule. Schedules with different lanes are meant to run concurrently.
 func Schedule(seed, lane uint64, within time.Duration) []Fault {
-	dice := rand.New(rand.NewPCG(seed, lane))
+	rng := rand.New(rand.NewPCG(seed, lane))
 	var all []Fault
 	for {
-		f := next(dice)
+		f := next(rng)
 		if within -= f.Rest + f.Hold; within < 0 {
 			return all
 		}
@@ -97,26 +97,26 @@ func Schedule(seed, lane uint64, within time.Duration) []Fault {
 	}
 }
 
-func next(dice *rand.Rand) Fault {
+func next(rng *rand.Rand) Fault {
 	total := 0
 	for _, m := range menu {
 		total += m.weight
 	}
-	f := Fault{Rest: upTo(dice, maxRest).Round(time.Millisecond), Dice: dice.Uint64()}
-	roll := dice.IntN(total)
+	f := Fault{Rest: upTo(rng, maxRest).Round(time.Millisecond), Dice: rng.Uint64()}
+	roll := rng.IntN(total)
 	for _, m := range menu {
 		if roll -= m.weight; roll < 0 {
 			f.Kind = m.kind
-			f.Hold = (minHold + upTo(dice, m.hold)).Round(time.Millisecond)
+			f.Hold = (minHold + upTo(rng, m.hold)).Round(time.Millisecond)
 			break
 		}
 	}
 	// Prefer leaders: faults there find the most bugs.
-	f.Target = []Target{Leader, Leader, Leader, Follower, Anyone}[dice.IntN(5)]
+	f.Target = []Target{Leader, Leader, Leader, Follower, Anyone}[rng.IntN(5)]
 	return f
 }
 
 // upTo returns a random duration below bound.
-func upTo(dice *rand.Rand, bound time.Duration) time.Duration {
-	return time.Duration(dice.Int64N(int64(bound)))
+func upTo(rng *rand.Rand, bound time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(bound)))
 }

@@ -38,9 +38,9 @@ type server struct {
 	mu      sync.Mutex
 	proc    *exec.Cmd     // nil while it does not run; guarded by mu
 	ended   chan struct{} // closed when proc has exited; guarded by mu
-	stopped bool          // we sent a signal that ends it; guarded by mu
+	stopped bool          // we sent it a terminating signal; guarded by mu
 	mayExit bool          // a fault allows it to exit by itself; guarded by mu
-	deaths  []string      // exits without such a reason; guarded by mu
+	deaths  []string      // unexpected exits; guarded by mu
 }
 
 // start starts the process if it does not run.

@@ -71,8 +71,8 @@ func Steps(seed uint64) []Step {
 			all = append(all, Step{point, "kill", Leader, trigger}, Step{point, "pause", Leader, trigger})
 		}
 	}
-	dice := rand.New(rand.NewPCG(seed, 0))
-	dice.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	rng := rand.New(rand.NewPCG(seed, 0))
+	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
@@ -105,8 +105,8 @@ func (s *server) obeyed() (bool, error) {
 	return false, err
 }
 
-// surviveStall makes the leader's disk hang and checks that the other servers bring a commit into force meanwhile. It
-// returns when the old leader shows the commit, too.
+// surviveStall makes the leader's disk hang and checks that the other servers activate a commit meanwhile. It returns
+// when the old leader shows the commit, too.
 func (c *cluster) surviveStall(ctx context.Context) error {
 	var leader *server
 	err := wait(deadline(), "a server leads", func() error {
@@ -135,10 +135,10 @@ func (c *cluster) surviveStall(ctx context.Context) error {
 	return errors.Join(err, repair(), c.awaitCommit(deadline(), leader, generation))
 }
 
-// takeSteps takes the steps in order, and repeats them, until it has taken that many or ctx ends. It returns how many
+// takeSteps takes the steps in order, and repeats them, until it has taken limit steps or ctx ends. It returns how many
 // it has taken.
-func (c *cluster) takeSteps(ctx context.Context, steps []Step, most int) (taken int, err error) {
-	for taken < most && ctx.Err() == nil {
+func (c *cluster) takeSteps(ctx context.Context, steps []Step, limit int) (taken int, err error) {
+	for taken < limit && ctx.Err() == nil {
 		leader := c.leader(ctx)
 		if leader == nil {
 			sleep(ctx, pollEvery)
@@ -203,7 +203,7 @@ func (c *cluster) othersShow(victim *server, generation int) error {
 	return nil
 }
 
-// pushNext pushes another commit when the last one is in force. If both were pushed at once, servers would only apply
+// pushNext pushes another commit once the previous one is active. If both were pushed at once, servers would only apply
 // the second.
 func (c *cluster) pushNext(victim *server, generation int) (next int, err error) {
 	if err := c.othersShow(victim, generation); err != nil {
@@ -235,8 +235,8 @@ func (s *server) awaitOrder(triggerDone <-chan struct{}) (obeyed bool, err error
 	return true, nil // carried out at the last moment
 }
 
-// trigger starts what the step's trigger needs besides a commit. The returned channel is closed when that is done; it
-// is nil if a commit is enough.
+// trigger starts the step's extra action: SIGTERM or a leadership transfer. The returned channel is closed when the
+// action is done; it is nil if a commit is enough.
 func (c *cluster) trigger(step Step, victim *server) (done <-chan struct{}) {
 	run := map[Trigger]func(){
 		Stop: func() { c.check(victim.end(syscall.SIGTERM)) },

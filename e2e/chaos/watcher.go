@@ -35,7 +35,7 @@ type watcher struct {
 	*client
 	kind    string
 	servers []*server
-	dice    *rand.Rand
+	rng     *rand.Rand
 	now     func() time.Duration
 
 	mu       sync.Mutex
@@ -48,7 +48,7 @@ func (w *watcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := w.relist(ctx)
 		for ctx.Err() == nil && err == nil {
-			err = w.follow(ctx, w.servers[w.dice.IntN(len(w.servers))])
+			err = w.follow(ctx, w.servers[w.rng.IntN(len(w.servers))])
 		}
 		if err != nil && !errors.Is(err, errExpired) {
 			sleep(ctx, retryAfter)
@@ -61,7 +61,7 @@ var errExpired = errors.New("too old")
 
 // relist lists the objects and begins a new segment with them.
 func (w *watcher) relist(ctx context.Context) error {
-	objects, version, err := w.list(ctx, w.servers[w.dice.IntN(len(w.servers))])
+	objects, version, err := w.list(ctx, w.servers[w.rng.IntN(len(w.servers))])
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (w *watcher) list(ctx context.Context, s *server) (objects map[string]uint6
 
 // follow continues the watch on a server for a while. It returns an error only if the watcher has to list again.
 func (w *watcher) follow(ctx context.Context, s *server) error {
-	ctx, cancel := context.WithTimeout(ctx, upTo(w.dice, maxStay))
+	ctx, cancel := context.WithTimeout(ctx, upTo(w.rng, maxStay))
 	defer cancel()
 	query := fmt.Sprintf("?watch=1&allowWatchBookmarks=true&resourceVersion=%d", w.newest())
 	body, err := w.open(ctx, s, watchedPaths[w.kind]+query)

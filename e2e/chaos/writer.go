@@ -29,16 +29,16 @@ const maxTryGap = 200 * time.Millisecond
 type writer struct {
 	*client
 	servers []*server
-	dice    *rand.Rand
+	rng     *rand.Rand
 	now     func() time.Duration
 	answers []history.Write
 }
 
 // run tries until ctx ends.
 func (w *writer) run(ctx context.Context) {
-	for sleep(ctx, upTo(w.dice, maxTryGap)) {
-		s := w.servers[w.dice.IntN(len(w.servers))]
-		try := attempts[w.dice.IntN(len(attempts))]
+	for sleep(ctx, upTo(w.rng, maxTryGap)) {
+		s := w.servers[w.rng.IntN(len(w.servers))]
+		try := attempts[w.rng.IntN(len(attempts))]
 		bounded, cancel := context.WithTimeout(ctx, probeTimeout)
 		resp, err := w.ask(bounded, s, try.method, try.path, try.body)
 		if err == nil { // otherwise a fault kept the server from answering

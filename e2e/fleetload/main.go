@@ -4,8 +4,8 @@
 //
 // Usage: fleetload SERVER DATA-DIR CLUSTER NODES CHANGES-PER-SECOND
 //
-// For each ConfigMap that a node gets for the volumes of its Pods, it prints a line
-// "mounted NODE NAME LABEL PODS TIME", with the value of the label "state" and the time in nanoseconds.
+// Whenever a node receives a ConfigMap that its Pods mount, fleetload prints a line "mounted NODE NAME LABEL PODS
+// TIME", with the value of the label "state" and the time in nanoseconds.
 //
 // CHANGES-PER-SECOND is how many Pods per second stop being Ready. Each is Ready again a second later. The message of
 // the condition Ready contains the time of the change in nanoseconds.
@@ -39,8 +39,8 @@ const (
 	unready = time.Second
 	// joinGap is the time between the starts of two agents. Real machines do not start at the same instant either.
 	joinGap = time.Millisecond
-	// silence is how long a server may send nothing before an agent asks for a sign of life, and how long the agent
-	// then waits for it. It is the same as in package calls.
+	// silence is how long a server may send nothing before an agent pings it, and how long the agent then waits for the
+	// reply. It is the same as in package calls.
 	silence = 5 * time.Second
 )
 

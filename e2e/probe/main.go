@@ -17,11 +17,11 @@ import (
 const (
 	every   = 50 * time.Millisecond
 	timeout = 2 * time.Second
-	// A little less than timeout, so that the error says whether the name or the address did not answer.
+	// A little less than timeout, so that the error says whether the DNS lookup or the connection timed out.
 	dialTimeout = timeout - 100*time.Millisecond
 )
 
-// count has the results of one URL.
+// count holds the results of one URL.
 type count struct {
 	OK       int       `json:"ok"`
 	Failed   int       `json:"failed"`

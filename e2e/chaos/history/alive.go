@@ -21,10 +21,9 @@ var expectedEvery = map[string]time.Duration{
 	"tokens":         30 * time.Second,
 }
 
-// maxOutage is how long the cluster may go without answering, and how long a commit may take to come into force, while
-// only a minority of servers is down. It takes some seconds until a client has moved on from a server that does not
-// answer, until a new leader is elected, and until all servers have started after a crash. A machine that is busy with
-// other work gets more time.
+// maxOutage is how long the cluster may go without answering, and how long a commit may take to become active, while
+// only a minority of servers is down. Several things take a few seconds: a client's failover, a leader election, and
+// the restart of all servers after a crash. A machine that is busy with other work gets more time.
 const maxOutage = float64(15 * time.Second)
 
 // Seen counts the records of each type.
@@ -39,7 +38,7 @@ func (h *History) Seen() map[string]int {
 	return seen
 }
 
-// Sufficient reports what was recorded too rarely for the other checks to prove much.
+// Sufficient reports the record types that are too rare for the other checks to prove much.
 func (h *History) Sufficient() error {
 	var missing []error
 	seen := h.Seen()
@@ -78,7 +77,7 @@ func (h *History) Wait() (longest time.Duration) {
 	return longest
 }
 
-// Alive reports whether the cluster went too long without answering or without bringing a commit into force.
+// Alive returns an error if the cluster went too long without answering or without activating a commit.
 func (h *History) Alive() error {
 	v := violations{promise: "the cluster survives the loss of a minority"}
 	limit := time.Duration(maxOutage * max(1, h.Slowness))

@@ -7,8 +7,8 @@ import (
 )
 
 // Atomic reports answers that show anything but the complete objects of one valid commit that was pushed. An object of
-// another commit would mean that half a commit was applied (P2). A missing object would have been deleted although no
-// commit says so (P3).
+// another commit would mean that half a commit was applied (P2). A missing object would mean a deletion that no commit
+// asked for (P3).
 func (h *History) Atomic() error {
 	v := violations{promise: "P2 a revision is applied whole or not at all"}
 	for i := range h.Reads {
@@ -99,7 +99,7 @@ func (r *Read) String() string {
 }
 
 // Adjacent reports answers that show neither the commit pushed last nor the one before it. It only applies to runs that
-// push a commit after every server shows the previous one.
+// push each commit after every server shows the previous one.
 func (h *History) Adjacent() error {
 	v := violations{promise: "the active revision is always k or k+1"}
 	for i := range h.Reads {
@@ -116,7 +116,7 @@ func (h *History) Adjacent() error {
 		for name, n := range r.Parts {
 			if n < oldest || n > newest {
 				v.add("%s: %s has generation %d, want %d to %d", r, name, n, max(0, oldest), newest)
-				break // one violation a read is enough
+				break // one violation per read is enough
 			}
 		}
 	}

@@ -12,17 +12,17 @@ import (
 
 // History is everything that clients saw in one run. All times are durations since the run began.
 //
-// Every commit has a number, its generation, which all its objects carry. So an answer that mixes two commits gives
-// itself away.
+// Every commit has a number, its generation, which all its objects carry. This makes it easy to detect an answer that
+// mixes two commits.
 type History struct {
-	Pushes  []Push   // by generation, from 0; generation 0 was in force everywhere before the record began
+	Pushes  []Push   // by generation, from 0; generation 0 was active everywhere before recording began
 	Reads   []Read   // in no order
 	Watches []Watch  // one for each client that watched
 	Tokens  []Token  // join tokens whose creation was acknowledged
 	Final   []Server // the state of each server after the run
 
-	From, Until time.Duration   // the time in which clients were recorded
-	Answers     []time.Duration // when the prober, which asks all the time, got an answer from any server
+	From, Until time.Duration   // start and end of the recording
+	Answers     []time.Duration // when the continuous prober got an answer from any server
 	Writes      []Write         // answers to attempts to change something through the API
 
 	// Slowness is how many times longer than usual everything took, because the machine was busy with other work. 0

@@ -416,7 +416,7 @@ func staleAfterLocal(h *History) {
 	h.Watches = nil
 }
 
-// takenBack adds a read that shows generation 1 after generation 3 was in force.
+// takenBack adds a read that shows generation 1 after generation 3 was active.
 func takenBack(h *History) {
 	h.Reads = append(h.Reads, Read{
 		Client:  "a",
@@ -474,7 +474,7 @@ func TestUncertainOutcomesAreAccepted(t *testing.T) {
 	}
 }
 
-// readDuringPush adds a read while generation 1 comes into force.
+// readDuringPush adds a read while generation 1 becomes active.
 func readDuringPush(h *History, generation int) {
 	h.Reads = append(h.Reads, Read{
 		Client:  "d",

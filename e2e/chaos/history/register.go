@@ -13,7 +13,7 @@ import (
 // order.
 const maxSearch = time.Minute
 
-// operation reads or sets the register, whose value is the generation in force.
+// operation reads or sets the register, whose value is the active generation.
 type operation struct {
 	write bool // an activation; else a read
 	value int
@@ -63,9 +63,9 @@ func (h *History) Draw(path string) error {
 	return porcupine.Visualize(register, info, f)
 }
 
-// operations returns the Linear reads and the activations. Nobody records when an activation happens. It is some time
-// between the push and the first answer that shows this commit or a later one. Commits that no client saw are left out:
-// the cluster may have skipped them.
+// operations returns the Linear reads and the activations. The exact time of an activation is unknown. It lies between
+// the push and the first answer that shows this commit or a later one. Commits that no client saw are left out: the
+// cluster may have skipped them.
 func (h *History) operations() []porcupine.Operation {
 	clients := map[string]int{}
 	var ops []porcupine.Operation
