@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// TestMain lets this program build kustomizations for itself, as Mainstay's does.
+// TestMain lets the test binary act as the child process that builds kustomizations, as the mainstay binary does.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == kustomize.Command {
 		if err := kustomize.Serve(os.Stdin, os.Stdout); err != nil {

@@ -13,16 +13,17 @@ import (
 // clusterFile holds the cluster's own settings, at the root of the tree.
 const clusterFile = "mainstay.yaml"
 
-// located is a declaration together with the file in which this tree has it. Other trees may have the same declaration
-// in another file.
+// located is a declaration together with its file in this tree. Other trees may have the same declaration in another
+// file.
 type located struct {
 	*declaration
 	path  string // from the repository's root
 	file  string // from the tree's root
-	above int    // in a large file: the lines before the part from which the declaration's own lines count
+	above int    // in a large file: the number of lines before the part that holds the declaration
 }
 
-// where returns the place of a value of the declaration. If kustomize made that, it may be in any file.
+// where returns the file and position of a value in the declaration. If kustomize built the object, the value may come
+// from any file of the build.
 func (d located) where(at position) (path string, in position) {
 	if from := d.declaration.file; from != nil && from.build != nil {
 		return from.build.place(at)
@@ -67,7 +68,7 @@ func (i identity) shown() string {
 	return object.Shorten(i.namespace) + "/" + object.Shorten(i.name)
 }
 
-// assemble combines the manifests of a tree and makes the checks that need all of them.
+// assemble combines the manifests of a tree and runs the checks that need all of them.
 func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, []object.Problem) {
 	problems := slices.Clone(walked.problems)
 	count := 0
@@ -80,7 +81,7 @@ func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, 
 	missed := unread{all: walked.lost}
 	for i, m := range manifests {
 		if m == nil {
-			continue // not read: the tree is too large, and the manifest before it says so
+			continue // skipped because the tree is too large; an earlier manifest reports that
 		}
 		missed.merge(m.unread)
 		name := path.Join(prefix, walked.files[i].Path)
@@ -118,7 +119,7 @@ func noObjects(prefix string, files int) object.Problem {
 	return object.Problem{Path: orDot(prefix), Message: fmt.Sprintf(text, orDot(prefix), files, clusterFile)}
 }
 
-// setOf returns the Set of a tree without problems. It sorts all.
+// setOf returns the Set of a tree that has no problems. It sorts the slice in place.
 func setOf(all []located, files int) Set {
 	set := Set{Files: files, Objects: make([]Object, len(all))}
 	slices.SortFunc(all, func(a, b located) int {

@@ -14,14 +14,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
-// openPort is a port on which nodes answer for an object: a Service of type LoadBalancer, or Pods with a hostPort.
+// openPort is a port that nodes open for a Service of type LoadBalancer, or for Pods with a hostPort.
 type openPort struct {
 	port  string // as in object.PortText
 	field string
 	at    position
 }
 
-// balancer adds the ports of a Service of type LoadBalancer, and the address that it wants.
+// balancer records the ports of a Service of type LoadBalancer, and the address that it requests.
 func (f *facts) balancer(svc *corev1.Service, v *value) {
 	if svc.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		return
@@ -42,7 +42,7 @@ func (f *facts) balancer(svc *corev1.Service, v *value) {
 	}
 }
 
-// hostPorts adds the ports that Pods have on their nodes. at is the field of the Pod's spec.
+// hostPorts records the host ports of a Pod spec. at is the field path of the spec.
 func (f *facts) hostPorts(at string, spec *corev1.PodSpec, v *value) {
 	for i := range spec.Containers {
 		for j := range spec.Containers[i].Ports {
@@ -60,7 +60,7 @@ func (f *facts) open(port, field string, v *value) {
 	f.ports = append(f.ports, openPort{port, field, at})
 }
 
-// askedAddress finds a loadBalancerIP that is none of the cluster's addresses.
+// askedAddress reports a loadBalancerIP that is outside the cluster's load balancer address ranges.
 func (c *cross) askedAddress(d located, claim claim) {
 	ip, err := netip.ParseAddr(claim.asked)
 	ranges, _ := kube.BalancerRanges(c.settings()) // validation reports invalid ones
@@ -79,11 +79,11 @@ func (c *cross) settings() *object.Cluster {
 	return c.cluster.Object.(*object.Cluster)
 }
 
-// balancerNotes says which Services of type LoadBalancer will not have all their ports on all nodes, and which ask for
-// a load balancer that is not here. Neither is a reason to reject a commit: the other ports work, and so do the
-// Service's cluster address and its node ports.
+// balancerNotes returns notes on Services of type LoadBalancer that will not get all their ports on all nodes, or that
+// request an unknown load balancer class. Neither is a reason to reject a commit: the other ports still work, and so do
+// the Service's cluster IP and node ports.
 func (c *cross) balancerNotes(all []located) (notes []object.Problem) {
-	services, others := openers(all)
+	services, others := portUsers(all)
 	ranges, _ := kube.BalancerRanges(c.settings())
 	taken := map[string]located{}
 	for _, d := range services {
@@ -99,9 +99,9 @@ func (c *cross) balancerNotes(all []located) (notes []object.Problem) {
 	return notes
 }
 
-// openers returns the Services of type LoadBalancer, in the order in which the cluster gives them ports, and which
-// other object wants a port of the nodes it runs on.
-func openers(all []located) (services []located, others map[string]located) {
+// portUsers returns the Services of type LoadBalancer, in the order in which the cluster assigns ports to them. It also
+// returns the other objects that open ports on nodes, keyed by port.
+func portUsers(all []located) (services []located, others map[string]located) {
 	others = map[string]located{}
 	classes := (&cross{}).ingressClasses(all)
 	for _, d := range all {
@@ -133,7 +133,8 @@ func openers(all []located) (services []located, others map[string]located) {
 	return services, others
 }
 
-// portNotes returns notes on the ports of a Service that it will not have on all nodes. It adds the others to taken.
+// portNotes returns a note for each port that the Service will not get on all nodes. It adds the ports that no earlier
+// Service has claimed to taken.
 func (d located) portNotes(taken, others map[string]located) (notes []object.Problem) {
 	for _, open := range d.facts.ports {
 		if first, ok := taken[open.port]; ok {

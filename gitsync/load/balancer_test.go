@@ -45,7 +45,7 @@ spec:
 `
 	for name, tc := range map[string]struct {
 		files map[string]string
-		want  string // the only note's beginning and, after "…", a part of it; "" for none
+		want  string // the prefix of the only note and, after "…", a substring of it; "" for no note
 	}{
 		"one Service": {map[string]string{"a.yaml": balancer("a", 80, "")}, ""},
 		"two Services": {

@@ -14,30 +14,30 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// build is one kustomization that is built, with all that this takes. Objects that it made refer to it, to find the
-// places of their fields.
+// build holds the inputs and the state for building one kustomization. The built objects keep a reference to it, to
+// look up the positions of their fields.
 type build struct {
-	id        string // "" if it cannot be remembered
+	id        string // the cache key; "" if the result must not be cached
 	root      *layer
 	files     []used         // each file once; the first one is the kustomization itself
-	shown     []string       // how problems name each of files
-	indexes   map[string]int // of files, by path
+	shown     []string       // the path of each file, as shown in problems
+	indexes   map[string]int // index into files, by path
 	texts     map[string][]byte
 	sources   map[string]*source
 	ownSchema bool
-	until     time.Time // when it must have ended; zero for no limit
+	until     time.Time // the deadline; zero for none
 	program   string    // see Loader.Program
 	problems  []object.Problem
 
-	mu   sync.Mutex
-	made weak.Pointer[origins] // guarded by mu
+	mu            sync.Mutex
+	cachedOrigins weak.Pointer[origins] // guarded by mu
 }
 
-// source is a file that kustomizations use. Its documents stay in memory as long as something is built with them.
+// source is a file that kustomizations use. Its parsed documents stay in memory while a build is using them.
 type source struct {
 	name string
 	text []byte
-	data bool // it goes into a ConfigMap or a Secret as it is
+	data bool // the text goes into a ConfigMap or a Secret unparsed
 
 	mu     sync.Mutex
 	parsed weak.Pointer[parsedSource] // guarded by mu
@@ -70,11 +70,11 @@ func (s *source) parse() *parsedSource {
 	return parsed
 }
 
-// fileShift separates the two numbers in the line of a built object's value: the bits above it hold the index of the
-// file, and those below it the line in that file.
+// fileShift packs two numbers into the line number of a built object's value. The high bits hold the index of the file,
+// and the low fileShift bits hold the line in that file.
 const fileShift = 32
 
-// place splits the position of a value in a built object.
+// place unpacks the position of a value in a built object into a file and a position in that file.
 func (b *build) place(at position) (path string, in position) {
 	return b.shown[at.line>>fileShift], position{line: at.line & (1<<fileShift - 1), col: at.col}
 }
@@ -105,11 +105,11 @@ func problemOf(path string, at position, message string) object.Problem {
 
 const bug = "cannot be checked because of a bug in Mainstay, please report it with this file: %T"
 
-// slow is the problem of a kustomization that takes too long.
+// slow is the message for a kustomization that takes too long to build.
 const slow = "takes more than %s to build, since kustomize compares each object with all others: " +
 	"split it into several directories that no common kustomization names"
 
-// refuse returns the manifest of a kustomization that is not built.
+// refuse records a problem and returns the manifest for a rejected kustomization.
 func (b *build) refuse(format string, args ...any) *manifest {
 	b.problem(b.root.file, position{1, 1}, format, args...)
 	return b.refused()
@@ -119,13 +119,13 @@ func (b *build) refused() *manifest {
 	return &manifest{problems: b.problems, unread: unread{all: true}}
 }
 
-// late reports whether the build will not have ended in time if it takes that much longer.
+// late reports whether the build would miss its deadline if it ran for the given additional time.
 func (b *build) late(more time.Duration) bool {
 	return !b.until.IsZero() && time.Now().Add(more).After(b.until)
 }
 
-// render builds the kustomization and reads the objects that it makes. It never panics. The error is ErrSlow if there
-// is not enough time until the context's deadline.
+// render builds the kustomization and reads the resulting objects. It never panics. It returns ErrSlow if the build
+// cannot finish before the context's deadline.
 func (b *build) render(ctx context.Context) (m *manifest, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -136,20 +136,20 @@ func (b *build) render(ctx context.Context) (m *manifest, err error) {
 	if len(b.problems) > 0 {
 		return b.refused(), nil
 	}
-	made := b.origins()
-	tooBig := made.tooBig || b.copied(made) > maxTreeBytes
+	origins := b.origins()
+	tooBig := origins.tooBig || b.copied(origins) > maxTreeBytes
 	switch {
 	case b.late(0):
 		return nil, ErrSlow
-	case made.tooSlow():
+	case origins.tooSlow():
 		return b.refuse(slow, kustomize.MaxTime), nil
 	case tooBig:
 		return b.refuse("builds more than %d objects, or more than %d bytes", maxObjects, maxTreeBytes), nil
-	case len(b.problems) > 0: // with patches
+	case len(b.problems) > 0: // origins found invalid patches
 		return b.refused(), nil
-	case made.cost() > kustomize.MaxTime:
+	case origins.cost() > kustomize.MaxTime:
 		return b.refuse(slow, kustomize.MaxTime), nil
-	case b.late(made.cost()):
+	case b.late(origins.cost()):
 		return nil, ErrSlow
 	}
 	objects, err := b.objects(ctx)
@@ -163,19 +163,19 @@ func (b *build) render(ctx context.Context) (m *manifest, err error) {
 	case errors.Is(err, kustomize.ErrTooMuch):
 		return b.refuse("takes more than %s to build, or too much memory", kustomize.MaxTime), nil
 	case err != nil:
-		b.fail(made, err)
+		b.fail(origins, err)
 		return b.refused(), nil
 	}
-	m, err = b.read(objects, made)
+	m, err = b.read(objects, origins)
 	runtime.KeepAlive(kept)
 	return m, err
 }
 
-// smallBuild is how much text a kustomization may have to be built in this process: whatever it holds, that takes only
-// seconds. Nearly all have less, and starting a process takes longer than most of them.
+// smallBuild is the largest input, in bytes, that is built in this process. Whatever the content, such a build takes
+// seconds at most. Nearly all kustomizations are smaller, and most build faster than a process starts.
 const smallBuild = 64 << 10
 
-// objects lets kustomize make the objects, each as JSON.
+// objects runs kustomize and returns each built object as JSON.
 func (b *build) objects(ctx context.Context) ([][]byte, error) {
 	task := kustomize.Task{Files: b.texts, Dir: b.root.dir, OwnSchema: b.ownSchema}
 	size := 0
@@ -188,8 +188,8 @@ func (b *build) objects(ctx context.Context) ([][]byte, error) {
 	return kustomize.BuildApart(ctx, b.program, task)
 }
 
-// read reads the objects that kustomize has made.
-func (b *build) read(objects [][]byte, made *origins) (*manifest, error) {
+// read decodes and validates the objects that kustomize built.
+func (b *build) read(objects [][]byte, origins *origins) (*manifest, error) {
 	m := &manifest{}
 	var r reader
 	for _, text := range objects {
@@ -197,7 +197,7 @@ func (b *build) read(objects [][]byte, made *origins) (*manifest, error) {
 			return nil, ErrSlow
 		}
 		m.size += len(text)
-		r.built(b, text, made)
+		r.built(b, text, origins)
 	}
 	m.declarations = r.found
 	m.unread = r.problems.unread
@@ -210,13 +210,13 @@ func (b *build) read(objects [][]byte, made *origins) (*manifest, error) {
 	return m, nil
 }
 
-// check parses all files that the build uses, and reports what no manifest may hold. Their documents stay in memory
-// until the caller drops the result.
+// check parses all files that the build uses, and reports content that is invalid in any manifest. The parsed documents
+// stay in memory until the caller drops the result.
 func (b *build) check() (kept []*parsedSource) {
 	for i, use := range b.files {
 		s := b.sources[use.file.Path]
 		if s == nil {
-			continue // it was not read, which is a problem already
+			continue // the file was not read, and that has been reported
 		}
 		parsed := s.parse()
 		kept = append(kept, parsed)
@@ -231,7 +231,7 @@ func (b *build) check() (kept []*parsedSource) {
 	return kept
 }
 
-// checkObjects reports documents that kustomize would refuse: what is no object, and what has no name.
+// checkObjects reports documents that kustomize would reject because they are not objects or have no name.
 func (b *build) checkObjects(file int, documents []*value) {
 	for _, v := range documents {
 		kind, name := textOf(v.get("kind")), textOf(v.get("metadata").get("name"))
@@ -246,31 +246,32 @@ func (b *build) checkObjects(file int, documents []*value) {
 	}
 }
 
-// origins returns what the objects of the build are made of. It is kept for a while, like the documents of sources.
+// origins returns the origins of the build's objects. Like parsed sources, they are cached behind a weak pointer.
 func (b *build) origins() *origins {
-	if known := b.made.Value(); known != nil {
+	if known := b.cachedOrigins.Value(); known != nil {
 		return known
 	}
-	made := originsOf(b)
-	b.made = weak.Make(made)
-	return made
+	origins := originsOf(b)
+	b.cachedOrigins = weak.Make(origins)
+	return origins
 }
 
-// built reads an object that kustomize has made.
-func (r *reader) built(b *build, text []byte, made *origins) {
+// built decodes and validates one object that kustomize built.
+func (r *reader) built(b *build, text []byte, origins *origins) {
 	documents := parseJSON(text, &r.problems)
 	if len(documents) != 1 {
 		return
 	}
 	v := documents[0]
-	from := made.of(v)
-	made.trace(v, from)
+	from := origins.of(v)
+	origins.trace(v, from)
 	r.file = &fileText{text: text, build: b, parse: b.parser(from)}
-	r.madeOf = made.files(from)
+	r.madeOf = origins.files(from)
 	r.document(v)
 }
 
-// parser returns the function that reads an object again, which was made of from. It keeps no documents in memory.
+// parser returns a function that re-parses a built object with the given origin. The function keeps no parsed documents
+// in memory.
 func (b *build) parser(from *origin) func([]byte, *problems) []*value {
 	index := -1
 	if from != nil {
@@ -280,11 +281,11 @@ func (b *build) parser(from *origin) func([]byte, *problems) []*value {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		documents := parseJSON(text, p)
-		made := b.origins()
+		origins := b.origins()
 		if index < 0 {
-			made.trace(documents[0], nil)
+			origins.trace(documents[0], nil)
 		} else {
-			made.trace(documents[0], made.list[index])
+			origins.trace(documents[0], origins.list[index])
 		}
 		return documents
 	}

@@ -7,17 +7,17 @@ import (
 	"sync"
 )
 
-// cache remembers manifests by their content. It consists of two generations. When the young one is full, it becomes
-// the old one, and the former old one is dropped; using a manifest of the old generation puts it into the young one
-// again. Each generation can hold the largest tree that is allowed.
+// cache stores manifests by content, in two generations. When the young generation is full, it replaces the old one. A
+// hit in the old generation copies the manifest back into the young one. Each generation can hold the largest allowed
+// tree.
 type cache struct {
 	mu    sync.Mutex
 	young map[string]*manifest // guarded by mu, like all fields below
 	old   map[string]*manifest
-	bytes int // what young costs
+	bytes int // the total cost of the entries in young
 }
 
-// get returns nil if the manifest is not known. The id "" is never known.
+// get returns nil on a cache miss. The id "" always misses.
 func (c *cache) get(id string) *manifest {
 	if id == "" {
 		return nil
@@ -78,7 +78,7 @@ func cacheID(name, content string) string {
 	return content + "\x00" + ending(name)
 }
 
-// contentID returns an id for the content of files that come without one.
+// contentID computes a content id for files whose Entry has none.
 func contentID(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])

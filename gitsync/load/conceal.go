@@ -62,7 +62,7 @@ func addFields(words map[string]bool, seen map[reflect.Type]bool, t reflect.Type
 	}
 }
 
-// named returns how a message calls a key: by its name only if that comes from Kubernetes.
+// named returns how a message refers to a key. It includes the name only if Kubernetes defines that name.
 func named(key string) string {
 	if vocabulary()[key] {
 		return fmt.Sprintf("key %q", key)

@@ -25,8 +25,8 @@ func checkAll(all []located) *cross {
 	return c
 }
 
-// checkMissing finds references to objects that are not declared. It skips objects that may be declared in the parts of
-// the tree that could not be read.
+// checkMissing reports references to undeclared objects. It skips objects that may be declared in the parts of the tree
+// that could not be read.
 func (c *cross) checkMissing(all []located, missed *unread) {
 	if missed.all {
 		return
@@ -65,7 +65,7 @@ func (c *cross) duplicate(d located) {
 	}
 }
 
-// clusterPlace only allows a Cluster in clusterFile, where people look for it, and only one.
+// clusterPlace checks that there is at most one Cluster, and that it is in clusterFile, where people look for it.
 func (c *cross) clusterPlace(d located) {
 	if !d.Kind.Singleton {
 		return
@@ -113,7 +113,7 @@ func (c *cross) references(d located, missed *unread) {
 	}
 }
 
-// unfitToPull returns why images cannot be pulled with a Secret, "" if they can.
+// unfitToPull returns why a Secret cannot be used to pull images, or "" if it can.
 func unfitToPull(target located, declared bool) string {
 	if !declared {
 		return "is not declared in the repository: " +
@@ -142,7 +142,7 @@ func hasKey(obj object.Object, ref reference) bool {
 	return false
 }
 
-// claims finds Services that want the same node port or address, or an address that they cannot have.
+// claims reports Services that request the same node port or address, or an address that they cannot have.
 func (c *cross) claims(all []located) {
 	services, pods := ranges(all)
 	taken := make(map[string]located)
@@ -169,7 +169,7 @@ func (c *cross) claims(all []located) {
 	}
 }
 
-// clusterIP checks the address that a Service names for itself, if it names one.
+// clusterIP validates a Service's explicit cluster IP, if it has one.
 func (c *cross) clusterIP(d located, address string, services netip.Prefix) {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {

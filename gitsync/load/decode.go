@@ -20,16 +20,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
-// decoder fills Go values from a document. It is as strict as strict JSON decoding: names must match in case, unknown
-// fields are errors, and types are not converted. Unlike that, it finds all mistakes at once, with their places. What
-// it accepts, sigs.k8s.io/json accepts with the same result; a test compares them.
+// decoder fills Go values from a document. It follows the rules of strict JSON decoding: names are case-sensitive,
+// unknown fields are errors, and types are not converted. Unlike a JSON decoder, it reports all mistakes at once, with
+// their positions. sigs.k8s.io/json decodes any input accepted here to the same result; a test compares the two.
 type decoder struct {
-	kind    string                                          // of the object
+	kind    string                                          // the kind of the object being decoded
 	report  func(at position, field, shown, message string) // shown is the field as messages may show it
 	idle    map[string]bool                                 // fields to skip, because they have no effect
-	path    []step                                          // to the value being decoded
+	path    []step                                          // the path to the value being decoded
 	unknown int                                             // how many unknown fields were found so far
-	anyCase bool                                            // names need not match in case; v gets the right ones
+	anyCase bool                                            // ignore case, and correct the names in the document
 }
 
 // step is a field, a map key or, if name is "", a list index.
@@ -93,7 +93,7 @@ func (d *decoder) decode(v *value, dst reflect.Value) {
 	case reflect.Int32, reflect.Int64, reflect.Int:
 		d.integer(v, dst)
 	default:
-		d.byItself(v, dst)
+		d.viaUnmarshaler(v, dst)
 	}
 }
 
@@ -122,11 +122,11 @@ func (d *decoder) object(v *value, dst reflect.Value) {
 // leavesOut reports whether to skip the field that is being decoded.
 func (d *decoder) leavesOut() bool { return len(d.idle) > 0 && d.idle[d.field()] }
 
-// unknownField reports a field that does not exist. It only repeats the name if it is one of Kubernetes' own or close
-// to one: a line of a key or a password becomes a field, too, if it is not indented.
+// unknownField reports a field that does not exist. The message includes the name only if Kubernetes defines it or a
+// similar one, because an unindented line of a private key or a password also parses as a field.
 func (d *decoder) unknownField(k key, known []string) {
 	if d.unknown++; d.unknown > maxFileProblems {
-		known = nil // the problem will not be shown, so do not search for the field that was meant
+		known = nil // the problem will not be shown, so skip the search for a suggestion
 	}
 	field := d.field()
 	best := object.Closest(k.name, known)
@@ -138,7 +138,7 @@ func (d *decoder) unknownField(k key, known []string) {
 	d.report(k.position, field, called, unknownFieldText(k.name, best, shown))
 }
 
-// got describes the value that was found, "" if it may be a secret.
+// got formats the offending value for a message. It returns "" if the value may be a secret.
 func (d *decoder) got(format, text string) string {
 	if kube.Conceals(d.kind, d.field()) {
 		return ""
@@ -248,7 +248,7 @@ var (
 	jsonNumber  = regexp.MustCompile(`^(0|-?[1-9][0-9]*|-?(0|[1-9][0-9]*)\.[0-9]+)([eE][+-]?[0-9]+)?$`)
 )
 
-// meaning returns the value that YAML reads an unusual number as, for the end of a message; "" if there is none.
+// meaning returns a message suffix that says how YAML reads an unusually written number, or "" if it cannot tell.
 func (d *decoder) meaning(text string) string {
 	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 0, 64); err == nil {
 		return d.got(": YAML reads %s as "+strconv.FormatInt(n, 10), text)
@@ -266,8 +266,8 @@ func bounds(bits int) string {
 	return fmt.Sprintf("%d to %d", math.MinInt64, math.MaxInt64)
 }
 
-// byItself decodes a type with its own UnmarshalJSON.
-func (d *decoder) byItself(v *value, dst reflect.Value) {
+// viaUnmarshaler decodes a type that has its own UnmarshalJSON.
+func (d *decoder) viaUnmarshaler(v *value, dst reflect.Value) {
 	if v.form == formNumber && !jsonNumber.MatchString(v.text) {
 		d.wrong(v, "is not a plain number")
 		return
@@ -281,9 +281,9 @@ var specialTypes = map[reflect.Type]func(d *decoder, v *value, dst reflect.Value
 	reflect.TypeFor[resource.Quantity]():  (*decoder).quantity,
 	reflect.TypeFor[intstr.IntOrString](): (*decoder).intOrString,
 	reflect.TypeFor[metav1.Time]():        (*decoder).timestamp,
-	reflect.TypeFor[metav1.MicroTime]():   (*decoder).byItself,
-	reflect.TypeFor[metav1.Duration]():    (*decoder).byItself,
-	reflect.TypeFor[metav1.FieldsV1]():    (*decoder).byItself,
+	reflect.TypeFor[metav1.MicroTime]():   (*decoder).viaUnmarshaler,
+	reflect.TypeFor[metav1.Duration]():    (*decoder).viaUnmarshaler,
+	reflect.TypeFor[metav1.FieldsV1]():    (*decoder).viaUnmarshaler,
 	reflect.TypeFor[[]byte]():             (*decoder).bytes,
 }
 
@@ -344,7 +344,7 @@ type structFields struct {
 	names []string
 }
 
-var structCache sync.Map // of structFields by reflect.Type
+var structCache sync.Map // maps reflect.Type to structFields
 
 // fieldsOf returns the JSON fields of a struct type, including those of embedded structs.
 func fieldsOf(t reflect.Type) structFields {
@@ -357,7 +357,7 @@ func fieldsOf(t reflect.Type) structFields {
 	return f
 }
 
-// rename gives a key the name of the field that it matches except in case, unless another key has that already.
+// rename corrects the case of key i to match a field's name, unless another key already has that name.
 func (f *structFields) rename(v *value, i int) (index []int, known bool) {
 	for _, name := range f.names {
 		if strings.EqualFold(name, v.keys[i].name) && v.get(name) == nil {

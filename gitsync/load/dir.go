@@ -104,7 +104,7 @@ func (t *dirTree) Read(_ context.Context, file Entry, limit int64) ([]byte, erro
 // fileTree is a Tree of files in memory.
 type fileTree struct {
 	files  map[string][]byte // by their paths from the repository's root
-	below  string            // the tree's own path there
+	below  string            // the tree's own path in the repository
 	prefix string
 }
 

@@ -25,7 +25,8 @@ type declaration struct {
 	// It has no defaults except for the namespace. Anchors and merge keys are resolved, and a Secret's stringData is in
 	// data.
 	Declared []byte
-	// MadeOf are the files that kustomize made the object of, from the repository's root; nil for a plain manifest.
+	// MadeOf lists the files from which kustomize built the object, relative to the repository's root. It is nil for a
+	// plain manifest.
 	MadeOf []string
 
 	at    position
@@ -38,7 +39,7 @@ type declaration struct {
 // manifest is one parsed file. All loads that meet the same content share it, so it must not be modified.
 type manifest struct {
 	declarations []declaration
-	parts        []part           // of a large file, instead of declarations
+	parts        []part           // set instead of declarations for a large file
 	problems     []object.Problem // without a Path
 	unread       unread
 	size         int // bytes of text
@@ -154,7 +155,7 @@ func (r *reader) listMetadata(v *value) {
 // object reads one object: it decodes, completes, defaults and validates it, and refuses what Mainstay does not
 // support.
 func (r *reader) object(v *value) {
-	v = renewed(v)
+	v = upgradeGatewayAPI(v)
 	kind, ok := r.kind(v)
 	if !ok {
 		return
@@ -199,8 +200,8 @@ func (r *reader) object(v *value) {
 	})
 }
 
-// decode returns the object that v describes, without the fields in idle. wrong are the fields with problems, which it
-// reports.
+// decode returns the object that v describes, without the fields in idle. It reports invalid fields and returns their
+// paths in wrong.
 func (r *reader) decode(kind object.Kind, v *value, idle map[string]bool) (obj object.Object, wrong []string) {
 	obj = kind.New()
 	report := func(at position, field, shown, message string) {
@@ -241,8 +242,8 @@ func (r *reader) check(kind object.Kind, obj object.Object, v *value, wrong []st
 	settle(obj)
 }
 
-// settle makes obj safe for concurrent readers: a Quantity behind a pointer stores its text when it is first asked for
-// it, so this does it now.
+// settle makes obj safe for concurrent readers. A Quantity behind a pointer caches its string form on first use, so
+// settle triggers that write now.
 func settle(obj object.Object) {
 	if sized, ok := obj.(interface{ Size() int }); ok {
 		sized.Size()
@@ -277,8 +278,8 @@ func (r *reader) fieldProblem(kind object.Kind, v *value, err *field.Error) {
 	})
 }
 
-// keyOrValue returns the place of a bad key or value if an error only names the map or list around it, such as labels.
-// If it finds none, it returns the place of v.
+// keyOrValue locates a bad key or value for errors that name only the enclosing map or list, such as labels. If it
+// finds neither, it returns the position of v.
 func keyOrValue(v *value, bad string) position {
 	for i, item := range v.items {
 		switch {
@@ -295,8 +296,8 @@ func keyOrValue(v *value, bad string) position {
 	return v.position
 }
 
-// withoutFields drops errors about fields that have been reported already, and about fields above and below them. It
-// drops the error about a missing field if a reported one beside it looks like a misspelling of it.
+// withoutFields drops errors about fields that were already reported, and about their ancestors and descendants. It
+// also drops the error about a missing field if a reported sibling looks like a misspelling of that field.
 func withoutFields(errs field.ErrorList, reported []string) field.ErrorList {
 	if len(reported) == 0 {
 		return errs
@@ -319,7 +320,7 @@ func withoutFields(errs field.ErrorList, reported []string) field.ErrorList {
 	return left
 }
 
-// within reports whether a field is the one called above, or lies below that one.
+// within reports whether the path field equals the path above or is nested in it.
 func within(field, above string) bool {
 	rest, ok := strings.CutPrefix(field, above)
 	return ok && (rest == "" || above == "" || rest[0] == '.' || rest[0] == '[')
@@ -403,7 +404,7 @@ func (v *value) without(fields map[string]bool, at string) *value {
 
 func (v *value) isEmptyObject() bool { return v != nil && v.form == formObject && len(v.keys) == 0 }
 
-// cloneOf returns a copy of an object whose keys can be changed: aliases may share the original.
+// cloneOf returns a shallow copy of an object, so that its keys can be changed. Aliases may share the original.
 func cloneOf(v *value) *value {
 	c := *v
 	c.keys = slices.Clone(v.keys)
@@ -417,8 +418,8 @@ func (v *value) remove(name string) {
 	v.items = slices.Delete(v.items, i, i+1)
 }
 
-// titleOf names an object of any kind for people, as far as its manifest has a kind and a name. It returns "" for a
-// list.
+// titleOf returns the display name of an object of any kind, from whatever kind and name its manifest has. It returns
+// "" for a list.
 func titleOf(v *value) string {
 	name := textOf(v.get("kind"))
 	if kind, known := object.ByGVK(schema.FromAPIVersionAndKind(textOf(v.get("apiVersion")), name)); known {
@@ -437,7 +438,7 @@ func foreignTitle(kind string, v *value) string {
 	return strings.TrimSpace(kind + " " + id.shown())
 }
 
-// title names an object of a supported kind for people, by its kind alone if it has no name.
+// title returns the display name of an object of a supported kind, or just the kind if the object has no name.
 func title(kind object.Kind, v *value) string {
 	meta := v.get("metadata")
 	if textOf(meta.get("name")) == "" {

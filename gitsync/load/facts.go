@@ -25,8 +25,8 @@ type reference struct {
 	key     string // "" for the whole object
 	field   string
 	at      position
-	mounted bool // as files, which keys of binaryData become, too
-	item    bool // a key of an object that has a reference of its own
+	mounted bool // mounted as files, so keys of binaryData count too
+	item    bool // refers to one key; the object itself has a separate reference
 	pull    bool // a Secret for pulling images
 }
 
@@ -36,7 +36,7 @@ type claim struct {
 	field   string
 	at      position
 	outside string // an external address, which must not be one of the cluster's own; "" for other claims
-	asked   string // an address that must be one of the cluster's for LoadBalancers; "" for other claims
+	asked   string // a loadBalancerIP, which must be in the cluster's ranges; "" for other claims
 }
 
 // factsOf returns the facts of obj, whose manifest is v.
@@ -78,7 +78,7 @@ func (f *facts) podSpec(at string, spec *corev1.PodSpec, v *value) {
 	}
 }
 
-// refer adds a reference. name is the field in it that says what is needed.
+// refer records a reference. name is the subfield of ref.field that names the target; problems point at it.
 func (f *facts) refer(ref reference, name string, v *value) {
 	if ref.name == "" {
 		return // validation reports this

@@ -9,16 +9,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// failure is a reason why kustomize cannot build. Its own messages name no lines and may hold secrets, so only parts of
-// known ones are repeated.
+// failure is a known kustomize error. Kustomize's messages have no line numbers and may contain secrets, so only
+// selected parts of known messages are shown.
 type failure struct {
 	matches *regexp.Regexp
-	message string // with a verb for each group that matches finds
-	// place returns where the cause is; its arguments are the groups.
-	place func(b *build, made *origins, found []string) (version, bool)
+	message string // a format string with one verb for each capture group
+	// place locates the cause of the error. found holds the capture groups.
+	place func(b *build, origins *origins, found []string) (version, bool)
 }
 
-// resourceID matches how the library names an object. The groups are its kind and name.
+// resourceID matches an object's id in kustomize's messages. It captures the kind and the name.
 const resourceID = `([A-Za-z0-9]+)\.[^/ ]*/([^ ;"]+?)\.(?:\[noNs\]|[a-z0-9-]+)`
 
 var failures = []failure{
@@ -58,7 +58,7 @@ var failures = []failure{
 }
 
 // fail reports why kustomize could not build.
-func (b *build) fail(made *origins, err error) {
+func (b *build) fail(origins *origins, err error) {
 	for _, f := range failures {
 		found := f.matches.FindStringSubmatch(err.Error())
 		if found == nil {
@@ -70,7 +70,7 @@ func (b *build) fail(made *origins, err error) {
 		}
 		at := b.layerOf(err)
 		if f.place != nil {
-			if cause, ok := f.place(b, made, found[1:]); ok {
+			if cause, ok := f.place(b, origins, found[1:]); ok {
 				at = cause
 			}
 		}
@@ -86,7 +86,7 @@ func (b *build) problemAt(v version, format string, args ...any) {
 	b.problems = append(b.problems, problemOf(path, at, fmt.Sprintf(format, args...)))
 }
 
-// inPath matches the directory that the library was building.
+// inPath captures the directory that kustomize was building from an error message.
 var inPath = regexp.MustCompile(`path '/([^']*)'`)
 
 // layerOf returns the kustomization that could not be built: the innermost one that an error names.
@@ -105,10 +105,10 @@ func (b *build) layerOf(err error) version {
 
 func parent(name string) string { return name[:max(strings.LastIndexByte(name, '/'), 0)] }
 
-// second returns the second manifest of an object.
-func (b *build) second(made *origins, id []string) (version, bool) {
+// second locates the second declaration of a duplicate object.
+func (b *build) second(origins *origins, id []string) (version, bool) {
 	seen := false
-	for _, o := range made.list {
+	for _, o := range origins.list {
 		if o.kind != id[0] || o.built != id[1] && o.name != id[1] {
 			continue
 		}
@@ -120,10 +120,10 @@ func (b *build) second(made *origins, id []string) (version, bool) {
 	return version{}, false
 }
 
-// patchOf returns the patch of an object.
-func (b *build) patchOf(made *origins, id []string) (version, bool) {
+// patchOf locates the patch that targets the object with the given kind and name.
+func (b *build) patchOf(origins *origins, id []string) (version, bool) {
 	for l := range b.layers() {
-		for _, p := range made.patches(l) {
+		for _, p := range origins.patches(l) {
 			if textOf(p.v.get("kind")) == id[0] && textOf(p.v.get("metadata").get("name")) == id[1] {
 				return version{v: p.v, file: p.file, offset: p.offset}, true
 			}
@@ -156,9 +156,9 @@ func (b *build) replacementTo(_ *origins, field []string) (version, bool) {
 	return version{}, false
 }
 
-func (b *build) generator(made *origins, id []string) (version, bool) {
-	for _, o := range slices.Backward(made.list) {
-		if o.made && strings.EqualFold(o.kind, id[0]) && (o.name == id[1] || o.built == id[1]) {
+func (b *build) generator(origins *origins, id []string) (version, bool) {
+	for _, o := range slices.Backward(origins.list) {
+		if o.generated && strings.EqualFold(o.kind, id[0]) && (o.name == id[1] || o.built == id[1]) {
 			return version{v: o.v, file: o.file}, true
 		}
 	}

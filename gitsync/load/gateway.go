@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// tree finds what Gateways and routes refer to among the objects of a repository.
+// tree resolves the references of Gateways and routes against the objects of a repository.
 type tree struct {
 	*cross
 	grants map[string][]*gatewayv1.ReferenceGrant // by namespace
@@ -55,13 +55,13 @@ func (t tree) Grants(namespace string) iter.Seq[*gatewayv1.ReferenceGrant] {
 
 func declared[T object.Object](t tree, id identity) (found T) {
 	if d, ok := t.byIdentity[id]; ok {
-		found, _ = d.Object.(T) // the kind has no other type
+		found, _ = d.Object.(T) // cannot fail: each kind has one Go type
 	}
 	return found
 }
 
-// gateways finds what routers cannot carry out of the Gateway API: references that lead nowhere or are not permitted,
-// and ports that are wanted with and without TLS.
+// gateways reports Gateway API objects that routers cannot serve: dangling or forbidden references, and ports that are
+// requested both with and without TLS.
 func (c *cross) gateways(all []located, missed *unread) {
 	t := c.tree(all)
 	for _, d := range all {
@@ -117,7 +117,7 @@ func certificateField(listener, certificate int) string {
 	return fmt.Sprintf("spec.listeners[%d].tls.certificateRefs[%d]", listener, certificate)
 }
 
-// protocols reports listeners that want a port with TLS that others want without, or the other way round.
+// protocols reports listeners whose port is already used with another protocol, such as HTTP versus HTTPS.
 func (c *cross) protocols(all []located) {
 	type use struct {
 		protocol gatewayv1.ProtocolType
@@ -155,11 +155,12 @@ func (c *cross) protocols(all []located) {
 	}
 }
 
-// gatewayNotes says what is served otherwise than manifests expect: Gateways of other controllers' classes, those with
-// certificates that clients will refuse, and routes that get no requests or share them.
+// gatewayNotes returns notes on objects that will not behave as their manifests suggest: Gateways whose class belongs
+// to another controller, Gateways with certificates that clients will reject, and routes that get no requests or
+// compete for them.
 func (c *cross) gatewayNotes(all []located) (notes []object.Problem) {
 	t := c.tree(all)
-	signs := hasAuthority(all)
+	hasCA := hasAuthority(all)
 	undeclared := map[gatewayv1.ObjectName]int{}
 	var first []located
 	for _, d := range all {
@@ -178,7 +179,7 @@ func (c *cross) gatewayNotes(all []located) (notes []object.Problem) {
 					first = append(first, d)
 				}
 			}
-			notes = append(notes, t.certificateNotes(d, o, signs)...)
+			notes = append(notes, t.certificateNotes(d, o, hasCA)...)
 		}
 	}
 	for _, d := range first {
@@ -193,9 +194,9 @@ func (c *cross) gatewayNotes(all []located) (notes []object.Problem) {
 	return append(notes, t.routeNotes(all)...)
 }
 
-// certificateNotes says which certificates of a Gateway are missing, or cannot be used for its listeners. signs means
-// that the cluster has an authority that signs certificates.
-func (t tree) certificateNotes(d located, gw *gatewayv1.Gateway, signs bool) (notes []object.Problem) {
+// certificateNotes returns notes on a Gateway's certificates that are missing or do not fit its listeners. hasCA says
+// whether the cluster has a CA configured to issue certificates.
+func (t tree) certificateNotes(d located, gw *gatewayv1.Gateway, hasCA bool) (notes []object.Problem) {
 	for i := range gw.Spec.Listeners {
 		l := &gw.Spec.Listeners[i]
 		for j, name := range gateway.CertificateRefs(gw, l) {
@@ -206,14 +207,14 @@ func (t tree) certificateNotes(d located, gw *gatewayv1.Gateway, signs bool) (no
 			hostname := ptr.Deref(l.Hostname, "")
 			id := identity{namespace: name.Namespace, name: name.Name}
 			if t.Secret(name.Namespace, name.Name) == nil {
-				if text := unsigned([]string{string(hostname)}, signs); text != "" {
+				if text := whyNotIssued([]string{string(hostname)}, hasCA); text != "" {
 					text = "Secret %s is not declared, " + text
 					notes = append(notes, d.fieldProblem(certificateField(i, j)+".name", text, id.shown()))
 				}
 				continue
 			}
 			if why == "" && hostname != "" {
-				certificate, _ := ingress.ReadCertificate(t.Secret(name.Namespace, name.Name).Data) // it is a good one
+				certificate, _ := ingress.ReadCertificate(t.Secret(name.Namespace, name.Name).Data) // validated above
 				if err := ingress.CheckCertificate(certificate, string(hostname), time.Time{}); err != nil {
 					why = "cannot be used: " + err.Error()
 				}
@@ -227,7 +228,7 @@ func (t tree) certificateNotes(d located, gw *gatewayv1.Gateway, signs bool) (no
 	return notes
 }
 
-// routeNotes says which routes no Gateway leads to, and which want the same requests as another one.
+// routeNotes returns notes on routes that have no parent Gateway, or that match the same requests as another route.
 func (t tree) routeNotes(all []located) (notes []object.Problem) {
 	var owners map[requests]owner
 	for _, d := range all {
@@ -265,10 +266,10 @@ func (t tree) routeNotes(all []located) (notes []object.Problem) {
 	return notes
 }
 
-// requests are those that one match selects at the Host with a key.
+// requests identifies a set of requests by the key of an ingress.Host and a match rule.
 type requests struct{ key, match string }
 
-// ingressOwners returns which requests Ingresses get.
+// ingressOwners maps each set of requests that an Ingress serves to that Ingress.
 func ingressOwners(all []located) map[requests]owner {
 	owners := map[requests]owner{}
 	classes := (&cross{}).ingressClasses(all)

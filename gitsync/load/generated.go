@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// generators are the fields of a kustomization that make objects, by their kind.
+// generators maps a kind to the kustomization field that generates objects of that kind.
 var generators = map[string]string{"ConfigMap": "configMapGenerator", "Secret": "secretGenerator"}
 
-// generatedData returns a version of a built object with the places where generators read its data, and false if none
-// does. It has no values, so a patch or a replacement that sets one takes precedence. at is the place of the object.
+// generatedData returns a version of a built object that holds the positions from which generators read its data. It
+// returns false if no generator contributes data. The version has positions but no values, so a patch or a replacement
+// that sets a value takes precedence. at is the position of the object.
 func (b *build) generatedData(from *origin, at position) (version, bool) {
 	places := map[string]position{}
-	for _, l := range from.changed {
+	for _, l := range from.changedBy {
 		for _, entry := range listed(l.value, generators[from.kind]) {
 			behavior := textOf(entry.get("behavior"))
 			overrides := behavior == "merge" || behavior == "replace"
@@ -37,7 +38,7 @@ func (b *build) generatedData(from *origin, at position) (version, bool) {
 	return version{v: whole}, true
 }
 
-// placeKeys records where one generator reads each of its keys. The place of a whole file has no column.
+// placeKeys records where one generator reads each of its keys. A position that stands for a whole file has no column.
 func (b *build) placeKeys(places map[string]position, l *layer, entry *value) {
 	own := version{file: b.index(l.file)}
 	for _, env := range append([]*value{entry.get("env")}, listed(entry, "envs")...) {
@@ -66,7 +67,8 @@ func (b *build) placeKeys(places map[string]position, l *layer, entry *value) {
 	}
 }
 
-// dataFile returns the text of a file that a layer names, nil if there is none, and a version for places in it.
+// dataFile returns the text of a file that a layer refers to, or nil if there is no such file. The returned version
+// converts positions in that file.
 func (b *build) dataFile(l *layer, name string) ([]byte, version) {
 	s := b.sources[path.Join(l.dir, name)]
 	if s == nil {
@@ -75,7 +77,7 @@ func (b *build) dataFile(l *layer, name string) ([]byte, version) {
 	return s.text, version{file: b.index(s.name)}
 }
 
-// listed returns the items of a field, none if it is missing.
+// listed returns the items of a list field, or nil if the field is missing.
 func listed(v *value, field string) []*value {
 	if list := v.get(field); list != nil {
 		return list.items

@@ -12,27 +12,27 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// Kustomizations can copy text: into every object, or from object to object, where each copy may double it. A few small
-// files could so exhaust the memory of a server, and the library cannot be stopped once it has begun. So the functions
-// in this file add up beforehand what may be copied.
+// Kustomizations can copy text into every object, or from one object to another, and each copy may double the text. A
+// few small files could therefore exhaust a server's memory, and the kustomize library cannot be interrupted. The
+// functions in this file estimate how much will be copied before the build starts.
 
-// everywhere lists the fields of a kustomization whose values go into each object.
-var everywhere = []string{"namePrefix", "nameSuffix", "namespace", "commonLabels", "labels", "commonAnnotations"}
+// broadcastFields lists the kustomization fields whose values are copied into every object.
+var broadcastFields = []string{"namePrefix", "nameSuffix", "namespace", "commonLabels", "labels", "commonAnnotations"}
 
-// timesInObject is how often such a value can be in one object: in its metadata, in its selector, and in the metadata
-// and the selector of its template.
+// timesInObject is how often such a value can occur in one object: in the metadata and selector of the object, and in
+// those of its template.
 const timesInObject = 4
 
 // added returns how many bytes a layer may add to each of its objects, without patches and replacements.
 func (l *layer) added() (size int) {
-	for _, field := range everywhere {
+	for _, field := range broadcastFields {
 		if v := l.value.get(field); v != nil {
 			size += timesInObject * v.size
 		}
 	}
 	if images := l.value.get("images"); images != nil {
 		largest := 0
-		for _, image := range images.items { // one of them changes a container
+		for _, image := range images.items { // only one entry applies to a container
 			largest = max(largest, image.size)
 		}
 		size += timesInObject * largest
@@ -40,19 +40,19 @@ func (l *layer) added() (size int) {
 	return size
 }
 
-// copies adds up what replacements and variables copy. grown is how much of that each object has got, because it may be
-// copied on.
+// copies adds up the bytes that replacements and variables copy. grown holds the bytes that each object has received,
+// because they may be copied again from there.
 type copies struct {
-	made  *origins
-	grown map[*origin]int
-	times map[*origin]int // how many times as large JSON patches may make each object; see patch
-	total int
+	origins *origins
+	grown   map[*origin]int
+	times   map[*origin]int // the factor by which JSON patches may grow each object; see patch
+	total   int
 }
 
 // copied returns how many bytes patches, plugins, replacements and variables may copy. It stops counting beyond
 // maxTreeBytes.
-func (b *build) copied(made *origins) int {
-	c := copies{made: made, grown: make(map[*origin]int), times: make(map[*origin]int)}
+func (b *build) copied(origins *origins) int {
+	c := copies{origins: origins, grown: make(map[*origin]int), times: make(map[*origin]int)}
 	if c.patch(); c.total > maxTreeBytes {
 		return c.total
 	}
@@ -78,7 +78,7 @@ func (b *build) replacements(l *layer) (all []kustomize.Replacement) {
 			all = append(all, r.Replacement)
 		}
 	}
-	for _, text := range l.Transformers { // some are the path of a file, which holds no replacements
+	for _, text := range l.Transformers { // an entry that is a file path yields no replacements
 		all = append(all, kustomize.ReadReplacements([]byte(text))...)
 	}
 	for _, use := range l.uses {
@@ -121,20 +121,20 @@ func (c *copies) replace(l *layer, r kustomize.Replacement) {
 // selected returns the objects of a layer that a selector matches.
 func (c *copies) selected(l *layer, target *kustomize.Target) (all []*origin) {
 	matches := kustomize.Selector(target)
-	for _, o := range c.made.list {
-		if slices.Contains(o.changed, l) && matches(o.kind, o.names...) {
+	for _, o := range c.origins.list {
+		if slices.Contains(o.changedBy, l) && matches(o.kind, o.names...) {
 			all = append(all, o)
 		}
 	}
 	return all
 }
 
-// size returns the size of a field, with what was copied into its object before.
+// size returns the size of a field, including the bytes copied into its object so far.
 func (c *copies) size(l *layer, target *kustomize.Target, field string) (size int) {
 	for _, o := range c.selected(l, target) {
 		here := 0
-		if o.made {
-			here = c.made.build.generated(o, field)
+		if o.generated {
+			here = c.origins.build.generated(o, field)
 		} else if v := o.v.reach(field); v != nil {
 			here = v.size
 		}
@@ -143,7 +143,7 @@ func (c *copies) size(l *layer, target *kustomize.Target, field string) (size in
 	return size + len(field)
 }
 
-// reach returns the value that a path of kustomize leads to, or the last one on the way that exists.
+// reach returns the value at a kustomize field path, or the deepest value along the path that exists.
 func (v *value) reach(field string) *value {
 	for _, step := range strings.Split(strings.ReplaceAll(field, `\.`, "\x00"), ".") {
 		step = strings.ReplaceAll(step, "\x00", ".")
@@ -159,7 +159,8 @@ func (v *value) reach(field string) *value {
 	return v
 }
 
-// generated returns the size of a field of a generated object: that of the file with its name, or else all literals.
+// generated estimates the size of a field of a generated object: the generator's entry with all its literals, plus any
+// data file named like the field.
 func (b *build) generated(o *origin, field string) int {
 	size := o.v.size
 	for _, use := range b.files {
@@ -170,16 +171,16 @@ func (b *build) generated(o *origin, field string) int {
 	return size
 }
 
-// mentions returns how often the objects of a build hold a text.
+// mentions returns how often text may occur in the objects of a build.
 func (c *copies) mentions(text string) (n int) {
-	b := c.made.build
+	b := c.origins.build
 	counts := make([]int, len(b.files))
 	for i, use := range b.files {
 		counts[i] = bytes.Count(b.texts[use.file.Path], []byte(text))
 	}
-	for _, o := range c.made.list {
+	for _, o := range c.origins.list {
 		n += counts[o.file] * c.times[o]
-		for _, p := range c.made.patchesOf(o) {
+		for _, p := range c.origins.patchesOf(o) {
 			n += counts[p.file] * c.times[o]
 		}
 	}

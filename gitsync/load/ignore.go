@@ -12,7 +12,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/format/gitignore"
 )
 
-// ignoreName is the name of files with rules, in gitignore syntax, for what to skip in their directory and below it.
+// ignoreName is the name of ignore files. They use gitignore syntax and apply to their directory and below.
 const ignoreName = ".mainstayignore"
 
 // ignore holds the rules that apply in a directory. Later ones win.
@@ -66,7 +66,7 @@ func (i ignore) with(text []byte, dir string) ignore {
 type dirCache struct {
 	mu      sync.Mutex
 	lists   map[dirKey][]Entry // guarded by mu
-	entries int                // how many lists holds in all
+	entries int                // the total number of entries in lists
 }
 
 type dirKey struct{ id, path string }
@@ -78,7 +78,8 @@ func (c *dirCache) get(dir Entry) ([]Entry, bool) {
 	return entries, ok
 }
 
-// put empties the cache first if it holds as much as five of the largest trees: a walk fills it again in milliseconds.
+// put stores a directory's entries. It first clears the cache if that has grown to five times the largest allowed tree;
+// a walk refills it in milliseconds.
 func (c *dirCache) put(dir Entry, entries []Entry) {
 	if dir.ID == "" {
 		return

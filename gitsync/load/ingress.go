@@ -16,20 +16,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
-// pathOfHost is what only one Ingress can have.
+// pathOfHost is a host and a path. Only one Ingress can own each such pair.
 type pathOfHost struct {
 	host string
 	path ingress.Path
 }
 
-// owner is an Ingress or a route that has a path of a host.
+// owner is the Ingress or route that serves a host and path.
 type owner struct {
 	located
 	route rules.Route
 }
 
-// ingresses finds what routers cannot carry out: unknown classes and annotations, missing Services, and two Ingresses
-// that lead the same requests to different places.
+// ingresses reports Ingresses that routers cannot serve: unknown classes and annotations, missing Services, and two
+// Ingresses that route the same requests to different backends.
 func (c *cross) ingresses(all []located, missed *unread) {
 	classes := c.ingressClasses(all)
 	owners := make(map[pathOfHost]owner)
@@ -45,7 +45,7 @@ func (c *cross) ingresses(all []located, missed *unread) {
 				"leave the class out, or declare it with the controller %s"
 			c.add(d.fieldProblem(field, text, object.Shorten(class), object.IngressRouter))
 		case controller != object.IngressRouter:
-			continue // how it works is known to that controller alone
+			continue // another controller's rules are unknown here
 		}
 		for _, p := range rules.Problems(ing) {
 			c.add(d.fieldProblem(p.Field, "%s", p.Message))
@@ -60,7 +60,7 @@ func (c *cross) ingresses(all []located, missed *unread) {
 	}
 }
 
-// ingressClasses returns the declared classes. It reports a second one that is the default.
+// ingressClasses returns the declared classes. It reports a problem if more than one is marked as the default.
 func (c *cross) ingressClasses(all []located) (classes []*networkingv1.IngressClass) {
 	var first *located
 	for _, d := range all {
@@ -82,7 +82,7 @@ func (c *cross) ingressClasses(all []located) (classes []*networkingv1.IngressCl
 	return classes
 }
 
-// ownPath reports an Ingress that wants the same requests as another one and leads them elsewhere.
+// ownPath records the owner of a host and path. It reports a later Ingress that routes the same requests differently.
 func (c *cross) ownPath(owners map[pathOfHost]owner, at pathOfHost, o owner) {
 	first, taken := owners[at]
 	if !taken {
@@ -99,7 +99,7 @@ func (c *cross) ownPath(owners map[pathOfHost]owner, at pathOfHost, o owner) {
 	}
 }
 
-// routerUsers reports a missing Secret with the users that an Ingress lets in.
+// routerUsers reports a problem if the Secret that lists an Ingress's authorized users is not declared.
 func (c *cross) routerUsers(d located, ing *networkingv1.Ingress, missed *unread) {
 	name, field := rules.UsersOf(ing)
 	id := identity{kind: "Secret", namespace: d.id.namespace, name: name}
@@ -119,7 +119,7 @@ func (c *cross) backends(d located, route *rules.Route, missed *unread) {
 	}
 }
 
-// backend reports a Service or a port that does not exist. field names both.
+// backend reports a Service or a port that does not exist. field is the path of the reference that holds both.
 func (c *cross) backend(d located, field string, b *ingress.Backend, missed *unread) {
 	id := identity{kind: "Service", namespace: b.Namespace, name: b.Service}
 	target, declared := c.byIdentity[id]
@@ -135,7 +135,7 @@ func (c *cross) backend(d located, field string, b *ingress.Backend, missed *unr
 	}
 }
 
-// unfitForRouter returns why a Service cannot be what a backend names, "" if it can.
+// unfitForRouter returns why a Service cannot serve as the given backend, or "" if it can.
 func unfitForRouter(svc *corev1.Service, b *ingress.Backend) string {
 	if svc.Spec.Type == corev1.ServiceTypeExternalName {
 		return "is of type ExternalName, which routers do not follow: run a proxy in a Pod and name its Service"
@@ -167,11 +167,11 @@ func unfitForRouter(svc *corev1.Service, b *ingress.Backend) string {
 	return fmt.Sprintf("has no port %s: it has %s", object.Shorten(wanted), strings.Join(has, ", "))
 }
 
-// ingressNotes says which Ingresses are served otherwise than their manifests expect, and which certificates clients
-// will refuse.
+// ingressNotes returns notes on Ingresses that will not be served as their manifests suggest, and on certificates that
+// clients will reject.
 func (c *cross) ingressNotes(all []located) (notes []object.Problem) {
 	classes := (&cross{}).ingressClasses(all)
-	signs := hasAuthority(all)
+	hasCA := hasAuthority(all)
 	count := make(map[string]int)
 	var first []located
 	for _, d := range all {
@@ -184,7 +184,7 @@ func (c *cross) ingressNotes(all []located) (notes []object.Problem) {
 			first = append(first, d)
 		}
 		if object.IngressController(class, classes) == object.IngressRouter {
-			notes = append(notes, c.certificateNotes(d, ing, signs)...)
+			notes = append(notes, c.certificateNotes(d, ing, hasCA)...)
 		}
 	}
 	for _, d := range first {
@@ -199,7 +199,7 @@ func (c *cross) ingressNotes(all []located) (notes []object.Problem) {
 	return notes
 }
 
-// classNote returns what is worth knowing about a class that an Ingress names, "" if nothing is.
+// classNote returns a note on an Ingress's class, or "" if none is needed.
 func classNote(class string, classes []*networkingv1.IngressClass) string {
 	declared := slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool { return c.Name == class })
 	controller := object.IngressController(class, classes)
@@ -213,9 +213,9 @@ func classNote(class string, classes []*networkingv1.IngressClass) string {
 	return ""
 }
 
-// certificateNotes says which certificates of an Ingress are missing, or cannot be used for its hosts. signs means that
-// the cluster has an authority that signs certificates.
-func (c *cross) certificateNotes(d located, ing *networkingv1.Ingress, signs bool) (notes []object.Problem) {
+// certificateNotes returns notes on an Ingress's certificates that are missing or do not fit its hosts. hasCA says
+// whether the cluster has a CA configured to issue certificates.
+func (c *cross) certificateNotes(d located, ing *networkingv1.Ingress, hasCA bool) (notes []object.Problem) {
 	for i, tls := range ing.Spec.TLS {
 		for j, host := range tls.Hosts {
 			if !servesName(ing, host) {
@@ -231,7 +231,7 @@ func (c *cross) certificateNotes(d located, ing *networkingv1.Ingress, signs boo
 		id := identity{kind: "Secret", namespace: d.id.namespace, name: tls.SecretName}
 		secret, declared := c.byIdentity[id]
 		if !declared {
-			if text := unsigned(tls.Hosts, signs); text != "" {
+			if text := whyNotIssued(tls.Hosts, hasCA); text != "" {
 				notes = append(notes, d.fieldProblem(field, "Secret %s is not declared, "+text, id.shown()))
 			}
 			continue
@@ -248,14 +248,14 @@ func (c *cross) certificateNotes(d located, ing *networkingv1.Ingress, signs boo
 	return notes
 }
 
-// servesName reports whether a name is one of an Ingress' own hosts, or overlaps with one that has a wildcard.
+// servesName reports whether name is one of the Ingress's hosts, or overlaps with one through a wildcard.
 func servesName(ing *networkingv1.Ingress, name string) bool {
 	return slices.ContainsFunc(rules.Hosts(ing), func(host string) bool {
 		return rules.Covers(host, name) || rules.Covers(name, host)
 	})
 }
 
-// hasAuthority reports whether the cluster has an authority that signs certificates.
+// hasAuthority reports whether the Cluster configures a CA to issue certificates.
 func hasAuthority(all []located) bool {
 	return slices.ContainsFunc(all, func(d located) bool {
 		cluster, ok := d.Object.(*object.Cluster)
@@ -263,10 +263,10 @@ func hasAuthority(all []located) bool {
 	})
 }
 
-// unsigned returns why no authority will sign a certificate for hosts that have none in Git, "" if one will.
-func unsigned(hosts []string, signs bool) string {
+// whyNotIssued returns why no CA will issue a certificate for hosts that have none in Git, or "" if one will.
+func whyNotIssued(hosts []string, hasCA bool) string {
 	switch {
-	case !signs:
+	case !hasCA:
 		return "so browsers will warn of the certificate: " +
 			"add it, or name an authority in spec.certificates of the Cluster"
 	case slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(host, "*") }):
@@ -275,7 +275,7 @@ func unsigned(hosts []string, signs bool) string {
 	return ""
 }
 
-// fieldProblem returns a problem at a field of the declaration, whose place it looks up in the manifest.
+// fieldProblem returns a problem with a field of the declaration. It looks up the field's position in the manifest.
 func (d located) fieldProblem(field, format string, args ...any) object.Problem {
 	path, at := d.where(d.at)
 	o := Object{declaration: d.declaration, Path: path, Line: at.line}

@@ -88,7 +88,7 @@ func (r *jsonReader) token() (json.Token, error) {
 	return t, nil
 }
 
-// move sets r.at to an offset in the text, at or after the present one.
+// move advances r.at to an offset in the text, which must not be before the current one.
 func (r *jsonReader) move(offset int) {
 	passed := r.text[r.offset:offset]
 	if n := bytes.Count(passed, []byte("\n")); n > 0 {
@@ -144,7 +144,7 @@ func (r *jsonReader) list(v *value, depth int) error {
 	for {
 		item, err := r.next(depth + 1)
 		if err != nil {
-			return midway(err)
+			return unexpectedEOF(err)
 		}
 		if item == nil {
 			return nil
@@ -158,7 +158,7 @@ func (r *jsonReader) object(v *value, depth int) error {
 	for {
 		t, err := r.token()
 		if err != nil {
-			return midway(err)
+			return unexpectedEOF(err)
 		}
 		name, ok := t.(string)
 		if !ok {
@@ -168,7 +168,7 @@ func (r *jsonReader) object(v *value, depth int) error {
 		name = r.problems.cleanKey(name, at)
 		item, err := r.next(depth + 1)
 		if err != nil {
-			return midway(err)
+			return unexpectedEOF(err)
 		}
 		if first, twice := seen[name]; twice {
 			r.problems.at(at, "%s is set already at line %d: remove one of them", named(name), first.line)
@@ -180,8 +180,8 @@ func (r *jsonReader) object(v *value, depth int) error {
 	}
 }
 
-// midway turns io.EOF into io.ErrUnexpectedEOF, for values that are not complete.
-func midway(err error) error {
+// unexpectedEOF turns io.EOF into io.ErrUnexpectedEOF, for use in the middle of a value.
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// kind returns the kind of an object. If that cannot be declared, it reports why, and returns false.
+// kind returns the kind of an object. If manifests may not declare that kind, it reports why and returns false.
 func (r *reader) kind(v *value) (object.Kind, bool) {
 	version, name := textOf(v.get("apiVersion")), textOf(v.get("kind"))
 	if kind, known := object.ByGVK(schema.FromAPIVersionAndKind(version, name)); known && kind.Declarable {
@@ -32,7 +32,7 @@ func (r *reader) kind(v *value) (object.Kind, bool) {
 	if meant.Kind != "" {
 		called = foreignTitle(meant.Kind, v)
 	}
-	why := notCarriedOut(version, name, meant)
+	why := whyUnsupported(version, name, meant)
 	r.problems.add(object.Problem{
 		Line:    at.line,
 		Column:  at.col,
@@ -42,8 +42,8 @@ func (r *reader) kind(v *value) (object.Kind, bool) {
 	return object.Kind{}, false
 }
 
-// mayMean notes what an object without a valid kind may have been meant to declare, so that references to it are not
-// reported, too.
+// mayMean records what an object without a valid kind was probably meant to declare, so that references to it are not
+// also reported as missing.
 func (r *reader) mayMean(v *value, kind object.Kind) {
 	name := textOf(v.get("metadata").get("name"))
 	if kind.Kind != "" {
@@ -55,8 +55,9 @@ func (r *reader) mayMean(v *value, kind object.Kind) {
 	}
 }
 
-// renewed returns an object of the Gateway API as the newest version has it: v1beta1 had the same fields.
-func renewed(v *value) *value {
+// upgradeGatewayAPI converts a Gateway API object from v1beta1 to v1, which has the same fields. It returns other
+// objects unchanged.
+func upgradeGatewayAPI(v *value) *value {
 	at := v.get("apiVersion")
 	if textOf(at) != gatewayv1.GroupName+"/v1beta1" {
 		return v
@@ -66,9 +67,9 @@ func renewed(v *value) *value {
 	return v
 }
 
-// notCarriedOut returns why an object's kind is refused, and what to write instead. meant is the kind that was probably
-// meant, zero if that is not known.
-func notCarriedOut(version, name string, meant object.Kind) string {
+// whyUnsupported returns why an object's kind is rejected, and what to write instead. meant is the kind that was
+// probably intended, or zero if that is unknown.
+func whyUnsupported(version, name string, meant object.Kind) string {
 	kind, known := object.ByGVK(schema.FromAPIVersionAndKind(version, name))
 	switch {
 	case known:
@@ -90,7 +91,7 @@ func notCarriedOut(version, name string, meant object.Kind) string {
 	return fmt.Sprintf("kind %s (%s) is not supported: remove it, or list its file in .mainstayignore", name, version)
 }
 
-// textOf returns the text of v, "" if v is nil or no text.
+// textOf returns the text of v, or "" if v is nil or not text.
 func textOf(v *value) string {
 	if v == nil || v.form != formText {
 		return ""

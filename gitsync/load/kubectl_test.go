@@ -127,7 +127,7 @@ func buildApp(t *testing.T, files map[string][]byte) (objects []any) {
 	return objects
 }
 
-// sorted returns objects as lines of JSON, in an order that does not depend on where they stood.
+// sorted returns objects as lines of JSON, in an order that does not depend on the input order.
 func sorted(t *testing.T, objects []any) (lines []string) {
 	for _, object := range objects {
 		text, err := json.MarshalIndent(object, "", " ")

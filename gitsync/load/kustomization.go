@@ -19,7 +19,7 @@ type kustomization struct {
 	problems                 []object.Problem // without a Path
 }
 
-// parseKustomization returns nil for a file that is no kustomization, although it has the name of one: it is empty, or
+// parseKustomization parses a kustomization file. It returns nil if the file only has the name of one, but is empty or
 // holds plain objects. It never panics.
 func parseKustomization(data []byte) (k *kustomization) {
 	var p problems
@@ -52,13 +52,14 @@ func parseKustomization(data []byte) (k *kustomization) {
 	return k
 }
 
-// isPlain reports whether a document is an object of the cluster, and not a kustomization.
+// isPlain reports whether a document is an ordinary Kubernetes object rather than a kustomization.
 func isPlain(v *value) bool {
 	group, _, _ := strings.Cut(textOf(v.get("apiVersion")), "/")
 	return group != "kustomize.config.k8s.io" && v.get("metadata") != nil
 }
 
-// decode finds wrong fields by itself, because the library names no places.
+// decode validates and decodes the kustomization. It checks the fields with this package's decoder first, because
+// kustomize's errors have no positions.
 func (k *kustomization) decode(p *problems) {
 	d := decoder{kind: "Kustomization", anyCase: true, report: func(at position, _, shown, message string) {
 		p.add(object.Problem{
@@ -96,7 +97,7 @@ func (k *kustomization) problem(p *problems, field, format string, args ...any) 
 	})
 }
 
-// place returns where the value of a field stands.
+// place returns the position of a field's value.
 func (k *kustomization) place(field string) position {
 	v, at, complete := k.value.place(field)
 	if complete {
@@ -125,14 +126,14 @@ func (k *kustomization) literals(p *problems, field string) {
 	}
 }
 
-// kustomizations remembers the parsed files by their content.
+// kustomizations caches parsed kustomization files by content.
 type kustomizations struct {
 	mu    sync.Mutex
-	known map[string]*kustomization // guarded by mu; nil for files that are none
-	bytes int                       // how much text known holds
+	known map[string]*kustomization // guarded by mu; nil for files that are not kustomizations
+	bytes int                       // the total cost of the entries in known
 }
 
-// parse returns the kustomization with this content. id identifies it.
+// parse returns the kustomization in data, from the cache if possible. id identifies the content.
 func (c *kustomizations) parse(id string, data []byte) *kustomization {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +151,7 @@ func (c *kustomizations) parse(id string, data []byte) *kustomization {
 	return k
 }
 
-// has reports whether parse knows the content with this id.
+// has reports whether the content with this id is cached.
 func (c *kustomizations) has(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

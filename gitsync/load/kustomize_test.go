@@ -78,7 +78,7 @@ func TestKustomizationsThatNoOtherUsesAreBuilt(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 
-	// --path names one: its base lies above, and nothing else beside it counts but the cluster's own settings.
+	// --path selects one overlay. Its base lies outside that path. The only unlisted file read is mainstay.yaml.
 	tree["west/mainstay.yaml"] = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: c}\n"
 	tree["west/more.yaml"] = configMap("more")
 	tree["west/more/kustomization.yaml"] = "resources: [none.yaml]\n"
@@ -92,7 +92,7 @@ func TestKustomizationsThatNoOtherUsesAreBuilt(t *testing.T) {
 	}
 }
 
-// Repositories that were written before there were kustomizations here must mean the same.
+// Repositories written before Mainstay supported kustomize must keep their meaning.
 func TestAKustomizationWithoutAnEndingIsLeftOutOfAPlainTree(t *testing.T) {
 	r := newRepo(t)
 	tree := r.files(map[string]string{
@@ -205,7 +205,7 @@ func TestPositionOfABuiltFieldIsWhereItIsSet(t *testing.T) {
 	if len(problems) > 0 || len(set.Objects) != 1 {
 		t.Fatal(set.Objects, problems)
 	}
-	runtime.GC() // the documents that the places come from are not kept
+	runtime.GC() // drops the cached documents, so positions must be recomputed
 	for field, want := range map[string]string{
 		"spec.replicas":                          "app/more.yaml:5:3",
 		"spec.selector":                          "app/web.yaml:6:3",

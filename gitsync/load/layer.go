@@ -15,14 +15,14 @@ import (
 // layer is a directory with a kustomization, and everything that it uses.
 type layer struct {
 	*kustomization
-	dir      string // from the repository's root, as all paths here
-	file     string // the kustomization itself
+	dir      string // relative to the repository's root, like all paths here
+	file     string // the path of the kustomization file
 	uses     []used
 	problems []object.Problem
-	open     bool // its uses are being looked up
+	open     bool // its uses are still being resolved; detects cycles
 }
 
-// used is what a layer uses: a file, or another layer.
+// used is a resolved reference of a layer: a file or another layer.
 type used struct {
 	kustomize.Use
 	file  Entry
@@ -31,15 +31,15 @@ type used struct {
 
 func (l *layer) component() bool { return l.Kustomization != nil && l.Kind == "Component" }
 
-// repository looks up what kustomizations use. It can read everything in the repository, also above the tree.
+// repository resolves the references of kustomizations. It can read the whole repository, not just the loaded tree.
 type repository struct {
 	tree    Tree
 	below   string // the path of the loaded tree
-	prefix  string // that people see before paths in the loaded tree
+	prefix  string // shown in messages before paths in the loaded tree
 	dirs    *dirCache
 	parsed  *kustomizations
-	lists   map[string][]Entry // of directories that were read, by path
-	entries map[string]Entry   // all that these lists hold
+	lists   map[string][]Entry // the directories read so far, by path
+	entries map[string]Entry   // the entries of those directories, by path
 	texts   map[string][]byte
 	layers  map[string]*layer
 	sources map[string]*source
@@ -93,7 +93,7 @@ func (r *repository) list(ctx context.Context, dir Entry) ([]Entry, error) {
 	return entries, nil
 }
 
-// find returns the file or directory with a path. why says why there is none that may be used.
+// find returns the file or directory at a path. If it is missing or may not be used, why gives the reason.
 func (r *repository) find(ctx context.Context, name string) (found Entry, why string, err error) {
 	found = Entry{Mode: ModeDir}
 	if name == "" {
@@ -124,7 +124,7 @@ func (r *repository) find(ctx context.Context, name string) (found Entry, why st
 	return found, "", nil
 }
 
-// read returns the text of a file. It is too large if why is not "".
+// read returns the text of a file. If the file is too large, why holds the message.
 func (r *repository) read(ctx context.Context, file Entry) (text []byte, why string, err error) {
 	if text, ok := r.texts[file.Path]; ok {
 		return text, "", nil
@@ -163,7 +163,7 @@ func (r *repository) kustomization(ctx context.Context, file Entry) (*kustomizat
 	return r.parsed.parse(id, text), nil
 }
 
-// layer returns the kustomization in a directory with all that it uses, nil if the directory has none.
+// layer returns the kustomization in a directory with its references resolved, or nil if the directory has none.
 func (r *repository) layer(ctx context.Context, dir Entry) (*layer, error) {
 	if l, ok := r.layers[dir.Path]; ok {
 		return l, nil
@@ -218,7 +218,7 @@ func (l *layer) problem(r *repository, at position, field, format string, args .
 	})
 }
 
-// resolve looks up what a layer names in one place.
+// resolve looks up one reference of a layer. It adds the target to l.uses, or records a problem.
 func (r *repository) resolve(ctx context.Context, l *layer, use kustomize.Use) error {
 	refuse := func(why string) error {
 		l.problem(r, l.place(use.Field), use.Field, "%s", why)
@@ -259,7 +259,7 @@ func (r *repository) resolve(ctx context.Context, l *layer, use kustomize.Use) e
 	return nil
 }
 
-// directory looks up a directory that a layer uses.
+// directory resolves a layer's reference to a directory.
 func (r *repository) directory(ctx context.Context, l *layer, use kustomize.Use, dir Entry) error {
 	below, err := r.layer(ctx, dir)
 	if err != nil {
@@ -292,20 +292,20 @@ func (r *repository) directory(ctx context.Context, l *layer, use kustomize.Use,
 	return nil
 }
 
-// onlyNames reports whether a kustomization does nothing but name resources.
+// onlyNames reports whether a kustomization only lists resources, without changing them.
 func (l *layer) onlyNames() bool {
 	return !slices.ContainsFunc(l.value.keys, func(k key) bool {
 		return !slices.Contains([]string{"apiVersion", "kind", "metadata", "resources", "bases"}, k.name)
 	})
 }
 
-// plugins looks up what the configurations of plugins in a directory use, as if the layer named their files.
+// plugins resolves the references of all plugin configurations in dir, as if l listed their files directly.
 func (r *repository) plugins(ctx context.Context, l *layer, use kustomize.Use, dir *layer) error {
 	for _, inner := range dir.uses {
 		var err error
 		switch {
 		case inner.layer != nil && !inner.layer.onlyNames():
-			return r.directory(ctx, l, use, Entry{Path: inner.layer.dir, Mode: ModeDir}) // which refuses it
+			return r.directory(ctx, l, use, Entry{Path: inner.layer.dir, Mode: ModeDir}) // reports the problem
 		case inner.layer != nil:
 			err = r.plugins(ctx, l, use, inner.layer)
 		case inner.As == kustomize.Resource:
@@ -319,7 +319,7 @@ func (r *repository) plugins(ctx context.Context, l *layer, use kustomize.Use, d
 	return nil
 }
 
-// plugin looks up what the configuration of a plugin uses.
+// plugin resolves the references in one plugin configuration file.
 func (r *repository) plugin(ctx context.Context, l *layer, use kustomize.Use, file Entry) error {
 	text, why, err := r.read(ctx, file)
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// Layout is equal for two commits if the same rules decide which files are manifests: those of ignore files and
-// kustomizations. Then a plain manifest that did not change declares the same in both.
+// Layout is a digest of a commit's ignore files and kustomizations, which decide which files are manifests. If two
+// commits have the same Layout, an unchanged plain manifest declares the same objects in both.
 type Layout [sha256.Size]byte
 
-// Layouts finds the Layout of commits. It reads only directories that it has not seen yet.
+// Layouts computes the Layout of commits. It caches results, so it reads each directory only once.
 type Layouts struct {
 	store storer.EncodedObjectStorer
 	known map[plumbing.Hash]Layout
@@ -28,7 +28,7 @@ func NewLayouts(store storer.EncodedObjectStorer) *Layouts {
 	return &Layouts{store, make(map[plumbing.Hash]Layout)}
 }
 
-// Of returns the Layout of a directory, given by the hash of its tree: usually that of a commit.
+// Of returns the Layout of the Git tree with this hash, usually a commit's root tree.
 func (l *Layouts) Of(tree plumbing.Hash) (layout Layout, err error) {
 	defer damaged(&err)
 	if layout, ok := l.known[tree]; ok {

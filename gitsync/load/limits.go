@@ -3,12 +3,12 @@ package load
 // These limits protect a server from trees that would take too much memory or time. They are far above what a
 // repository of manifests needs, and the message about a tree that exceeds one names it.
 const (
-	maxObjectBytes  = 3 << 20  // what an API server accepts; validation limits ConfigMaps and Secrets to 1 MiB of data
+	maxObjectBytes  = 3 << 20  // as in Kubernetes; validation limits ConfigMaps and Secrets to 1 MiB of data
 	maxTreeBytes    = 32 << 20 // all manifests of a tree together
 	maxEntries      = 20_000   // files and directories of a tree, manifests or not
-	maxDirDepth     = 32       // directories inside each other
-	maxNesting      = 64       // objects and lists inside each other; a Pod spec needs 13
-	maxObjects      = 50_000   // what one revision may change
+	maxDirDepth     = 32       // levels of nested directories
+	maxNesting      = 64       // levels of nested objects and lists; a Pod spec needs 13
+	maxObjects      = 50_000   // objects that one revision may change
 	maxFileProblems = 500      // problems of one file that are listed
 	maxNameBytes    = 255      // the name of a file or directory, as on every file system
 	maxIgnoreBytes  = 64 << 10 // a .mainstayignore
@@ -21,7 +21,7 @@ const (
 
 	// maxGrowth is how many bytes a document may grow by when all aliases are written out.
 	maxGrowth = 1 << 20
-	// valueCost is what a value counts in addition to its text, so that aliases of tiny values are limited, too.
+	// valueCost is added to the size of each value's text, so that aliases of tiny values are limited too.
 	valueCost = 2
 )
 

@@ -19,8 +19,8 @@ type Set struct {
 	Objects []Object        // sorted as in object.Kinds, then by namespace and name; includes the Cluster
 	Cluster *object.Cluster // from mainstay.yaml, with defaults; nil if the tree has none
 	Files   int             // how many manifests were read
-	// Notes are hints that do not reject the tree: files that look like manifests, but are left out, and parameters
-	// that mean nothing. They are set even if there are problems.
+	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that
+	// have no effect. They are set even if there are problems.
 	Notes []object.Problem
 	// Sources are the files that kustomizations use, in the repository that Tree.Whole returns. Like Notes, they are
 	// set even if there are problems.
@@ -41,7 +41,8 @@ type fileText struct {
 	build *build // nil unless the text is an object that kustomize made
 
 	mu sync.Mutex
-	// parsed is kept for a while, because a plan often has problems with several objects of a file. Guarded by mu.
+	// parsed caches the documents weakly, because a plan often has problems with several objects of one file. Guarded
+	// by mu.
 	parsed weak.Pointer[[]*value]
 }
 
@@ -95,10 +96,11 @@ func itemAt(v *value, at position) *value {
 // Loader loads trees and remembers the manifests that it has parsed, so that the next commit costs only what it
 // changes. The zero value is ready to use. It is safe for concurrent use.
 type Loader struct {
-	// Program is this program, which runs itself to build large kustomizations: see kustomize.BuildApart. "" builds
-	// them in this process, where they cannot be stopped.
+	// Program is the path of this executable, which is re-executed to build large kustomizations; see
+	// kustomize.BuildApart. If it is "", they are built in this process and cannot be interrupted.
 	Program string
-	// Part says that trees lack some of the repository's files. What others refer to may be declared there.
+	// Part says that the loaded trees hold only some of the repository's files. References to undeclared objects are
+	// then not reported, because the missing files may declare them.
 	Part bool
 
 	cache          cache
@@ -116,7 +118,8 @@ type Stats struct {
 // Stats returns the counts so far.
 func (l *Loader) Stats() Stats { return Stats{Parsed: l.parsed.Load(), Reused: l.reused.Load()} }
 
-// HasManifests reports whether Load would find manifests or problems with the names in tree. It reads no manifest.
+// HasManifests reports whether Load would find any manifest in tree, or a problem with a file name. It does not read
+// the manifests.
 func HasManifests(ctx context.Context, tree Tree) (bool, error) {
 	found, err := new(Loader).walk(ctx, tree)
 	if err != nil {

@@ -11,29 +11,29 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// ErrSlow means that a kustomization was not built because that would take longer than the context lasts. The library
-// cannot be stopped once it has begun.
+// ErrSlow means that a kustomization was not built because the build would outlast the context's deadline. The
+// kustomize library cannot be interrupted.
 var ErrSlow = errors.New("building a kustomization takes too long")
 
 const (
-	// objectCost is how long the library needs to compare an object with another one, which it does in each layer.
+	// objectCost is the time that kustomize needs to compare two objects. It compares all pairs in each layer.
 	objectCost = time.Microsecond
-	// schemaCost is for builds with a schema of their own, since all others wait for them.
+	// schemaCost replaces objectCost for builds with their own schema. It is higher because they block all others.
 	schemaCost = 10 * objectCost
 	// maxDoublings is enough to exceed maxTreeBytes with any object.
 	maxDoublings = 26
-	// One object in pluginShare counts as changed by a plugin. Most plugins change few.
+	// The estimate assumes that a plugin changes one in pluginShare objects. Most plugins change only a few.
 	pluginShare = 8
 )
 
 // tooSlow reports whether there are so many patches and objects that comparing them alone takes too long.
-func (o *origins) tooSlow() bool { return time.Duration(o.looks)*objectCost > kustomize.MaxTime }
+func (o *origins) tooSlow() bool { return time.Duration(o.comparisons)*objectCost > kustomize.MaxTime }
 
-// cost returns about how long the build takes. That grows with the square of its objects.
+// cost estimates the duration of the build, which is quadratic in the number of objects.
 func (o *origins) cost() time.Duration {
 	passes := 0
 	for _, from := range o.list {
-		passes += len(from.changed)
+		passes += len(from.changedBy)
 	}
 	if o.build.ownSchema {
 		return time.Duration(len(o.list)*passes) * schemaCost
@@ -41,8 +41,8 @@ func (o *origins) cost() time.Duration {
 	return time.Duration(len(o.list)*passes) * objectCost
 }
 
-// copiesIn returns how often a JSON patch copies a part of its object. Each copy may double the object. All keys of an
-// operation are searched: if one occurs twice, Kustomize may read the other.
+// copiesIn counts the copy operations in a JSON patch. Each may double the object. It checks every value of an
+// operation, not just "op": if a key occurs twice, kustomize may read either one.
 func copiesIn(patch *value) (n int) {
 	if patch == nil || patch.form != formList {
 		return 0
@@ -58,10 +58,10 @@ func copiesIn(patch *value) (n int) {
 	return n
 }
 
-// patch adds up what JSON patches copy inside of objects, and what plugins write into them.
+// patch adds up the bytes that JSON patches copy within objects, and the bytes that plugins write into objects.
 func (c *copies) patch() {
-	b := c.made.build
-	data := 0 // a generated object may hold all of it
+	b := c.origins.build
+	data := 0 // the size of all data files; one generated object may hold them all
 	for _, use := range b.files {
 		if use.As == kustomize.Data {
 			data += len(b.texts[use.file.Path])
@@ -71,12 +71,12 @@ func (c *copies) patch() {
 	for l := range b.layers() {
 		plugins[l] = b.pluginWork(l)
 	}
-	for _, o := range c.made.list {
+	for _, o := range c.origins.list {
 		doublings, written := 0, 0
-		for _, l := range o.changed {
+		for _, l := range o.changedBy {
 			doublings += plugins[l].copies
 			written += plugins[l].written
-			for _, p := range c.made.patches(l) {
+			for _, p := range c.origins.patches(l) {
 				if p.copies > 0 && p.selected(o.kind, o.names...) {
 					doublings += p.copies
 				}
@@ -84,7 +84,7 @@ func (c *copies) patch() {
 		}
 		c.times[o] = 1 << min(doublings, maxDoublings)
 		size := o.size + written/pluginShare
-		if o.made {
+		if o.generated {
 			size += data
 		}
 		c.grown[o] = size*c.times[o] - o.size
@@ -94,14 +94,14 @@ func (c *copies) patch() {
 	}
 }
 
-// pluginWork is what the plugins of a layer may do to each of its objects.
+// pluginWork estimates how much the plugins of a layer may grow each of its objects.
 type pluginWork struct {
-	copies  int // by JSON patches
+	copies  int // copy operations in JSON patches
 	written int // bytes
 }
 
-// pluginWork adds up the configurations of a layer's plugins. It also counts the files under "configurations", which
-// name more fields for the layer's own labels, annotations and names.
+// pluginWork adds up the work of a layer's plugins. It also counts the files under "configurations", which extend the
+// layer's labels, annotations and names to more fields.
 func (b *build) pluginWork(l *layer) (all pluginWork) {
 	for _, text := range slices.Concat(l.Transformers, l.Validators) {
 		all.add(parseText(text)) // the path of a file adds nothing
@@ -122,7 +122,7 @@ func (b *build) pluginWork(l *layer) (all pluginWork) {
 	return all
 }
 
-// add counts the configurations of plugins, and patches that they name.
+// add counts plugin configurations and the patches that they refer to.
 func (w *pluginWork) add(documents []*value) {
 	for _, v := range documents {
 		w.copies += copiesIn(v)

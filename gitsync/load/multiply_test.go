@@ -70,7 +70,7 @@ func TestKustomizationsThatMultiplyAreRefused(t *testing.T) {
 	}
 }
 
-// The library of kustomize cannot be stopped, so a pull request could keep a leader busy for an hour.
+// The kustomize library cannot be interrupted, so a pull request could keep the leader busy for an hour.
 func TestABuildThatCannotEndInTimeDoesNotBegin(t *testing.T) {
 	many := ""
 	for i := range 2000 {
@@ -87,7 +87,7 @@ func TestABuildThatCannotEndInTimeDoesNotBegin(t *testing.T) {
 	})
 }
 
-// basesOfBases returns kustomizations that use the one below twice, n times.
+// basesOfBases returns n levels of kustomizations, each of which uses the level below twice.
 func basesOfBases(n int) map[string]string {
 	files := map[string]string{"l0/kustomization.yaml": "resources: [a.yaml]\n", "l0/a.yaml": configMap("a")}
 	for i := range n {

@@ -29,7 +29,7 @@ var nearManifest = regexp.MustCompile(`(?i)\.(ya?ml|json)[^a-z0-9].*$|\.(ya?ml\d
 const leftOut = "is left out, since its name does not end in .yaml, .yml or .json: " +
 	"rename it if it is a manifest, else list it in .mainstayignore"
 
-// note remembers a file that is left out if its name looks like that of a manifest.
+// note records a skipped file if its name resembles that of a manifest.
 func (f *found) note(name string) {
 	if nearManifest.MatchString(path.Base(name)) {
 		f.near = append(f.near, name)

@@ -12,33 +12,33 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// origin is what an object that kustomize built was made of. There is one for each time that kustomize reads the
-// manifest: two overlays may use the same base.
+// origin is the manifest or generator entry from which kustomize built an object. A manifest has one origin for each
+// time kustomize reads it, since two overlays may use the same base.
 type origin struct {
-	index   int    // in origins.list
-	v       *value // the object in its file, or the entry of a generator
-	file    int    // the index of that file in build.shown
-	kind    string
-	name    string   // as the manifest has it
-	built   string   // the name after all prefixes and suffixes
-	names   []string // all that it has on the way: an overlay may use any
-	changed []*layer // what may have changed it, the first one first
-	made    bool     // by a generator, which may add a hash to its name
-	size    int      // with what patches and names may add
+	index     int    // the index in origins.list
+	v         *value // the object in its file, or the entry of a generator
+	file      int    // the index of that file in build.shown
+	kind      string
+	name      string   // the name in the manifest
+	built     string   // the name after all prefixes and suffixes
+	names     []string // every name it has during the build; an overlay may refer to any of them
+	changedBy []*layer // the layers that may change it, in the order in which they apply
+	generated bool     // it comes from a generator, which may append a hash to its name
+	size      int      // in bytes, including what patches and layers may add
 }
 
-// origins are the origins of all objects that a build makes.
+// origins holds the origins of all objects in a build.
 type origins struct {
-	build   *build
-	list    []*origin
-	named   map[[2]string][]*origin // by kind and name, as the manifest has it and after all prefixes
-	kinds   map[string][]*origin
-	taken   map[*origin]bool // an object was found to be made of it
-	patched map[*layer][]patch
-	visits  int // how many objects and kustomizations were seen
-	looks   int // how often a patch was compared with an object
-	bytes   int // of these objects, with what patches may add
-	tooBig  bool
+	build       *build
+	list        []*origin
+	named       map[[2]string][]*origin // by kind and name, under both the original and the built name
+	kinds       map[string][]*origin
+	taken       map[*origin]bool // already matched to a built object
+	patched     map[*layer][]patch
+	visits      int // how many objects and kustomizations were seen
+	comparisons int // how often a patch was compared with an object
+	bytes       int // the total size of the objects, including what patches may add
+	tooBig      bool
 }
 
 func originsOf(b *build) *origins {
@@ -53,13 +53,13 @@ func originsOf(b *build) *origins {
 	return o
 }
 
-// walk adds the origins in a layer. outer are the layers that change its objects after it.
+// walk adds the origins in a layer. outer lists the layers that change its objects afterwards.
 func (o *origins) walk(l *layer, outer []*layer) {
 	own := append(o.changing(l), outer...)
 	o.add(l, own)
 }
 
-// changing returns what changes the objects of a layer: its components, and then itself.
+// changing returns the layers that change the objects of l: first its components, then l itself.
 func (o *origins) changing(l *layer) (all []*layer) {
 	if o.visits++; o.visits > maxObjects {
 		o.tooBig = true
@@ -73,7 +73,7 @@ func (o *origins) changing(l *layer) (all []*layer) {
 	return append(all, l)
 }
 
-func (o *origins) add(l *layer, changed []*layer) {
+func (o *origins) add(l *layer, changedBy []*layer) {
 	for _, use := range l.uses {
 		if o.tooBig {
 			return
@@ -81,26 +81,26 @@ func (o *origins) add(l *layer, changed []*layer) {
 		switch {
 		case use.As == kustomize.Plugin:
 		case use.As == kustomize.Component:
-			o.add(use.layer, changed)
+			o.add(use.layer, changedBy)
 		case use.layer != nil:
-			o.walk(use.layer, changed)
+			o.walk(use.layer, changedBy)
 		case use.As == kustomize.Resource:
-			o.manifests(use.file.Path, changed)
+			o.manifests(use.file.Path, changedBy)
 		}
 	}
-	o.generated(l, changed)
+	o.generated(l, changedBy)
 }
 
-func (o *origins) manifests(file string, changed []*layer) {
+func (o *origins) manifests(file string, changedBy []*layer) {
 	for _, v := range o.build.values(file) {
 		for _, object := range append([]*value{v}, itemsOf(v)...) {
-			o.put(&origin{v: object, file: o.build.index(file), changed: changed}, object)
+			o.put(&origin{v: object, file: o.build.index(file), changedBy: changedBy}, object)
 		}
 	}
 }
 
-// generated adds what the generators of a layer make.
-func (o *origins) generated(l *layer, changed []*layer) {
+// generated adds an origin for each generator entry of a layer.
+func (o *origins) generated(l *layer, changedBy []*layer) {
 	for _, generator := range [][2]string{{"configMapGenerator", "ConfigMap"}, {"secretGenerator", "Secret"}} {
 		entries := l.value.get(generator[0])
 		if entries == nil {
@@ -108,26 +108,26 @@ func (o *origins) generated(l *layer, changed []*layer) {
 		}
 		for _, entry := range entries.items {
 			o.put(&origin{
-				v:       entry,
-				file:    o.build.index(l.file),
-				kind:    generator[1],
-				name:    textOf(entry.get("name")),
-				changed: changed,
-				made:    true,
+				v:         entry,
+				file:      o.build.index(l.file),
+				kind:      generator[1],
+				name:      textOf(entry.get("name")),
+				changedBy: changedBy,
+				generated: true,
 			}, entry)
 		}
 	}
 }
 
 func (o *origins) put(from *origin, v *value) {
-	if !from.made {
+	if !from.generated {
 		from.kind, from.name = textOf(v.get("kind")), textOf(v.get("metadata").get("name"))
 	}
 	from.built = from.name
 	from.names = []string{from.name}
-	for _, l := range from.changed {
+	for _, l := range from.changedBy {
 		from.built = l.NamePrefix + from.built + l.NameSuffix
-		if l.NamePrefix+l.NameSuffix != "" && len(from.built) <= maxNameBytes { // longer ones would add up
+		if l.NamePrefix+l.NameSuffix != "" && len(from.built) <= maxNameBytes { // bounds the memory for names
 			from.names = append(from.names, from.built)
 		}
 	}
@@ -144,9 +144,9 @@ func (o *origins) put(from *origin, v *value) {
 	for _, p := range o.patchesOf(from) {
 		from.size += p.size
 	}
-	for _, l := range from.changed {
+	for _, l := range from.changedBy {
 		from.size += l.added()
-		o.looks += len(o.patches(l))
+		o.comparisons += len(o.patches(l))
 	}
 	o.bytes += from.size
 	o.tooBig = o.tooBig || o.visits > maxObjects || o.bytes > maxTreeBytes || o.tooSlow() || o.build.late(0)
@@ -155,7 +155,7 @@ func (o *origins) put(from *origin, v *value) {
 // nameHash matches what kustomize appends to the names of generated objects.
 var nameHash = regexp.MustCompile(`-[a-z0-9]{10}$`)
 
-// of returns what a built object was made of, nil if nothing resembles it.
+// of returns the most likely origin of a built object, or nil if none matches.
 func (o *origins) of(v *value) *origin {
 	kind, name := textOf(v.get("kind")), textOf(v.get("metadata").get("name"))
 	alike := o.named[[2]string{kind, name}]
@@ -187,7 +187,7 @@ func (o *origins) of(v *value) *origin {
 	return best
 }
 
-// files returns the files that an object is made of, as problems name them.
+// files returns the files that contribute to an object, with their paths as shown in problems.
 func (o *origins) files(from *origin) []string {
 	if from == nil {
 		return o.build.shown
@@ -196,10 +196,10 @@ func (o *origins) files(from *origin) []string {
 	for _, p := range o.patchesOf(from) {
 		all = append(all, p.file)
 	}
-	for _, l := range from.changed {
+	for _, l := range from.changedBy {
 		all = append(all, o.build.index(l.file))
 		for _, use := range l.uses {
-			if from.made && use.As == kustomize.Data {
+			if from.generated && use.As == kustomize.Data {
 				all = append(all, o.build.index(use.file.Path))
 			}
 		}
@@ -218,13 +218,13 @@ type patch struct {
 	file     int
 	size     int      // of its text
 	copies   int      // how often it copies a part of the object
-	offset   position // of the text in its file, if it stands inside of a kustomization
+	offset   position // where the text begins in the file, for an inline patch
 	selected func(kind string, names ...string) bool
 }
 
 // patchesOf returns the patches that may have changed an object, the last one first.
 func (o *origins) patchesOf(from *origin) (all []patch) {
-	for _, l := range slices.Backward(from.changed) {
+	for _, l := range slices.Backward(from.changedBy) {
 		for _, p := range slices.Backward(o.patches(l)) {
 			if p.selected(from.kind, from.names...) {
 				all = append(all, p)
@@ -296,7 +296,7 @@ func (o *origins) patch(l *layer, field string, i int, inner, text string, targe
 	return all
 }
 
-// offsetOf returns where the text of a patch begins that stands inside of a kustomization.
+// offsetOf returns the offset of an inline patch's text within its kustomization file.
 func offsetOf(l *layer, text *value) position {
 	if !blockMark.Match(lineOf(l.text, text.line)) {
 		return position{line: text.line - 1}

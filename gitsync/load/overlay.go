@@ -18,8 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// overlays builds the kustomizations of a tree, and returns a manifest for each. It removes the files from found that
-// they use, and those in their directories.
+// overlays builds the kustomizations of a tree and returns a manifest for each. It removes from found the files that
+// the kustomizations use, and all other files in their directories.
 func (l *Loader) overlays(ctx context.Context, tree Tree, found *found) ([]*manifest, error) {
 	if !found.kustomized() {
 		return nil, nil
@@ -67,9 +67,9 @@ func (l *Loader) overlays(ctx context.Context, tree Tree, found *found) ([]*mani
 	return manifests, group.Wait()
 }
 
-// kustomized reports whether the tree has kustomizations to build. It has none if all of them are called Kustomization,
-// without an extension: the first versions ignored such a file and read the manifests beside it, and repositories may
-// rely on that. Notes then say that the file is left out.
+// kustomized reports whether the tree has kustomizations to build. It returns false if all of them are named
+// Kustomization, without an extension. Early versions of Mainstay ignored such files and read the manifests beside
+// them, and repositories may rely on that. Each such file then gets a note that it was skipped.
 func (f *found) kustomized() bool {
 	if slices.ContainsFunc(f.kustomizations, func(e Entry) bool { return IsManifest(e.Path) }) {
 		return true
@@ -80,10 +80,10 @@ func (f *found) kustomized() bool {
 	return false
 }
 
-// roots returns the kustomizations to build: the one in the tree's own directory, or else each that no other one uses.
-// It removes the files in the directories of kustomizations from found.
+// roots returns the kustomizations to build: the one at the root of the tree if there is one, otherwise every
+// kustomization that no other uses. It removes the files in kustomization directories from found.
 func (r *repository) roots(ctx context.Context, found *found) ([]*layer, error) {
-	layers := make(map[string]*layer) // by directory, from the tree's root; "." is that itself
+	layers := make(map[string]*layer) // by directory, relative to the tree's root, which is "."
 	var order []string
 	for _, file := range found.kustomizations {
 		dir := path.Dir(file.Path)
@@ -107,7 +107,7 @@ func (r *repository) roots(ctx context.Context, found *found) ([]*layer, error) 
 			order = append(order, dir)
 		}
 	}
-	found.leaveTo(layers)
+	found.removeKustomized(layers)
 	if l := layers["."]; l != nil {
 		return []*layer{l}, nil
 	}
@@ -126,10 +126,10 @@ func (r *repository) roots(ctx context.Context, found *found) ([]*layer, error) 
 	return roots, nil
 }
 
-// leaveTo removes the files in the directories of kustomizations: those decide which files count. Only the cluster's
-// own settings are always read.
-func (f *found) leaveTo(layers map[string]*layer) {
-	left := func(name string) bool {
+// removeKustomized removes the files in and below kustomization directories, because there the kustomization decides
+// which files count. The exception is clusterFile, which is always read.
+func (f *found) removeKustomized(layers map[string]*layer) {
+	kustomized := func(name string) bool {
 		for dir := path.Dir(name); ; dir = path.Dir(dir) {
 			if layers[dir] != nil {
 				return name != clusterFile
@@ -139,8 +139,8 @@ func (f *found) leaveTo(layers map[string]*layer) {
 			}
 		}
 	}
-	f.files = slices.DeleteFunc(f.files, func(e Entry) bool { return left(e.Path) })
-	f.near = slices.DeleteFunc(f.near, left)
+	f.files = slices.DeleteFunc(f.files, func(e Entry) bool { return kustomized(e.Path) })
+	f.near = slices.DeleteFunc(f.near, kustomized)
 }
 
 // use moves the files that kustomizations use from files to sources.
@@ -194,7 +194,7 @@ func (b *build) layers() iter.Seq[*layer] {
 	}
 }
 
-// identify sets the id of a build, which is the same as long as nothing changes that it uses.
+// identify sets the id of a build: a digest of the paths and contents of all its files.
 func (r *repository) identify(ctx context.Context, b *build) error {
 	sum := sha256.New()
 	for i, use := range b.files {
@@ -208,7 +208,7 @@ func (r *repository) identify(ctx context.Context, b *build) error {
 		}
 		fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", b.shown[i], use.file.Path, id)
 	}
-	if len(b.problems) == 0 { // what is missing is no part of the sum
+	if len(b.problems) == 0 { // the digest does not cover missing files
 		b.id = "kustomization " + hex.EncodeToString(sum.Sum(nil))
 	}
 	return nil

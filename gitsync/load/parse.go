@@ -15,7 +15,7 @@ import (
 )
 
 // parseAll returns the manifest of each file, in the same order. One goroutine reads the files, because most object
-// stores allow no more, and one per processor decodes them.
+// stores are not safe for concurrent use. One goroutine per processor decodes them.
 func (l *Loader) parseAll(ctx context.Context, tree Tree, files []Entry) ([]*manifest, error) {
 	manifests := make([]*manifest, len(files))
 	group, ctx := errgroup.WithContext(ctx)
@@ -32,8 +32,7 @@ func (l *Loader) parseAll(ctx context.Context, tree Tree, files []Entry) ([]*man
 	return manifests, errors.Join(err, group.Wait())
 }
 
-// readAll sets the manifests that the cache knows, and calls parse for the others with their index, cache id and
-// content.
+// readAll fills in the cached manifests. For every other file it calls parse with the index, cache id and content.
 func (l *Loader) readAll(
 	ctx context.Context, tree Tree, files []Entry, manifests []*manifest, parse func(i int, id string, data []byte),
 ) error {
@@ -74,7 +73,7 @@ func (l *Loader) readAll(
 	return nil
 }
 
-// known returns a manifest from the cache and counts it, nil if it is not there.
+// known returns a cached manifest and counts the hit. It returns nil on a miss.
 func (l *Loader) known(id string) *manifest {
 	m := l.cache.get(id)
 	if m != nil {
@@ -83,7 +82,8 @@ func (l *Loader) known(id string) *manifest {
 	return m
 }
 
-// tooMuch returns the manifest that stands for all files after the first ones, which reached the limit.
+// tooMuch returns a placeholder manifest for the files left unread once the tree exceeds maxTreeBytes. files is the
+// number of files that were read.
 func tooMuch(files int) *manifest {
 	const text = "the first %d manifests of the tree are more than %d bytes together: nothing from here on was read"
 	return unreadable(text, files, maxTreeBytes)

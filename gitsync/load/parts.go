@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// largeFile is the size in bytes from which the documents of a file are remembered one by one. If one of them changed,
-// decoding all others again would take longer than everything else about the commit.
+// largeFile is the file size in bytes from which documents are cached individually. Otherwise, when one document
+// changes, decoding all the others again would dominate the cost of the commit.
 const largeFile = 32 << 10
 
 // part is a document of a large file, which is parsed like a file of its own.
@@ -17,7 +17,7 @@ type part struct {
 	above int // lines of the file before it
 }
 
-// parse parses a file. Of a large one, it only parses the documents that are not known yet.
+// parse parses a file. In a large file, it parses only the documents that are not cached.
 func (l *Loader) parse(name string, data []byte) *manifest {
 	if m := l.parseParts(name, data); m != nil {
 		return m

@@ -35,7 +35,7 @@ var lookalikes = []lookalike{
 // in their place.
 const fullWidth = '！' - '!'
 
-// lookalikeOf returns the lookalike that r is, false if it is none.
+// lookalikeOf returns the lookalike entry for r, or false if r is an ordinary character.
 func lookalikeOf(r rune) (lookalike, bool) {
 	if r < utf8.RuneSelf {
 		return lookalike{}, false
@@ -110,7 +110,8 @@ func explain(text []byte, problems []object.Problem) {
 	}
 }
 
-// cleanKey reports the first lookalike in a key, and returns the key without lookalikes: no key of a manifest has any.
+// cleanKey reports the first lookalike in a key and returns the key with all lookalikes removed. No valid key contains
+// one.
 func (p *problems) cleanKey(name string, at position) string {
 	first := strings.IndexFunc(name, func(r rune) bool { _, odd := lookalikeOf(r); return odd })
 	if first < 0 {
@@ -134,9 +135,8 @@ func fenced(line []byte) bool {
 	return bytes.HasPrefix(line, []byte("```")) || bytes.HasPrefix(line, []byte("~~~"))
 }
 
-// pasted looks for the traces of copied text that may be why YAML cannot read a line: a Markdown fence, a lookalike or
-// an entity on the line or next to it, or a lookalike in the indentation of a line above. It returns "" if there is
-// none.
+// pasted looks for copy-and-paste damage that may explain a YAML error on a line: a Markdown fence, a lookalike or an
+// entity on or next to the line, or a lookalike in the indentation of an earlier line. It returns "" if it finds none.
 func pasted(text []byte, line int) (position, string) {
 	if fence, ok := findLine(text, fenced); ok {
 		return startOfLine(text, fence), "is a Markdown fence: keep only what is between the fences"

@@ -48,7 +48,7 @@ func (p *problems) loseAll(pos position, format string, args ...any) {
 	p.at(pos, format, args...)
 }
 
-// name sets the object of each problem that was found before the file was split into objects.
+// name fills in the Object of the problems found so far, which were reported before the file was split into objects.
 func (p *problems) name(documents []*value) {
 	if len(p.list) == 0 {
 		return
@@ -69,7 +69,7 @@ func (p *problems) name(documents []*value) {
 	}
 }
 
-// done returns all problems, the last of which says how many were omitted.
+// done returns the problems. If some were omitted, a final entry says how many.
 func (p *problems) done() []object.Problem {
 	if p.omitted > 0 {
 		message := fmt.Sprintf("%d more problems; only the first %d of a file are shown", p.omitted, maxFileProblems)

@@ -6,8 +6,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// rivals reports two kustomizations that build the same object, and returns false for other objects. Repositories often
-// have an overlay for each of several clusters. So it reports two of them only once, and not every object.
+// rivals handles a duplicate object that two different kustomizations build, and returns false for any other duplicate.
+// Repositories often have one overlay per cluster, so it reports each pair of kustomizations once instead of reporting
+// every object.
 func (c *cross) rivals(first, second located) bool {
 	a, b := first.declaration.file.build, second.declaration.file.build
 	if a == nil || b == nil || a == b {

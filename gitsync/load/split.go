@@ -48,11 +48,11 @@ var (
 // document.
 func split(text []byte) []document {
 	var documents []document
-	begin := 0 // of the present document
+	begin := 0 // the offset of the current document
 	above := 0
 	lines := 0
-	next, nextAbove := 0, 0 // where the next document begins if this line is its mark: at its directives
-	empty := true           // the present document has no content yet
+	next, nextAbove := 0, 0 // the next document's start if this line is "---", including its directives
+	empty := true           // the current document has no content yet
 	directives := false     // the lines before this one are directives
 	for offset := 0; offset < len(text); lines++ {
 		end := len(text)

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// storageRef names an object that volumes need: a claim of a Pod, or the class or the volume of a claim.
+// storageRef is a reference from a Pod to a claim, or from a claim to its class or volume.
 type storageRef struct {
 	kind  string
 	name  string
@@ -22,7 +22,7 @@ type storageRef struct {
 	at    position
 }
 
-// storage adds what an object needs for its volumes.
+// storage records the claims, classes and volumes that an object refers to.
 func (f *facts) storage(obj object.Object, v *value) {
 	switch o := obj.(type) {
 	case *corev1.PersistentVolumeClaim:
@@ -51,7 +51,7 @@ func (f *facts) storage(obj object.Object, v *value) {
 	}
 }
 
-// madeBySet reports whether a StatefulSet's own claim takes the place of a volume of its template.
+// madeBySet reports whether one of a StatefulSet's claim templates replaces this volume of its Pod template.
 func madeBySet(obj object.Object, volume *corev1.Volume) bool {
 	set, ok := obj.(*appsv1.StatefulSet)
 	return ok && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, func(c corev1.PersistentVolumeClaim) bool {
@@ -59,12 +59,12 @@ func madeBySet(obj object.Object, volume *corev1.Volume) bool {
 	})
 }
 
-// claim adds the class and the volume that a claim names. at is the field of its spec.
+// claim records the class and the volume that a claim refers to. at is the field path of its spec.
 func (f *facts) claim(at string, claim *corev1.PersistentVolumeClaim, v *value) {
 	if class, named := object.ClaimClass(claim); named && class != "" {
 		f.needs("StorageClass", class, at+".storageClassName", v)
 	}
-	// The names of volumes that Mainstay has made are in no repository.
+	// Volumes that Mainstay provisions are named pvc-… and are not declared in the repository.
 	if name := claim.Spec.VolumeName; name != "" && !strings.HasPrefix(name, "pvc-") {
 		f.needs("PersistentVolume", name, at+".volumeName", v)
 	}
@@ -83,8 +83,8 @@ func (f *facts) needs(kind, name, field string, v *value) {
 	})
 }
 
-// storage finds claims, classes and volumes that d needs and nobody declares. If d is a class itself, it must be one
-// whose volumes this cluster can make.
+// storage reports undeclared claims, classes and volumes that d refers to. If d is a StorageClass, it also checks that
+// this cluster can provision its volumes.
 func (c *cross) storage(d located, missed *unread) {
 	for _, ref := range d.facts.volumes {
 		namespace := ""
@@ -118,7 +118,7 @@ func mapClass(name string) string {
 	return fmt.Sprintf(text, clusterFile, object.Shorten(name), object.DefaultStorageClass)
 }
 
-// hasClass reports whether the cluster can make volumes of a class, or has another class that takes its place.
+// hasClass reports whether the cluster can provision volumes of a class, or maps the class to another one.
 func (c *cross) hasClass(name string) bool {
 	if c.cluster != nil {
 		if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[name]; to != "" {
@@ -128,7 +128,7 @@ func (c *cross) hasClass(name string) bool {
 	return c.isOurs(name)
 }
 
-// isOurs reports whether the cluster can make volumes of a class as it is declared.
+// isOurs reports whether the cluster can provision volumes of a class without mapping it to another one.
 func (c *cross) isOurs(name string) bool {
 	d, declared := c.byIdentity[identity{kind: "StorageClass", name: name}]
 	if !declared {
@@ -137,7 +137,7 @@ func (c *cross) isOurs(name string) bool {
 	return object.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner) != ""
 }
 
-// classTargets finds classes in spec.storageClasses of the Cluster that cannot take the place of others.
+// classTargets reports entries in the Cluster's spec.storageClasses that map to a class the cluster cannot provision.
 func (c *cross) classTargets(missed *unread) {
 	if c.cluster == nil {
 		return
@@ -157,8 +157,8 @@ func (c *cross) classTargets(missed *unread) {
 
 var withOrdinal = regexp.MustCompile(`^(.+)-\d+$`)
 
-// madeClaim reports whether a StatefulSet makes a claim of this name, which is <template>-<StatefulSet>-<ordinal>. Both
-// names may contain hyphens, so each hyphen could be the one between them.
+// madeClaim reports whether a StatefulSet creates a claim with this name: <template>-<StatefulSet>-<ordinal>. Both
+// names may contain hyphens, so it tries each hyphen as the separator.
 func (c *cross) madeClaim(id identity, missed *unread) bool {
 	match := withOrdinal.FindStringSubmatch(id.name)
 	if match == nil {
@@ -182,7 +182,7 @@ func (c *cross) madeClaim(id identity, missed *unread) bool {
 	return false
 }
 
-// storageNotes says which parameters of classes mean nothing here: those of provisioners that this cluster replaces.
+// storageNotes returns notes on classes whose parameters are ignored because this cluster replaces their provisioner.
 func (c *cross) storageNotes(all []located) (notes []object.Problem) {
 	for _, d := range all {
 		class, ok := d.Object.(*storagev1.StorageClass)

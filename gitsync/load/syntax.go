@@ -81,7 +81,7 @@ func usualMistake(text []byte, at position, err error, message string) (position
 	if strings.HasPrefix(message, "did not find expected") {
 		line := brokenLine(text, err)
 		at = startOfLine(text, line)
-		if strays(text, line) {
+		if misindented(text, line) {
 			message = "no line above is indented like this one"
 		}
 	}
@@ -101,8 +101,8 @@ func usualMistake(text []byte, at position, err error, message string) (position
 // readAhead is how many lines the YAML parser reads beyond the one that it cannot parse, not counting comments.
 const readAhead = 8
 
-// brokenLine returns the line that causes err: the first one with which the text above and including it fails with the
-// same error. It only tries the last lines that the parser has read before it gives up.
+// brokenLine returns the line that causes err: the first line at which the text, cut off after that line, fails with
+// the same error. It tries only the last few lines that the parser read before it gave up.
 func brokenLine(text []byte, err error) int {
 	rest := byteReader{bytes.NewReader(text)}
 	_ = readYAML(rest)
@@ -128,9 +128,9 @@ func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(1,
 
 var itemIndent = regexp.MustCompile(`^ *(- +)*`)
 
-// strays reports whether a line is indented less than one above it, but like none of them. The text after a dash counts
-// as an indentation, too.
-func strays(text []byte, line int) bool {
+// misindented reports whether a line is indented less than some earlier line, yet lines up with none of them. The text
+// after a list item's dash also counts as an indentation level.
+func misindented(text []byte, line int) bool {
 	column, left := startOfLine(text, line).col, false
 	for _, above := range bytes.Split(text, []byte("\n"))[:line-1] {
 		item := 1 + len(itemIndent.Find(above))

@@ -28,7 +28,7 @@ func checkText(data []byte, p *problems) (text []byte, ok bool) {
 	return text, true
 }
 
-// notText returns the problem of a file that begins like another format than text, "" for other files.
+// notText returns a message if the file starts with the signature of a known unreadable format, and "" otherwise.
 func notText(data []byte) string {
 	begins := func(prefixes ...string) bool {
 		return slices.ContainsFunc(prefixes, func(p string) bool { return bytes.HasPrefix(data, []byte(p)) })

@@ -10,33 +10,33 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// trace gives each value of a built object the place where a person would edit it. That is the last patch which sets it
-// to what it is, or the field of a kustomization that does, or else the manifest of the object.
+// trace assigns each value of a built object the position where a person would edit it. That is the last patch that
+// sets the final value; failing that, the kustomization field that sets it; failing that, the object's manifest.
 type trace struct {
 	from  *origin
 	build *build
 }
 
-// version is what one file says about a value.
+// version is a value as one file declares it, in the original manifest or in a patch.
 type version struct {
 	v      *value
-	key    position // of the value's key
+	key    position // the position of the value's key
 	file   int
-	offset position // of the text in its file
+	offset position // where the text begins in the file, for an inline patch
 }
 
-// at returns the place of a value of this version, for value.position: see build.place.
+// at converts a position in this version to the packed form that built objects use; see build.place.
 func (v version) at(p position) position {
 	return position{line: v.file<<fileShift | (p.line + v.offset.line), col: p.col + v.offset.col}
 }
 
-// operation is what one operation of a JSON patch sets, and its remaining path.
+// operation is one operation of a JSON patch: the value that it sets, and the rest of its path below the current value.
 type operation struct {
 	path []string
 	version
 }
 
-// trace sets the places of a built object, which was made of from.
+// trace sets the positions in a built object, given its origin.
 func (o *origins) trace(v *value, from *origin) {
 	b := o.build
 	if from == nil {
@@ -56,7 +56,7 @@ func (o *origins) trace(v *value, from *origin) {
 			operations = append(operations, operationsOf(patched)...)
 		}
 	}
-	if from.made {
+	if from.generated {
 		manifest.v = &value{form: formObject, position: from.v.position}
 	}
 	versions = append(versions, manifest)
@@ -100,9 +100,9 @@ func setPlaces(v *value, at position) {
 	}
 }
 
-// mark sets the places of a value and of everything in it, and returns the place of its key. name is that key; an item
-// of a list has the name of the list. versions are what the patches, the last one first, and then the manifest say
-// about the value. around is the place of the value that contains it.
+// mark sets the positions of v and of everything in it, and returns the position of v's key. name is that key; a list
+// item inherits the name of its list. versions holds v as declared in each patch, last patch first, and then in the
+// manifest. around is the position of v's parent.
 func (t *trace) mark(
 	v *value, name string, versions []version, operations []operation, around position,
 ) (keyAt position) {
@@ -122,7 +122,7 @@ func (t *trace) mark(
 	return keyAt
 }
 
-// descend returns what versions and operations say about an item of v.
+// descend narrows versions and operations to those that apply to item i of v.
 func descend(
 	v *value, i int, key string, versions []version, operations []operation,
 ) (inner []version, left []operation) {
@@ -168,7 +168,7 @@ func (t *trace) choose(v *value, name string, versions []version, around positio
 	return first.at(first.v.position), first.at(first.key)
 }
 
-// beside returns the part of v that corresponds to the item of another value with an index, and the place of its key.
+// beside returns the child of v that corresponds to other.items[index], and the position of its key.
 func (v *value) beside(other *value, index int) (*value, position) {
 	if v.form != other.form {
 		return nil, position{}
@@ -184,11 +184,11 @@ func (v *value) beside(other *value, index int) (*value, position) {
 	return item, item.position
 }
 
-// mergeKeys are the fields by which kustomize finds the items of a list that belong together.
+// mergeKeys are the fields by which kustomize matches list items when it merges two lists.
 var mergeKeys = []string{"name", "containerPort", "mountPath", "devicePath", "port", "ip", "key", "topologyKey", "uid"}
 
-// counterpart returns the item of another list that corresponds to this one, nil if there is none. index is that of
-// this item in its own list.
+// counterpart returns the element of others that corresponds to item, or nil if there is none. index is the position of
+// item in its own list.
 func counterpart(item *value, others []*value, index int) *value {
 	if item.form == formObject {
 		for _, key := range mergeKeys {
@@ -215,12 +215,13 @@ func counterpart(item *value, others []*value, index int) *value {
 	return nil
 }
 
-// byField returns the place of the field that sets a value with this name, in the last kustomization that does.
+// byField returns the position of the kustomization field that sets v, whose key is name. If several kustomizations set
+// it, the last one wins.
 func (t *trace) byField(v *value, name string) (position, bool) {
 	if v.form == formObject || v.form == formList {
 		return position{}, false
 	}
-	for _, l := range slices.Backward(t.from.changed) {
+	for _, l := range slices.Backward(t.from.changedBy) {
 		if at, ok := l.setting(t.from, v, name); ok {
 			return position{line: t.build.index(l.file)<<fileShift | at.line, col: at.col}, true
 		}
@@ -228,7 +229,7 @@ func (t *trace) byField(v *value, name string) (position, bool) {
 	return position{}, false
 }
 
-// setting returns the place of the field in this kustomization that sets a value with this name in an object.
+// setting returns the position of the field in this kustomization that sets v, whose key is name, in an object.
 func (l *layer) setting(from *origin, v *value, name string) (position, bool) {
 	switch name {
 	case "namespace":
@@ -272,7 +273,7 @@ func repositoryOf(image string) string {
 	return image
 }
 
-// changes returns the field that says what becomes of an image.
+// changes returns the field of an images entry that problems point at: newTag, digest or newName.
 func changes(image kustomize.Image) string {
 	switch {
 	case image.NewTag != "":

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Tree is the part of a repository below --path: that of a commit (see Git), of a directory (see Dir) or of an upload
+// Tree is the part of a repository below --path. It comes from a commit (see Git), a directory (see Dir) or an upload
 // (see Files). It must not change while it is being loaded.
 type Tree interface {
 	// Prefix returns the tree's own path in its repository, slash-separated, "" for the root. Problems name files with

@@ -54,8 +54,8 @@ func (u *unread) merge(other unread) {
 	}
 }
 
-// text adds the objects that a broken document may declare. Since their kinds and names must be in its text, these are
-// all its words, for each kind that it mentions.
+// text adds the objects that a broken document may declare. Their kinds and names must appear in its text, so it adds
+// every word as a possible name for every kind that the document mentions.
 func (u *unread) text(document []byte) {
 	for _, kind := range referable {
 		if !hasWord(document, kind) && !hasWord(document, kind+"List") {

@@ -52,7 +52,7 @@ func (v *value) get(name string) *value {
 	return item
 }
 
-// find returns a key and its value. The value is nil if there is none, or if v is nil or no object.
+// find returns a key and its value. The value is nil if the key is missing, or if v is nil or not an object.
 func (v *value) find(name string) (key, *value) {
 	if v == nil || v.form != formObject {
 		return key{}, nil

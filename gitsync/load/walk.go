@@ -22,8 +22,8 @@ type found struct {
 	lost     bool     // a part of the tree was not looked at
 	near     []string // files that are left out although their names look like a manifest's
 
-	kustomizations []Entry // files named like one, sorted by path; files also has those with a manifest's extension
-	sources        []Entry // what kustomizations use, in the whole repository
+	kustomizations []Entry // named like a kustomization, sorted by path; also in files if IsManifest
+	sources        []Entry // the files that kustomizations use, anywhere in the repository
 }
 
 func (f *found) problem(name, format string, args ...any) {
@@ -52,7 +52,7 @@ type walker struct {
 	found *found
 }
 
-// dir walks a directory. rules are those of the directories above, depth is how many there are.
+// dir walks a directory. rules holds the ignore rules of its ancestors, and depth is the number of ancestors.
 func (w *walker) dir(ctx context.Context, dir Entry, rules ignore, depth int) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)

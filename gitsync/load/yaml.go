@@ -87,7 +87,7 @@ func (b *builder) build(n *yaml.Node, depth int) *value {
 func (b *builder) fill(v *value, n *yaml.Node, depth int) {
 	if !b.tagged(n) {
 		if n.Kind == yaml.ScalarNode {
-			v.form = formText // else its field would be reported as missing, too
+			v.form = formText // otherwise its field would also be reported as missing
 		}
 		return
 	}
@@ -198,8 +198,8 @@ func (b *builder) mapping(v *value, n *yaml.Node, depth int) {
 	}
 }
 
-// merge adds the keys of a merge key's value that v does not have itself. The value is an alias of an object, or a list
-// of them, of which the first one with a key wins. seen holds the keys of v.
+// merge applies a merge key (<<) to v, adding only keys that v lacks. n is an alias of an object or a list of such
+// aliases; in a list, the first object with a given key wins. seen holds the keys of v.
 func (b *builder) merge(v *value, n *yaml.Node, seen map[string]position, depth int) {
 	from := b.build(n, depth)
 	if b.broken {
@@ -273,14 +273,14 @@ func (b *builder) tagged(n *yaml.Node) bool {
 		const text = "the tag %s names a type that manifests do not have: put the value in quotes, without a tag"
 		b.problems.at(b.at(n), text, n.Tag)
 	} else {
-		b.problems.at(b.at(n), notTag) // without the tag, which may be text that begins with !
+		b.problems.at(b.at(n), notTag) // omit the tag: it may be a secret that begins with !
 	}
 	return false
 }
 
 const notTag = "begins with !, which YAML takes for a tag: put the value in quotes, without a tag"
 
-// noAnchor does not name the alias, since it may be text that begins with *.
+// noAnchor does not name the alias, which may be a secret that begins with *.
 const noAnchor = "begins with *, which YAML takes for an alias, " +
 	"and nothing before it in this document has that anchor: put text in quotes"
 
@@ -294,7 +294,8 @@ var standardTags = []string{
 const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle |
 	yaml.LiteralStyle | yaml.FoldedStyle | yaml.TaggedStyle
 
-// scalar sets the form and text of v. Like kubectl, it follows YAML 1.1 in which plain words are true and false.
+// scalar sets the form and text of v. Like kubectl, it follows YAML 1.1, where unquoted words such as yes and no are
+// booleans.
 func (b *builder) scalar(v *value, n *yaml.Node) {
 	v.form, v.text = formText, n.Value
 	if n.Style&quotedStyles != 0 {

@@ -14,26 +14,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Command is the argument with which a program runs itself to call Serve.
+// Command is the argument with which a program re-executes itself in order to call Serve.
 const Command = "build-kustomization"
 
-// MaxTime is how much processor time one build may take, so that a busy machine does not matter. 5 000 objects take
+// MaxTime limits one build. It counts CPU time, so load on the machine does not matter. Building 5 000 objects takes
 // half a minute.
 const MaxTime = 2 * time.Minute
 
 const (
-	// maxMemory is what a build may take: a hundred times as much as the largest one has text.
+	// maxMemory limits the memory of a build. It is a hundred times the size of the largest allowed input.
 	maxMemory = 3 << 30
-	// maxAnswer leaves room for all objects that a build may make, in JSON in JSON.
+	// maxAnswer leaves room for the largest allowed output: JSON objects that are encoded again in the JSON answer.
 	maxAnswer = 256 << 20
-	// niceness lets everything else on the machine go first.
+	// niceness gives other processes on the machine priority over the build.
 	niceness = 10
 )
 
 var (
-	// ErrTooMuch means that a build was stopped: it took too much time or memory.
+	// ErrTooMuch means that a build was killed because it took too much time or memory.
 	ErrTooMuch = errors.New("kustomize takes too much time or memory")
-	// ErrNotBegun means that a build could not begin, which is not the kustomization's fault.
+	// ErrNotBegun means that the child process could not be started. The kustomization is not at fault.
 	ErrNotBegun = errors.New("start a process for kustomize")
 )
 
@@ -42,13 +42,14 @@ type answer struct {
 	Error   string
 }
 
-// BuildApart is like Build, in a process of its own that is stopped when ctx ends, or when it takes too much time or
-// memory. The library itself cannot be stopped. program is started with Command, and must call Serve then.
+// BuildApart is like Build but runs in a child process, because the kustomize library cannot be interrupted. The
+// process is killed when ctx ends, or when it takes too much time or memory. program is started with the argument
+// Command and must then call Serve.
 func BuildApart(ctx context.Context, program string, task Task) ([][]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, Command)
-	cmd.Env = []string{"GOMAXPROCS=1", fmt.Sprint("GOMEMLIMIT=", maxMemory/2)} // and no credentials
+	cmd.Env = []string{"GOMAXPROCS=1", fmt.Sprint("GOMEMLIMIT=", maxMemory/2)} // inherits no credentials
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
@@ -72,10 +73,10 @@ func BuildApart(ctx context.Context, program string, task Task) ([][]byte, error
 	return got.Objects, nil
 }
 
-// Serve carries out one task of BuildApart in this process, which must do nothing else.
+// Serve is the child side of BuildApart: it runs one task. The process must not do anything else.
 func Serve(in io.Reader, out io.Writer) error {
-	// These two only help others on the machine: some containers forbid them.
-	_ = unix.Setpriority(unix.PRIO_PGRP, 0, niceness) // PRIO_PROCESS is a single thread
+	// These two calls only benefit other processes, and some containers forbid them, so errors are ignored.
+	_ = unix.Setpriority(unix.PRIO_PGRP, 0, niceness) // PRIO_PROCESS would affect only one thread
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	seconds := uint64(MaxTime / time.Second)
 	err := errors.Join(

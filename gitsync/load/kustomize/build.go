@@ -10,19 +10,19 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/openapi"
 )
 
-// schema guards the schema by which the library merges lists. The whole process has only one, and a kustomization may
-// replace it, so such a build runs alone.
+// schema guards the OpenAPI schema that kustomize uses to merge lists. The schema is global to the process, so a build
+// that replaces it must run alone.
 var schema sync.RWMutex
 
 // Task is a kustomization to build.
 type Task struct {
-	Files     map[string][]byte // all that it uses, by slash-separated paths; Read finds what that is
-	Dir       string            // where it is
-	OwnSchema bool              // the field openapi is set somewhere
+	Files     map[string][]byte // every input file by slash-separated path; Read finds them
+	Dir       string            // the directory of the kustomization
+	OwnSchema bool              // some kustomization in the build sets the openapi field
 }
 
-// Build returns the objects of a kustomization, each as JSON, in the order of `kustomize build`. Read must not have
-// refused anything.
+// Build returns the objects of a kustomization, each as JSON, in the order of `kustomize build`. Call it only if Read
+// returned no refusals.
 func Build(task Task) (objects [][]byte, err error) {
 	if task.OwnSchema {
 		schema.Lock()
@@ -44,7 +44,7 @@ func Build(task Task) (objects [][]byte, err error) {
 		}
 	}
 	options := krusty.MakeDefaultOptions()
-	options.Reorder = krusty.ReorderOptionUnspecified // else the field sortOptions makes it write a warning
+	options.Reorder = krusty.ReorderOptionUnspecified // otherwise sortOptions triggers a warning
 	built, err := krusty.MakeKustomizer(options).Run(memory, "/"+task.Dir)
 	if err != nil {
 		return nil, err

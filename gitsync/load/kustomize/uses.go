@@ -1,5 +1,6 @@
-// Package kustomize finds out what a kustomization uses, and builds it from files in memory. Nothing is fetched or run:
-// the library would do both by itself, so Read refuses whatever could make it do that. Start at Read, then Build.
+// Package kustomize finds the files that a kustomization uses, and builds it from files in memory. It never fetches or
+// runs anything. The kustomize library would do both, so Read refuses every field that could trigger them. Start at
+// Read, then Build.
 package kustomize
 
 //lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
@@ -17,10 +18,10 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Names are the names that a kustomization file may have.
+// Names lists the valid names of a kustomization file.
 var Names = []string{"kustomization.yaml", "kustomization.yml", "Kustomization"}
 
-// IsKustomization reports whether a file is a kustomization by its path.
+// IsKustomization reports whether a path has the name of a kustomization file.
 func IsKustomization(name string) bool { return slices.Contains(Names, path.Base(name)) }
 
 // Kustomization is the content of a kustomization file.
@@ -32,10 +33,10 @@ type Image = types.Image
 // Target says which objects a patch changes.
 type Target = types.Selector
 
-// Use is a file or a directory that a kustomization names.
+// Use is a file or a directory that a kustomization refers to.
 type Use struct {
-	Field string // where it is named, such as resources[3]
-	Path  string // as it is written there
+	Field string // the referring field, such as resources[3]
+	Path  string // the path as written in that field
 	As    Role
 }
 
@@ -46,20 +47,21 @@ const (
 	Resource  Role = iota // a file of objects, or a directory with a kustomization
 	Component             // a directory with a component
 	Config                // a YAML file that changes objects, such as a patch
-	Plugin                // the configuration of one of kustomize's own generators, transformers or validators
+	Plugin                // the configuration of a built-in generator, transformer or validator
 	Data                  // a file whose text goes into a ConfigMap or a Secret
 )
 
 // Refusal is a field that would make kustomize fetch or run something.
 type Refusal struct{ Field, Message string }
 
-// uses collects what a kustomization names.
+// uses collects the references of a kustomization.
 type uses struct {
 	list    []Use
 	refused []Refusal
 }
 
-// Read returns what a kustomization file names. An error means that kustomize could not read the file.
+// Read parses a kustomization file, and returns it with the paths that it uses and the fields that are refused. An
+// error means that kustomize could not parse the file.
 func Read(text []byte) (*Kustomization, []Use, []Refusal, error) {
 	var k Kustomization
 	if err := k.Unmarshal(text); err != nil {
@@ -89,8 +91,8 @@ func Read(text []byte) (*Kustomization, []Use, []Refusal, error) {
 
 func (u *uses) refuse(field, message string) { u.refused = append(u.refused, Refusal{field, message}) }
 
-// remote matches everything that the library would fetch: see its NewRepoSpecFromURL and IsRemoteFile. It also matches
-// other addresses, which nobody means as a path.
+// remote matches every address that kustomize would fetch; see its NewRepoSpecFromURL and IsRemoteFile. It also matches
+// some other addresses that nobody would intend as a local path.
 var remote = regexp.MustCompile(`(?i)^\s*(git::|[a-z][a-z0-9+.-]*://|https?:|[a-z][a-z0-9-]*@|github\.com[/:]|gh:)`)
 
 func (u *uses) path(field string, as Role, name string) {
@@ -110,7 +112,7 @@ func (u *uses) paths(field string, as Role, names []string) {
 	}
 }
 
-// textOrPath is for fields that hold either a patch or the path of one.
+// textOrPath handles a field that holds either an inline patch or the path of a patch file.
 func (u *uses) textOrPath(field, text string) {
 	if remote.MatchString(text) || !isObject(text) {
 		u.path(field, Config, text)
@@ -171,7 +173,7 @@ func (u *uses) plugins(field string, entries []string) {
 	}
 }
 
-// pluginFiles are the fields by which kustomize's own plugins name files.
+// pluginFiles holds the fields in which kustomize's built-in plugins refer to files.
 type pluginFiles struct {
 	types.KvPairSources `json:",inline"`
 
@@ -183,8 +185,8 @@ type pluginFiles struct {
 	} `json:"replacements"`
 }
 
-// ReadPlugin returns what the configuration of a plugin names, and refuses plugins that are not kustomize's own. All
-// results have the given field. Paths count from the kustomization, not from the file of the configuration.
+// ReadPlugin returns the files that a plugin configuration refers to, and refuses plugins that are not built in. All
+// results carry the given field. Paths are relative to the kustomization, not to the configuration file.
 func ReadPlugin(text []byte, field string) (list []Use, refused []Refusal) {
 	const unreadable = "is not the configuration of a plugin"
 	defer func() {
@@ -240,8 +242,8 @@ func (u *uses) plugin(field string, files pluginFiles) {
 	}
 }
 
-// Selector returns a function that reports whether a patch with this target changes an object, as far as its kind and
-// its names tell: it may have had several.
+// Selector returns a function that reports whether a patch with this target may apply to an object. It considers only
+// the kind and the names; an object can have several names during a build.
 func Selector(target *Target) func(kind string, names ...string) bool {
 	wanted, err := types.NewSelectorRegex(target)
 	if err != nil {
