@@ -30,7 +30,7 @@ func (h *newestFirst) Pop() any {
 	return last
 }
 
-// mergeBase returns the newest commit that both commits have in their history. It reads no further back than that.
+// mergeBase returns the newest common ancestor of two commits. It reads no further back in the history than that.
 func mergeBase(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (plumbing.Hash, error) {

@@ -1,5 +1,5 @@
-// Package merge merges a pull request with its branch in memory, as `git merge` would, and writes nothing to the
-// repository. Whoever opened the pull request chose what is in it, so everything here is bounded. Start at Commits.
+// Package merge merges a pull request into its target branch in memory, as `git merge` would, and writes nothing to the
+// repository. The content of a pull request is untrusted, so all work here is bounded. Start at Commits.
 package merge
 
 import (
@@ -13,23 +13,23 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
-// The bounds of a merge. They are far above what a change that people review needs.
+// Limits on a merge. They are far above the needs of any change that people can review.
 const (
 	MaxFiles = 5000    // files that the pull request changes in the branch
 	MaxBytes = 4 << 20 // the size of these files together
 
-	maxHistory   = 50_000  // commits that are searched for the one where the pull request began
-	maxDepth     = 32      // directories inside each other, as when manifests are loaded
-	maxTreeBytes = 8 << 20 // one directory
-	maxTextBytes = 1 << 20 // a file that both sides changed
+	maxHistory   = 50_000  // commits searched for the merge base
+	maxDepth     = 32      // levels of nested directories, as in package load
+	maxTreeBytes = 8 << 20 // the size of one Git tree object
+	maxTextBytes = 1 << 20 // the size of a file that both sides changed
 	maxConflicts = 20      // conflicts that are listed
 )
 
 // Merged is the result of a merge.
 type Merged struct {
-	Commit    plumbing.Hash              // has the merged tree
-	Objects   storer.EncodedObjectStorer // the repository's objects, and those that the merge made
-	Conflicts []Conflict                 // if there are any, nothing else is set
+	Commit    plumbing.Hash              // the merge commit
+	Objects   storer.EncodedObjectStorer // the repository's objects plus those the merge created
+	Conflicts []Conflict                 // if not empty, the other fields are zero
 }
 
 // Conflict is a file that cannot be merged.
@@ -38,13 +38,13 @@ type Conflict struct {
 	Why  string
 }
 
-// LimitError means that a pull request is larger than it may be. It says which bound it exceeds.
+// LimitError means that a pull request is too large. Exceeds describes the limit.
 type LimitError struct{ Exceeds string }
 
 func (e *LimitError) Error() string { return e.Exceeds }
 
-// Commits merges the commit theirs, of a pull request, into ours, of the branch. The error is a *LimitError if the pull
-// request exceeds a bound.
+// Commits merges theirs, the head of a pull request, into ours, the head of its target branch. The error is a
+// *LimitError if the pull request exceeds a limit.
 func Commits(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (merged Merged, err error) {

@@ -63,7 +63,7 @@ func (r repo) commit(content files) string {
 	return r.must("rev-parse", "HEAD")
 }
 
-// forked returns a repository whose branches main and change have a commit in common, and these heads.
+// forked returns a repository whose branches main and change fork from a common commit, and the heads of both.
 func forked(t testing.TB, base, ours, theirs files) (r repo, main, change string) {
 	r = repo{t, t.TempDir()}
 	r.must("init", "-q", "-b", "main")
@@ -101,7 +101,7 @@ func TestAMergeConflictsWhereGitDoes(t *testing.T) {
 	both := func(text string) files { return files{"a": text, "dir/b": "b\n"} }
 	for name, tc := range map[string]struct {
 		base, ours, theirs files
-		conflict           string // its path
+		conflict           string // the path of the conflicting file
 	}{
 		"other lines":     {both(ten), both(changed("2", "two\n")), both(changed("8", "eight\n")), ""},
 		"the same line":   {both(ten), both(changed("2", "two\n")), both(changed("2", "zwei\n")), "a"},

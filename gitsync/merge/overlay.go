@@ -7,10 +7,10 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
-// overlay is a repository's objects together with some in memory. It never writes to the repository.
+// overlay layers in-memory objects over a repository's objects. It never writes to the repository.
 type overlay struct {
 	storer.EncodedObjectStorer
-	made map[plumbing.Hash]plumbing.EncodedObject
+	added map[plumbing.Hash]plumbing.EncodedObject
 }
 
 func newOverlay(objects storer.EncodedObjectStorer) *overlay {
@@ -43,13 +43,13 @@ func (o *overlay) NewEncodedObject() plumbing.EncodedObject { return &plumbing.M
 
 // SetEncodedObject implements storer.EncodedObjectStorer.
 func (o *overlay) SetEncodedObject(obj plumbing.EncodedObject) (plumbing.Hash, error) {
-	o.made[obj.Hash()] = obj
+	o.added[obj.Hash()] = obj
 	return obj.Hash(), nil
 }
 
 // EncodedObject implements storer.EncodedObjectStorer.
 func (o *overlay) EncodedObject(t plumbing.ObjectType, hash plumbing.Hash) (plumbing.EncodedObject, error) {
-	if obj, ok := o.made[hash]; ok && (t == plumbing.AnyObject || t == obj.Type()) {
+	if obj, ok := o.added[hash]; ok && (t == plumbing.AnyObject || t == obj.Type()) {
 		return obj, nil
 	}
 	return o.EncodedObjectStorer.EncodedObject(t, hash)
@@ -57,7 +57,7 @@ func (o *overlay) EncodedObject(t plumbing.ObjectType, hash plumbing.Hash) (plum
 
 // HasEncodedObject implements storer.EncodedObjectStorer.
 func (o *overlay) HasEncodedObject(hash plumbing.Hash) error {
-	if _, ok := o.made[hash]; ok {
+	if _, ok := o.added[hash]; ok {
 		return nil
 	}
 	return o.EncodedObjectStorer.HasEncodedObject(hash)
@@ -65,7 +65,7 @@ func (o *overlay) HasEncodedObject(hash plumbing.Hash) error {
 
 // EncodedObjectSize implements storer.EncodedObjectStorer.
 func (o *overlay) EncodedObjectSize(hash plumbing.Hash) (int64, error) {
-	if obj, ok := o.made[hash]; ok {
+	if obj, ok := o.added[hash]; ok {
 		return obj.Size(), nil
 	}
 	return o.EncodedObjectStorer.EncodedObjectSize(hash)

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 )
 
-// ending is a context that ends once it has been asked so often whether it has.
+// ending is a context that ends after it has been polled a given number of times.
 type ending struct {
 	context.Context
 	left int

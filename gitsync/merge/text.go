@@ -9,25 +9,25 @@ import (
 	"github.com/sergi/go-diff/diffmatchpatch"
 )
 
-// maxDiffTime bounds the search for the smallest difference between two versions of a file. After that, a larger one is
-// taken, which may be a conflict that Git does not see.
+// maxDiffTime bounds the search for a minimal diff between two versions of a file. After the timeout a coarser diff is
+// used, which may cause a conflict that Git would not report.
 const maxDiffTime = time.Second
 
 // hunk replaces some lines of a file.
 type hunk struct {
-	from, to int // the lines of the base, from 0; to is not included
+	from, to int // the replaced lines of the base: zero-based, excluding to
 	lines    []string
 }
 
-// mergeText merges two changes of a text line by line. It reports false if both change the same lines, or lines side by
-// side, and not in the same way.
+// mergeText does a three-way merge, line by line. It returns false if the two sides change the same or adjacent lines
+// in different ways.
 func mergeText(base, ours, theirs string) (string, bool) {
 	lines := strings.SplitAfter(base, "\n")
-	a := side{left: hunksOf(base, ours)}
-	b := side{left: hunksOf(base, theirs)}
+	a := side{remaining: hunksOf(base, ours)}
+	b := side{remaining: hunksOf(base, theirs)}
 	var merged []string
 	at := 0
-	for len(a.left)+len(b.left) > 0 {
+	for len(a.remaining)+len(b.remaining) > 0 {
 		start := min(a.next(len(lines)), b.next(len(lines)))
 		end := takeRegion(&a, &b, start)
 		changed, ok := mergeRegion(lines, start, end, a.region, b.region)
@@ -44,24 +44,24 @@ func mergeText(base, ours, theirs string) (string, bool) {
 
 // side holds the hunks of one of the two changes.
 type side struct {
-	region []hunk // those in the region that is being merged
-	left   []hunk // those after it
+	region    []hunk // the hunks in the region being merged
+	remaining []hunk // the hunks after that region
 }
 
 // next returns where the next hunk begins, or end if there is none.
 func (s *side) next(end int) int {
-	if len(s.left) == 0 {
+	if len(s.remaining) == 0 {
 		return end
 	}
-	return s.left[0].from
+	return s.remaining[0].from
 }
 
 // take adds to the region all hunks that touch the lines before end, and returns the region's new end.
 func (s *side) take(end int) int {
-	for len(s.left) > 0 && s.left[0].from <= end {
-		end = max(end, s.left[0].to)
-		s.region = append(s.region, s.left[0])
-		s.left = s.left[1:]
+	for len(s.remaining) > 0 && s.remaining[0].from <= end {
+		end = max(end, s.remaining[0].to)
+		s.region = append(s.region, s.remaining[0])
+		s.remaining = s.remaining[1:]
 	}
 	return end
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/object"
 )
 
-// versions are the three versions of a file or directory. One that does not exist is the zero value.
+// versions holds the three versions of a file or directory. A version that does not exist is the zero value.
 type versions[T any] struct{ base, ours, theirs T }
 
 // trees merges the directory at a path and returns the result, the zero hash if nothing is left in it.

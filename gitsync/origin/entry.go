@@ -8,24 +8,25 @@ import (
 	gitbinary "github.com/go-git/go-git/v5/utils/binary"
 )
 
-// entryHead is what a pack says about an object before its content.
+// entryHead is the header that precedes an object's content in a pack.
 type entryHead struct {
 	kind     plumbing.ObjectType
-	size     int64         // of the content, or of the delta
-	base     plumbing.Hash // of a delta
-	distance int64         // of an OFSDeltaObject: how many bytes before it its base begins
+	size     int64         // the unpacked size of the content or delta
+	base     plumbing.Hash // for a delta: the object that it applies to
+	distance int64         // for an OFSDeltaObject: the distance in bytes back to its base
 }
 
 func (h entryHead) isDelta() bool { return h.kind.IsDelta() }
 
-// readHead reads the header of an entry and nothing after it. Of an OFSDeltaObject it does not know the base.
+// readHead reads the header of an entry and nothing after it. For an OFSDeltaObject it sets distance but not base.
 func readHead(r io.Reader) (head entryHead, err error) {
 	one := oneByte{r}
 	first, err := one.ReadByte()
 	if err != nil {
 		return head, err
 	}
-	// The type is in three bits of the first byte, the size in its last four and in seven of each byte that follows.
+	// The first byte holds three bits of type and the low four bits of the size. Each further byte adds seven bits of
+	// size.
 	head.kind, head.size = plumbing.ObjectType(first>>4&7), int64(first&15)
 	if first&0x80 != 0 {
 		rest, err := binary.ReadUvarint(one)
@@ -43,7 +44,7 @@ func readHead(r io.Reader) (head entryHead, err error) {
 	return head, err
 }
 
-// bytes returns the header as packs have it.
+// bytes encodes the type and size in pack format.
 func (h entryHead) bytes() []byte {
 	first := byte(h.kind)<<4 | byte(h.size&15)
 	if h.size < 16 {

@@ -8,17 +8,18 @@ import (
 )
 
 const (
-	// MaxBytes is how much the repository may take, packed. Each server keeps it in memory, and writes it into each
-	// snapshot of the log. It is enough for tens of thousands of commits to manifests.
+	// MaxBytes limits the packed size of the repository. Each server keeps the repository in memory and writes it into
+	// every Raft snapshot. The limit allows for tens of thousands of commits to manifests.
 	MaxBytes = 64 << 20
-	// maxFile is how large a single object may be, unpacked.
+	// maxFile limits the unpacked size of a single object.
 	maxFile = 64 << 20
-	// maxUnpacked bounds the time that a pack takes to check. A history of text is twenty times as large as its pack.
+	// maxUnpacked limits the unpacked size of a pack, and thus the time to check it. A history of text files unpacks to
+	// twenty times its packed size.
 	maxUnpacked = 8 << 30
 	// maxObjects bounds the memory for indexes.
 	maxObjects = 1_000_000
-	// MaxReferences is how many branches and tags there may be, and MaxName bounds the length of their names.
-	// Each clone hears of all.
+	// MaxReferences limits the number of branches and tags, and MaxName the length of their names, because every clone
+	// receives the full list.
 	MaxReferences = 20_000
 	MaxName       = 1000
 )
@@ -28,12 +29,12 @@ type LimitError struct{ Exceeds string }
 
 func (e *LimitError) Error() string { return e.Exceeds }
 
-// ErrFull refuses what does not fit into the repository.
+// ErrFull means that a push would make the repository larger than MaxBytes.
 var ErrFull = &LimitError{fmt.Sprintf("the repository would take more than %d MiB, packed: "+
 	"the servers keep it in memory, so it is for manifests, not for archives or programs", MaxBytes>>20)}
 
-// vet checks the limits, without keeping any object in memory, and returns how many objects a pack has.
-func vet(file packFile) (objects uint32, err error) {
+// checkLimits checks a pack against the limits and returns its number of objects. It keeps no object in memory.
+func checkLimits(file packFile) (objects uint32, err error) {
 	defer damaged(&err)
 	scanner := packfile.NewScanner(file)
 	_, objects, err = scanner.Header()
@@ -72,7 +73,7 @@ func sizeOf(scanner *packfile.Scanner) (int64, error) {
 		return head.Length, nil
 	}
 	// A delta begins with the sizes of its base and of its result.
-	var begin beginning
+	var begin deltaPrefix
 	if _, _, err := scanner.NextObject(&begin); err != nil {
 		return 0, err
 	}
@@ -84,11 +85,11 @@ func sizeOf(scanner *packfile.Scanner) (int64, error) {
 	return int64(size), nil
 }
 
-// beginning keeps the first bytes that are written to it: as many as two varints take.
-type beginning []byte
+// deltaPrefix keeps only the first bytes written to it, enough for two varints.
+type deltaPrefix []byte
 
 // Write implements io.Writer.
-func (b *beginning) Write(p []byte) (int, error) {
+func (b *deltaPrefix) Write(p []byte) (int, error) {
 	if room := 2*binary.MaxVarintLen64 - len(*b); room > 0 {
 		*b = append(*b, p[:min(room, len(p))]...)
 	}

@@ -1,7 +1,6 @@
-// Package origin is the Git repository that a cluster keeps itself. Its references and packs are objects of the store,
-// so every server has all of it, and what was pushed is as safe as everything else in the store. The package speaks no
-// protocol, and leaves it to others what may be pushed. Start at Origin.Open to read, and at Repository.Prepare to
-// write.
+// Package origin is the Git repository that a cluster hosts itself. Its references and packs are objects in the store,
+// so every server has a full copy, and a push is as durable as any other write. The package implements no protocol and
+// does not decide what may be pushed. Start at Origin.Open to read, and at Repository.Prepare to write.
 package origin
 
 import (
@@ -20,38 +19,38 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// objectCache is the memory for unpacked objects, which are the bases of others.
+// objectCache is the size of the cache for unpacked objects, which deltas need as their bases.
 const objectCache = 16 * cache.MiByte
 
-// Origin finds the repository in a store. Make one with New. It is safe for concurrent use.
+// Origin gives access to the repository in a store. Create one with New. It is safe for concurrent use.
 type Origin struct {
-	Store *state.Store
-	cache cache.Object
-	most  int64 // MaxBytes, or less in tests
+	Store    *state.Store
+	cache    cache.Object
+	maxBytes int64 // MaxBytes, or less in tests
 
 	mu    sync.Mutex
-	packs map[string]*pack // those that have an index, by name; guarded by mu
+	packs map[string]*pack // the packs indexed so far, by name; guarded by mu
 }
 
 // New returns the Origin of a store.
 func New(store *state.Store) *Origin {
 	return &Origin{
-		Store: store,
-		cache: cache.NewObjectLRU(objectCache),
-		most:  MaxBytes,
-		packs: map[string]*pack{},
+		Store:    store,
+		cache:    cache.NewObjectLRU(objectCache),
+		maxBytes: MaxBytes,
+		packs:    map[string]*pack{},
 	}
 }
 
-// Repository is the repository as it was when it was opened. It is a database of its objects for go-git, and safe for
+// Repository is a snapshot of the repository, taken by Open. It implements go-git's object storage and is safe for
 // concurrent use.
 type Repository struct {
 	Head       plumbing.ReferenceName // the branch that clones check out; "" until something is pushed
 	References map[plumbing.ReferenceName]plumbing.Hash
 
-	cache cache.Object
-	most  int64 // as in Origin
-	packs []*pack
+	cache    cache.Object
+	maxBytes int64 // as in Origin
+	packs    []*pack
 
 	mu      sync.Mutex
 	readers []*packfile.Packfile // one for each pack; guarded by mu
@@ -63,7 +62,7 @@ func (o *Origin) Open() (*Repository, error) {
 	r := &Repository{
 		References: map[plumbing.ReferenceName]plumbing.Hash{},
 		cache:      o.cache,
-		most:       o.most,
+		maxBytes:   o.maxBytes,
 	}
 	for ref := range state.List[*object.GitReference](view, "") {
 		if ref.Name == plumbing.HEAD.String() {
@@ -82,7 +81,7 @@ func (o *Origin) Open() (*Repository, error) {
 	return r, nil
 }
 
-// indexed returns the packs with their indexes. It makes each index only once.
+// indexed returns the packs with their indexes. It builds each index once and then caches it.
 func (o *Origin) indexed(packs []*pack) ([]*pack, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,11 +117,11 @@ func (r *Repository) add(p *pack) {
 	r.readers = append(r.readers, packfile.NewPackfileWithCache(p.index, nil, p.file(), r.cache, 0))
 }
 
-// With returns a repository that also has the objects of a pack that a client has sent. The store is not changed. The
-// error is a LimitError if the pack holds too much.
+// With returns a copy of r that also has the objects of a pack sent by a client. It does not change the store. The
+// error is a LimitError if the pack exceeds a limit.
 func (r *Repository) With(sent []byte) (*Repository, error) {
 	p := &pack{parts: [][]byte{sent}, size: int64(len(sent))}
-	objects, err := vet(p.file())
+	objects, err := checkLimits(p.file())
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +129,7 @@ func (r *Repository) With(sent []byte) (*Repository, error) {
 		Head:       r.Head,
 		References: r.References,
 		cache:      r.cache,
-		most:       r.most,
+		maxBytes:   r.maxBytes,
 	}
 	for _, known := range r.packs {
 		out.add(known)
@@ -145,14 +144,14 @@ func (r *Repository) With(sent []byte) (*Repository, error) {
 	return out, nil
 }
 
-// holder returns the first pack that has an object, -1 if none has it.
-func (r *Repository) holder(hash plumbing.Hash) int {
+// findPack returns the index of the first pack that contains an object, or -1 if none does.
+func (r *Repository) findPack(hash plumbing.Hash) int {
 	return slices.IndexFunc(r.packs, func(p *pack) bool { return p.has(hash) })
 }
 
 // EncodedObject implements storer.EncodedObjectStorer.
 func (r *Repository) EncodedObject(t plumbing.ObjectType, hash plumbing.Hash) (plumbing.EncodedObject, error) {
-	i := r.holder(hash)
+	i := r.findPack(hash)
 	if i < 0 {
 		return nil, plumbing.ErrObjectNotFound
 	}
@@ -167,7 +166,7 @@ func (r *Repository) EncodedObject(t plumbing.ObjectType, hash plumbing.Hash) (p
 
 // HasEncodedObject implements storer.EncodedObjectStorer.
 func (r *Repository) HasEncodedObject(hash plumbing.Hash) error {
-	if r.holder(hash) < 0 {
+	if r.findPack(hash) < 0 {
 		return plumbing.ErrObjectNotFound
 	}
 	return nil
@@ -175,7 +174,7 @@ func (r *Repository) HasEncodedObject(hash plumbing.Hash) error {
 
 // EncodedObjectSize implements storer.EncodedObjectStorer.
 func (r *Repository) EncodedObjectSize(hash plumbing.Hash) (int64, error) {
-	i := r.holder(hash)
+	i := r.findPack(hash)
 	if i < 0 {
 		return 0, plumbing.ErrObjectNotFound
 	}

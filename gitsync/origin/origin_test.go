@@ -22,7 +22,7 @@ import (
 
 const mainBranch plumbing.ReferenceName = "refs/heads/main"
 
-// clone is a person's repository, in which the real git works.
+// clone is a user's repository, operated on with the real git.
 type clone struct {
 	t   testing.TB
 	dir string
@@ -101,7 +101,7 @@ func push(t *testing.T, o *Origin, name plumbing.ReferenceName, to plumbing.Hash
 	return err
 }
 
-// checkClone lets git check a clone of everything.
+// checkClone clones the whole repository and has git verify it.
 func checkClone(t *testing.T, o *Origin) {
 	t.Helper()
 	repo, err := o.Open()
@@ -128,7 +128,7 @@ func checkClone(t *testing.T, o *Origin) {
 	c.git(nil, "fsck", "--full", "--strict")
 }
 
-// text is a file that deltas make small.
+// text returns file contents that compress well as deltas of each other.
 func text(i int) string { return strings.Repeat("a line that stays as it is\n", 100) + fmt.Sprint(i) }
 
 func TestManyPushesStayFewPacks(t *testing.T) {
@@ -149,8 +149,8 @@ func TestManyPushesStayFewPacks(t *testing.T) {
 
 func TestWhatNoBranchLeadsToMakesRoom(t *testing.T) {
 	c, o := newClone(t), newOrigin(t)
-	o.most = 80 << 10
-	noise := func() string { return statetest.Filler(60 << 10) } // takes more than half of that
+	o.maxBytes = 80 << 10
+	noise := func() string { return statetest.Filler(60 << 10) } // packs to more than half of the limit
 	first := c.commit("first", noise())
 	if err := push(t, o, mainBranch, first, c.pack("main")); err != nil {
 		t.Fatal(err)
@@ -247,7 +247,7 @@ func FuzzPack(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sum := sha1.Sum(pack) // otherwise no change would come past the checksum
+		sum := sha1.Sum(pack) // otherwise the checksum would reject every mutation
 		repo, err := empty.With(append(pack, sum[:]...))
 		if err != nil {
 			return

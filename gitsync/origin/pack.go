@@ -11,13 +11,14 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/format/packfile"
 )
 
-// pack is a Git pack in memory. It holds the base of each of its deltas. It never changes once it has an index.
+// pack is a Git pack in memory. It is self-contained: the base of every delta is in the same pack. It never changes
+// once it has an index.
 type pack struct {
 	name    string   // see isStored
-	parts   [][]byte // belong to the store
+	parts   [][]byte // the data in chunks, shared with the store
 	size    int64
 	index   *idxfile.MemoryIndex
-	offsets []int64 // where its objects begin, in order
+	offsets []int64 // the offsets of its objects, ascending
 }
 
 // sumSize is the length of the checksum at the end of a pack.
@@ -39,18 +40,18 @@ func (p *pack) ReadAt(b []byte, offset int64) (n int, err error) {
 	return n, io.EOF
 }
 
-// packFile is a pack as go-git wants to read it.
+// packFile adapts a pack to the file interface that go-git reads from.
 type packFile struct {
 	*io.SectionReader
 	unused
 }
 
-// unused stands for the methods of a file that go-git does not call.
+// unused supplies the remaining methods of billy.File, which go-git never calls.
 type unused struct{ billy.File }
 
 func (p *pack) file() packFile { return packFile{SectionReader: io.NewSectionReader(p, 0, p.size)} }
 
-// makeIndex reads the whole pack, and checks it.
+// makeIndex reads and verifies the whole pack, and builds its index.
 func (p *pack) makeIndex() (err error) {
 	defer damaged(&err)
 	writer := new(idxfile.Writer)
@@ -81,7 +82,7 @@ func damaged(err *error) {
 	}
 }
 
-// isStored reports whether the pack is in the store. One that a client has just sent is not, and has no name.
+// isStored reports whether the pack is in the store. A pack just received from a client is not, and has no name.
 func (p *pack) isStored() bool { return p.name != "" }
 
 func (p *pack) has(hash plumbing.Hash) bool {
@@ -98,7 +99,7 @@ func (p *pack) hashes() (all []plumbing.Hash) {
 	return all
 }
 
-// entry returns what the pack has for an object: its header, and its content as it is stored, compressed.
+// entry returns an object's header and its content as stored in the pack, still compressed.
 func (p *pack) entry(hash plumbing.Hash) (head entryHead, content *io.SectionReader, err error) {
 	offset, err := p.index.FindOffset(hash)
 	if err != nil {

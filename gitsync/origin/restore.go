@@ -9,13 +9,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// RestoredName returns where SetAside puts a branch.
+// RestoredName returns the name to which SetAside renames a branch.
 func RestoredName(branch plumbing.ReferenceName) plumbing.ReferenceName {
 	return plumbing.ReferenceName("refs/restored/" + strings.TrimPrefix(branch.String(), "refs/heads/"))
 }
 
-// SetAside takes away the branch that clones check out, and keeps its commit under another name. What is restored from
-// a snapshot may be older than what runs, and people have newer clones: nothing may go back before somebody has pushed.
+// SetAside renames the default branch to its RestoredName. A restored snapshot may be older than the running workloads,
+// and people have newer clones. Without the branch, nothing is rolled back before somebody pushes.
 func SetAside(tx *state.Txn) {
 	head, ok := state.Get[*object.GitReference](tx, state.Key{Name: plumbing.HEAD.String()})
 	if !ok {

@@ -11,23 +11,23 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 )
 
-// Selection describes a transfer. A shallow clone lacks the parents of some of its commits: these are in Lacks. Cut has
-// the commits whose parents must not be sent.
+// Selection describes the objects to transfer. Lacks holds the commits whose parents the receiver lacks because it is a
+// shallow clone. Cut holds the commits whose parents must not be sent.
 type Selection struct {
 	Wants, Haves []plumbing.Hash
 	Lacks, Cut   map[plumbing.Hash]bool
 }
 
-// MissingError means that an object is named and not there.
+// MissingError means that a referenced object does not exist.
 type MissingError struct{ Hash plumbing.Hash }
 
 func (e *MissingError) Error() string { return fmt.Sprintf("object %s is missing", e.Hash) }
 
-// Select returns the objects that lead from the wanted ones, without those that the other side has. Haves that are not
-// known here are ignored. The error is a MissingError if the wanted objects are not complete.
+// Select returns the objects reachable from s.Wants, except those that the receiver already has. Unknown s.Haves are
+// ignored. The error is a MissingError if a reachable object is missing.
 func (r *Repository) Select(s Selection) ([]plumbing.Hash, error) {
 	w := walk{objects: r, seen: map[plumbing.Hash]bool{}, theirs: true}
-	haves := slices.DeleteFunc(slices.Clone(s.Haves), func(h plumbing.Hash) bool { return r.holder(h) < 0 })
+	haves := slices.DeleteFunc(slices.Clone(s.Haves), func(h plumbing.Hash) bool { return r.findPack(h) < 0 })
 	if err := w.descend(haves, in(s.Lacks), func(*gitobject.Commit) {}); err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (r *Repository) Select(s Selection) ([]plumbing.Hash, error) {
 	}); err != nil {
 		return nil, err
 	}
-	if err := w.know(append(known, haves...)); err != nil {
+	if err := w.markTheirFiles(append(known, haves...)); err != nil {
 		return nil, err
 	}
 	for _, tree := range trees {
@@ -54,8 +54,9 @@ func (r *Repository) Select(s Selection) ([]plumbing.Hash, error) {
 	return w.selected, nil
 }
 
-// Added returns the objects that lead from tips and are not in the store yet. Whatever is there has all that leads from
-// it, so this costs only what is new. The error is a MissingError if the new objects are not complete.
+// Added returns the objects that are reachable from tips and not yet in the store. Everything reachable from a stored
+// object is stored too, so the walk visits only new objects. The error is a MissingError if a reachable object is
+// missing.
 func (r *Repository) Added(tips []plumbing.Hash) ([]plumbing.Hash, error) {
 	w := walk{objects: r, seen: map[plumbing.Hash]bool{}, onlyNew: true}
 	var trees []plumbing.Hash
@@ -70,8 +71,8 @@ func (r *Repository) Added(tips []plumbing.Hash) ([]plumbing.Hash, error) {
 	return w.selected, nil
 }
 
-// Unreached returns those of the given objects that are not in the history of any reference. It walks through the
-// history at most once, however many objects there are.
+// Unreached returns the hashes that are not in the history of any reference. It walks the history at most once, however
+// many hashes there are.
 func (r *Repository) Unreached(hashes []plumbing.Hash) ([]plumbing.Hash, error) {
 	tips := slices.Collect(maps.Values(r.References))
 	reached := map[plumbing.Hash]bool{}
@@ -87,12 +88,12 @@ func (r *Repository) Unreached(hashes []plumbing.Hash) ([]plumbing.Hash, error) 
 	return slices.DeleteFunc(rest, w.known), err
 }
 
-// walk selects objects.
+// walk traverses the object graph and collects the objects to transfer.
 type walk struct {
 	objects  *Repository
-	theirs   bool                   // what is met now is known to the other side, so it is not selected
-	onlyNew  bool                   // what is in the store counts as known
-	seen     map[plumbing.Hash]bool // true for what the other side knows
+	theirs   bool                   // objects visited now are not selected: the receiver has them
+	onlyNew  bool                   // skip objects that are already in the store
+	seen     map[plumbing.Hash]bool // visited objects; true if the receiver has the object
 	selected []plumbing.Hash
 }
 
@@ -103,8 +104,8 @@ func (w *walk) known(hash plumbing.Hash) bool {
 	})
 }
 
-// meet reports whether an object is met for the first time.
-func (w *walk) meet(hash plumbing.Hash) bool {
+// visit marks an object as seen, and selects it unless the receiver has it. It reports whether the object was new.
+func (w *walk) visit(hash plumbing.Hash) bool {
 	if w.known(hash) {
 		return false
 	}
@@ -119,8 +120,8 @@ func in(set map[plumbing.Hash]bool) func(plumbing.Hash) bool {
 	return func(hash plumbing.Hash) bool { return set[hash] }
 }
 
-// descend meets the commits and tags that lead from tips. It does not go on to the parents of a commit for which cut is
-// true. It meets files and directories only if a tip or a tag names them.
+// descend visits the commits and tags reachable from tips. It skips the parents of commits for which cut returns true.
+// It visits blobs and trees only if a tip or a tag points at them.
 func (w *walk) descend(
 	tips []plumbing.Hash, cut func(plumbing.Hash) bool, each func(*gitobject.Commit),
 ) error {
@@ -140,7 +141,7 @@ func (w *walk) descend(
 			if err != nil {
 				return fmt.Errorf("read commit %s: %w", hash, err)
 			}
-			w.meet(hash)
+			w.visit(hash)
 			each(c)
 			if !cut(hash) {
 				waiting = append(waiting, c.ParentHashes...)
@@ -150,14 +151,14 @@ func (w *walk) descend(
 			if err != nil {
 				return fmt.Errorf("read tag %s: %w", hash, err)
 			}
-			w.meet(hash)
+			w.visit(hash)
 			waiting = append(waiting, t.Target)
 		case plumbing.TreeObject:
 			if err := w.tree(hash); err != nil {
 				return err
 			}
 		default:
-			w.meet(hash)
+			w.visit(hash)
 		}
 	}
 	return nil
@@ -170,9 +171,9 @@ func missing(hash plumbing.Hash, err error) error {
 	return fmt.Errorf("read object %s: %w", hash, err)
 }
 
-// know meets the files of commits that the other side has. Those of earlier commits are sent again if a later commit
-// brings them back, which is rare.
-func (w *walk) know(commits []plumbing.Hash) error {
+// markTheirFiles marks the trees and blobs of these commits as present at the receiver. It ignores their ancestors, so
+// an old file that a new commit brings back is sent again, which is rare.
+func (w *walk) markTheirFiles(commits []plumbing.Hash) error {
 	w.theirs = true
 	defer func() { w.theirs = false }()
 	for _, hash := range commits {
@@ -190,7 +191,7 @@ func (w *walk) know(commits []plumbing.Hash) error {
 	return nil
 }
 
-// tree meets a directory and all that is in it.
+// tree visits a directory and everything in it.
 func (w *walk) tree(hash plumbing.Hash) error {
 	if w.known(hash) {
 		return nil
@@ -199,16 +200,16 @@ func (w *walk) tree(hash plumbing.Hash) error {
 	if err != nil {
 		return missing(hash, err)
 	}
-	w.meet(hash)
+	w.visit(hash)
 	for _, entry := range tree.Entries {
 		switch entry.Mode {
-		case filemode.Submodule: // is in another repository
+		case filemode.Submodule: // points into another repository
 		case filemode.Dir:
 			if err := w.tree(entry.Hash); err != nil {
 				return err
 			}
 		default:
-			if w.meet(entry.Hash) && w.objects.holder(entry.Hash) < 0 {
+			if w.visit(entry.Hash) && w.objects.findPack(entry.Hash) < 0 {
 				return &MissingError{entry.Hash}
 			}
 		}
@@ -216,8 +217,8 @@ func (w *walk) tree(hash plumbing.Hash) error {
 	return nil
 }
 
-// Edge finds the commits that are depth commits away from the wanted ones, which count as the first, and those that are
-// nearer.
+// Edge returns the boundary of a shallow clone: the commits at the given depth, where wants are at depth 1. nearer
+// holds the commits at smaller depths.
 func (r *Repository) Edge(wants []plumbing.Hash, depth int) (edge, nearer map[plumbing.Hash]bool, err error) {
 	edge, nearer = map[plumbing.Hash]bool{}, map[plumbing.Hash]bool{}
 	w := walk{objects: r, seen: map[plumbing.Hash]bool{}}

@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// maxPacks is how many packs there may be: each look-up of an object asks them in turn.
+	// maxPacks limits the number of packs, because each object lookup searches them one by one.
 	maxPacks = 50
-	// partSize leaves room for the encoding of a part in the store's largest object.
+	// partSize is the size of the chunks in which a pack is stored. An encoded chunk must fit the store's limit on
+	// object size.
 	partSize = 3 << 20
 )
 
-// ErrMoved means that a reference is not where it was when the update was prepared.
+// ErrMoved means that a reference has changed since the update was prepared.
 var ErrMoved = errors.New("somebody else has pushed at the same moment: try again")
 
 // Move changes a reference. A zero hash stands for a reference that does not exist.
@@ -36,14 +37,14 @@ type Move struct {
 type Update struct {
 	head  plumbing.ReferenceName
 	moves []Move
-	name  string          // of the new pack; "" for none
-	data  []byte          // of the new pack
-	drop  map[string]bool // the packs that it replaces
+	name  string          // the name of the new pack; "" if there is none
+	data  []byte          // the content of the new pack
+	drop  map[string]bool // the names of the packs that the new one replaces
 }
 
-// Prepare makes the update that moves references and stores objects, which are what Added returns for them. alive are
-// commits that must stay although no reference leads to them. The error is a LimitError if the repository would be too
-// large.
+// Prepare returns an update that moves references and stores objects. objects is the result of Added for the new tips.
+// alive lists commits to keep even if no reference reaches them. The error is a LimitError if the repository would grow
+// too large.
 func (r *Repository) Prepare(
 	head plumbing.ReferenceName, moves []Move, objects, alive []plumbing.Hash,
 ) (*Update, error) {
@@ -59,7 +60,7 @@ func (r *Repository) Prepare(
 			total += p.size
 		}
 	}
-	if total > r.most {
+	if total > r.maxBytes {
 		err = ErrFull
 	}
 	if err == ErrFull {
@@ -77,8 +78,8 @@ func (r *Repository) stored() []*pack {
 	return packs
 }
 
-// merge lets the update replace small packs, and returns the objects of the new one. A pack that is much larger than
-// all smaller ones together stays, so an object is seldom written again.
+// merge marks small packs to be replaced by the update, and returns all objects for the new pack. It keeps packs that
+// are much larger than all smaller ones together, so objects are rarely rewritten.
 func (r *Repository) merge(u *Update, stored []*pack, objects []plumbing.Hash) []plumbing.Hash {
 	small, merged := int64(0), 0
 	for i, p := range stored {
@@ -104,7 +105,8 @@ func (r *Repository) merge(u *Update, stored []*pack, objects []plumbing.Hash) [
 
 func byHash(a, b plumbing.Hash) int { return bytes.Compare(a[:], b[:]) }
 
-// clean lets the update replace all packs by one that only holds what references lead to, or will, and what is alive.
+// clean collects garbage: it makes the update replace all packs with a single one. That pack holds only the objects
+// reachable from alive and from the references, before or after the update.
 func (r *Repository) clean(u *Update, alive []plumbing.Hash) error {
 	tips := slices.Collect(maps.Values(r.References))
 	for _, m := range u.moves {
@@ -113,7 +115,7 @@ func (r *Repository) clean(u *Update, alive []plumbing.Hash) error {
 		}
 	}
 	for _, hash := range alive {
-		if r.holder(hash) >= 0 {
+		if r.findPack(hash) >= 0 {
 			tips = append(tips, hash)
 		}
 	}
@@ -132,7 +134,7 @@ func (u *Update) pack(r *Repository, objects []plumbing.Hash) error {
 	if len(objects) == 0 {
 		return nil
 	}
-	data := limited{most: r.most}
+	data := limited{maxBytes: r.maxBytes}
 	if err := r.WritePack(&data, objects); errors.Is(err, ErrFull) {
 		return ErrFull
 	} else if err != nil {
@@ -143,21 +145,21 @@ func (u *Update) pack(r *Repository, objects []plumbing.Hash) error {
 	return nil
 }
 
-// limited is a buffer for a pack. It fails instead of growing beyond most.
+// limited is a buffer for a pack. Write returns ErrFull instead of growing it beyond maxBytes.
 type limited struct {
 	bytes.Buffer
-	most int64
+	maxBytes int64
 }
 
 // Write implements io.Writer.
 func (l *limited) Write(p []byte) (int, error) {
-	if int64(l.Len()+len(p)) > l.most {
+	if int64(l.Len()+len(p)) > l.maxBytes {
 		return 0, ErrFull
 	}
 	return l.Buffer.Write(p)
 }
 
-// Write adds the update to a transaction. It returns ErrMoved if a reference has moved since.
+// Write adds the update to a transaction. It returns ErrMoved if a reference has moved since Prepare.
 func (u *Update) Write(tx *state.Txn) error {
 	for _, m := range u.moves {
 		if err := m.write(tx); err != nil {

@@ -12,8 +12,8 @@ import (
 	gitbinary "github.com/go-git/go-git/v5/utils/binary"
 )
 
-// WritePack writes a pack of objects. It copies them as they are stored, deltas included, so it takes little time, and
-// no memory for their content.
+// WritePack writes a pack with the given objects. It copies them as they are stored, deltas included, so it is fast and
+// does not buffer their content.
 func (r *Repository) WritePack(to io.Writer, objects []plumbing.Hash) error {
 	sum := sha1.New()
 	w := &packWriter{
@@ -41,11 +41,11 @@ func (r *Repository) WritePack(to io.Writer, objects []plumbing.Hash) error {
 type packWriter struct {
 	from   *Repository
 	to     io.Writer
-	size   int64                   // so far
-	wanted map[plumbing.Hash]int64 // where each object begins; 0 until it is met, and underWay until it is written
+	size   int64                   // bytes written so far
+	wanted map[plumbing.Hash]int64 // each object's offset; 0 until visited, then inProgress until written
 }
 
-const underWay = -1
+const inProgress = -1
 
 func (w *packWriter) write(b []byte) error {
 	n, err := w.to.Write(b)
@@ -53,14 +53,14 @@ func (w *packWriter) write(b []byte) error {
 	return err
 }
 
-// object writes an object, unless it was met already. A delta comes after its base. The base is taken from the same
-// pack as the delta, or from one before it, so they form a circle only if a pack has an object twice.
+// object writes an object, unless it was already visited. A delta is written after its base. The base comes from the
+// delta's own pack or an earlier one, so deltas form a cycle only if a pack contains an object twice.
 func (w *packWriter) object(hash plumbing.Hash) error {
 	if w.wanted[hash] != 0 {
 		return nil
 	}
-	w.wanted[hash] = underWay
-	i := w.from.holder(hash)
+	w.wanted[hash] = inProgress
+	i := w.from.findPack(hash)
 	if i < 0 {
 		return plumbing.ErrObjectNotFound
 	}
@@ -75,7 +75,7 @@ func (w *packWriter) object(hash plumbing.Hash) error {
 		if err := w.object(head.base); err != nil {
 			return err
 		}
-		if w.wanted[head.base] == underWay {
+		if w.wanted[head.base] == inProgress {
 			return w.whole(hash)
 		}
 	}
@@ -101,7 +101,7 @@ func (w *packWriter) object(hash plumbing.Hash) error {
 	return err
 }
 
-// whole writes an object that cannot be a delta here.
+// whole writes an object in full, for deltas whose base cannot precede them in this pack.
 func (w *packWriter) whole(hash plumbing.Hash) error {
 	found, err := w.from.EncodedObject(plumbing.AnyObject, hash)
 	if err != nil {
