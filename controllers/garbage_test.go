@@ -28,7 +28,7 @@ func remove[T object.Object](s *sim, key state.Key) {
 	})
 }
 
-// The deletion alone must make the controllers look for what depended on the object.
+// The deletion alone must trigger the cleanup of the object's dependents.
 func TestADeletionLeadsToWhatDependedOnTheObject(t *testing.T) {
 	for name, tc := range map[string]struct {
 		remove func(*sim)

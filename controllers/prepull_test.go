@@ -124,7 +124,7 @@ func TestAFailedPullKeepsTheOldPodsAndIsReported(t *testing.T) {
 	s.mustBeComplete("web", 2)
 }
 
-// The nodes' report alone must make the controllers go on.
+// The nodes' report alone must resume the rollout.
 func TestARolloutGoesOnWhenNodesReportTheImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, deployment.Controller(), prepull.Controller(), replicaset.Controller())

@@ -62,7 +62,7 @@ func (s *sim) live() {
 	}
 }
 
-// activate writes what a commit leads to: the objects, their Sources, the Revision, and its name in the Cluster.
+// activate writes the result of a commit: the objects, their Sources, the Revision, and its name in the Cluster.
 func (s *sim) activate(name string, objects ...object.Object) {
 	s.t.Helper()
 	statetest.Update(s.t, s.store, func(tx *state.Txn) {
@@ -147,7 +147,7 @@ func TestARebuiltClusterKeepsAllDeclaredPodsAndNoOthers(t *testing.T) {
 	}
 }
 
-// As in Kubernetes, several workloads may select the same labels. The names of Pods tell whose they are.
+// As in Kubernetes, several workloads may select the same labels. A Pod's name identifies its workload.
 func TestARebuiltClusterGivesEachWorkloadItsOwnPods(t *testing.T) {
 	redis := func(name, role string, replicas int32) *appsv1.Deployment {
 		d := deploymentOf("redis", replicas, strategy("1", "0"))
@@ -183,7 +183,7 @@ func TestARebuiltClusterGivesEachWorkloadItsOwnPods(t *testing.T) {
 	}
 }
 
-// P4: the Pods were replaced since their configuration had changed, and a rebuilt cluster does not do so again.
+// P4: the Pods were replaced because their configuration changed. A rebuilt cluster must not replace them again.
 func TestARebuiltClusterKeepsPodsThatRolledForTheirConfiguration(t *testing.T) {
 	web, other := deploymentOf("web", 2, strategy("1", "0")), deploymentOf("other", 1, strategy("1", "0"))
 	first := newSim(t, all()...)

@@ -88,7 +88,7 @@ func TestRecreateNeverRunsTwoTemplatesAtOnce(t *testing.T) {
 	})
 }
 
-// Two databases that write to the same files destroy them. P13: an upgrade loses no data.
+// Two databases that write to the same files corrupt them. P13: an upgrade loses no data.
 func TestTheOnlyPodThatWritesToAVolumeEndsBeforeTheNextStarts(t *testing.T) {
 	for name, tc := range map[string]struct {
 		mode     corev1.PersistentVolumeAccessMode

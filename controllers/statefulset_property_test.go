@@ -27,8 +27,8 @@ type history struct {
 	log    []string
 }
 
-// Whatever happens, no two Pods of an ordinal run at once, Pods start and stop in order, and as soon as the template is
-// good and nothing fails any more, the StatefulSet becomes what Git wants.
+// In any history, no two Pods of an ordinal run at once, and Pods start and stop in order. Once the template is good
+// and the faults stop, the StatefulSet converges to what Git declares.
 func TestEveryHistoryOfAStatefulSetEndsAsGitWantsIt(t *testing.T) {
 	for seed := range uint64(200) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestEveryHistoryOfAStatefulSetEndsAsGitWantsIt(t *testing.T) {
 	}
 }
 
-// happen makes one thing happen.
+// happen performs one random step.
 func (h *history) happen() {
 	pods := h.pods()
 	switch n := h.random.IntN(40); {
@@ -136,7 +136,7 @@ func (h *history) mustHaveAllBelow(started *corev1.Pod, pods []*corev1.Pod) {
 	}
 }
 
-// work lets a node do the next thing with a Pod, and keeps account of what runs.
+// work performs a node's next step for a Pod, and tracks which Pods run.
 func (h *history) work(pod *corev1.Pod) {
 	h.advance(pod, h.random.IntN(2))
 	now, ok := state.Get[*corev1.Pod](h.store.View(), state.KeyOf(pod))
@@ -153,7 +153,7 @@ func (h *history) work(pod *corev1.Pod) {
 	h.runs[pod.Name] = pod.UID
 }
 
-// mustEndWell makes the template good, lets everything happen that still can, and checks the result.
+// mustEndWell fixes the template, runs all remaining steps, and checks the result.
 func (h *history) mustEndWell() {
 	h.t.Helper()
 	h.changeSet(useImage("app:9"))

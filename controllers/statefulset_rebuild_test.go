@@ -18,7 +18,7 @@ import (
 // P4: after a rebuild from the repository, the store has neither claims nor earlier templates.
 func TestARebuiltClusterAdoptsThePodsOfAStatefulSet(t *testing.T) {
 	set := setOf(3)
-	set.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(5)) // must survive the way through a node
+	set.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(5)) // must survive the round trip through a node
 	first := newSim(t, all()...)
 	first.put(upToDate())
 	first.activate("one", set)
@@ -48,7 +48,7 @@ func TestARebuiltClusterAdoptsThePodsOfAStatefulSet(t *testing.T) {
 	}
 }
 
-// The node away is cut off while the cluster is rebuilt, and still runs db-1.
+// The node named "away" is cut off while the cluster is rebuilt, and still runs db-1.
 func TestAPodOnANodeThatHasNotComeBackIsNotStartedTwice(t *testing.T) {
 	first := newSim(t, all()...)
 	first.put(upToDate())
@@ -78,7 +78,7 @@ func TestAPodOnANodeThatHasNotComeBackIsNotStartedTwice(t *testing.T) {
 		t.Errorf("the StatefulSet says %q, and not what it waits for", rollout.Message)
 	}
 
-	rebuilt.put(reported[1]) // away is back, but nobody has heard of the others that Git declares
+	rebuilt.put(reported[1]) // "away" is back, but the other declared nodes have not joined
 	rebuilt.live()
 	if diff := cmp.Diff(first.uids(), rebuilt.uids()); diff != "" {
 		t.Errorf("Pods were replaced (-before +after):\n%s", diff)

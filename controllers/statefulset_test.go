@@ -43,7 +43,7 @@ func setOf(replicas int32) *appsv1.StatefulSet {
 
 func newSetSim(t *testing.T, set *appsv1.StatefulSet) *sim {
 	s := newSim(t, statefulset.Controller(), prepull.Controller())
-	s.now = time.Now() // The store's clock says when a Pod was created, and the controller how long ago that is.
+	s.now = time.Now() // The store's clock sets a Pod's creation time, which the controller compares with s.now.
 	s.put(upToDate(), set)
 	return s
 }
@@ -79,11 +79,11 @@ func keepBelow(partition int32) func(*appsv1.StatefulSetSpec) {
 	}
 }
 
-// broken makes Pods with an image that contains "bad" never become Ready.
+// broken reports whether a Pod's image contains "bad". Such Pods never become Ready.
 func broken(pod *corev1.Pod) bool { return strings.Contains(pod.Spec.Containers[0].Image, "bad") }
 
-// line tells about the Pods in one line, such as "0:1 1:1- 2:2x": ordinal and version of the image, followed by - if
-// the Pod is not Ready, or x if it is terminating.
+// line describes the Pods in one line, such as "0:1 1:1- 2:2x": ordinal and version of the image, followed by - if the
+// Pod is not Ready, or x if it is terminating.
 func (s *sim) line() string {
 	var words []string
 	for _, pod := range s.pods() {
@@ -100,7 +100,7 @@ func (s *sim) line() string {
 	return strings.Join(words, " ")
 }
 
-// lines returns what line says after each change until nothing changes any more.
+// lines returns the result of line after each change, until nothing changes any more.
 func (s *sim) lines() []string {
 	s.t.Helper()
 	lines := []string{s.line()}
@@ -203,7 +203,7 @@ func TestPodsOfAStatefulSetStartStopAndUpdateInOrder(t *testing.T) {
 	}
 }
 
-// In Kubernetes, these wait for ever until somebody deletes a Pod (kubernetes/kubernetes#67250).
+// In Kubernetes, these rollouts hang until somebody deletes a Pod (kubernetes/kubernetes#67250).
 func TestABrokenTemplateIsMendedByTheNextCommit(t *testing.T) {
 	for name, change := range map[string]func(*sim){
 		"a new template": func(s *sim) { s.changeSet(useImage("app:3")) },
@@ -240,7 +240,7 @@ func TestABrokenTemplateIsMendedByTheNextCommit(t *testing.T) {
 	})
 }
 
-// The Pod that is down may be the one of which the others have no copy yet.
+// The Pod that is down may hold data that is not replicated to the others yet.
 func TestAnUpdateStopsNoPodWhileAnotherIsDown(t *testing.T) {
 	s := newSetSim(t, setOf(3))
 	s.finish()
@@ -253,7 +253,7 @@ func TestAnUpdateStopsNoPodWhileAnotherIsDown(t *testing.T) {
 	}
 }
 
-// Its template is neither the newest nor the one from before the rollout that failed.
+// The broken Pod's template is neither the newest nor the one from before the failed rollout.
 func TestABrokenPodBelowThePartitionGetsTheTemplateFromBefore(t *testing.T) {
 	s := newSetSim(t, setOf(2))
 	s.stuck = broken
@@ -269,7 +269,7 @@ func TestABrokenPodBelowThePartitionGetsTheTemplateFromBefore(t *testing.T) {
 	}
 }
 
-// It has the template of a rollout that never came to an end.
+// The Pod has the template of a rollout that never finished.
 func TestAHealthyPodBelowThePartitionStaysAsItIs(t *testing.T) {
 	s := newSetSim(t, setOf(2))
 	s.finish()
@@ -472,7 +472,7 @@ func TestClaimsBelongToWhatTheyShallGoWith(t *testing.T) {
 	}
 }
 
-// ownerOfClaim returns the kind of what owns the claim for an ordinal.
+// ownerOfClaim returns the kind of the owner of an ordinal's claim.
 func (s *sim) ownerOfClaim(ordinal int) string {
 	key := state.Key{Namespace: "default", Name: fmt.Sprint("disk-db-", ordinal)}
 	claim, ok := state.Get[*corev1.PersistentVolumeClaim](s.store.View(), key)
@@ -532,7 +532,7 @@ func TestAPodThatHasNoNodeGetsAMissingClaim(t *testing.T) {
 	}
 }
 
-// An agent ends a Pod that uses too much of the disk, for example.
+// This happens, for example, when an agent ends a Pod that uses too much disk space.
 func TestAPodThatHasEndedForGoodIsReplaced(t *testing.T) {
 	s := newSetSim(t, setOf(2))
 	s.finish()

@@ -1,6 +1,6 @@
-// Package balancer gives Services of type LoadBalancer what clients outside the cluster reach them by: their ports on
-// all nodes, or an address of their own. It writes into their statuses where they answer and what is wrong. It routes
-// nothing. Start at reconcile; share decides who gets what.
+// Package balancer exposes Services of type LoadBalancer outside the cluster: each gets either its ports on all nodes
+// or an address of its own. A Service's status lists where it is reachable and any problems. The package routes no
+// traffic. Start at reconcile; allocate assigns the ports and addresses.
 package balancer
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// burst is how many Services one transaction changes at most.
+// burst is the maximum number of Services that one transaction changes.
 const burst = 200
 
 // everything is the only key: which ports and addresses a Service gets depends on all others.
@@ -39,7 +39,7 @@ func Controller() engine.Controller {
 	}
 }
 
-// localEndpoints adds the key if a Service answers only on the nodes of its endpoints.
+// localEndpoints triggers a reconcile if the slice belongs to a LoadBalancer with externalTrafficPolicy Local.
 func localEndpoints(r state.Reader, s *discoveryv1.EndpointSlice, add func(state.Key)) {
 	key := state.Key{Namespace: s.Namespace, Name: s.Labels[discoveryv1.LabelServiceName]}
 	if svc, ok := state.Get[*corev1.Service](r, key); ok && isBalanced(svc) && isLocal(svc) {
@@ -74,7 +74,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	}
 	slices.SortFunc(balanced, older)
 	hosts := hostsOf(state.List[*corev1.Node](tx, ""))
-	grants := share(balanced, ranges, reserved(tx))
+	grants := allocate(balanced, ranges, reserved(tx))
 	for _, svc := range former {
 		settle(tx, svc, grant{}, nil, now)
 	}

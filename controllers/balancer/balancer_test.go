@@ -33,7 +33,7 @@ func balancer(name string, ports ...int32) *corev1.Service {
 	return svc
 }
 
-// node returns a node that has joined. used is the message of its condition PortsInUse, if it has that.
+// node returns a node that has joined. used is the message of its PortsInUse condition, if any.
 func node(name, address, used string) *corev1.Node {
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	n.Spec.PodCIDR = "10.244.0.0/24"
@@ -49,7 +49,7 @@ func node(name, address, used string) *corev1.Node {
 	return n
 }
 
-// inNetwork makes a node one that can answer for addresses of a network.
+// inNetwork lets a node answer for the addresses of a network.
 func inNetwork(n *corev1.Node, network string) *corev1.Node {
 	at := corev1.NodeAddress{Type: object.NodeNetwork, Address: network}
 	n.Status.Addresses = append(n.Status.Addresses, at)
@@ -84,7 +84,7 @@ func get(t *testing.T, store *state.Store, name string) *corev1.Service {
 	return svc
 }
 
-// shown returns the addresses in a Service's status, each with the ports that do not work there, and what it lacks.
+// shown returns the addresses in a Service's status, each with its unavailable ports, and the reported problems.
 func shown(svc *corev1.Service) (addresses []string, lacks string) {
 	for _, ingress := range svc.Status.LoadBalancer.Ingress {
 		text := ingress.IP
@@ -256,7 +256,7 @@ func TestAServiceOfAnotherTypeGivesEverythingBack(t *testing.T) {
 }
 
 func TestAddressesOfAllRangesAreNumberedInOrder(t *testing.T) {
-	d := &desk{ranges: []object.AddressRange{
+	d := &allocator{ranges: []object.AddressRange{
 		{First: netip.MustParseAddr("192.0.2.254"), Last: netip.MustParseAddr("192.0.3.1")},
 		{First: netip.MustParseAddr("10.0.0.7"), Last: netip.MustParseAddr("10.0.0.7")},
 	}}

@@ -13,28 +13,29 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// grant is what a Service gets.
+// grant holds the ports or the address allocated to a Service.
 type grant struct {
 	object.Balancer
-	lacks []string // what it does not get, and why
+	lacks []string // one message for each port or address that could not be allocated
 }
 
-// desk hands out ports and addresses.
-type desk struct {
+// allocator tracks which Service owns each port and address.
+type allocator struct {
 	ranges    []object.AddressRange
 	ports     map[string]*corev1.Service
-	addresses map[netip.Addr]*corev1.Service // nil: something else has the address
+	addresses map[netip.Addr]*corev1.Service // a nil value marks a reserved address
 }
 
-// share decides what each Service gets. First they all keep what they have. Then those that ask for an address get it,
-// and the rest takes what is free, in the given order. The addresses in reserved go to none.
-func share(services []*corev1.Service, ranges []object.AddressRange, reserved []netip.Addr) []grant {
-	d := &desk{ranges: ranges, ports: map[string]*corev1.Service{}, addresses: map[netip.Addr]*corev1.Service{}}
+// allocate returns one grant per Service. It makes three passes, each in the given order: Services keep their previous
+// allocations, then requested addresses are assigned, then free ports and addresses. Reserved addresses are never
+// assigned.
+func allocate(services []*corev1.Service, ranges []object.AddressRange, reserved []netip.Addr) []grant {
+	al := &allocator{ranges: ranges, ports: map[string]*corev1.Service{}, addresses: map[netip.Addr]*corev1.Service{}}
 	for _, a := range reserved {
-		d.addresses[a] = nil
+		al.addresses[a] = nil
 	}
 	grants := make([]grant, len(services))
-	for _, step := range []func(*corev1.Service, *grant){d.keep, d.asked, d.free} {
+	for _, step := range []func(*corev1.Service, *grant){al.keep, al.assignRequested, al.assignFree} {
 		for i, svc := range services {
 			step(svc, &grants[i])
 		}
@@ -42,54 +43,54 @@ func share(services []*corev1.Service, ranges []object.AddressRange, reserved []
 	return grants
 }
 
-func (d *desk) onNodes(svc *corev1.Service) bool {
-	return object.BalancedByNodes(svc, len(d.ranges) > 0)
+func (al *allocator) onNodes(svc *corev1.Service) bool {
+	return object.BalancedByNodes(svc, len(al.ranges) > 0)
 }
 
-// keep gives a Service what it had, as far as it still wants that.
-func (d *desk) keep(svc *corev1.Service, g *grant) {
+// keep renews a Service's previous allocation, as far as its spec still asks for it.
+func (al *allocator) keep(svc *corev1.Service, g *grant) {
 	had := object.BalancerOf(svc)
-	if d.onNodes(svc) {
+	if al.onNodes(svc) {
 		for i := range svc.Spec.Ports {
 			port := object.PortText(&svc.Spec.Ports[i])
-			if slices.Contains(had.Ports, port) && d.ports[port] == nil {
-				d.ports[port] = svc
+			if slices.Contains(had.Ports, port) && al.ports[port] == nil {
+				al.ports[port] = svc
 			}
 		}
 		return
 	}
 	if asked := svc.Spec.LoadBalancerIP; asked == "" || asked == had.Address {
-		d.take(had.Address, svc, g)
+		al.take(had.Address, svc, g)
 	}
 }
 
-// asked gives a Service the address that it names.
-func (d *desk) asked(svc *corev1.Service, g *grant) {
+// assignRequested gives a Service the address in its spec.loadBalancerIP, or records why it cannot.
+func (al *allocator) assignRequested(svc *corev1.Service, g *grant) {
 	want := svc.Spec.LoadBalancerIP
-	if d.onNodes(svc) || want == "" || g.Address != "" || d.take(want, svc, g) {
+	if al.onNodes(svc) || want == "" || g.Address != "" || al.take(want, svc, g) {
 		return
 	}
 	why := "is not in loadBalancer.addresses of mainstay.yaml, or belongs to a node"
-	if address, err := netip.ParseAddr(want); err == nil && d.addresses[address] != nil {
-		why = "belongs to Service " + nameOf(d.addresses[address])
+	if address, err := netip.ParseAddr(want); err == nil && al.addresses[address] != nil {
+		why = "belongs to Service " + nameOf(al.addresses[address])
 	}
 	g.lacks = append(g.lacks, want+" "+why)
 }
 
-// free gives a Service what nobody has.
-func (d *desk) free(svc *corev1.Service, g *grant) {
-	if !d.onNodes(svc) {
-		if g.Address == "" && svc.Spec.LoadBalancerIP == "" && !d.any(svc, g) {
+// assignFree gives a Service its unclaimed ports, or a free address if it still needs one.
+func (al *allocator) assignFree(svc *corev1.Service, g *grant) {
+	if !al.onNodes(svc) {
+		if g.Address == "" && svc.Spec.LoadBalancerIP == "" && !al.takeAny(svc, g) {
 			g.lacks = append(g.lacks, "no address is free: add some to loadBalancer.addresses in mainstay.yaml")
 		}
 		return
 	}
 	for i := range svc.Spec.Ports {
 		port := object.PortText(&svc.Spec.Ports[i])
-		if d.ports[port] == nil {
-			d.ports[port] = svc
+		if al.ports[port] == nil {
+			al.ports[port] = svc
 		}
-		if owner := d.ports[port]; owner != svc {
+		if owner := al.ports[port]; owner != svc {
 			g.lacks = append(g.lacks, fmt.Sprintf("port %s of the nodes belongs to Service %s", port, nameOf(owner)))
 		} else {
 			g.Ports = append(g.Ports, port)
@@ -97,41 +98,41 @@ func (d *desk) free(svc *corev1.Service, g *grant) {
 	}
 }
 
-// take gives a Service an address if it is one of the cluster's and free.
-func (d *desk) take(text string, svc *corev1.Service, g *grant) bool {
+// take assigns an address to a Service if it is free and within the configured ranges, and reports whether it did.
+func (al *allocator) take(text string, svc *corev1.Service, g *grant) bool {
 	address, err := netip.ParseAddr(text)
-	if err != nil || !slices.ContainsFunc(d.ranges, func(r object.AddressRange) bool { return r.Contains(address) }) {
+	if err != nil || !slices.ContainsFunc(al.ranges, func(r object.AddressRange) bool { return r.Contains(address) }) {
 		return false
 	}
-	if _, taken := d.addresses[address]; taken {
+	if _, taken := al.addresses[address]; taken {
 		return false
 	}
-	d.addresses[address] = svc
+	al.addresses[address] = svc
 	g.Address = address.String()
 	return true
 }
 
-// any gives a Service the first free address, starting at the one that its name leads to. So a rebuilt cluster mostly
-// gives it the same one.
-func (d *desk) any(svc *corev1.Service, g *grant) bool {
+// takeAny assigns the first free address to a Service. The search starts at a hash of the Service's name, so a rebuilt
+// cluster usually picks the same address.
+func (al *allocator) takeAny(svc *corev1.Service, g *grant) bool {
 	size := uint64(0)
-	for _, r := range d.ranges {
+	for _, r := range al.ranges {
 		size += sizeOf(r)
 	}
 	h := fnv.New64a()
 	h.Write([]byte(state.KeyOf(svc).String()))
 	start := h.Sum64() % size
 	for i := range size {
-		if address := d.at((start + i) % size); isUsual(address) && d.take(address.String(), svc, g) {
+		if address := al.at((start + i) % size); isUsual(address) && al.take(address.String(), svc, g) {
 			return true
 		}
 	}
 	return false
 }
 
-// at returns the address with this number in all ranges.
-func (d *desk) at(number uint64) netip.Addr {
-	for _, r := range d.ranges {
+// at returns the address at an index into the concatenated ranges.
+func (al *allocator) at(number uint64) netip.Addr {
+	for _, r := range al.ranges {
 		if size := sizeOf(r); number >= size {
 			number -= size
 			continue

@@ -24,12 +24,12 @@ const (
 	// reasonPorts and reasonAddress say what a Service lacks.
 	reasonPorts   = "PortsInUse"
 	reasonAddress = "NoAddress"
-	// errorInUse marks a port in the status of a Service on which a node does not answer for it.
+	// errorInUse marks a port in a Service's status that the node cannot serve for that Service.
 	errorInUse = "mainstay.dev/PortInUse"
-	// maxNamed is how many nodes a message names.
+	// maxNamed is the maximum number of nodes listed in a message.
 	maxNamed = 3
-	// maxHosts is how many nodes a status names: enough for any DNS, and few enough that a node that comes or goes does
-	// not rewrite much in a cluster of thousands.
+	// maxHosts is the maximum number of nodes listed in a status. It is enough for DNS, and keeps writes small when a
+	// node joins or leaves a cluster of thousands.
 	maxHosts = 100
 )
 
@@ -37,8 +37,8 @@ const (
 type host struct {
 	name    string
 	address string
-	used    map[string]string // what else has which ports; see object.UsedPorts
-	// networks are those in which the node can answer for addresses.
+	used    map[string]string // the other user of each occupied port; see object.UsedPorts
+	// networks lists the subnets in which the node can answer for a Service's address.
 	networks []netip.Prefix
 }
 
@@ -47,8 +47,8 @@ func (h host) canAnswer(address string) bool {
 	return err == nil && slices.ContainsFunc(h.networks, func(n netip.Prefix) bool { return n.Contains(ip) })
 }
 
-// hostsOf returns the nodes that answer for Services, sorted by name. If all of them are silent, the server is probably
-// at fault, and they count.
+// hostsOf returns the nodes that answer for Services, sorted by name. Silent nodes are left out, unless all nodes are
+// silent: then the fault probably lies with the server.
 func hostsOf(nodes iter.Seq[*corev1.Node]) (hosts []host) {
 	var silent []host
 	for node := range nodes {
@@ -102,7 +102,7 @@ func answering(r state.Reader, svc *corev1.Service, hosts []host) []host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h host) bool { return !ready[h.name] })
 }
 
-// reserved returns addresses that no Service may get: those of nodes, and those that Services name as external.
+// reserved returns the addresses that must not be allocated: node addresses and the externalIPs of Services.
 func reserved(r state.Reader) (all []netip.Addr) {
 	add := func(text string) {
 		if address, err := netip.ParseAddr(text); err == nil {
@@ -122,7 +122,7 @@ func reserved(r state.Reader) (all []netip.Addr) {
 	return all
 }
 
-// settle writes down what a Service has got, where it answers, and what it lacks.
+// settle records a Service's allocation, the addresses at which it is reachable, and any problems.
 func settle(tx *state.Txn, svc *corev1.Service, got grant, hosts []host, now time.Time) {
 	after := svc.DeepCopy()
 	object.SetBalancer(after, got.Balancer)
@@ -137,13 +137,13 @@ func settle(tx *state.Txn, svc *corev1.Service, got grant, hosts []host, now tim
 		}
 	case len(got.Ports) > 0:
 		after.Status.LoadBalancer.Ingress = onHosts(svc, got.Ports, hosts)
-		lacks = append(lacks, usesOf(got.Ports, hosts)...)
+		lacks = append(lacks, portConflicts(got.Ports, hosts)...)
 	}
 	reason := reasonAddress
 	if len(got.Ports) > 0 {
 		reason = reasonPorts
 	}
-	complain(tx, after, reason, lacks, now)
+	reportProblems(tx, after, reason, lacks, now)
 	tx.SetStatus(after)
 }
 
@@ -158,7 +158,8 @@ func ingress(address string) corev1.LoadBalancerIngress {
 	return corev1.LoadBalancerIngress{IP: address, IPMode: ptr.To(corev1.LoadBalancerIPModeVIP)}
 }
 
-// onHosts returns the hosts that answer on some of the Service's ports. Where not all of them work, it lists the ports.
+// onHosts returns a status entry for each host that serves at least one of the Service's ports. An entry lists the
+// ports only if some of them are unavailable.
 func onHosts(svc *corev1.Service, given []string, hosts []host) (all []corev1.LoadBalancerIngress) {
 	for _, h := range hosts {
 		if len(all) == maxHosts {
@@ -185,8 +186,8 @@ func onHosts(svc *corev1.Service, given []string, hosts []host) (all []corev1.Lo
 	return all
 }
 
-// usesOf says which of a Service's ports something else has on some nodes.
-func usesOf(ports []string, hosts []host) (texts []string) {
+// portConflicts returns messages about those ports of a Service that are already in use on some nodes.
+func portConflicts(ports []string, hosts []host) (texts []string) {
 	for _, port := range ports {
 		nodes := map[string][]string{}
 		for _, h := range hosts {
@@ -195,22 +196,22 @@ func usesOf(ports []string, hosts []host) (texts []string) {
 			}
 		}
 		for _, by := range slices.Sorted(maps.Keys(nodes)) {
-			texts = append(texts, fmt.Sprintf("port %s is used by %s on %s", port, by, some(nodes[by])))
+			texts = append(texts, fmt.Sprintf("port %s is used by %s on %s", port, by, abbreviate(nodes[by])))
 		}
 	}
 	return texts
 }
 
-// some lists the first few names.
-func some(names []string) string {
+// abbreviate joins the first maxNamed names and counts the rest.
+func abbreviate(names []string) string {
 	if more := len(names) - maxNamed; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
 	}
 	return strings.Join(names, ", ")
 }
 
-// complain sets the Service's condition if it lacks something, and emits an Event when that begins.
-func complain(tx *state.Txn, svc *corev1.Service, reason string, lacks []string, now time.Time) {
+// reportProblems sets or clears the Service's error condition. It emits an Event if the condition or its reason is new.
+func reportProblems(tx *state.Txn, svc *corev1.Service, reason string, lacks []string, now time.Time) {
 	before := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError)
 	if len(lacks) == 0 {
 		apimeta.RemoveStatusCondition(&svc.Status.Conditions, corev1.LoadBalancerPortsError)

@@ -1,5 +1,6 @@
-// Package certificate decides which certificates the cluster gets from an authority: those that Hosts name and Git does
-// not have. Package server/certificates gets them signed, and this one then puts them into Secrets. Start at reconcile.
+// Package certificate decides which certificates to request from a CA: one for each Secret that a Host refers to and
+// Git does not declare. Package server/certificates gets them issued; this package then stores them in Secrets. Start
+// at reconcile.
 package certificate
 
 import (
@@ -22,14 +23,14 @@ import (
 )
 
 const (
-	// keepUnused is how long a certificate is kept that nothing needs any more: a commit may be reverted, and
-	// authorities sign the same certificate only a few times a week.
+	// keepUnused is how long an unused certificate is kept. A commit may be reverted, and CAs issue the same
+	// certificate only a few times a week.
 	keepUnused = 30 * 24 * time.Hour
-	// burst is how many objects one transaction changes at most.
+	// burst is the maximum number of objects that one transaction changes.
 	burst = 500
 )
 
-// all is the only key: which hosts a certificate is for depends on all objects that lead to Services.
+// all is the only key, because a certificate's host names can depend on any Ingress, Gateway or route.
 var all = state.Key{Name: "certificates"}
 
 // Controller returns the controller of Certificates.
@@ -74,7 +75,8 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 		if tx.Writes() >= burst {
 			return engine.Soon, nil
 		}
-		if left := follow(tx, c, needed[state.KeyOf(c)], settings, now); left > 0 && (again == 0 || left < again) {
+		left := syncCertificate(tx, c, needed[state.KeyOf(c)], settings, now)
+		if left > 0 && (again == 0 || left < again) {
 			again = left
 		}
 		delete(needed, state.KeyOf(c))
@@ -91,8 +93,8 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	return again, nil
 }
 
-// needs returns the Secrets that Hosts name and Git does not declare, with the names of these Hosts, sorted. Wildcards
-// are left out: authorities check them only by DNS records.
+// needs maps each Secret that Hosts refer to and Git does not declare to the sorted names of those Hosts. It skips
+// wildcards, which CAs validate only through DNS challenges.
 func needs(r state.Reader) map[state.Key][]string {
 	needed := map[state.Key][]string{}
 	for _, host := range hosts.Named(r) {
@@ -124,9 +126,9 @@ func declared(r state.Reader, secret state.Key) bool {
 	})
 }
 
-// follow brings a Certificate and its Secret in line with the names that it is needed for. If there are none, it
-// returns after how long both are deleted.
-func follow(
+// syncCertificate updates a Certificate and its Secret for the given host names. Without names the Certificate is
+// unused, and the result is the time left until both are deleted.
+func syncCertificate(
 	tx *state.Txn, c *object.Certificate, names []string, settings *object.CertificatesSpec, now time.Time,
 ) (left time.Duration) {
 	next := c.DeepCopy()
@@ -153,7 +155,7 @@ func follow(
 	return left
 }
 
-// keepSecret makes the Secret of a Certificate what it should be, unless Git has one of that name.
+// keepSecret creates or updates the Secret of an issued Certificate, unless Git declares a Secret of that name.
 func keepSecret(tx *state.Txn, c *object.Certificate) {
 	if len(c.Status.Chain) == 0 || !exists(tx, c.Namespace) || declared(tx, state.KeyOf(c)) {
 		return

@@ -33,7 +33,7 @@ func secure(name, secret string, hosts ...string) *networkingv1.Ingress {
 	return ing
 }
 
-// shop is a cluster with an authority, at a time of its own.
+// shop is a cluster with a CA configured and its own clock.
 type shop struct {
 	*testing.T
 	store *state.Store
@@ -58,7 +58,7 @@ func (s *shop) settle() {
 	}
 }
 
-// change changes objects, and waits for what follows.
+// change applies a transaction and lets the controller settle.
 func (s *shop) change(do func(tx *state.Txn)) {
 	s.Helper()
 	statetest.Update(s, s.store, do)
@@ -80,7 +80,7 @@ func (s *shop) wants(want ...string) {
 	}
 }
 
-// signed is what an authority gives.
+// signed stores an issued certificate, as if the CA had signed it.
 func signed(tx *state.Txn, text string) {
 	c, _ := state.Get[*object.Certificate](tx, shopTLS)
 	c = c.DeepCopy()
@@ -183,7 +183,7 @@ func TestASecretInGitWins(t *testing.T) {
 	})
 	s.wants("tls for ")
 	s.has("kubernetes.io/tls git's, key")
-	s.change(func(tx *state.Txn) { signed(tx, "two") }) // the answer to an earlier question
+	s.change(func(tx *state.Txn) { signed(tx, "two") }) // a late reply to an earlier request
 	s.has("kubernetes.io/tls git's, key")
 
 	s.change(func(tx *state.Txn) {

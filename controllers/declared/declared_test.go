@@ -34,7 +34,7 @@ func sourceOfPod(namespace string) *object.Source {
 	}
 }
 
-// setHostname stands for the defaults.
+// setHostname stands in for the function that sets defaults.
 func setHostname(o object.Object) {
 	if pod, ok := o.(*corev1.Pod); ok {
 		pod.Spec.Hostname = "default"
@@ -45,7 +45,7 @@ func getPod(s *state.Store, namespace string) (*corev1.Pod, bool) {
 	return state.Get[*corev1.Pod](s.View(), state.Key{Namespace: namespace, Name: "p"})
 }
 
-// run runs a controller during a function, which must be in a bubble of synctest.
+// run runs a controller until during returns. It must be called in a synctest bubble.
 func run(t *testing.T, s *state.Store, c engine.Controller, during func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

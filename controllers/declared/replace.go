@@ -48,7 +48,7 @@ func replace(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error)
 	}
 	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: pod.Spec.NodeName})
 	if ok && podcontrol.Healthy(pod) && len(podcontrol.Absent(tx, node, images)) > 0 {
-		return 0, nil // The controller prepull asks the node to pull them. The node's next report leads back here.
+		return 0, nil // The prepull controller has the node pull them. Its next report triggers a retry.
 	}
 	podcontrol.Delete(tx, pod, now)
 	return 0, nil

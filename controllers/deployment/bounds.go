@@ -51,7 +51,7 @@ func value(v *intstr.IntOrString) *intstr.IntOrString {
 	return intstr.ValueOrDefault(v, intstr.FromInt32(0))
 }
 
-// count returns 0 for a malformed value. Validation has rejected those.
+// count returns n, or 0 for a malformed value, which validation rejects anyway.
 func count(n int, err error) int32 {
 	if err != nil {
 		return 0
@@ -59,8 +59,8 @@ func count(n int, err error) int32 {
 	return int32(n)
 }
 
-// room returns how many replicas a ReplicaSet that has n may get now, so that the Deployment stays within maxSurge.
-// Pods that another ReplicaSet still has to delete count, too.
+// room returns the size to which a ReplicaSet with n replicas may grow now without exceeding maxSurge. Pods that
+// another ReplicaSet has yet to delete count too.
 func (r *rollout) room(n int32) int32 {
 	if !r.rolling() {
 		return r.wanted()

@@ -10,10 +10,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// recalled returns the Deployment with the number of configuration changes that its running Pods have, nil if there is
-// nothing to restore. In a rebuilt cluster only the Pods still have that number. It is part of the template: without it
-// the template would differ, and all Pods would be replaced (P4).
-func recalled(r state.Reader, d *appsv1.Deployment) *appsv1.Deployment {
+// withRestoredConfigChanges returns a copy of the Deployment with the count of configuration changes taken from its
+// running Pods, or nil if there is nothing to restore. After a cluster is rebuilt, only the Pods still have that count.
+// It is part of the template, so losing it would replace all Pods (P4).
+func withRestoredConfigChanges(r state.Reader, d *appsv1.Deployment) *appsv1.Deployment {
 	if object.ConfigChanges(d.Spec.Template.Annotations) > 0 {
 		return nil
 	}
@@ -34,7 +34,8 @@ func recalled(r state.Reader, d *appsv1.Deployment) *appsv1.Deployment {
 	return d
 }
 
-// madeBy reports whether a ReplicaSet of the Deployment has made a Pod. Other workloads may select the same labels.
+// madeBy reports whether one of the Deployment's ReplicaSets created the Pod. The selector alone cannot tell, because
+// other workloads may select the same labels.
 func madeBy(d *appsv1.Deployment, pod *corev1.Pod) bool {
 	set := d.Name + "-" + pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
 	return pod.GenerateName == set+"-" && podcontrol.Selects(d.Spec.Selector, pod.Labels)

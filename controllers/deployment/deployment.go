@@ -39,7 +39,7 @@ type rollout struct {
 	tx      *state.Txn
 	now     time.Time
 	d       *appsv1.Deployment       // as it was read; never changed
-	sets    []*appsv1.ReplicaSet     // of the Deployment, oldest first, with this transaction's changes
+	sets    []*appsv1.ReplicaSet     // its ReplicaSets, oldest first, with this transaction's changes
 	current *appsv1.ReplicaSet       // the one with the Deployment's template; nil if there is none yet
 	status  *appsv1.DeploymentStatus // to be written
 	scaled  []string                 // messages about what was scaled, for one Event
@@ -51,7 +51,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	if !ok || d.DeletionTimestamp != nil {
 		return 0, nil
 	}
-	if known := recalled(tx, d); known != nil {
+	if known := withRestoredConfigChanges(tx, d); known != nil {
 		tx.Update(known)
 		return engine.Soon, nil
 	}
@@ -74,7 +74,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	return r.report(), nil
 }
 
-// act makes one step of the rollout. The changes that it makes lead to the next step.
+// act performs one step of the rollout. Its writes trigger the next step.
 func (r *rollout) act() error {
 	if r.current != nil {
 		r.annotateCurrent()
@@ -99,9 +99,9 @@ func (r *rollout) rolling() bool {
 	return r.d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType && !r.writesAlone()
 }
 
-// writesAlone reports whether the Deployment has a single Pod, which writes to a volume that is not meant to be shared.
-// It may be a database: if the next one began before it has ended, both would write to the same files and destroy them.
-// Kubernetes lets that happen if both Pods are on one node.
+// writesAlone reports whether the Deployment has a single Pod that writes to an unshared volume. The Pod may be a
+// database: if its replacement started before it ended, both would write to the same files and corrupt them. Kubernetes
+// allows that if both Pods are on one node.
 func (r *rollout) writesAlone() bool {
 	return r.wanted() <= 1 && volumes.WritesAlone(r.tx, r.d.Namespace, &r.d.Spec.Template.Spec)
 }

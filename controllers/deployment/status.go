@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Reasons of the Progressing condition on which decisions depend. All other reasons are only for people.
+// Reasons of the Progressing condition that the controller acts on. All other reasons are informational.
 const (
 	reasonAvailable = "NewReplicaSetAvailable"
 	reasonUpdated   = "ReplicaSetUpdated"
@@ -125,8 +125,9 @@ func (r *rollout) judgeProgress() {
 	r.explainWait()
 }
 
-// restartProgress starts the deadline of a new rollout whose ReplicaSet cannot be created yet, or existed all the time
-// because that of the rollout before never did. The condition is still that of the rollout before.
+// restartProgress restarts the progress deadline for a new rollout that does not create a ReplicaSet now, and so would
+// inherit the previous rollout's condition. Either its ReplicaSet cannot be created yet, or it is still there because
+// the previous rollout never got as far as creating its own.
 func (r *rollout) restartProgress() {
 	c := r.lookUp(appsv1.DeploymentProgressing)
 	late := c != nil && c.Reason == reasonTimedOut
@@ -136,7 +137,7 @@ func (r *rollout) restartProgress() {
 	}
 }
 
-// explainWait makes the condition Progressing say which images the rollout waits for.
+// explainWait puts the images that the rollout waits for into the message of the Progressing condition.
 func (r *rollout) explainWait() {
 	c := r.lookUp(appsv1.DeploymentProgressing)
 	if c == nil || r.waits == "" {

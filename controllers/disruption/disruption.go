@@ -34,8 +34,8 @@ func Controller() engine.Controller {
 	}
 }
 
-// budgetsBeside adds all budgets in the namespace of a workload, since its replicas may count for any of them.
-// Workloads that belong to another one do not matter.
+// budgetsBeside adds all budgets in a workload's namespace, since its replicas may count for any of them. It ignores
+// workloads that another workload controls.
 func budgetsBeside(r state.Reader, workload object.Object, add func(state.Key)) {
 	if metav1.GetControllerOfNoCopy(workload) != nil {
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// group holds the endpoints at which a Service's ports have the same numbers. A named target port may have another
-// number in each Pod.
+// group holds endpoints whose target ports have the same numbers. A named target port may resolve to a different number
+// in each Pod.
 type group struct {
 	ports     []discoveryv1.EndpointPort
 	endpoints []discoveryv1.Endpoint
@@ -21,7 +21,7 @@ type group struct {
 // listed reports whether a Pod is an endpoint at all, ready or not.
 func listed(pod *corev1.Pod) bool { return pod.Status.PodIP != "" && !object.PodFinished(pod) }
 
-// byPorts groups the Pods by the numbers that the Service's ports have there. It keeps their order.
+// byPorts groups the Pods by the numbers to which the Service's target ports resolve. It keeps their order.
 func byPorts(svc *corev1.Service, pods []*corev1.Pod) []group {
 	var groups []group
 	for _, pod := range pods {
@@ -36,7 +36,7 @@ func byPorts(svc *corev1.Service, pods []*corev1.Pod) []group {
 	return groups
 }
 
-// samePort compares what may differ between Pods.
+// samePort compares the fields of a port that may differ between Pods.
 func samePort(a, b discoveryv1.EndpointPort) bool {
 	return *a.Name == *b.Name && *a.Protocol == *b.Protocol && *a.Port == *b.Port
 }
@@ -63,7 +63,7 @@ func portsOf(svc *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	return ports
 }
 
-// targetOf returns the port of the Pod that p leads to, or false if the Pod has no port of that name.
+// targetOf resolves p's target port in a Pod. It returns false if the Pod has no port of that name.
 func targetOf(p *corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 	if p.TargetPort.Type == intstr.Int {
 		return cmp.Or(p.TargetPort.IntVal, p.Port), true

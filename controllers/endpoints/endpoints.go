@@ -48,8 +48,8 @@ func ofPod(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 	}
 }
 
-// selects reports whether the Service selects the Pod. A Pod's change calls it for every Service of the namespace, so
-// it does without Kubernetes' selectors, which would have to be compiled.
+// selects reports whether the Service selects the Pod. It runs for every Service in the namespace whenever a Pod
+// changes, so it avoids Kubernetes' selectors, which would have to be compiled.
 func selects(svc *corev1.Service, pod *corev1.Pod) bool {
 	for name, value := range svc.Spec.Selector {
 		if have, ok := pod.Labels[name]; !ok || have != value {
@@ -81,7 +81,7 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 	return 0, nil
 }
 
-// hasEndpoints reports whether the Service leads to Pods that it selects.
+// hasEndpoints reports whether the Service gets its endpoints from a selector.
 func hasEndpoints(svc *corev1.Service) bool {
 	return svc.DeletionTimestamp == nil && len(svc.Spec.Selector) > 0 &&
 		svc.Spec.Type != corev1.ServiceTypeExternalName

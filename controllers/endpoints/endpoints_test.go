@@ -87,7 +87,7 @@ func shown(store *state.Store) []string {
 	return lines
 }
 
-// somePods returns Pods in every state. Those without an address or at their end are no endpoints.
+// somePods returns Pods in every state. Finished Pods and Pods without an address are not endpoints.
 func somePods() []object.Object {
 	terminating := pod("d-terminating", "10.0.0.4", 8080, corev1.ConditionTrue)
 	terminating.DeletionTimestamp = new(metav1.Now())
@@ -223,7 +223,7 @@ func TestASelectorNeedsTheLabelEvenIfItsValueIsEmpty(t *testing.T) {
 	}
 }
 
-// The controller runs as on a leader, so only its sources tell it what to reconcile.
+// The controller runs as on a leader, so only its triggers tell it what to reconcile.
 func TestSlicesFollowPodsAndAreRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := statetest.New(t, service(asIs))
@@ -270,7 +270,7 @@ func TestSlicesHaveTheLabelsOfTheirService(t *testing.T) {
 	statetest.Update(t, store, func(tx *state.Txn) {
 		svc, _ := state.Get[*corev1.Service](tx, web)
 		svc = svc.DeepCopy()
-		svc.Labels = map[string]string{corev1.IsHeadlessService: ""} // It is not true, so slices do not get it.
+		svc.Labels = map[string]string{corev1.IsHeadlessService: ""} // Not headless, so slices must not get it.
 		svc.Spec.ClusterIP = "10.96.1.1"
 		tx.Update(svc)
 	})

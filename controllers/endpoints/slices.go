@@ -44,8 +44,8 @@ func write(tx *state.Txn, svc *corev1.Service, present []*discoveryv1.EndpointSl
 	}
 }
 
-// keepOne leaves one empty slice to a Service without endpoints, as Kubernetes does. It tells clients that the Service
-// was reconciled and really has no endpoints.
+// keepOne maintains one empty slice for a Service without endpoints, as Kubernetes does. It tells clients that the
+// Service was reconciled and really has no endpoints.
 func keepOne(tx *state.Txn, svc *corev1.Service, present []*discoveryv1.EndpointSlice) {
 	if len(present) == 0 {
 		tx.Create(build(svc, nil, nil))

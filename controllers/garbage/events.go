@@ -42,8 +42,8 @@ func events() engine.Controller {
 	}
 }
 
-// aged is an Event with the time when it last happened. Without it, sorting would compute that time again and again,
-// which took longer than everything else.
+// aged caches the time at which an Event last happened. Recomputing it in every comparison dominated the cost of
+// sorting.
 type aged struct {
 	seen  time.Time
 	event *corev1.Event

@@ -17,7 +17,7 @@ import (
 // finishedKept is how many finished Pods of a ReplicaSet are kept for people to look at.
 const finishedKept = 3
 
-// finished returns the controller that deletes the oldest finished Pods of ReplicaSets, which have replaced them.
+// finished returns the controller that deletes a ReplicaSet's oldest finished Pods, which it has already replaced.
 func finished() engine.Controller {
 	owner := engine.Owner[*corev1.Pod]("ReplicaSet")
 	return engine.Controller{

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// namespaces returns the controller that deletes everything in namespaces that do not exist. The commit that removes a
-// namespace removes its declared objects, too; left are those that controllers have created.
+// namespaces returns the controller that empties deleted namespaces. The commit that removes a namespace also removes
+// its declared objects, so only objects created by controllers are left.
 func namespaces() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.OnDelete(func(_ state.Reader, ns *corev1.Namespace, add func(state.Key)) { add(state.KeyOf(ns)) }),

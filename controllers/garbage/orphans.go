@@ -16,9 +16,9 @@ import (
 
 var orphansKey = state.Key{Name: "orphans"}
 
-// orphans returns the controller that deletes Pods which have no controller and are not declared. In a rebuilt cluster,
-// all Pods that nodes report are like that at first. So no Pod is deleted before a revision is active and each of its
-// workloads has adopted its own.
+// orphans returns the controller that deletes Pods that have no controller and are not declared. In a rebuilt cluster
+// that is at first true of every Pod, so nothing is deleted until a revision is active and all its workloads have
+// adopted their Pods.
 func orphans() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.To[*object.Cluster](orphansKey)),

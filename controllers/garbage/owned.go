@@ -52,8 +52,8 @@ func nodeless(r state.Reader, pod *corev1.Pod) bool {
 	return !ok
 }
 
-// leftBy returns the controller that deletes what a deleted workload has made besides Pods: the objects of type T whose
-// owners are all gone.
+// leftBy returns the controller that deletes objects of type T once all their owners are gone. It cleans up the objects
+// other than Pods that a deleted workload created.
 func leftBy[T object.Object](name string, byOwner state.Index[T]) engine.Controller {
 	withoutOwner := engine.EachMany(func(r state.Reader, o T, add func(state.Key)) {
 		if ownerless(r, o) {

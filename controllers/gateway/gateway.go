@@ -1,6 +1,6 @@
-// Package gateway writes the statuses of the Gateway API's objects, and keeps the GatewayClass that every cluster has.
-// What the objects mean is in package ingress/gateway. The statuses are for readers of the API: nodes get Hosts, which
-// package state/hosts makes. Start at reconcile.
+// Package gateway writes the statuses of Gateway API objects and maintains the built-in GatewayClass. Package
+// ingress/gateway interprets the objects. The statuses are only for API clients: nodes receive Hosts, which package
+// state/hosts builds. Start at reconcile.
 package gateway
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// burst is how many statuses one transaction changes at most.
+// burst is the maximum number of statuses that one transaction changes.
 const burst = 500
 
-// all is the only key: nearly every object has a part in the status of another one.
+// all is the only key, because nearly every object affects the status of another.
 var all = state.Key{Name: "gateways"}
 
 // Controllers returns the controllers of the Gateway API.
@@ -53,9 +53,9 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 		tx.Create(object.BuiltInGatewayClass())
 	}
 	for class := range state.List[*gatewayv1.GatewayClass](tx, "") {
-		now := class.DeepCopy()
-		gateway.SetClassStatus(now, w.now)
-		w.write(class, now, !equality.Semantic.DeepEqual(class.Status, now.Status))
+		next := class.DeepCopy()
+		gateway.SetClassStatus(next, w.now)
+		w.write(class, next, !equality.Semantic.DeepEqual(class.Status, next.Status))
 	}
 	attached := w.routes()
 	if state.Len[*gatewayv1.Gateway](tx) > 0 {
@@ -72,27 +72,27 @@ type writer struct {
 	tx      *state.Txn
 	now     time.Time
 	written int
-	more    bool // there was no room for all
+	more    bool // burst was reached before all changes were written
 }
 
-func (w *writer) write(old, now object.Object, changed bool) {
+func (w *writer) write(old, next object.Object, changed bool) {
 	switch {
 	case !changed || old.GetDeletionTimestamp() != nil:
 	case w.written == burst:
 		w.more = true
 	default:
 		w.written++
-		w.tx.SetStatus(now)
+		w.tx.SetStatus(next)
 	}
 }
 
-// listener names a listener of a Gateway.
+// listener identifies a listener of a Gateway.
 type listener struct {
 	gateway state.Key
 	name    gatewayv1.SectionName
 }
 
-// routes writes the statuses of all routes, and counts those of each listener.
+// routes writes the statuses of all routes and returns the number of routes attached to each listener.
 func (w *writer) routes() map[listener]int32 {
 	attached := map[listener]int32{}
 	objects := hosts.Lookup(w.tx)

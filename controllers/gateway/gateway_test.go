@@ -110,7 +110,7 @@ func TestRoutesSayWhatComesOfTheirParents(t *testing.T) {
 		"HTTPRouteReferenceGrant": {
 			route: toAway,
 			grant: fmt.Sprintf(grant, "web"),
-			want:  accepted + "ResolvedRefs False BackendNotFound", // that Service is not here
+			want:  accepted + "ResolvedRefs False BackendNotFound", // that Service does not exist
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

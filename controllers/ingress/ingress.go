@@ -1,6 +1,6 @@
-// Package ingress writes where Ingresses can be reached: the addresses of the nodes that run a router. It also keeps
-// the IngressClass that every cluster has. Both are for readers of the API: nodes get Hosts, which package state/hosts
-// makes. Start at reconcile.
+// Package ingress writes the addresses of the router nodes into the status of each Ingress, and maintains the built-in
+// IngressClass. Both are only for API clients: nodes receive Hosts, which package state/hosts builds. Start at
+// reconcile.
 package ingress
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// burst is how many Ingresses one transaction changes at most.
+// burst is the maximum number of Ingresses that one transaction changes.
 const burst = 500
 
-// all is the only key of the first controller: nearly all Ingresses have the same addresses.
+// all is the only key of the Ingress controller, because nearly all Ingresses have the same addresses.
 var all = state.Key{Name: "ingresses"}
 
 var builtIn = state.Key{Name: object.DefaultIngressClass}
@@ -81,8 +81,8 @@ func reconcile(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error) {
 
 func sameIP(a, b networkingv1.IngressLoadBalancerIngress) bool { return a.IP == b.IP }
 
-// reconcileClass creates the class that every cluster has, unless it exists, so that readers of the API see it. It is
-// the default one as long as Git declares no other.
+// reconcileClass creates the built-in IngressClass if it is missing, so that API clients see it. The class is the
+// default unless Git declares another default.
 func reconcileClass(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 	if tables.Level(tx) < object.KindFor[*networkingv1.IngressClass]().Since {
 		return 0, nil

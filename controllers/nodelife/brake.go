@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// minLost is how many nodes must be lost at least to pause evictions, unless all are lost. Small clusters easily
-	// lose half of their nodes.
+	// minLost is the smallest number of lost nodes that pauses evictions, unless all nodes are lost. Small clusters
+	// easily lose half of their nodes.
 	minLost = 3
-	// calmAfter is how long Pods still stay on lost nodes after a pause, since the nodes of a healed network come back
-	// one after the other.
+	// calmAfter is how long evictions still wait after a pause ends, because nodes come back one by one when a network
+	// heals.
 	calmAfter = time.Minute
-	// countFor is how long a count of silent nodes is used. Thousands of nodes may fall silent within a second, and
-	// each asks for the count. A second is short: a node counts as silent several seconds before it is lost.
+	// countFor is how long a count of silent nodes is cached. Thousands of nodes may fall silent within a second, and
+	// each needs the count. A stale count is harmless: a node counts as silent several seconds before it is lost.
 	countFor = time.Second
 )
 
@@ -39,12 +39,12 @@ func excessive(lost, all int) bool {
 	return lost > 0 && 2*lost >= all && (lost >= minLost || lost == all)
 }
 
-// tooManySilent reports whether most nodes are silent or about to be. Their Pods probably run on, so they stay in
-// service. Like the pause of evictions, it ignores nodes that have not joined or have no Pods.
+// tooManySilent reports whether most nodes are silent or about to be. Their Pods are then probably still running, and
+// stay in service. Like brake, it ignores nodes that have not joined or have no Pods.
 func (l *lifecycle) tooManySilent(r state.Reader, now time.Time) bool {
 	cluster := tables.Cluster(r)
 	if cluster != nil && apimeta.IsStatusConditionTrue(cluster.Status.Conditions, object.EvictionsPaused) {
-		return true // It is known already, and every silent node asks again and again.
+		return true // Skip the count, which every silent node would keep requesting.
 	}
 	l.silent.mu.Lock()
 	defer l.silent.mu.Unlock()

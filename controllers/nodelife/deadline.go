@@ -7,9 +7,9 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// deadline returns when a Pod has to leave a node with the given taints, and for which of them; false if it may stay.
-// A Pod without a toleration for lost nodes stays for evictAfter. Kubernetes adds such tolerations to every Pod, but
-// then Pods would differ from what Git declares.
+// deadline returns when a Pod must leave a node with the given taints, and the taint responsible. leaves is false if
+// the Pod may stay. A Pod without a toleration for lost nodes stays for evictAfter. Kubernetes instead adds such
+// tolerations to every Pod, but that would make Pods differ from what Git declares.
 func deadline(
 	pod *corev1.Pod, taints []corev1.Taint, evictAfter time.Duration,
 ) (at time.Time, why *corev1.Taint, leaves bool) {
@@ -23,7 +23,7 @@ func deadline(
 			continue
 		}
 		from := taint.TimeAdded.Time
-		if created := pod.CreationTimestamp.Time; created.After(from) { // Its spec names the node.
+		if created := pod.CreationTimestamp.Time; created.After(from) { // The Pod's spec.nodeName put it here.
 			from = created
 		}
 		if end := from.Add(stay); !leaves || end.Before(at) {

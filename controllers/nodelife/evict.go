@@ -22,8 +22,8 @@ import (
 const (
 	// burst is how many Pods one transaction evicts at most.
 	burst = 250
-	// rateDivisor limits evictions from lost nodes: each second they begin on one in rateDivisor of all nodes, but on
-	// one node at least.
+	// rateDivisor limits the rate of evictions from lost nodes: each second they begin on at most 1/rateDivisor of all
+	// nodes, or on one node in smaller clusters.
 	rateDivisor = 100
 )
 
@@ -147,7 +147,7 @@ type pass struct {
 	// These are for lost nodes:
 	allowed bool          // evictions are not paused
 	from    time.Time     // when evictions may begin on the current node
-	delay   time.Duration // of the deadlines of its Pods
+	delay   time.Duration // added to the deadlines of the current node's Pods
 }
 
 // node evicts the Pods of one node.
@@ -176,8 +176,8 @@ func (p *pass) node(node *corev1.Node) {
 	}
 }
 
-// reportWaiting emits an Event that names the Pods which keep a drained node from being empty, at most once a minute.
-// Evictions go on when a budget changes.
+// reportWaiting emits an Event that names the Pods that block a drain, at most once a minute. Evictions resume when a
+// budget changes.
 func (p *pass) reportWaiting(node *corev1.Node, waiting []string) {
 	for e := range state.ListBy(p.tx, tables.EventsByObject, string(node.UID)) {
 		if e.Reason == reasonWaiting && p.now.Sub(e.LastTimestamp.Time) < time.Minute {
@@ -201,7 +201,7 @@ func (p *pass) evictFromLost(node *corev1.Node, pod *corev1.Pod, at time.Time) {
 		at = p.from
 	}
 	switch {
-	case !p.allowed: // The end of the pause changes the Cluster, and that leads back here.
+	case !p.allowed: // The end of the pause updates the Cluster, which triggers another pass.
 	case p.isLater(at):
 	case object.Silent(node):
 		p.evictFromSilent(node, pod)
@@ -210,7 +210,7 @@ func (p *pass) evictFromLost(node *corev1.Node, pod *corev1.Pod, at time.Time) {
 	}
 }
 
-// drain evicts a Pod for a taint that Git declares. It returns the budget that does not allow it yet, or "".
+// drain evicts a Pod for a taint that Git declares. It returns the name of a budget that blocks the eviction, or "".
 func (p *pass) drain(node *corev1.Node, pod *corev1.Pod, why *corev1.Taint, at time.Time) (budget string) {
 	if pod.DeletionTimestamp != nil || p.isLater(at) {
 		return ""
@@ -223,7 +223,7 @@ func (p *pass) drain(node *corev1.Node, pod *corev1.Pod, why *corev1.Taint, at t
 	return ""
 }
 
-// isLater reports whether a deadline is still to come, and makes sure that the next pass is not later than that.
+// isLater reports whether a deadline is in the future. If so, it schedules the next pass by then.
 func (p *pass) isLater(at time.Time) bool {
 	wait := at.Sub(p.now)
 	if wait > 0 && (p.again == 0 || wait < p.again) {

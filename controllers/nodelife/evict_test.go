@@ -132,8 +132,8 @@ func TestTheFirstDeadlineOfAllTaintsCounts(t *testing.T) {
 	}
 }
 
-// If a Pod's spec names a lost node, its owner replaces it each time it is evicted. Each of them must have its full
-// time, or the controllers would do nothing else.
+// If a Pod's spec names a lost node, its owner replaces it each time it is evicted. Each replacement must get the full
+// toleration time, or the controllers would spin.
 func TestAPodCreatedOnALostNodeHasItsFullTime(t *testing.T) {
 	tainted := metav1.NewTime(time.Unix(1000, 0))
 	pod := readyPod("late", "n1")

@@ -25,9 +25,9 @@ const (
 	component = "node-controller"
 	// workers is more than one so that writes share a log entry if many nodes fall silent together.
 	workers = 8
-	// lookAgain is how often a silent node is reconciled. Nothing else triggers it when other nodes come back and too
-	// many are no longer silent.
-	lookAgain = 10 * time.Second
+	// recheckInterval is how often a silent node is reconciled. No other trigger fires when enough other nodes come
+	// back for tooManySilent to change.
+	recheckInterval = 10 * time.Second
 	// forgetAfter is how long a silent node without Pods is kept if Git does not declare it.
 	forgetAfter = 24 * time.Hour
 )
@@ -68,12 +68,12 @@ func (l *lifecycle) reconcileNode(tx *state.Txn, key state.Key, now time.Time) (
 	}
 	changed := node.DeepCopy()
 	if again <= 0 {
-		tx.Require(node) // If it registers at the same time, its Pods are as it reports them.
+		tx.Require(node) // If the node registers concurrently, its own Pod statuses must win.
 		markSilent(&changed.Status, l.beats.lastOf(node.Name), now)
 		if !l.tooManySilent(tx, now) {
 			podsNotReady(tx, node, now)
 		}
-		again = lookAgain
+		again = recheckInterval
 	}
 	changed.Spec.Taints = taints(changed, now)
 	tx.Update(changed)
@@ -90,18 +90,19 @@ func (l *lifecycle) reconcileNode(tx *state.Txn, key state.Key, now time.Time) (
 	return again, nil
 }
 
-// left returns when to look at the node again; it is lost if the result is not positive. A lost node stays lost until
-// it registers again, since only then it reports the state of its Pods.
+// left returns when to check the node again; it is lost if the result is not positive. A lost node stays lost until it
+// registers again, because only then does it report the state of its Pods.
 func (l *lifecycle) left(node *corev1.Node, now time.Time) time.Duration {
 	left := l.beats.left(node.Name, now)
 	if l.beats != nil && left > 0 && object.Silent(node) {
-		return lookAgain
+		return recheckInterval
 	}
 	return left
 }
 
-// forgetAbsent deletes a node, which may be nil, if it is only known from a snapshot, has not come for long, and is not
-// declared by Git. It returns when to look again. Until then, claims wait for the data that the node may have.
+// forgetAbsent deletes a node that is known only from a restored snapshot, has not joined for forgetAfter, and is not
+// declared in Git. Until then, claims wait for any data that it holds. node may be nil. The result is when to check
+// again.
 func forgetAbsent(tx *state.Txn, node *corev1.Node, now time.Time) time.Duration {
 	if node == nil || podcontrol.Declared(tx, node) {
 		return 0

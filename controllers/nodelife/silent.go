@@ -14,8 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/event"
 )
 
-// outOfService reports whether a silent node has the taint out-of-service: then Git says that nothing runs there any
-// more. On a node that answers, the taint is like any other.
+// outOfService reports whether a node is silent and has the out-of-service taint, by which Git asserts that nothing
+// runs there any more. On a responsive node the taint has no special meaning.
 func outOfService(node *corev1.Node) bool {
 	return object.Silent(node) && slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool {
 		return t.Key == corev1.TaintNodeOutOfService
@@ -33,7 +33,7 @@ func (p *pass) evictFromSilent(node *corev1.Node, pod *corev1.Pod) {
 	p.tx.Delete(pod)
 }
 
-// hold marks a Pod as terminating, and says once what it waits for.
+// hold marks a Pod as terminating. A condition and a single Event explain why it is not replaced yet.
 func (p *pass) hold(node *corev1.Node, pod *corev1.Pod) {
 	if object.PodCondition(pod, object.MayStillRun).Status == corev1.ConditionTrue {
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// ownedBySet makes a Pod one of a StatefulSet.
+// ownedBySet makes a StatefulSet the owner of a Pod.
 func ownedBySet(pod *corev1.Pod) {
 	pod.OwnerReferences = []metav1.OwnerReference{{
 		APIVersion: "apps/v1",

@@ -16,14 +16,14 @@ func meansLost(taint *corev1.Taint) bool {
 	return taint.Key == corev1.TaintNodeNotReady || taint.Key == corev1.TaintNodeUnreachable
 }
 
-// pressureTaints keep new Pods away from nodes that run out of a resource. The Pods that are there stay.
+// pressureTaints keep new Pods away from nodes that are short of a resource. Existing Pods stay.
 var pressureTaints = map[string]corev1.NodeConditionType{
 	corev1.TaintNodeMemoryPressure: corev1.NodeMemoryPressure,
 	corev1.TaintNodeDiskPressure:   corev1.NodeDiskPressure,
 	corev1.TaintNodePIDPressure:    corev1.NodePIDPressure,
 }
 
-// withPressure replaces the pressure taints among all by those that the node's conditions require.
+// withPressure replaces the pressure taints in a list with the ones that the node's conditions require.
 func withPressure(node *corev1.Node, all []corev1.Taint) []corev1.Taint {
 	out := slices.DeleteFunc(all, func(t corev1.Taint) bool { return pressureTaints[t.Key] != "" })
 	for _, key := range slices.Sorted(maps.Keys(pressureTaints)) {
@@ -38,7 +38,7 @@ func withPressure(node *corev1.Node, all []corev1.Taint) []corev1.Taint {
 }
 
 // taints returns the taints that the node should have: those that Git declares and those that its conditions require.
-// Each NoExecute taint has the time since when it applies.
+// Each NoExecute taint gets a timeAdded.
 func taints(node *corev1.Node, now time.Time) []corev1.Taint {
 	want := ""
 	switch object.NodeCondition(node, corev1.NodeReady).Status {

@@ -16,8 +16,8 @@ import (
 
 const (
 	dnsPort = 53
-	// maxNameServers limits the slice, which is sent to every node whenever one of these nodes comes or goes. A node
-	// asks them only while its own agent does not answer.
+	// maxNameServers limits the size of the slice, which is sent to every node whenever a listed node comes or goes. A
+	// node queries these servers only while its own agent does not answer.
 	maxNameServers = 100
 )
 
@@ -56,7 +56,7 @@ func servicePort(name string, protocol corev1.Protocol) corev1.ServicePort {
 }
 
 // nameSlice returns a slice of the first maxNameServers nodes that are Ready. A node's agent listens on the first
-// address of the range of its Pods.
+// address of the node's Pod CIDR.
 func nameSlice(r state.Reader) *discoveryv1.EndpointSlice {
 	var endpoints []discoveryv1.Endpoint
 	for node := range state.List[*corev1.Node](r, "") {

@@ -1,6 +1,6 @@
 // Package ownservice maintains the cluster's own Services and their EndpointSlices. No repository declares them, and
-// their addresses in the Service range are fixed. default/kubernetes leads Pods to the API on all servers that they can
-// reach; kube-system/kube-dns leads them to the DNS on Ready nodes. Start at Controllers.
+// their addresses in the Service range are fixed. default/kubernetes routes Pods to the API on all servers that they
+// can reach; kube-system/kube-dns routes them to the DNS servers on Ready nodes. Start at Controllers.
 package ownservice
 
 import (

@@ -40,11 +40,12 @@ func Adoptable(r state.Reader, workload object.Object) []*corev1.Pod {
 	return found
 }
 
-// Adopts reports whether a workload adopts a Pod that has no controller. The Pod must be active, and the selector must
-// match. A Pod that the repository declares is never adopted: it would be deleted as surplus and created again, for
-// ever. Nor is a Pod that was created for another workload which also selects it: in a rebuilt cluster no Pod has a
-// controller, and workloads with the same labels would take each other's Pods. A workload whose Pods keep their names
-// adopts no Pod with another name.
+// Adopts reports whether a workload adopts a Pod that has no controller. The Pod must be active and match the selector.
+// These Pods are never adopted:
+//   - A Pod that the repository declares. It would be deleted as surplus and recreated in an endless loop.
+//   - A Pod created for another workload that also selects it. In a rebuilt cluster no Pod has a controller, so
+//     workloads with the same labels would take each other's Pods.
+//   - A Pod whose name does not fit, if the workload gives its Pods stable names.
 func Adopts(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 	kind := object.KindOf(workload).Workload
 	if set, _, _ := object.SplitOrdinal(pod.Name); kind.Sticky && set != workload.GetName() {

@@ -70,7 +70,7 @@ func count(r state.Reader, budget *policyv1.PodDisruptionBudget) (room Room, rep
 	return room, replicas
 }
 
-// share returns an absolute value as it is, and a percentage as a part of all, rounded up.
+// share resolves an absolute value or a percentage of all. Percentages are rounded up.
 func share(value *intstr.IntOrString, all int32) int32 {
 	n, err := intstr.GetScaledValueFromIntOrPercent(value, int(all), true)
 	if err != nil {

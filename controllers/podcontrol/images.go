@@ -25,7 +25,7 @@ func Absent(r state.Reader, node *corev1.Node, images []string) []string {
 	})
 }
 
-// waitsShown is how many missing images MissingImages names.
+// waitsShown is the maximum number of entries that MissingImages lists.
 const waitsShown = 3
 
 // MissingImages tells which of the images are missing on which of the nodes, and why; "" if none are.
@@ -125,8 +125,8 @@ func imageOf(pod *corev1.Pod, container string) string {
 	return ""
 }
 
-// canonical removes the parts of a reference that Docker implies, and adds an implied tag. So all names of an image are
-// equal.
+// canonical normalizes an image reference, so that all names of an image compare equal. It removes the prefixes that
+// Docker implies and adds the implied tag.
 func canonical(image string) string {
 	for _, implied := range []string{"index.docker.io/", "docker.io/", "library/"} {
 		image = strings.TrimPrefix(image, implied)

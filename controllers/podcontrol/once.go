@@ -9,8 +9,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// RunsOnce reports whether no successor of a Pod may start before the Pod is surely gone: they would have the same
-// name, or both would write to a volume that allows only one node.
+// RunsOnce reports whether a Pod must be confirmed gone before its replacement starts. This is so if both would have
+// the same name, or would write to a volume that allows only one node.
 func RunsOnce(r state.Reader, pod *corev1.Pod) bool {
 	if ref := metav1.GetControllerOfNoCopy(pod); ref != nil {
 		kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind))
@@ -26,8 +26,8 @@ func RunsOnce(r state.Reader, pod *corev1.Pod) bool {
 	return false
 }
 
-// writesAlone reports whether only one node at a time may write to a claim's volume, and that need not be the given
-// one: a successor on another node could write to it, too.
+// writesAlone reports whether a claim's volume allows only one writing node at a time but is not tied to the given
+// node, so that a replacement on another node could write to it too.
 func writesAlone(r state.Reader, key state.Key, node string) bool {
 	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
 	if !ok {

@@ -1,5 +1,5 @@
-// Package podcontrol holds what controllers of Pods share: how a Pod is created and deleted, when it is available, who
-// may adopt it, what budgets allow, and which images its node has. It makes no decisions. Start at Delete.
+// Package podcontrol holds the code that Pod controllers share: how a Pod is created and deleted, when it is available,
+// who may adopt it, what budgets allow, and which images its node has. It makes no decisions. Start at Delete.
 package podcontrol
 
 import (

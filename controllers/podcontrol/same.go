@@ -38,8 +38,8 @@ func SameTemplate(a, b *corev1.PodTemplateSpec) bool {
 	return sameSpec(&a.Spec, &b.Spec) && apiequality.Semantic.DeepEqual(&x, &y)
 }
 
-// sameSpec compares the encodings first. They are nearly always the same, and comparing values takes ten times as
-// long.
+// sameSpec reports whether two specs are equal. It compares their encodings first: these nearly always match, and a
+// semantic comparison takes ten times as long.
 func sameSpec(a, b *corev1.PodSpec) bool {
 	x, errA := a.Marshal()
 	y, errB := b.Marshal()

@@ -1,6 +1,6 @@
-// Package prepull asks nodes to pull images before their Pods are replaced, by a rollout or because the spec of a Pod
-// itself has changed in Git. So no healthy Pod has to stop before its successor can start. It stops nothing itself.
-// Start at Controller.
+// Package prepull asks nodes to pull images before their Pods are replaced, whether by a rollout or because a declared
+// Pod has changed in Git. That way no healthy Pod has to stop before its successor can start. The package stops no Pods
+// itself. Start at Controller.
 package prepull
 
 import (

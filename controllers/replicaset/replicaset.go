@@ -17,8 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// burst is how many Pods one transaction creates or deletes, as in Kubernetes. They take 1 MB in the log. Since each
-// transaction reads all Pods of the ReplicaSet, a large one changes half as many Pods as it has, up to burstMax.
+// burst is how many Pods one transaction creates or deletes, as in Kubernetes; that many take 1 MB in the log. Each
+// transaction reads all Pods of the ReplicaSet, so for a large one the limit rises to half its Pods, up to burstMax.
 const (
 	burst    = 500
 	burstMax = 5000
@@ -108,7 +108,7 @@ func remove(tx *state.Txn, rs *appsv1.ReplicaSet, surplus []*corev1.Pod, now tim
 	emit(tx, rs, "SuccessfulDelete", podcontrol.PodsMessage("Deleted", names), now)
 }
 
-// owned returns the Pods of rs for which which returns true.
+// owned returns the Pods of rs that match a predicate.
 func owned(r state.Reader, rs *appsv1.ReplicaSet, which func(*corev1.Pod) bool) []*corev1.Pod {
 	pods := make([]*corev1.Pod, 0, rs.Status.Replicas)
 	for pod := range state.ListBy(r, tables.PodsByOwner, string(rs.UID)) {

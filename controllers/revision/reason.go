@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// worst returns one Pod that keeps a workload from being available, and why, or "". A Pod that is stuck comes before
+// worst names a Pod that keeps a workload from being available and says why, or returns "". It prefers a stuck Pod to
 // one that is still starting. Only Pods of the newest template count, since the others are being replaced.
 func worst(r state.Reader, workload object.Object) string {
 	var found *corev1.Pod
@@ -32,8 +32,8 @@ func worst(r state.Reader, workload object.Object) string {
 	return fmt.Sprintf("Pod %s: %s", found.Name, reason(r, found))
 }
 
-// reason returns why a Pod is not ready: why it is stuck, or why its probe fails. It returns "" if the Pod has just not
-// been started yet.
+// reason returns why a Pod is not ready: why it is stuck, or why its probe fails. It returns "" if the Pod simply has
+// not started yet.
 func reason(r state.Reader, pod *corev1.Pod) string {
 	why := stuck(pod)
 	switch {

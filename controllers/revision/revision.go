@@ -1,6 +1,6 @@
-// Package revision tells how far the cluster is with the active revision. It is Converged when all declared workloads
-// are up to date and available, and Failed when one has missed its deadline. Until then, its message tells what it
-// waits for. The package also decides whether a failed revision is taken back. Start at reconcile.
+// Package revision reports the rollout progress of the active revision. The revision is Converged when all declared
+// workloads are up to date and available, and Failed when one has missed its deadline. Until then, its message says
+// what it is waiting for. The package also decides whether a failed revision is taken back. Start at reconcile.
 package revision
 
 import (
@@ -24,11 +24,11 @@ const kept = 100
 // current is the only key: only the active Revision changes.
 var current = state.Key{Name: "current"}
 
-// TakeBack puts the fallback of a failed revision, which is in force, into force again. It also writes the status of
-// the failed one, so that nobody sees it failed and not yet taken back.
+// TakeBack rolls back the failed revision in force by reactivating its fallback. It writes the failed revision's status
+// in the same transaction, so that no reader sees it failed but not yet taken back.
 type TakeBack func(tx *state.Txn, failed *object.Revision, now time.Time)
 
-// Controller returns the Revision controller. takeBack is nil for a simulation, which is about the consequences of one
+// Controller returns the Revision controller. takeBack is nil in a simulation, which shows the effects of only one
 // commit.
 func Controller(takeBack TakeBack) engine.Controller {
 	triggers := []engine.Trigger{
@@ -76,7 +76,7 @@ func reconcile(tx *state.Txn, now time.Time, takeBack TakeBack) (again time.Dura
 	if judged.Status.Phase == object.RevisionConverged {
 		forgetLastGood(tx)
 	}
-	// Not the phase: after a failure with an excuse, workloads may advance again.
+	// The phase will not do here: it stays Failed even if workloads recover after an excused failure.
 	failed := slices.ContainsFunc(open, func(l lagging) bool { return l.failed })
 	if takeBack == nil || !cluster.Spec.TakeBackFailures || !failed || !judged.MayBeTakenBack() {
 		put(tx, cluster, judged)
@@ -89,14 +89,14 @@ func reconcile(tx *state.Txn, now time.Time, takeBack TakeBack) (again time.Dura
 	if why := c.excuse(open); why != "" {
 		judged.Status.Message += " (not taken back: " + why + ")"
 		put(tx, cluster, judged)
-		return lookAgain
+		return recheckInterval
 	}
 	takeBack(tx, judged, now)
 	return 0
 }
 
-// put writes the status of the revision in force. It conflicts if another one has come into force since: that has ended
-// this one, and needs what is forgotten when one converges.
+// put writes the status of the revision in force. The transaction conflicts if another revision has been activated
+// since: that revision has ended this one, and still needs the LastGood objects that convergence deletes.
 func put(tx *state.Txn, cluster *object.Cluster, judged *object.Revision) {
 	tx.SetStatus(judged)
 	if tx.Writes() > 0 {

@@ -12,22 +12,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// lookAgain is how often a failed revision with an excuse is judged again. Following the nodes instead would cost more:
-// they change all the time, and mostly in ways that do not matter here.
-const lookAgain = 10 * time.Second
+// recheckInterval is how often a failed revision is judged again while its failure is excused. Watching the nodes would
+// cost more: they change constantly, mostly in ways that do not matter here.
+const recheckInterval = 10 * time.Second
 
 // startWithin is how long the Pods of a node have to start once the node is Ready again.
 const startWithin = object.ProgressDeadline
 
-// circumstances are what a failure is judged by.
+// circumstances holds the inputs for deciding whether a revision is to blame for a failure.
 type circumstances struct {
 	state.Reader
 	begun time.Time // when the revision came into force
 	now   time.Time
 }
 
-// excuse returns why a failure may not be the fault of the commits since the last revision that ran, "" if it is their
-// fault. For that, one failed workload without an excuse is enough.
+// excuse returns a reason why the failure may not be caused by the commits since the last good revision. It returns ""
+// if they are to blame, which is the case as soon as one failed workload has no excuse.
 func (c circumstances) excuse(open []lagging) (why string) {
 	for i := range open {
 		if !open[i].failed {
@@ -40,7 +40,7 @@ func (c circumstances) excuse(open []lagging) (why string) {
 	return why
 }
 
-// excuseOf does the same for one workload or declared Pod.
+// excuseOf is like excuse for a single workload or declared Pod.
 func (c circumstances) excuseOf(failed object.Object) (why string) {
 	namespace := failed.GetNamespace()
 	if !changedIn(c, namespace) {
@@ -54,7 +54,7 @@ func (c circumstances) excuseOf(failed object.Object) (why string) {
 	return why
 }
 
-// changedIn reports whether anything that affects a namespace has changed since the last revision that ran.
+// changedIn reports whether anything that affects a namespace has changed since the last good revision.
 func changedIn(r state.Reader, namespace string) bool {
 	for kept := range state.List[*object.LastGood](r, "") {
 		if kept.Namespace == "" || kept.Namespace == namespace {
@@ -64,7 +64,7 @@ func changedIn(r state.Reader, namespace string) bool {
 	return false
 }
 
-// lackingPods returns the Pods that keep a workload from being available; for a declared Pod, itself.
+// lackingPods returns the Pods that keep a workload from being available. For a declared Pod it returns that Pod.
 func lackingPods(r state.Reader, failed object.Object) (pods []*corev1.Pod) {
 	if pod, ok := failed.(*corev1.Pod); ok {
 		return []*corev1.Pod{pod}
@@ -77,7 +77,7 @@ func lackingPods(r state.Reader, failed object.Object) (pods []*corev1.Pod) {
 	return pods
 }
 
-// troubleFor returns what is wrong with a node that would perhaps run the Pod otherwise, "" if there is none.
+// troubleFor describes a node problem that may be keeping the Pod from running, or returns "".
 func (c circumstances) troubleFor(pod *corev1.Pod) string {
 	if pod.Spec.NodeName != "" {
 		node, ok := state.Get[*corev1.Node](c, state.Key{Name: pod.Spec.NodeName})
@@ -87,7 +87,7 @@ func (c circumstances) troubleFor(pod *corev1.Pod) string {
 		return c.troubleOf(node)
 	}
 	for node := range state.List[*corev1.Node](c, "") {
-		if !object.Joined(node) { // one that is only declared may never come
+		if !object.Joined(node) { // a node that is only declared may never join
 			continue
 		}
 		if why := c.troubleOf(node); why != "" {
@@ -97,8 +97,8 @@ func (c circumstances) troubleFor(pod *corev1.Pod) string {
 	return ""
 }
 
-// troubleOf returns why a node does not run what it should, "" if nothing is known. One that was away during the
-// rollout still has to start its Pods.
+// troubleOf describes why a node may not be running its Pods, or returns "". A node that became Ready during the
+// rollout gets startWithin to start them.
 func (c circumstances) troubleOf(node *corev1.Node) string {
 	ready := object.NodeCondition(node, corev1.NodeReady)
 	back := ready.LastTransitionTime.Time
@@ -111,8 +111,8 @@ func (c circumstances) troubleOf(node *corev1.Node) string {
 	return ""
 }
 
-// forgetLastGood deletes the earlier declarations that were kept for going back. The revision in force runs, so nothing
-// will go back behind it.
+// forgetLastGood deletes the earlier declarations that were kept for a rollback. The revision in force works, so no
+// rollback will go further back than it.
 func forgetLastGood(tx *state.Txn) {
 	for _, kept := range slices.Collect(state.List[*object.LastGood](tx, "")) {
 		tx.Delete(kept)

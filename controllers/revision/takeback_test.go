@@ -21,7 +21,7 @@ func named(namespace, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(namespace + "-" + name)}
 }
 
-// stuckDeployment returns a Deployment that has missed its deadline, with its only Pod, which is on a node or on none.
+// stuckDeployment returns a Deployment that has missed its deadline, and its only Pod. node is "" if that is unbound.
 func stuckDeployment(namespace, node string) []object.Object {
 	web := &appsv1.Deployment{ObjectMeta: named(namespace, "web")}
 	web.Spec.ProgressDeadlineSeconds = new(int32(600))
@@ -47,7 +47,7 @@ func node(name string, ready corev1.ConditionStatus) *corev1.Node {
 	return n
 }
 
-// judged has the controller judge the revision "one", which has changed something in a namespace, and returns its
+// judged runs the controller on the revision "one", which changed something in a namespace, and returns the revision's
 // message. taken reports whether it was taken back.
 func judged(
 	t *testing.T, s *state.Store, setting bool, fallback, changed string, changes ...func(*object.Revision),
@@ -80,7 +80,7 @@ func judged(
 	return got.Status.Message, taken
 }
 
-// A commit is taken back if it is to blame. While a silent node may be, that node gets the time to come back.
+// A commit is taken back only if it is to blame. If a silent node may be the cause, the node gets time to come back.
 func TestOnlyAFailureOfTheCommitIsTakenBack(t *testing.T) {
 	const silent = " (not taken back: node n2 is not Ready)"
 	for name, tc := range map[string]struct {
@@ -143,9 +143,9 @@ func TestARevisionStaysWithoutTheSettingOrAnythingBetter(t *testing.T) {
 	}
 }
 
-// A node that was away gets its Pods started first, and a rollout that goes on is none of the commit's failures.
+// A node that was away gets time to start its Pods, and a rollout that is progressing again is not a failure.
 func TestACommitMayGoOnWhenItsNodeIsBack(t *testing.T) {
-	const begun, now = 500, 1000 // in seconds; judged judges now
+	const begun, now = 500, 1000 // in seconds; judged runs at now
 	for name, tc := range map[string]struct {
 		readySince int64
 		advances   bool

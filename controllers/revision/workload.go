@@ -20,7 +20,7 @@ type lagging struct {
 	// one object that the revision's message is about.
 	message func() string
 	failed  bool          // its controller has given up
-	object  object.Object // set if it has failed, perhaps otherwise
+	object  object.Object // always set if failed is true; otherwise it may be nil
 }
 
 // laggingWith returns a lagging object with a message that needs no Pods.
@@ -44,7 +44,7 @@ func unfinished(r state.Reader) []lagging {
 	return append(open, unfinishedOf(r, kind, keys)...)
 }
 
-// unfinishedOf does the same for declared objects of one kind.
+// unfinishedOf is like unfinished for the declared objects of one kind.
 func unfinishedOf(r state.Reader, kind object.Kind, keys []state.Key) (open []lagging) {
 	isPod := kind.Kind == "Pod"
 	if kind.Workload == nil && !isPod {
@@ -67,7 +67,7 @@ func unfinishedOf(r state.Reader, kind object.Kind, keys []state.Key) (open []la
 	return open
 }
 
-// workload returns nil if the workload is up to date and available.
+// workload describes how a workload lags. It returns nil if the workload is up to date and available.
 func workload(r state.Reader, obj object.Object) *lagging {
 	kind := object.KindOf(obj)
 	name := fmt.Sprintf("%s %s", kind.Kind, state.KeyOf(obj))
@@ -107,7 +107,7 @@ func shortfall(r *object.Rollout) string {
 	return fmt.Sprintf("%d of %d updated Pods available", r.Available, r.Wanted)
 }
 
-// bare does the same as workload for a declared Pod.
+// bare is like workload for a declared Pod.
 func bare(r state.Reader, pod *corev1.Pod) *lagging {
 	name := "Pod " + state.KeyOf(pod).String()
 	switch {

@@ -85,7 +85,7 @@ func hasNodePorts(spec *corev1.ServiceSpec) bool {
 	return false
 }
 
-// fillAddress allocates an address unless the Service has one or is headless, with the address None.
+// fillAddress allocates a cluster IP unless the Service has one or is headless (clusterIP: None).
 func fillAddress(spec *corev1.ServiceSpec, key state.Key, cidr netip.Prefix, taken *taken) error {
 	if spec.IPFamilyPolicy == nil {
 		spec.IPFamilyPolicy = new(corev1.IPFamilyPolicySingleStack)
@@ -146,7 +146,7 @@ func fillPorts(spec *corev1.ServiceSpec, key state.Key, taken *taken) error {
 	return nil
 }
 
-// freePort takes the first free node port, starting at the one that start leads to.
+// freePort takes the first free node port, searching from offset start and wrapping around.
 func (t *taken) freePort(protocol corev1.Protocol, start uint64) (int32, bool) {
 	for i := range uint64(portCount) {
 		p := port{protocol, firstPort + int32((start+i)%portCount)}
@@ -164,8 +164,8 @@ func hash(s string) uint64 {
 	return h.Sum64()
 }
 
-// failureKnown reports whether there is an Event about a failure already. Otherwise its count would go up with every
-// change of any Service.
+// failureKnown reports whether the Service already has an Event about a failed allocation. Without this check, the
+// Event's count would rise whenever any Service changes.
 func failureKnown(r state.Reader, svc *corev1.Service) bool {
 	for e := range state.ListBy(r, tables.EventsByObject, string(svc.UID)) {
 		if e.Reason == reasonFailed {

@@ -20,7 +20,7 @@ import (
 // burst is how many Services one transaction changes at most.
 const burst = 500
 
-// reasonFailed is the reason of the Event for a Service that did not get all it needs.
+// reasonFailed is the Event reason for a Service that could not get an address or a node port.
 const reasonFailed = "AllocationFailed"
 
 // everything is the only key. What a Service can get depends on all others, so one worker looks at all of them.

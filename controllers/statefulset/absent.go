@@ -16,12 +16,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// complete is the condition of a StatefulSet in a rebuilt cluster once all its Pods are known. After that, a missing
-// one runs nowhere.
+// complete is the condition that a StatefulSet in a rebuilt cluster gets once all its Pods are known. From then on, a
+// missing Pod cannot be running anywhere.
 const complete appsv1.StatefulSetConditionType = "AllPodsKnown"
 
-// lookForNodes is how often a StatefulSet looks whether the nodes that it waits for have come back.
-const lookForNodes = 5 * time.Second
+// nodePollInterval is how often a StatefulSet checks whether the nodes that it waits for are back.
+const nodePollInterval = 5 * time.Second
 
 // absentNodes returns the nodes on which missing Pods may still run: those of a rebuilt cluster that have not reported
 // their Pods yet.
@@ -36,14 +36,14 @@ func (r *rollout) absentNodes() []string {
 	rebuilt := apimeta.FindStatusCondition(cluster.Status.Conditions, object.Recovering)
 	if rebuilt == nil || rebuilt.Status == metav1.ConditionFalse &&
 		r.set.CreationTimestamp.After(rebuilt.LastTransitionTime.Time) {
-		return nil // No Pod of this StatefulSet can be from before.
+		return nil // The StatefulSet is newer than the rebuild, so it has no Pods from before.
 	}
 	return volumes.Awaited(r.tx)
 }
 
 func isComplete(c appsv1.StatefulSetCondition) bool { return c.Type == complete }
 
-// noteComplete records that all Pods are known, if that can matter.
+// noteComplete sets the complete condition if all Pods are known while some nodes are still absent.
 func (r *rollout) noteComplete() {
 	if slices.Contains(r.pods, nil) || len(r.absentNodes()) == 0 {
 		return
@@ -55,7 +55,8 @@ func (r *rollout) noteComplete() {
 	})
 }
 
-// mayRunElsewhere reports whether a missing Pod may still run on a node that has not come back, and says so.
+// mayRunElsewhere reports whether a missing Pod may still run on an absent node. If so, it records the reason for
+// waiting and schedules another check.
 func (r *rollout) mayRunElsewhere(name string) bool {
 	nodes := r.absentNodes()
 	if len(nodes) == 0 {
@@ -63,6 +64,6 @@ func (r *rollout) mayRunElsewhere(name string) bool {
 	}
 	r.waits = fmt.Sprintf("Pod %s may still run on a node that has not come back since the cluster was rebuilt: "+
 		"start %s, or remove from Git what is off for good", name, strings.Join(nodes, ", "))
-	r.lookAgain(lookForNodes)
+	r.requeueAfter(nodePollInterval)
 	return true
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// ofClaim adds the StatefulSets whose claims have names like this one: they may wait until it is gone.
+// ofClaim adds the StatefulSets whose claim templates match the claim's name. They may be waiting for its deletion.
 func ofClaim(r state.Reader, claim *corev1.PersistentVolumeClaim, add func(state.Key)) {
 	for set := range state.List[*appsv1.StatefulSet](r, claim.Namespace) {
 		for i := range set.Spec.VolumeClaimTemplates {
@@ -32,7 +32,7 @@ func (r *rollout) claimName(template *corev1.PersistentVolumeClaim, ordinal int)
 	return template.Name + "-" + r.set.Name + "-" + strconv.Itoa(ordinal)
 }
 
-// volumes returns a Pod's volumes: its claims, and those of the template without the ones that claims replace.
+// volumes returns a Pod's volumes: one per claim template, plus the Pod template's volumes that have other names.
 func (r *rollout) volumes(own []corev1.Volume, ordinal int) []corev1.Volume {
 	var claimed []corev1.Volume
 	for i := range r.set.Spec.VolumeClaimTemplates {
@@ -79,12 +79,12 @@ func (r *rollout) newClaim(template *corev1.PersistentVolumeClaim, ordinal int) 
 	return claim
 }
 
-// keepClaims gives the existing claims of all Pods the owners that the retention policy asks for, and the size of
-// their template if that has grown. A claim without its Pod waits for it to return.
+// keepClaims updates the existing claims of all Pods: it sets the owners that the retention policy asks for, and grows
+// each claim to the size of its template. A claim whose Pod is missing is kept for that Pod.
 //
-// A deleted claim is made again only for a Pod without a node, which cannot start without it. A Pod that runs would not
-// notice. If Pods were adopted, the control plane is new and does not know their claims yet. Then all are made: they
-// find their volumes again by name.
+// A deleted claim is recreated only for an unscheduled Pod, which cannot start without it; a running Pod would not
+// notice. The exception is when Pods were just adopted: the control plane is then new and lacks their claims, so all
+// are created. They find their volumes again by name.
 func (r *rollout) keepClaims(adopted bool) {
 	for i, pod := range r.pods {
 		if pod != nil && (adopted || pod.Spec.NodeName == "") {
@@ -97,14 +97,14 @@ func (r *rollout) keepClaims(adopted bool) {
 	}
 }
 
-// keepClaimsOf does this for one ordinal. surplus is the Pod if it has to go, or else nil.
+// keepClaimsOf updates the claims of one ordinal. surplus is the ordinal's Pod if it is being scaled away, else nil.
 func (r *rollout) keepClaimsOf(ordinal int, surplus *corev1.Pod) {
 	for i := range r.set.Spec.VolumeClaimTemplates {
 		template := &r.set.Spec.VolumeClaimTemplates[i]
 		key := state.Key{Namespace: r.set.Namespace, Name: r.claimName(template, ordinal)}
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.tx, key)
 		if !ok || claim.DeletionTimestamp != nil || podcontrol.Declared(r.tx, claim) {
-			continue // Git decides about a claim that it declares.
+			continue // A claim that Git declares is managed only by Git.
 		}
 		kept := claim.DeepCopy()
 		kept.OwnerReferences = r.claimOwners(claim.OwnerReferences, surplus)

@@ -8,8 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// start creates missing Pods, from the lowest ordinal. If they are ordered, each waits until all before it are
-// available. A Pod that has ended for good makes way for a new one.
+// start creates missing Pods, lowest ordinal first. In an ordered StatefulSet, each waits until all lower ones are
+// available. A finished Pod is deleted so that it can be recreated.
 func (r *rollout) start() {
 	for i, pod := range r.pods {
 		switch {
@@ -18,7 +18,7 @@ func (r *rollout) start() {
 		case pod == nil:
 			r.create(i)
 		case object.PodFinished(pod):
-			r.end(r.pods, i)
+			r.deleteAt(r.pods, i)
 		}
 		if r.ordered() && !r.available(r.pods[i]) {
 			return
@@ -26,25 +26,25 @@ func (r *rollout) start() {
 	}
 }
 
-// stop stops the Pods that are no longer wanted, from the highest ordinal. If they are ordered, it stops one at a time,
-// and only while all before it are available: the application may need them to let a member go. It does not wait for
-// those that are stuck, since nobody could delete them by hand.
+// stop deletes surplus Pods, highest ordinal first. In an ordered StatefulSet it deletes one at a time, and only while
+// all lower ones are available, because the application may need them to remove a member. It does not wait for stuck
+// Pods, since nobody can delete those by hand.
 func (r *rollout) stop() {
-	ailing := r.firstAiling()
+	blocker := r.firstUnavailable()
 	for i, pod := range r.surplus {
-		if r.full() || r.ordered() && (pod.DeletionTimestamp != nil || r.mustWaitFor(ailing, pod)) {
+		if r.full() || r.ordered() && (pod.DeletionTimestamp != nil || r.mustWaitFor(blocker, pod)) {
 			return
 		}
-		r.end(r.surplus, i)
+		r.deleteAt(r.surplus, i)
 		if r.ordered() {
 			return
 		}
 	}
 }
 
-// firstAiling returns the Pod with the lowest ordinal that is not available and not stuck. It is nil if there is none.
-// A wanted Pod that does not exist yet has to be started first.
-func (r *rollout) firstAiling() *corev1.Pod {
+// firstUnavailable returns the Pod with the lowest ordinal that is neither available nor stuck, or nil. An empty Pod
+// stands for a wanted one that has yet to be created.
+func (r *rollout) firstUnavailable() *corev1.Pod {
 	for _, pod := range r.pods {
 		if !r.available(pod) && !r.stuck(pod) {
 			if pod == nil {
@@ -61,46 +61,46 @@ func (r *rollout) firstAiling() *corev1.Pod {
 	return nil
 }
 
-// mustWaitFor reports whether a surplus Pod has to stay until ailing is available. One that serves may go if only
-// surplus Pods are ailing.
-func (r *rollout) mustWaitFor(ailing, pod *corev1.Pod) bool {
-	if ailing == nil || ailing == pod {
+// mustWaitFor reports whether a surplus Pod has to stay until blocker is available. An available Pod need not wait for
+// a blocker that is surplus itself.
+func (r *rollout) mustWaitFor(blocker, pod *corev1.Pod) bool {
+	if blocker == nil || blocker == pod {
 		return false
 	}
-	wanted := ailing.Name == "" || ordinalOf(ailing)-r.first() < len(r.pods) && ordinalOf(ailing) >= r.first()
+	wanted := blocker.Name == "" || ordinalOf(blocker)-r.first() < len(r.pods) && ordinalOf(blocker) >= r.first()
 	return wanted || !r.available(pod)
 }
 
-// update stops Pods of older templates, from the highest ordinal down to the partition, so that start can create them
-// anew. It stops a Pod that serves only while fewer than maxUnavailable are down, and its new images are on its node.
+// update deletes Pods of older templates, from the highest ordinal down to the partition, so that start recreates them.
+// It deletes an available Pod only if fewer than maxUnavailable are down and its node has the new images.
 //
-// A Pod that does not serve makes way when its turn comes, or at once if it is stuck or there is no order. Otherwise a
-// broken template could never be mended: no Pod would become available, and nobody could delete it by hand.
+// An unavailable Pod is deleted in its turn, or at once if it is stuck or the StatefulSet is not ordered. Otherwise a
+// broken template could never be fixed: the Pod would never become available, and nobody can delete it by hand.
 func (r *rollout) update() {
 	most := r.maxUnavailable()
 	down := r.countDown()
-	mayStop := !r.ordered() || len(r.surplus) == 0 // one thing after the other
+	mayStop := !r.ordered() || len(r.surplus) == 0 // finish scaling down before updating
 	above := 0                                     // Pods with higher ordinals that are down
 	for i := len(r.pods) - 1; i >= 0 && !r.full(); i-- {
 		pod := r.pods[i]
 		if pod == nil {
-			continue // It will get the right template, and may be waiting for those below it.
+			continue // It will be created from the right template, and may be waiting for lower ordinals.
 		}
 		serves := r.available(pod)
 		switch {
 		case pod.DeletionTimestamp != nil || revisionOf(pod) == r.templateAt(i).name:
 		case i < int(object.Partition(r.set)):
 			if !serves && r.stuck(pod) {
-				r.end(r.pods, i)
+				r.deleteAt(r.pods, i)
 			}
 		case serves && mayStop && above < most && down < most && r.hasImages(pod):
-			r.end(r.pods, i)
+			r.deleteAt(r.pods, i)
 			down++
 			serves = false
 		case serves:
-			above = most // No Pod that serves may overtake this one.
+			above = most // No available Pod with a lower ordinal may be updated before this one.
 		case above < most || !r.ordered() || r.stuck(pod):
-			r.end(r.pods, i)
+			r.deleteAt(r.pods, i)
 		}
 		if !serves {
 			above++
@@ -118,8 +118,8 @@ func (r *rollout) countDown() (down int) {
 	return down
 }
 
-// hasImages reports whether the node of a healthy Pod has the images of the newest template. The controller prepull
-// asks the node for those that are missing.
+// hasImages reports whether the node of a healthy Pod has the images of the newest template. The prepull controller
+// asks the node to pull any missing ones.
 func (r *rollout) hasImages(pod *corev1.Pod) bool {
 	images := object.PodImages(&r.set.Spec.Template.Spec)
 	missing := podcontrol.MissingImages(r.tx, map[string]bool{pod.Spec.NodeName: true}, images)
@@ -130,7 +130,7 @@ func (r *rollout) hasImages(pod *corev1.Pod) bool {
 }
 
 // maxUnavailable returns how many Pods may be down during an update. As in Kubernetes, a percentage is rounded down,
-// and at least one may.
+// and the minimum is 1.
 func (r *rollout) maxUnavailable() int {
 	params := r.set.Spec.UpdateStrategy.RollingUpdate
 	if params == nil || params.MaxUnavailable == nil {
@@ -138,7 +138,7 @@ func (r *rollout) maxUnavailable() int {
 	}
 	n, err := intstr.GetScaledValueFromIntOrPercent(params.MaxUnavailable, r.wanted(), false)
 	if err != nil {
-		return 1 // Validation has rejected those.
+		return 1 // Validation rejects malformed values.
 	}
 	return max(n, 1)
 }

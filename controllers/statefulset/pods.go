@@ -16,10 +16,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// patience is how long a Pod may need to become available before the others no longer wait for it.
+// patience is how long a Pod may take to become available before the other Pods stop waiting for it.
 const patience = object.ProgressDeadline
 
-// findPods sorts the StatefulSet's Pods into those it wants and those that must go.
+// findPods splits the StatefulSet's Pods into r.pods and r.surplus.
 func (r *rollout) findPods() {
 	r.pods = make([]*corev1.Pod, r.wanted())
 	for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(r.set.UID)) {
@@ -45,13 +45,13 @@ func (r *rollout) available(pod *corev1.Pod) bool {
 	}
 	wait, ready := podcontrol.AvailableIn(pod, time.Duration(r.set.Spec.MinReadySeconds)*time.Second, r.now)
 	if ready {
-		r.lookAgain(wait)
+		r.requeueAfter(wait)
 	}
 	return ready && wait == 0
 }
 
-// stuck reports whether a Pod that is not available will hardly become so by itself: it cannot run, or it has had
-// enough time. pod may be nil.
+// stuck reports whether an unavailable Pod is unlikely to recover by itself: it cannot run, or it has been unavailable
+// for longer than patience. pod may be nil.
 func (r *rollout) stuck(pod *corev1.Pod) bool {
 	if pod == nil {
 		return false
@@ -64,12 +64,12 @@ func (r *rollout) stuck(pod *corev1.Pod) bool {
 		since = ready.Time
 	}
 	left := since.Add(patience).Sub(r.now)
-	r.lookAgain(left)
+	r.requeueAfter(left)
 	return left <= 0 && pod.DeletionTimestamp == nil
 }
 
-// create starts the Pod with the given place in r.pods, and makes its claims first. It does neither while a terminating
-// Pod or claim has the same name.
+// create creates the Pod at index i of r.pods, after its claims. It does nothing while another Pod has the name, and
+// creates no Pod while one of the claims is terminating.
 func (r *rollout) create(i int) {
 	pod := r.newPod(i)
 	if there, taken := state.Get[*corev1.Pod](r.tx, state.KeyOf(pod)); taken {
@@ -87,7 +87,7 @@ func (r *rollout) create(i int) {
 	r.started = append(r.started, pod.Name)
 }
 
-// newPod returns a new Pod with the identity that belongs to its place.
+// newPod returns a new Pod with the name, labels and volumes for index i of r.pods.
 func (r *rollout) newPod(i int) *corev1.Pod {
 	ordinal := r.first() + i
 	from := r.templateAt(i)
@@ -105,7 +105,7 @@ func (r *rollout) newPod(i int) *corev1.Pod {
 	return pod
 }
 
-// templateAt returns the template that a new Pod gets at a place in r.pods.
+// templateAt returns the template for a new Pod at index i of r.pods.
 func (r *rollout) templateAt(i int) template {
 	if i < int(object.Partition(r.set)) && !r.onDelete() {
 		return r.before
@@ -115,8 +115,8 @@ func (r *rollout) templateAt(i int) template {
 
 func revisionOf(pod *corev1.Pod) string { return pod.Labels[appsv1.ControllerRevisionHashLabelKey] }
 
-// end stops the Pod at a place in one of the lists. Its successor starts when its node has said that it is gone.
-func (r *rollout) end(pods []*corev1.Pod, i int) {
+// deleteAt deletes pods[i] and refreshes that entry. The replacement starts once the node reports that the Pod is gone.
+func (r *rollout) deleteAt(pods []*corev1.Pod, i int) {
 	pod := pods[i]
 	if pod.DeletionTimestamp != nil {
 		return

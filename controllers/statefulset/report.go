@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// report writes the status after this transaction.
+// report writes the status that results from this transaction.
 func (r *rollout) report() {
 	s := r.status
 	s.ObservedGeneration = r.set.Generation
@@ -37,7 +37,7 @@ func (r *rollout) onDelete() bool {
 	return r.set.Spec.UpdateStrategy.Type == appsv1.OnDeleteStatefulSetStrategyType
 }
 
-// count counts the StatefulSet's Pods. Those that are being stopped count only as existing.
+// count sets the replica counts in the status. Terminating Pods count only towards Replicas.
 func (r *rollout) count() {
 	s := r.status
 	s.Replicas, s.ReadyReplicas, s.AvailableReplicas = 0, 0, 0
@@ -65,8 +65,8 @@ func (r *rollout) count() {
 	}
 }
 
-// judgeProgress sets the condition that tells how the rollout advances. Its lastTransitionTime is when the rollout last
-// advanced: conditions of StatefulSets have no lastUpdateTime.
+// judgeProgress sets the Progressing condition. Its lastTransitionTime is when the rollout last advanced, because
+// StatefulSet conditions have no lastUpdateTime.
 func (r *rollout) judgeProgress() {
 	after := *r.set
 	after.Status = *r.status
@@ -87,20 +87,20 @@ func (r *rollout) judgeProgress() {
 			c.LastTransitionTime = metav1.NewTime(r.now.Truncate(time.Second))
 		}
 	case before.Reason == object.ReasonComplete && !changed:
-		c.Reason = before.Reason // Only a Pod has failed since.
+		c.Reason = before.Reason // A Pod that fails after the rollout does not reopen it.
 	case before.Reason == "" || changed || r.progressed():
 		c.LastTransitionTime = metav1.NewTime(r.now.Truncate(time.Second))
-		r.lookAgain(object.ProgressDeadline)
+		r.requeueAfter(object.ProgressDeadline)
 	case !r.now.Before(due):
 		c.Status = corev1.ConditionFalse
 		c.Reason = object.ReasonTimedOut
 	default:
-		r.lookAgain(due.Sub(r.now))
+		r.requeueAfter(due.Sub(r.now))
 	}
 	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, isProgressing), c)
 }
 
-// progressing returns the condition as it was. It is empty if there is none.
+// progressing returns the Progressing condition from before this transaction, or the zero value.
 func (r *rollout) progressing() appsv1.StatefulSetCondition {
 	if i := slices.IndexFunc(r.set.Status.Conditions, isProgressing); i >= 0 {
 		return r.set.Status.Conditions[i]

@@ -21,13 +21,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// template is a Pod template with the name of the ControllerRevision that keeps it. Pods have that name as a label.
+// template is a Pod template with the name of the ControllerRevision that stores it. Pods carry that name as a label.
 type template struct {
 	name string
 	spec *corev1.PodTemplateSpec
 }
 
-// findRevisions finds the revision of the newest template, or creates it, and that of the template before.
+// findRevisions sets r.newest and r.before. It creates the newest template's revision if that is missing.
 func (r *rollout) findRevisions() error {
 	r.readRevisions()
 	data, err := object.RevisionOf(&r.set.Spec.Template)
@@ -66,8 +66,8 @@ func (r *rollout) readRevisions() {
 	})
 }
 
-// revisionWith returns the newest revision of a template, or nil. It first compares the encodings: they only differ for
-// the same template if another version of Mainstay has written it.
+// revisionWith returns the newest revision of the StatefulSet's template, or nil. It compares encodings first: equal
+// templates are encoded differently only if another version of Mainstay wrote the revision.
 func (r *rollout) revisionWith(data []byte) *appsv1.ControllerRevision {
 	for _, revision := range slices.Backward(r.revisions) {
 		if bytes.Equal(revision.Data.Raw, data) {
@@ -83,8 +83,8 @@ func (r *rollout) revisionWith(data []byte) *appsv1.ControllerRevision {
 	return nil
 }
 
-// newRevision returns a revision with a free name. If another one has the name already, it counts a collision and tries
-// the next hash.
+// newRevision returns a revision with an unused name. If a name is taken, it counts a collision and tries the next
+// hash.
 func (r *rollout) newRevision(data []byte) *appsv1.ControllerRevision {
 	last := int64(0)
 	if n := len(r.revisions); n > 0 {
@@ -104,7 +104,7 @@ func (r *rollout) newRevision(data []byte) *appsv1.ControllerRevision {
 	}
 	for {
 		hash := podcontrol.TemplateHash(&r.set.Spec.Template, r.status.CollisionCount)
-		// Pods have the name as a label, whose value is shorter than an object's name may be.
+		// The name is also a label value on Pods, and those have a lower length limit than object names.
 		revision.Name = r.set.Name[:min(len(r.set.Name), validation.LabelValueMaxLength-1-len(hash))] + "-" + hash
 		if _, taken := state.Get[*appsv1.ControllerRevision](r.tx, state.KeyOf(revision)); !taken {
 			return revision
@@ -113,7 +113,7 @@ func (r *rollout) newRevision(data []byte) *appsv1.ControllerRevision {
 	}
 }
 
-// forgetRevisions deletes the oldest revisions that no Pod has, if there are more than the StatefulSet keeps.
+// forgetRevisions deletes the oldest unused revisions beyond revisionHistoryLimit.
 func (r *rollout) forgetRevisions() {
 	used := map[string]bool{r.newest.name: true, r.before.name: true}
 	for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(r.set.UID)) {

@@ -1,7 +1,7 @@
-// Package statefulset maintains the Pods of StatefulSets: each has a name, a place in the order and claims of its own,
-// and there is never more than one of a name. Pods start from the lowest ordinal, and stop and are updated from the
-// highest. Nothing but Git can change a cluster, so a Pod that is stuck never keeps a better template from coming.
-// Start at reconcile.
+// Package statefulset maintains the Pods of StatefulSets. Each Pod has its own name, ordinal and claims, and no two
+// Pods of the same name ever exist at once. Pods start from the lowest ordinal; they are stopped and updated from the
+// highest. Only Git can change a cluster, so a stuck Pod never blocks the rollout of a fixed template. Start at
+// reconcile.
 package statefulset
 
 import (
@@ -20,7 +20,7 @@ import (
 const (
 	// workers is more than one so that transactions of several StatefulSets share an entry of the log.
 	workers = 8
-	// burst is how many Pods one transaction starts or stops at most.
+	// burst is the maximum number of Pods that one transaction starts or stops.
 	burst = 500
 )
 
@@ -39,7 +39,8 @@ func Controller() engine.Controller {
 	}
 }
 
-// ofPod returns the StatefulSet that the Pod's name stands for. It may have to wait for that name, whoever has it.
+// ofPod derives a StatefulSet's key from the Pod's name. It ignores the owner, because the StatefulSet may be waiting
+// for a foreign Pod to free the name.
 func ofPod(pod *corev1.Pod) (state.Key, bool) {
 	set, _, ok := object.SplitOrdinal(pod.Name)
 	return state.Key{Namespace: pod.Namespace, Name: set}, ok
@@ -53,16 +54,16 @@ type rollout struct {
 	status *appsv1.StatefulSetStatus // to be written
 
 	revisions []*appsv1.ControllerRevision // oldest first
-	newest    template                     // what Git wants
-	before    template                     // what Pods below the partition have
+	newest    template                     // the template in Git
+	before    template                     // the template of Pods below the partition
 
-	pods    []*corev1.Pod // the wanted ones by ordinal, from the first; nil if there is none
-	surplus []*corev1.Pod // those that must go, highest ordinal first
+	pods    []*corev1.Pod // the wanted Pods in ordinal order; nil entries are missing Pods
+	surplus []*corev1.Pod // the Pods to scale away, highest ordinal first
 
-	started []string      // names of Pods, for one Event
-	stopped []string      // the same
-	waits   string        // what the rollout waits for, if its Pods do not tell; "" if for nothing
-	again   time.Duration // when to look again; 0 if not before something changes
+	started []string      // names of the Pods created, for one Event
+	stopped []string      // names of the Pods deleted, for one Event
+	waits   string        // why the rollout is waiting, if the Pods' statuses do not show it; else ""
+	again   time.Duration // delay until the next reconcile; 0 means wait for a change
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
@@ -105,18 +106,18 @@ func (r *rollout) ordered() bool {
 	return r.set.Spec.PodManagementPolicy != appsv1.ParallelPodManagement
 }
 
-// lookAgain makes sure that the StatefulSet is reconciled again after wait.
-func (r *rollout) lookAgain(wait time.Duration) {
+// requeueAfter schedules another reconcile after wait at the latest. It ignores a wait of 0 or less.
+func (r *rollout) requeueAfter(wait time.Duration) {
 	if wait > 0 && (r.again == 0 || wait < r.again) {
 		r.again = wait
 	}
 }
 
-// full reports whether this transaction has started and stopped enough Pods. The next one follows at once.
+// full reports whether this transaction has reached burst. If so, it schedules the next one at once.
 func (r *rollout) full() bool {
 	if len(r.started)+len(r.stopped) < burst {
 		return false
 	}
-	r.lookAgain(engine.Soon)
+	r.requeueAfter(engine.Soon)
 	return true
 }

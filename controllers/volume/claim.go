@@ -16,8 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// claims returns the controller that binds claims which need not wait for a Pod, grows their volumes, and removes
-// claims that nobody needs.
+// claims returns the controller that binds claims that need not wait for a Pod, grows their volumes, and removes claims
+// that are no longer needed.
 func claims() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.Self[*corev1.PersistentVolumeClaim]),
@@ -78,7 +78,7 @@ func ownedBy(r state.Reader, owner object.Object, add func(state.Key)) {
 func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	claim, ok := state.Get[*corev1.PersistentVolumeClaim](tx, key)
 	if !ok {
-		recallEphemeral(tx, key)
+		recreateEphemeral(tx, key)
 		return 0, nil
 	}
 	if claim.DeletionTimestamp != nil || volumes.Ownerless(tx, claim) {
@@ -86,7 +86,7 @@ func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 		return 0, nil
 	}
 	if volume := volumes.Bound(tx, claim); volume != nil {
-		follow(tx, claim, volume, now)
+		syncBound(tx, claim, volume, now)
 		return 0, nil
 	}
 	bind(tx, claim, now)
@@ -125,7 +125,7 @@ func bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	}
 }
 
-// markLost gives a claim that was Bound the phase Lost. It is bound again if the volume comes back.
+// markLost moves a Bound claim to the phase Lost. The claim is bound again if its volume comes back.
 func markLost(tx *state.Txn, claim *corev1.PersistentVolumeClaim) {
 	if claim.Status.Phase != corev1.ClaimBound {
 		return
@@ -135,9 +135,9 @@ func markLost(tx *state.Txn, claim *corev1.PersistentVolumeClaim) {
 	tx.SetStatus(&lost)
 }
 
-// recallEphemeral creates the missing claim of an ephemeral volume again if its Pod still exists. A rebuilt cluster
-// learns of the Pod and the volume from their node, but nothing tells it of the claim.
-func recallEphemeral(tx *state.Txn, key state.Key) {
+// recreateEphemeral recreates the missing claim of an ephemeral volume if its Pod still exists. A rebuilt cluster
+// learns of the Pod and the volume from their node, but not of the claim.
+func recreateEphemeral(tx *state.Txn, key state.Key) {
 	for _, pod := range volumes.Users(tx, key) {
 		for volume, claim := range object.Claims(pod) {
 			if claim != key.Name || pod.DeletionTimestamp != nil {
@@ -151,8 +151,8 @@ func recallEphemeral(tx *state.Txn, key state.Key) {
 	}
 }
 
-// follow has the volume of a bound claim grow when the claim asks for more.
-func follow(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
+// syncBound marks the volume of a bound claim as Bound, and expands it if the claim requests more storage.
+func syncBound(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
 	volumes.SetPhase(tx, volume, corev1.VolumeBound, now)
 	wanted := claim.Spec.Resources.Requests.Storage()
 	if wanted.Cmp(*volume.Spec.Capacity.Storage()) <= 0 {
@@ -170,7 +170,7 @@ func follow(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.P
 	larger := volume.DeepCopy()
 	larger.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: *wanted}
 	tx.Update(larger)
-	if volume.Spec.CSI.Driver != object.LocalVolumes { // its size is only a number
+	if volume.Spec.CSI.Driver != object.LocalVolumes { // the size is not enforced, so the node has nothing to do
 		grown := *claim
 		grown.Status.Capacity = larger.Spec.Capacity
 		tx.SetStatus(&grown)
@@ -180,7 +180,7 @@ func follow(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.P
 		"the volume grows now, or, if the kernel refuses that, when its node next starts a Pod that uses it", now)
 }
 
-// setCondition makes a condition the only one of a claim.
+// setCondition replaces all conditions of a claim with the given one.
 func setCondition(
 	tx *state.Txn, claim *corev1.PersistentVolumeClaim,
 	of corev1.PersistentVolumeClaimConditionType, message string, now time.Time,

@@ -15,7 +15,7 @@ import (
 
 var localKey = state.Key{Name: object.DefaultStorageClass}
 
-// classes returns the controller that keeps the class that every cluster has, so that readers of the API see it.
+// classes returns the controller that maintains the built-in StorageClass, so that API clients see it.
 func classes() engine.Controller {
 	return engine.Controller{
 		Name: "storage-classes",
@@ -32,7 +32,7 @@ func classes() engine.Controller {
 	}
 }
 
-// keepLocal creates the class, unless it exists. It is the default one as long as Git declares no other.
+// keepLocal creates the built-in class if it is missing. The class is the default unless Git declares another default.
 func keepLocal(tx *state.Txn, key state.Key) {
 	isDefault := volumes.DefaultClass(tx) == key.Name
 	class, exists := state.Get[*storagev1.StorageClass](tx, key)

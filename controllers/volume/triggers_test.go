@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// run runs the controllers until the test's bubble of synctest ends.
+// run runs the controllers until the test's synctest bubble ends.
 func run(t *testing.T, s *state.Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
@@ -47,7 +47,7 @@ func drop(o object.Object) func(*state.Txn) {
 	}
 }
 
-// end has a Pod succeed.
+// end returns a change that marks a Pod as Succeeded.
 func end(pod *corev1.Pod) func(*state.Txn) {
 	return func(tx *state.Txn) {
 		stored, _ := state.Get[*corev1.Pod](tx, state.KeyOf(pod))

@@ -1,6 +1,6 @@
-// Package volume binds claims that need not wait for a Pod, keeps the data of released volumes, and orders nodes to
-// delete it when its time has come. Nothing else gives that order. The scheduler binds all other claims, by the same
-// functions of state/volumes. Start at Controllers.
+// Package volume binds claims that need not wait for a Pod, retains the data of released volumes, and orders nodes to
+// delete that data when its retention period ends. No other package gives that order. The scheduler binds all other
+// claims, with the same functions of state/volumes. Start at Controllers.
 package volume
 
 import (
@@ -20,20 +20,20 @@ import (
 
 const (
 	workers = 4
-	// leastKept is how long data is kept at least. A claim that is declared again while its Pod stops goes with the Pod
-	// and comes back a moment later.
-	leastKept = time.Minute
-	// lookAgain is how often data that is to be deleted waits for the revision in force.
-	lookAgain = 10 * time.Second
+	// minRetention is the shortest time for which data is kept. A claim that is declared again while its Pod is
+	// stopping is deleted with the Pod and recreated a moment later.
+	minRetention = time.Minute
+	// recheckInterval is how often a postponed deletion checks whether the volume's claim may still return.
+	recheckInterval = 10 * time.Second
 )
 
 // Controllers returns the controllers of this package.
 func Controllers() []engine.Controller {
-	return []engine.Controller{claims(), kept(), classes()}
+	return []engine.Controller{claims(), retention(), classes()}
 }
 
-// kept returns the controller that decides what becomes of a volume without its claim.
-func kept() engine.Controller {
+// retention returns the controller that handles volumes without a claim.
+func retention() engine.Controller {
 	ofClaim := func(r state.Reader, claim state.Key, add func(state.Key)) {
 		for volume := range state.ListBy(r, tables.VolumesByClaim, claim.String()) {
 			add(state.KeyOf(volume))
@@ -64,7 +64,7 @@ func kept() engine.Controller {
 				}
 			}),
 		},
-		Reconcile: keep,
+		Reconcile: reconcileVolume,
 	}
 }
 
@@ -75,9 +75,9 @@ func eachClaim(pod *corev1.Pod, visit func(state.Key)) {
 	}
 }
 
-// keep writes the phase of a volume. It keeps the data of a released one as long as the repository says, then has it
-// deleted.
-func keep(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+// reconcileVolume writes the phase of a volume. It keeps the data of a released volume for the configured period, then
+// orders its deletion.
+func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, key)
 	if !ok {
 		return 0, nil
@@ -87,7 +87,7 @@ func keep(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	case volume.Annotations[object.EraseAnnotation] == "true":
 		forget(tx, volume)
 	case claim != nil && claim.Spec.VolumeName == volume.Name:
-		// Its claim's controller binds it, if that is still to be done.
+		// The claim controller completes the binding if necessary.
 	case volume.DeletionTimestamp != nil: // declared once, and no longer in use
 		tx.Delete(volume)
 	case volume.Spec.ClaimRef == nil, !object.MadeVolume(volume) && volume.Spec.ClaimRef.UID == "":
@@ -99,7 +99,7 @@ func keep(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	return 0, nil
 }
 
-// isFor reports whether an unbound claim is about to get a volume.
+// isFor reports whether the claim is unbound and about to be bound to this volume.
 func isFor(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) bool {
 	if claim.Spec.VolumeName != "" {
 		return false
@@ -108,13 +108,13 @@ func isFor(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.Persis
 	return own != nil && own.Name == volume.Name
 }
 
-// release marks a volume as released and returns when to look at it again. Its data is deleted when the time for which
-// it is kept is over and no Pod uses it any more. lost means that its claim is gone: then Pods may still use it. While
-// the revision in force may be taken back, its claim may return.
+// release marks a volume as Released and returns when to check it again. The data is deleted once the retention period
+// is over and no Pod uses it. Deletion also waits while the revision in force may be rolled back, which could restore
+// the claim. lost means that the claim is gone; Pods may then still be using the volume.
 func release(tx *state.Txn, volume *corev1.PersistentVolume, lost bool, now time.Time) time.Duration {
 	until, decided := volumes.KeptUntil(volume)
 	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
-	// If this store has never seen the claim, as after a rebuild, nothing says that anybody has removed it.
+	// If this store has never seen the claim, as after a rebuild, there is no evidence that anyone removed it.
 	unseen := volume.Spec.ClaimRef.UID == ""
 	if !object.MadeVolume(volume) || (retained || unseen) && !decided {
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
@@ -131,7 +131,7 @@ func release(tx *state.Txn, volume *corev1.PersistentVolume, lost bool, now time
 	switch {
 	case left > 0 || used:
 	case mayReturn(tx, volume), lost && isAwaited(tx, volume):
-		left = lookAgain
+		left = recheckInterval
 	default:
 		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.EraseAnnotation, "true")
 	}
@@ -150,9 +150,9 @@ func mayReturn(r state.Reader, volume *corev1.PersistentVolume) bool {
 	return ok && inForce.MayBeTakenBack()
 }
 
-// isAwaited reports whether a StatefulSet will make the volume's claim again. It makes the claims of each Pod just
-// before it starts the Pod, often one after the other, so that may take longer than the data is kept. Unless
-// scaling down deletes its claims, it also counts on the data of Pods that it does not want now.
+// isAwaited reports whether a StatefulSet will recreate the volume's claim. A StatefulSet creates each Pod's claims
+// just before the Pod, often one Pod at a time, which may take longer than the retention period. The data of Pods that
+// were scaled away is awaited too, unless the retention policy deletes their claims.
 func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	claim := volume.Spec.ClaimRef
 	prefix, ordinal, ok := object.SplitOrdinal(claim.Name)
@@ -175,17 +175,17 @@ func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	return false
 }
 
-// keepFor returns how long the data of a released volume is kept: as long as the repository says.
+// keepFor returns the configured retention period for released volumes, but at least minRetention.
 func keepFor(r state.Reader) time.Duration {
 	keep := object.KeepVolumes
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.KeepVolumes != nil {
 		keep = cluster.Spec.KeepVolumes.Duration
 	}
-	return max(keep, leastKept)
+	return max(keep, minRetention)
 }
 
-// forget deletes a volume whose data no node has any more. Nodes that have left the cluster do not count: if one comes
-// back with data, it reports that, and the volume is taken in again.
+// forget deletes a volume once no node has its data. Nodes that have left the cluster are ignored: if one returns with
+// data, it reports the volume, which is then recreated.
 func forget(tx *state.Txn, volume *corev1.PersistentVolume) {
 	for _, node := range object.VolumeNodes(volume) {
 		if _, exists := state.Get[*corev1.Node](tx, state.Key{Name: node}); exists {

@@ -39,7 +39,7 @@ func newStore(t *testing.T, objects ...object.Object) *state.Store {
 	return statetest.Run(t, state.New(statetest.Schema(), time.Now), append(objects, cluster, node)...)
 }
 
-// aVolume returns the volume disk, which Mainstay has made on n1 for the claim shop/data.
+// aVolume returns the volume "disk", which Mainstay has provisioned on n1 for the claim shop/data.
 func aVolume(changes ...changeVolume) *corev1.PersistentVolume {
 	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "disk"}}
 	v.Spec.StorageClassName = object.DefaultStorageClass
@@ -75,7 +75,7 @@ func ephemeral(v *corev1.PersistentVolume) {
 	metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.UnwantedAnnotation, object.Ephemeral)
 }
 
-// inForce returns the revision in force, with the one that comes back if it fails.
+// inForce returns the revision in force, with the given phase and fallback.
 func inForce(phase, fallback string) *object.Revision {
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: "newest"}}
 	rev.Status.Phase, rev.Status.Fallback = phase, fallback
@@ -99,7 +99,7 @@ func aClaim(changes ...changeClaim) *corev1.PersistentVolumeClaim {
 	return c
 }
 
-// having makes a claim bound to a volume.
+// having binds a claim to a volume.
 func having(volume string) changeClaim {
 	return func(c *corev1.PersistentVolumeClaim) {
 		c.Spec.VolumeName = volume
@@ -117,7 +117,7 @@ func user() *corev1.Pod {
 	return p
 }
 
-// P13: only a volume without a claim whose time is over loses its data.
+// P13: a volume loses its data only if it has no claim and its retention period is over.
 func TestWhatBecomesOfAVolume(t *testing.T) {
 	newer := aVolume(func(v *corev1.PersistentVolume) {
 		v.Name = "newer"
@@ -170,7 +170,7 @@ func TestWhatBecomesOfAVolume(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t, append(tc.others, aVolume(tc.volume...))...)
 			var again time.Duration
-			statetest.Update(t, s, func(tx *state.Txn) { again, _ = keep(tx, state.Key{Name: "disk"}, now) })
+			statetest.Update(t, s, func(tx *state.Txn) { again, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 			got := "gone"
 			if volume, ok := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"}); ok {
 				got = string(volume.Status.Phase)
@@ -195,14 +195,14 @@ func TestWhatBecomesOfAVolume(t *testing.T) {
 func TestDataStaysWhileItsCommitMayBeTakenBack(t *testing.T) {
 	s := newStore(t, aVolume(keptFor(0)), inForce(object.RevisionActive, "earlier"))
 	var again time.Duration
-	statetest.Update(t, s, func(tx *state.Txn) { again, _ = keep(tx, state.Key{Name: "disk"}, now) })
+	statetest.Update(t, s, func(tx *state.Txn) { again, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 	volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
-	if volume.Annotations[object.EraseAnnotation] != "" || again != lookAgain {
+	if volume.Annotations[object.EraseAnnotation] != "" || again != recheckInterval {
 		t.Errorf("the volume has %v, and is looked at again after %s", volume.Annotations, again)
 	}
 }
 
-// A StatefulSet that is declared again makes the claim of its last Pod long after that of the first.
+// A StatefulSet that is declared again creates its last Pod's claim long after the first one.
 func TestDataStaysUntilItsStatefulSetHasStartedThePod(t *testing.T) {
 	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
 	set.Spec.Replicas = ptr.To[int32](3)
@@ -213,7 +213,7 @@ func TestDataStaysUntilItsStatefulSetHasStartedThePod(t *testing.T) {
 	for claim, kept := range map[string]bool{"data-db-2": true, "data-db-3": false, "logs-db-2": false} {
 		ofClaim := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef.Name = claim }
 		s := newStore(t, aVolume(keptFor(0), ofClaim), set)
-		statetest.Update(t, s, func(tx *state.Txn) { _, _ = keep(tx, state.Key{Name: "disk"}, now) })
+		statetest.Update(t, s, func(tx *state.Txn) { _, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 		volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
 		if got := volume.Annotations[object.EraseAnnotation] == ""; got != kept {
 			t.Errorf("data of %s is kept: %v, want %v", claim, got, kept)
@@ -344,7 +344,7 @@ func describe(r state.Reader, key state.Key) string {
 	return strings.Join(words, " ")
 }
 
-// The data of an ephemeral volume goes with its Pod, unless its class says otherwise.
+// The data of an ephemeral volume is deleted with its Pod, unless its class says otherwise.
 func TestOnlyEphemeralDataGoesWithItsClaim(t *testing.T) {
 	ephemeral := func(c *corev1.PersistentVolumeClaim) {
 		metav1.SetMetaDataAnnotation(&c.ObjectMeta, object.EphemeralAnnotation, "true")
@@ -373,7 +373,7 @@ func TestOnlyEphemeralDataGoesWithItsClaim(t *testing.T) {
 	}
 }
 
-// A rebuilt cluster knows the Pod and the volume from their node, and the claim from nobody.
+// A rebuilt cluster learns of the Pod and the volume from their node, but not of the claim.
 func TestARunningPodGetsTheClaimOfItsEphemeralVolumeBack(t *testing.T) {
 	for name, going := range map[string]bool{"running": false, "being stopped": true} {
 		t.Run(name, func(t *testing.T) {
