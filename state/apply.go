@@ -166,7 +166,7 @@ func (w *writer) txn(encoded []byte) (conflict, err error) {
 	return nil, nil
 }
 
-// presence is what check knows of one object at its point in the transaction.
+// presence is the state of one object as check steps through the transaction.
 type presence struct {
 	exists  bool
 	version Version
@@ -247,8 +247,8 @@ func (w *writer) apply(o op, i int) error {
 	return nil
 }
 
-// merge returns the object that results when an update or a setStatus writes after over before. It changes after or a
-// copy of before.
+// merge returns the result of an update or setStatus that writes after over before. It may modify after, but never
+// before.
 func (t *tableSpec) merge(v verb, before, after object.Object) object.Object {
 	if v == verbSetStatus {
 		merged := object.Shallow(before)

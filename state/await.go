@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Await returns once the store is as wanted.
+// Await blocks until wanted returns true for a snapshot of the store.
 func (s *Store) Await(ctx context.Context, wanted func(Reader) bool) error {
 	_, err := s.awaitSnapshot(ctx, func(snap *Snapshot) bool { return wanted(snap) })
 	return err

@@ -23,7 +23,7 @@ const (
 	maxStaged = 256 << 20
 )
 
-// Log is the replicated log as the store needs it.
+// Log is the interface that the store needs from the replicated log.
 type Log interface {
 	// Append writes an entry and returns what Apply returned for it, once it is applied on this server. ErrNotLeader
 	// means that the entry was not written. ErrUnknown means that it may have been written. Retrying is safe, because

@@ -11,13 +11,13 @@ import (
 // siblings are up to two stored values that a new value probably resembles. A zero Value means that there is none.
 type siblings [2]reflect.Value
 
-// alike is a set of siblings: those that a value is equal to. Bit i stands for siblings[i].
+// alike is the set of siblings that equal a value. Bit i stands for siblings[i].
 type alike uint8
 
-// share saves memory: where a part of fresh equals the same part of a known object, fresh then points to that object's
-// copy. A new version of an object differs little from the previous one, and an object often has the same owner as its
-// neighbour by name, and so nearly the same content. This is safe because stored objects never change. fresh must not
-// be stored yet; its value stays the same. There may be at most two known objects.
+// share saves memory: where a part of fresh equals the same part of a known object, fresh is made to point to that
+// object's copy. This pays off because a new version of an object differs little from the previous one, and objects
+// with adjacent names often have the same owner and nearly the same content. It is safe because stored objects never
+// change. fresh must not be stored yet; its value stays the same. There may be at most two known objects.
 func share(fresh any, known ...any) {
 	var of siblings
 	for i, stored := range known {

@@ -10,8 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// degree is that of the B-trees: a tree node holds up to 31 rows. With more rows a write copies more, with fewer a
-// look-up descends further.
+// degree is the degree of the B-trees: a tree node holds up to 31 rows. With more rows a write copies more; with fewer
+// a look-up descends further.
 const degree = 16
 
 // row is one stored object.

@@ -47,7 +47,7 @@ type write struct {
 func (tx *Txn) definition() *Schema { return tx.base.schema }
 
 func (tx *Txn) table(i int) *table {
-	tx.lookBack()
+	tx.flush()
 	if tx.tables != nil && tx.tables[i] != nil {
 		return tx.tables[i]
 	}
@@ -64,9 +64,10 @@ func (tx *Txn) own(i int) *table {
 	return tx.tables[i]
 }
 
-// lookBack puts the last write into tables, so that the next read sees it. Most transactions have a single write and
-// read nothing after it. They need no table of their own, which saves copying a path in each tree.
-func (tx *Txn) lookBack() {
+// flush puts the last write into tables, so that the next read sees it. Writes are deferred because most transactions
+// have a single write and read nothing after it. They then need no table of their own, which saves copying a path in
+// each tree.
+func (tx *Txn) flush() {
 	w := tx.unread
 	if w == nil {
 		return

@@ -14,12 +14,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// lateShare is the part of a certificate's life that is left when users hear that it could not be renewed. That is
-// first tried when a third is left.
+// lateShare sets when a failing renewal is shown to users: once 1/lateShare of the certificate's lifetime is left.
+// Renewal starts when a third is left.
 const lateShare = 4
 
-// Awaited reports whether a Secret does not exist because an authority has yet to sign its certificate. Nodes that have
-// an older one serve on with that: the cluster may have been rebuilt from its repository, or Git had the Secret before.
+// Awaited reports whether a Secret is missing only because the CA has yet to issue its certificate. Meanwhile, nodes
+// keep serving any older certificate. They may have one if the cluster was rebuilt, or if Git used to declare the
+// Secret.
 func Awaited(r state.Reader, secret state.Key) bool {
 	cluster := tables.Cluster(r)
 	if _, exists := state.Get[*corev1.Secret](r, secret); exists || cluster == nil || cluster.Spec.Certificates == nil {
@@ -27,14 +28,14 @@ func Awaited(r state.Reader, secret state.Key) bool {
 	}
 	for ing := range state.ListBy(r, tables.IngressesBySecret, secret.String()) {
 		if users, _ := rules.UsersOf(ing); users == secret.Name {
-			return false // it has passwords, and without them nobody may pass
+			return false // the Secret holds passwords; while it is missing, all requests must be denied
 		}
 	}
 	return true
 }
 
-// unsigned returns what keeps an authority from signing the certificate in a Secret, "" if none is asked for it.
-func unsigned(r state.Reader, secret ingress.Secret, host string) string {
+// whyUnsigned returns why the CA has not issued the certificate for a Secret, or "" if none is requested.
+func whyUnsigned(r state.Reader, secret ingress.Secret, host string) string {
 	c, ok := state.Get[*object.Certificate](r, state.Key{Namespace: secret.Namespace, Name: secret.Name})
 	cluster := tables.Cluster(r)
 	switch {
@@ -45,11 +46,11 @@ func unsigned(r state.Reader, secret ingress.Secret, host string) string {
 	case !ok || len(c.Spec.Hosts) == 0:
 		return ""
 	}
-	return cmp.Or(c.Status.Message, troubleAt(r, cluster.Spec.Certificates), "an authority will be asked for it")
+	return cmp.Or(c.Status.Message, accountProblem(r, cluster.Spec.Certificates), "an authority will be asked for it")
 }
 
-// troubleAt returns what an authority has against the cluster as a whole, "" if nothing.
-func troubleAt(r state.Reader, settings *object.CertificatesSpec) string {
+// accountProblem returns the error of the cluster's account with the CA, or "".
+func accountProblem(r state.Reader, settings *object.CertificatesSpec) string {
 	for _, directory := range []string{settings.Authority, settings.Rehearsal()} {
 		account, ok := state.Get[*object.CertificateAccount](r, state.Key{Name: object.AccountName(directory)})
 		if ok && account.Status.Message != "" {
@@ -59,8 +60,8 @@ func troubleAt(r state.Reader, settings *object.CertificatesSpec) string {
 	return ""
 }
 
-// unrenewed returns why a certificate that is still good could not be renewed, "" if there is time left.
-func unrenewed(r state.Reader, secret ingress.Secret, now time.Time) string {
+// whyUnrenewed returns why a valid certificate has not been renewed, or "" if it is too early to warn.
+func whyUnrenewed(r state.Reader, secret ingress.Secret, now time.Time) string {
 	c, ok := state.Get[*object.Certificate](r, state.Key{Namespace: secret.Namespace, Name: secret.Name})
 	if !ok || c.Status.Until == nil || len(c.Spec.Hosts) == 0 {
 		return ""
@@ -69,7 +70,7 @@ func unrenewed(r state.Reader, secret ingress.Secret, now time.Time) string {
 	if until.Sub(now) > until.Sub(c.Status.From.Time)/lateShare {
 		return ""
 	}
-	why := unsigned(r, secret, c.Spec.Hosts[0])
+	why := whyUnsigned(r, secret, c.Spec.Hosts[0])
 	if why == "" {
 		return ""
 	}

@@ -57,10 +57,10 @@ func TestACertificateThatIsNotRenewedIsReportedBeforeItExpires(t *testing.T) {
 	settings.Spec.Certificates = &object.CertificatesSpec{}
 	view := statetest.New(t, settings, c).View()
 	secret := ingress.Secret{Namespace: "shop", Name: "tls"}
-	if got := unrenewed(view, secret, now.AddDate(0, 0, 61)); got != "" {
+	if got := whyUnrenewed(view, secret, now.AddDate(0, 0, 61)); got != "" {
 		t.Errorf("with a month left, users read %q", got)
 	}
-	got := unrenewed(view, secret, now.AddDate(0, 0, 80))
+	got := whyUnrenewed(view, secret, now.AddDate(0, 0, 80))
 	if !strings.HasSuffix(got, "is not renewed: it leads elsewhere") {
 		t.Errorf("with ten days left, users read %q", got)
 	}

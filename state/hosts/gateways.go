@@ -15,10 +15,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// objects finds what Gateways and routes refer to in a snapshot.
+// objects looks up, in a snapshot, the objects that Gateways and routes refer to.
 type objects struct{ state.Reader }
 
-// Lookup returns a snapshot as package gateway reads it.
+// Lookup adapts a snapshot to the interface that package gateway reads from.
 func Lookup(r state.Reader) gateway.Objects { return objects{r} }
 
 func (o objects) Gateway(namespace, name string) *gatewayv1.Gateway {
@@ -69,7 +69,7 @@ func gatewayParts(r state.Reader, name string) []ingress.Host {
 	if state.Len[*gatewayv1.Gateway](r) == 0 {
 		return nil
 	}
-	concerned := map[object.Object]*object.Route{} // each once, though it may have several names
+	concerned := map[object.Object]*object.Route{} // deduplicates routes with several host names
 	add := func(name string) {
 		byHost := routes(state.ListBy(r, tables.HTTPRoutesByHost, name), state.ListBy(r, tables.GRPCRoutesByHost, name))
 		for route := range byHost {
@@ -77,15 +77,15 @@ func gatewayParts(r state.Reader, name string) []ingress.Host {
 		}
 	}
 	add(name)
-	for wider := range ingress.Wider(name) { // a listener may have made its name of it
+	for wider := range ingress.Wider(name) { // a listener may narrow a route's wildcard to this name
 		add(wider)
 	}
 	gateways := slices.Collect(state.List[*gatewayv1.Gateway](r, ""))
 	return gateway.Parts(Lookup(r), name, gateways, slices.Collect(maps.Values(concerned)))
 }
 
-// GatewayKeys yields the keys of the Hosts of all Gateways and their routes, some of them more than once, and some for
-// which Get finds none.
+// GatewayKeys yields the Host keys of all Gateways and their routes. Keys may repeat, and Get may find no Host for some
+// of them.
 func GatewayKeys(r state.Reader) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for gw := range state.List[*gatewayv1.Gateway](r, "") {

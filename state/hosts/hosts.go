@@ -1,5 +1,5 @@
-// Package hosts finds out, in a snapshot, which Hosts a cluster has and which nodes serve them. It writes nothing. What
-// the objects mean is in ingress/rules. Start at Get.
+// Package hosts derives a cluster's Hosts, and the nodes that serve them, from a snapshot. It writes nothing. Package
+// ingress/rules interprets the objects. Start at Get.
 package hosts
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Get returns the Host with a key, as ingress.Host.Key returns it. It returns false if there is none.
+// Get returns the Host whose ingress.Host.Key is key, or false if there is none.
 func Get(r state.Reader, key string) (*ingress.Host, bool) {
 	name := ingress.NameOf(key)
 	serves := ServedBy(r)
@@ -39,7 +39,7 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 	return rules.Join(parts...), true
 }
 
-// Keys yields the keys of all Hosts, each once, and some for which Get finds none.
+// Keys yields the key of every Host once. It may also yield keys for which Get finds no Host.
 func Keys(r state.Reader) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		seen := map[string]bool{}
@@ -64,8 +64,8 @@ func Keys(r state.Reader) iter.Seq[string] {
 	}
 }
 
-// Named returns all Hosts, and one more for each name that has a certificate in an Ingress and is served by a rule with
-// a wildcard or without a host. Routers need no Host for such a name, but DNS and authorities must know it.
+// Named returns all Hosts, plus one for each name that has a certificate in an Ingress but is served by a wildcard or
+// hostless rule. Routers need no Host for such a name, but DNS and the CA must know it.
 func Named(r state.Reader) (all []*ingress.Host) {
 	secure := map[string]*ingress.Host{}
 	for key := range Keys(r) {
@@ -87,7 +87,8 @@ func Named(r state.Reader) (all []*ingress.Host) {
 	return all
 }
 
-// namedByTLS returns Hosts for the names in an Ingress' spec.tls that wider ones serve with its certificates.
+// namedByTLS returns a Host for each name in an Ingress's spec.tls that a wildcard or catch-all Host serves with that
+// entry's certificate.
 func namedByTLS(ing *networkingv1.Ingress, secure map[string]*ingress.Host) (all []*ingress.Host) {
 	for _, tls := range ing.Spec.TLS {
 		secret := ingress.Secret{Namespace: ing.Namespace, Name: tls.SecretName}
@@ -128,9 +129,9 @@ func Routers(r state.Reader) iter.Seq[*corev1.Node] {
 	}
 }
 
-// Addresses returns where requests from outside arrive: at the nodes that run a router, sorted. Silent ones are left
-// out, those with the label that excludes them from load balancers, and those where something else has a port of the
-// routers. If all others are silent, the server is probably at fault, and they count.
+// Addresses returns the sorted addresses of the router nodes, where external requests arrive. It skips nodes that are
+// labelled as excluded from load balancers, and nodes on which a router port is taken. It also skips silent nodes,
+// unless all remaining nodes are silent: then the fault probably lies with the server.
 func Addresses(r state.Reader) []string {
 	var answering, silent []string
 	for node := range Routers(r) {
@@ -153,7 +154,7 @@ func Addresses(r state.Reader) []string {
 	return slices.Compact(answering)
 }
 
-// isTaken reports whether something else has a port on a node that Ingresses need.
+// isTaken reports whether something other than the router uses the node's HTTP or HTTPS port.
 func isTaken(node *corev1.Node) bool {
 	used := object.UsedPorts(node)
 	return slices.ContainsFunc([]int32{rules.HTTPPort, rules.HTTPSPort}, func(port int32) bool {

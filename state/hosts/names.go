@@ -18,15 +18,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// The annotations by which manifests tell external-dns what it could not know.
+// The external-dns annotations with which manifests set a DNS name, its TTL and its target.
 const (
 	dnsName   = "external-dns.alpha.kubernetes.io/hostname"
 	dnsTTL    = "external-dns.alpha.kubernetes.io/ttl"
 	dnsTarget = "external-dns.alpha.kubernetes.io/target"
 )
 
-// usualTTL is a minute, so that a node that has failed is soon forgotten.
-const usualTTL = 60
+// defaultTTL is in seconds. It is short so that a failed node soon drops out of DNS caches.
+const defaultTTL = 60
 
 // Names returns the names by which the cluster is reached from outside, sorted: those of Hosts, and those that
 // annotations give to Services of type LoadBalancer.
@@ -34,14 +34,14 @@ func Names(r state.Reader, now time.Time) []ingress.Name {
 	all := names{}
 	addresses := Addresses(r)
 	for _, host := range Named(r) {
-		if host.Within != "" && len(host.Rules) == 0 { // a listener that leads nowhere
+		if host.Within != "" && len(host.Rules) == 0 { // a listener without routes
 			continue
 		}
-		name := all.named(inRecords(host.Name), addresses)
+		name := all.named(recordName(host.Name), addresses)
 		if host.TLS != nil {
 			name.Certificate = certificateState(r, host, now)
 		}
-		if host.TLS != nil || name.Leads == nil { // by HTTP, there may only be a redirect to HTTPS
+		if host.TLS != nil || name.Leads == nil { // prefer the HTTPS Host: the HTTP one may only redirect
 			name.Leads = leadsOf(host)
 		}
 	}
@@ -55,12 +55,12 @@ func Names(r state.Reader, now time.Time) []ingress.Name {
 			own = append(own, tls.Hosts...)
 		}
 		for _, host := range own {
-			inDNS(all[host], ing.Annotations)
+			applyDNSAnnotations(all[host], ing.Annotations)
 		}
 	}
 	for route := range Routes(r) {
 		for _, key := range gateway.Keys(route, Lookup(r).Gateway) {
-			inDNS(all[inRecords(ingress.NameOf(key))], route.GetAnnotations())
+			applyDNSAnnotations(all[recordName(ingress.NameOf(key))], route.GetAnnotations())
 		}
 	}
 	for svc := range state.List[*corev1.Service](r, "") {
@@ -77,24 +77,24 @@ func Names(r state.Reader, now time.Time) []ingress.Name {
 
 type names map[string]*ingress.Name
 
-// named returns the entry of a name, which it adds if there is none.
+// named returns the entry for a name, adding it if it is missing.
 func (all names) named(name string, addresses []string) *ingress.Name {
 	if all[name] == nil {
-		all[name] = &ingress.Name{Name: name, Addresses: slices.Concat([]string{}, addresses), TTL: usualTTL}
+		all[name] = &ingress.Name{Name: name, Addresses: slices.Concat([]string{}, addresses), TTL: defaultTTL}
 	}
 	return all[name]
 }
 
-// inRecords returns a Host's name as DNS has it, where an asterisk stands for any number of labels.
-func inRecords(name string) string {
+// recordName converts a Host's name to its DNS form, in which a single asterisk matches any number of labels.
+func recordName(name string) string {
 	if strings.HasPrefix(name, "**") {
 		return name[1:]
 	}
 	return name
 }
 
-// inDNS changes a name's entry as the annotations of its object say. name is nil if nothing serves it.
-func inDNS(name *ingress.Name, annotations map[string]string) {
+// applyDNSAnnotations sets a name's TTL and targets from external-dns annotations. name is nil if nothing serves it.
+func applyDNSAnnotations(name *ingress.Name, annotations map[string]string) {
 	if name == nil {
 		return
 	}
@@ -104,13 +104,13 @@ func inDNS(name *ingress.Name, annotations map[string]string) {
 	} else if d, err := time.ParseDuration(ttl); err == nil && d >= time.Second {
 		name.TTL = int64(d / time.Second)
 	}
-	if targets := listed(annotations[dnsTarget]); len(targets) > 0 {
+	if targets := splitList(annotations[dnsTarget]); len(targets) > 0 {
 		name.Addresses = targets
 	}
 }
 
-// listed splits a list with commas.
-func listed(text string) []string {
+// splitList splits text at commas and spaces.
+func splitList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
@@ -123,10 +123,10 @@ func (all names) addService(svc *corev1.Service) {
 		ports = append(ports, fmt.Sprintf("%s/%s:%d", svc.Namespace, svc.Name, port.Port))
 	}
 	from := ingress.Origin{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name}
-	for _, host := range listed(svc.Annotations[dnsName]) {
+	for _, host := range splitList(svc.Annotations[dnsName]) {
 		name := all.named(strings.ToLower(strings.TrimSuffix(host, ".")), addresses)
 		name.Leads = append(name.Leads, ingress.Lead{Services: ports, From: from})
-		inDNS(name, svc.Annotations)
+		applyDNSAnnotations(name, svc.Annotations)
 	}
 }
 
@@ -149,7 +149,8 @@ func leadsOf(host *ingress.Host) []ingress.Lead {
 	return leads
 }
 
-// certificateState returns the first certificate of a host that clients accept, or else what is wrong with the first.
+// certificateState returns the state of the host's first certificate without a problem. If all have one, it returns the
+// state of the first.
 func certificateState(r state.Reader, host *ingress.Host, now time.Time) *ingress.CertificateState {
 	first := &ingress.CertificateState{Problem: "none is named, so the routers sign one themselves"}
 	for i, secret := range host.TLS.Certificates {
@@ -168,7 +169,7 @@ func readCertificate(r state.Reader, name ingress.Secret, host string, now time.
 	s := &ingress.CertificateState{Secret: name.Namespace + "/" + name.Name}
 	secret, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: name.Namespace, Name: name.Name})
 	if !ok {
-		s.Problem = cmp.Or(unsigned(r, name, host), "the Secret does not exist")
+		s.Problem = cmp.Or(whyUnsigned(r, name, host), "the Secret does not exist")
 		return s
 	}
 	certificate, err := ingress.ReadCertificate(secret.Data)
@@ -177,12 +178,12 @@ func readCertificate(r state.Reader, name ingress.Secret, host string, now time.
 		err = ingress.CheckCertificate(certificate, host, now)
 	}
 	switch {
-	case err != nil && unsigned(r, name, host) != "":
-		s.Problem = err.Error() + "; " + unsigned(r, name, host)
+	case err != nil && whyUnsigned(r, name, host) != "":
+		s.Problem = err.Error() + "; " + whyUnsigned(r, name, host)
 	case err != nil:
 		s.Problem = err.Error()
 	default:
-		s.Problem = unrenewed(r, name, now)
+		s.Problem = whyUnrenewed(r, name, now)
 	}
 	return s
 }

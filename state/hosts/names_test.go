@@ -27,7 +27,7 @@ func node(name, address string) *corev1.Node {
 	return n
 }
 
-// ingressTo returns an Ingress of a host that leads one path to a Service.
+// ingressTo returns an Ingress that routes one path of a host to a Service.
 func ingressTo(host, path, service string) *networkingv1.Ingress {
 	ing := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: service}}
 	backend := networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: service}}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// breakable restarts the third server with short snapshots and a short log. The returned function makes happens run at
-// a failpoint of that server.
+// breakable restarts the third server with frequent snapshots and a short log. The returned function installs a
+// callback at one of that server's failpoints.
 func breakable(t *testing.T, members []*member, network *wire) (on func(point string, happens func() error)) {
 	t.Helper()
 	type event struct {

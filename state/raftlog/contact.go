@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// contact tells waiting goroutines how the next heartbeat to a server ends. Its zero value is ready for use. It is safe
-// for concurrent use.
+// contact lets goroutines wait for the result of the next heartbeat to a server. Its zero value is ready for use. It is
+// safe for concurrent use.
 type contact struct {
 	mu    sync.Mutex
 	beats map[raft.ServerID]*beat // the heartbeats that goroutines wait for; guarded by mu

@@ -47,7 +47,7 @@ func TestAnUnreachableServerCausesOneErrorOnly(t *testing.T) {
 	}
 }
 
-// A process that was paused finds answers from before another server became leader.
+// A process that was paused may read answers that were sent before another server became leader.
 func TestALateAnswerIsVerified(t *testing.T) {
 	l := newLine(t, newWire(t))
 	l.answers <- raft.AppendEntriesResponse{Term: 2, Success: true}

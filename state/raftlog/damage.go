@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/durable"
 )
 
-// damage is an error which means that the directory does not contain what was written, so this server cannot continue
+// damage is an error that means the directory no longer holds what was written to it, so this server cannot continue
 // from it.
 type damage struct{ err error }
 
@@ -84,8 +84,8 @@ func newAsideDir(dir string) string {
 	return filepath.Join(dir, asideDir, time.Now().UTC().Format("2006-01-02T15-04-05.000"))
 }
 
-// replaceSnapshot sets a damaged snapshot aside and makes a new one due. This server still has the state in memory, but
-// without a good snapshot it could not help a server that needs one.
+// replaceSnapshot sets a damaged snapshot aside and schedules a new one. This server still has the state in memory, but
+// needs a good snapshot to send to servers that fall behind.
 func (l *Log) replaceSnapshot(id string) {
 	aside := newAsideDir(l.disk.dir)
 	err := os.MkdirAll(aside, 0o700)
@@ -102,7 +102,7 @@ func (l *Log) replaceSnapshot(id string) {
 	l.fsm.since.Add(l.fsm.every)
 }
 
-// removeOldAside removes all but the newest things that were set aside. A failure is only logged.
+// removeOldAside removes all but the newest asideKept damaged logs and snapshots. A failure is only logged.
 func removeOldAside(dir string, log *slog.Logger) {
 	kept, err := os.ReadDir(filepath.Join(dir, asideDir)) // by name, and so by time
 	for _, old := range kept[:max(0, len(kept)-asideKept)] {

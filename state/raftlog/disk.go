@@ -59,8 +59,8 @@ type disk struct {
 	stop       context.CancelFunc
 }
 
-// judge reacts to the error of an operation and returns it with advice. It notes that the disk is full, or stops the
-// server.
+// judge handles the error of a disk operation and returns it with advice added. A full disk is recorded; any other
+// error stops the server.
 func (d *disk) judge(doing string, err error) error {
 	switch {
 	case err == nil:
@@ -148,7 +148,7 @@ func (d *disk) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// nameOf names the last of logs for failpoints. It is the one that makes those before it matter.
+// nameOf names a batch of entries for failpoints. It uses the last entry, which completes the ones before it.
 func nameOf(logs []*raft.Log) string {
 	if last := logs[len(logs)-1]; last.Type == raft.LogCommand {
 		return state.EntryName(last.Data)

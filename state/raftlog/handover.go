@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrNoHeir means that a leader could not hand over, because no other voter answers.
+// ErrNoHeir means that a leader could not transfer leadership, because no other voter answers.
 var ErrNoHeir = errors.New("no other voter answers")
 
 // TransferLeadership makes the server id the leader, or any server with the whole log if id is "". It returns once this

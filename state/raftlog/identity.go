@@ -39,9 +39,9 @@ type identity struct {
 // known is the content of the file.
 type known struct {
 	Server string `json:"server"`
-	// Member is this server's name in raft: the server's name and a random mark, which is different for each log. So a
-	// server that lost its log comes back as another member, and raft does not count on entries and votes that it has
-	// forgotten. "" in old directories means the name without a mark.
+	// Member is this server's name in raft: the server's name plus a random suffix that differs for each log. A server
+	// that lost its log thus returns as a new member, and raft does not rely on entries and votes that it has
+	// forgotten. Old directories have "", which means the name without a suffix.
 	Member string `json:"member,omitempty"`
 	Term   uint64 `json:"term"`
 	Index  uint64 `json:"index"`

@@ -32,7 +32,7 @@ const transferTimeout = 2 * rpcTimeout
 var errTransferStuck = fmt.Errorf("raft has been handing over for %s and refuses to write: "+
 	"this server stops, and is well once it is started again", transferTimeout)
 
-// pace computes how long to wait after duties have failed. There is no wait after the first failure.
+// pace computes the backoff after duties have failed. There is no wait after the first failure.
 type pace struct{ pause time.Duration }
 
 func (p *pace) after(worked time.Duration) (wait time.Duration) {
@@ -218,9 +218,9 @@ func (l *Log) ReadIndex(ctx context.Context) (uint64, error) {
 	return a.Index, nil
 }
 
-// ledLast reports whether this server was the last leader and nobody can have led since: it is the only voter, and its
-// term is still the one in which it led. This is so while its disk is full or does not answer. It has then applied
-// everything that was ever acknowledged.
+// ledLast reports whether this server was the last leader and nobody can have led since: it is the only voter, and is
+// still in the term in which it led. That happens while its disk is full or stalled. It has then applied every write
+// that was ever acknowledged.
 func (l *Log) ledLast(ctx context.Context) bool {
 	l.mu.Lock()
 	confirmed := l.confirmed

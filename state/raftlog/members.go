@@ -236,9 +236,9 @@ func (l *Log) RemoveServer(ctx context.Context, id string) error {
 	return nil
 }
 
-// changeMembers waits for the exclusive right to change the members, from the check until the change is in force. Two
-// changes may each be safe but not both together, and raft has no precondition that would prevent that. Do not hold the
-// right during long waits, such as for a new server to get the log.
+// changeMembers locks the membership. Hold the lock from the safety check until the change is in force: two changes may
+// each be safe but not together, and raft has no precondition to prevent that. Do not hold it during long waits, such
+// as for a new server to catch up.
 func (l *Log) changeMembers(ctx context.Context) (release func(), err error) {
 	select {
 	case l.changing <- struct{}{}:

@@ -40,7 +40,7 @@ func pointToDieAt() func(string) error {
 	}
 }
 
-// points are the failpoints of a leader, without "before" and "after", and at how many of their passes the process is
+// points maps a leader's failpoints, without "before" and "after", to the number of passes at which the process is
 // killed. A transaction is two staged parts and a flip that applies them.
 var points = map[string]int{
 	"append an entry of raft's own": 2, "append a term": 1, "append a part": 4, "append a flip": 2,

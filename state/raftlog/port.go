@@ -143,7 +143,7 @@ func (l *Log) askReach(ctx context.Context, server, other Server) error {
 	return nil
 }
 
-// reachAfresh connects to a server with a new connection. An existing one would prove nothing about the port.
+// reachAfresh dials a new connection to a server. An existing one would prove nothing about the port.
 func (l *Log) reachAfresh(ctx context.Context, s Server) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()

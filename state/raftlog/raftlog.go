@@ -73,7 +73,7 @@ type Log struct {
 	opened  time.Time
 
 	stop      context.CancelFunc
-	owned     sync.WaitGroup // all goroutines that begin started
+	owned     sync.WaitGroup // the goroutines that Log.begin started
 	closeOnce sync.Once
 	closeErr  error
 

@@ -13,10 +13,10 @@ import (
 const (
 	// snapshotBytes limits how much log a restart replays. This much takes a few seconds.
 	snapshotBytes = 256 << 20
-	// snapshotShare limits it to this many changes per object. snapshotChanges keeps small clusters from taking
+	// snapshotShare limits the replay to this many changes per object. snapshotChanges keeps small clusters from taking
 	// snapshots all the time: replaying that many changes takes a fraction of a second.
 	snapshotShare, snapshotChanges = 4, 4096
-	// snapshotEntries limits it for entries that change nothing.
+	// snapshotEntries limits the replay of entries that change nothing.
 	snapshotEntries = 16 << 10
 	// snapshotRetry is the pause after a failed snapshot. Trying at once would not help on a full disk.
 	snapshotRetry = 5 * time.Second
@@ -27,8 +27,8 @@ const (
 	cachedLogs = 64
 	// maxAppendEntries limits a message to a follower to 8 MiB.
 	maxAppendEntries = 16
-	// patience is less than a third of raft's default, so that a dead leader is replaced within a second: every server
-	// of a majority must miss it, and each does so after one to three times this long. A shorter time causes needless
+	// patience is less than a third of raft's default, so that a dead leader is replaced within a second. A majority of
+	// servers must time out first, and each takes one to three times this long. A shorter time causes needless
 	// elections on two busy cores.
 	patience = 300 * time.Millisecond
 )

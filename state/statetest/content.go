@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Settings returns a ConfigMap of 2 kB for benchmarks. Its name, password and addresses are its own. The rest is the
-// same in all of them, as in the configuration of one company's applications.
+// Settings returns a ConfigMap of 2 kB for benchmarks. Its name, password and addresses are unique. The rest is the
+// same in all such ConfigMaps, as in the configuration of one company's applications.
 func Settings(name string) *corev1.ConfigMap {
 	own := fmt.Sprintf("%x", sha256.Sum256([]byte(name)))
 	file := "application.name=" + name + "\nsession.key=" + own + "\n" + strings.ReplaceAll(connections, "OWN", own[:8])

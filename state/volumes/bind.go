@@ -14,13 +14,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Bind gives a volume to a claim, both as tx has them.
+// Bind binds a volume to a claim. Both must be the current objects in tx.
 func Bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
 	owned := volume.DeepCopy()
 	owned.Spec.ClaimRef = referTo(claim)
 	delete(owned.Annotations, object.KeptUntilAnnotation)
 	class, ok := Class(tx, object.VolumeClass(volume))
-	if ok && object.MadeVolume(volume) && volume.Spec.CSI.VolumeAttributes == nil { // a node has reported it
+	if ok && object.MadeVolume(volume) && volume.Spec.CSI.VolumeAttributes == nil { // restored from a node
 		owned.Spec.CSI.VolumeAttributes, owned.Spec.MountOptions = class.Parameters, class.MountOptions
 	}
 	tx.Update(owned)
@@ -92,8 +92,8 @@ func bindClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev
 	tx.SetStatus(bound)
 }
 
-// SetPhase writes the phase of a volume, with the node that holds its data and until when that is kept. It writes
-// nothing if both are known.
+// SetPhase writes a volume's phase, along with the node that holds its data and the end of its retention. It writes
+// nothing if the status is unchanged.
 func SetPhase(tx *state.Txn, volume *corev1.PersistentVolume, phase corev1.PersistentVolumePhase, now time.Time) {
 	changed := *volume
 	changed.Status = statusOf(volume, phase, now)
@@ -103,7 +103,7 @@ func SetPhase(tx *state.Txn, volume *corev1.PersistentVolume, phase corev1.Persi
 	tx.SetStatus(&changed)
 }
 
-// statusOf returns the status of a volume that comes to a phase now. Tables show its reason.
+// statusOf returns the status of a volume that enters a phase now. The reason appears in table output.
 func statusOf(
 	volume *corev1.PersistentVolume, phase corev1.PersistentVolumePhase, now time.Time,
 ) corev1.PersistentVolumeStatus {
@@ -121,8 +121,8 @@ func statusOf(
 	}
 }
 
-// UsedOn records that a volume which any node can mount is used on one: that node must forget it before its object
-// goes.
+// UsedOn records that a node uses a volume that any node can mount. That node must remove the volume before the object
+// is deleted.
 func UsedOn(tx *state.Txn, name, node string) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
 	if !ok || !object.MadeVolume(volume) || object.VolumeNode(volume) != "" {

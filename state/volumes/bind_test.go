@@ -84,7 +84,7 @@ func TestANewVolumeIsAsItsClassSays(t *testing.T) {
 	}
 }
 
-// mustBeBound fails if the claim shop/data does not say that it has the volume.
+// mustBeBound fails unless the claim shop/data is bound to the volume.
 func mustBeBound(t *testing.T, s *state.Store, volume *corev1.PersistentVolume) {
 	t.Helper()
 	claim := get[*corev1.PersistentVolumeClaim](s, "shop", "data")
@@ -174,7 +174,7 @@ func TestAVolumeSaysWhereItIsAndHowLongItIsKept(t *testing.T) {
 	}
 }
 
-// Each of them has to forget the volume before its object goes.
+// Each of these nodes must remove the volume before its object is deleted.
 func TestNodesThatHaveUsedASharedVolumeAreKnown(t *testing.T) {
 	anywhere := func(v *corev1.PersistentVolume) { v.Spec.NodeAffinity = nil }
 	s := newStore(t, aVolume("shared", shared), aVolume("local"), aVolume("declared", declared, anywhere))

@@ -1,5 +1,5 @@
-// Package volumes decides which PersistentVolume a claim gets, and writes that in the transactions of the scheduler and
-// of controllers. Data is deleted by nodes, and only on the order that controllers/volume gives. Start at Own.
+// Package volumes decides which PersistentVolume a claim gets, and records the binding in transactions of the scheduler
+// and the controllers. Nodes delete data, and only when controllers/volume orders it. Start at Own.
 package volumes
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// DefaultClass returns the name of the class of claims that name none: the newest one that Git declares as default, or
-// object.DefaultStorageClass.
+// DefaultClass returns the class name for claims that specify none: the newest class that Git declares as default, or
+// else object.DefaultStorageClass.
 func DefaultClass(r state.Reader) string {
 	var newest *storagev1.StorageClass
 	for class := range state.List[*storagev1.StorageClass](r, "") {
@@ -33,8 +33,9 @@ func DefaultClass(r state.Reader) string {
 	return newest.Name
 }
 
-// Class returns how the volumes of a class are made: as spec.storageClasses of the Cluster says, if it names the class.
-// It returns false if nobody declares the class. Volumes without a class are declared one by one.
+// Class returns the StorageClass for a name, after applying the aliases in the Cluster's spec.storageClasses. It
+// returns false if the class is not declared. The empty name yields a class without a provisioner, whose volumes must
+// be declared individually.
 func Class(r state.Reader, name string) (*storagev1.StorageClass, bool) {
 	if name == "" {
 		return &storagev1.StorageClass{Provisioner: object.NoProvisioner}, true
@@ -66,18 +67,18 @@ func ClassOf(r state.Reader, claim *corev1.PersistentVolumeClaim) (*storagev1.St
 	return class, name, ok
 }
 
-// Immediate reports whether a claim gets its volume before any Pod uses it. Volumes on one node always wait for a Pod,
-// whatever their class says: nobody could know the right node before.
+// Immediate reports whether a claim gets its volume before any Pod uses it. Node-local volumes always wait for a Pod,
+// whatever their class says, because the right node is unknown until then.
 func Immediate(class *storagev1.StorageClass) bool {
 	mode := ptr.Deref(class.VolumeBindingMode, storagev1.VolumeBindingImmediate)
 	return mode == storagev1.VolumeBindingImmediate && !onOneNode(class)
 }
 
-// networkFileSystems are those that the engine's own driver mounts from elsewhere.
+// networkFileSystems lists the remote file system types that the engine's built-in driver can mount.
 var networkFileSystems = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"}
 
-// onOneNode reports whether a volume of the class can only be mounted on the node on which it was made. Plugins of the
-// engine exist to share volumes; its own driver shares only network file systems.
+// onOneNode reports whether a volume of the class can be mounted only on the node that created it. Volume plugins are
+// assumed to share their volumes; the engine's built-in driver shares only network file systems.
 func onOneNode(class *storagev1.StorageClass) bool {
 	switch object.Provisioner(class.Provisioner) {
 	case object.LocalVolumes:
@@ -90,7 +91,7 @@ func onOneNode(class *storagev1.StorageClass) bool {
 	return false
 }
 
-// Makes reports whether Mainstay makes volumes of the class.
+// Makes reports whether Mainstay provisions volumes of the class.
 func Makes(class *storagev1.StorageClass) bool {
 	by := object.Provisioner(class.Provisioner)
 	return by == object.LocalVolumes || by == object.DockerVolumes

@@ -9,8 +9,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Ephemeral returns the claim of a Pod's ephemeral volume, which goes with the Pod. It is nil if the Pod has no
-// ephemeral volume of this name.
+// Ephemeral returns the claim for a Pod's ephemeral volume, or nil if the Pod has no ephemeral volume of this name. The
+// claim is deleted with the Pod.
 func Ephemeral(pod *corev1.Pod, volume string) *corev1.PersistentVolumeClaim {
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]

@@ -36,15 +36,16 @@ func Named(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persiste
 	return volume
 }
 
-// belongs reports whether a volume names the claim, or one of its name that was there before.
+// belongs reports whether a volume's claimRef has the claim's namespace and name. It ignores the UID, so an earlier
+// claim of that name matches too.
 func belongs(volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) bool {
 	ref := volume.Spec.ClaimRef
 	return ref != nil && ref.Namespace == claim.Namespace && ref.Name == claim.Name
 }
 
-// Own returns the volume that is meant for an unbound claim: the one that it names, else one that an earlier claim of
-// its name has left or that a declared volume reserves for it. So data outlives its claim. It returns nil if there is
-// none.
+// Own returns the volume that is meant for an unbound claim, or nil. If the claim names a volume, only that one
+// qualifies. Otherwise it is a volume released by an earlier claim of the same name, or a declared volume reserved for
+// the claim. This is how data outlives its claim.
 func Own(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
 	if name := claim.Spec.VolumeName; name != "" {
 		volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
@@ -65,8 +66,8 @@ func Own(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persistent
 	return newest
 }
 
-// inherits reports whether a claim may get a volume because it has the name of the volume's last claim. The claim of an
-// ephemeral volume would take the data with it. So it only gets back what its Pod used before the cluster was rebuilt.
+// inherits reports whether a claim may take over a volume from an earlier claim of the same name. Deleting an ephemeral
+// claim deletes its data, so such a claim inherits only the volume that its Pod used before the cluster was rebuilt.
 func inherits(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
 	if claim.Annotations[object.EphemeralAnnotation] != "true" || !object.MadeVolume(volume) {
 		return true
@@ -74,8 +75,8 @@ func inherits(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev
 	return volume.Spec.ClaimRef.UID == "" && len(Users(r, state.KeyOf(claim))) > 0
 }
 
-// mayTake reports whether a claim can have the volume that it names: one that is free, or that a claim of its namespace
-// has left.
+// mayTake reports whether a claim may have the volume that it names. The volume must be free, or released by a claim in
+// the same namespace.
 func mayTake(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
 	if doomed(volume) || !sameKind(claim, volume) {
 		return false
@@ -88,15 +89,15 @@ func mayTake(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1
 
 // doomed reports whether a volume is being deleted, or will be once no Pod uses it.
 func doomed(volume *corev1.PersistentVolume) bool {
-	return goes(volume) || volume.Annotations[object.UnwantedAnnotation] != ""
+	return beingDeleted(volume) || volume.Annotations[object.UnwantedAnnotation] != ""
 }
 
-// goes reports whether a volume is being deleted.
-func goes(volume *corev1.PersistentVolume) bool {
+// beingDeleted reports whether a volume or its data is being deleted.
+func beingDeleted(volume *corev1.PersistentVolume) bool {
 	return volume.DeletionTimestamp != nil || volume.Annotations[object.EraseAnnotation] == "true"
 }
 
-// claimed reports whether a claim has the volume.
+// claimed reports whether the volume's claim exists and refers back to it.
 func claimed(r state.Reader, volume *corev1.PersistentVolume) bool {
 	claim := Claim(r, volume)
 	return claim != nil && claim.Spec.VolumeName == volume.Name
@@ -128,7 +129,7 @@ func modeOf(mode *corev1.PersistentVolumeMode) corev1.PersistentVolumeMode {
 	return ptr.Deref(mode, corev1.PersistentVolumeFilesystem)
 }
 
-// Free returns the declared volumes that nobody has and that suit an unbound claim, the smallest first.
+// Free returns the unclaimed declared volumes that suit an unbound claim, smallest first.
 func Free(r state.Reader, claim *corev1.PersistentVolumeClaim) (free []*corev1.PersistentVolume) {
 	if claim.Spec.VolumeName != "" {
 		return nil
@@ -184,8 +185,8 @@ func Users(r state.Reader, claim state.Key) (pods []*corev1.Pod) {
 	return pods
 }
 
-// Using reports whether a Pod may be using its volumes: it is bound to a node which has not said that all its
-// containers have ended. An evicted Pod has failed before they have.
+// Using reports whether a Pod may be using its volumes: it is bound to a node that has not yet reported all its
+// containers as ended. The phase is not enough, because an evicted Pod is Failed while its containers still run.
 func Using(pod *corev1.Pod) bool {
 	running := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
 	return pod.Spec.NodeName != "" && (!object.PodFinished(pod) ||

@@ -113,7 +113,7 @@ func TestOnlyTheClaimThatAVolumeNamesHasIt(t *testing.T) {
 	}
 }
 
-// earlier makes a claim the one that has left the volumes of aVolume.
+// earlier gives a claim the UID of the earlier claim that aVolume refers to.
 func earlier(c *corev1.PersistentVolumeClaim) { c.UID = "before" }
 
 func TestDeclaredVolumesThatSuitAClaim(t *testing.T) {
@@ -200,7 +200,7 @@ func TestWhereAVolumeCanBeMounted(t *testing.T) {
 	}
 }
 
-// Two such Pods must never run at a time, so a Deployment stops the old one first.
+// Two such Pods must never run at once, so a Deployment stops the old one first.
 func TestWhetherAPodWritesAlone(t *testing.T) {
 	many := []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}
 	claimMany := func(c *corev1.PersistentVolumeClaim) { c.Spec.AccessModes = many }

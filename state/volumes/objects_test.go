@@ -72,7 +72,7 @@ func leftBy(namespace, name string) changeVolume {
 	}
 }
 
-// declared makes a volume one that Git declares and that no claim has had.
+// declared turns a volume into one that Git declares and that was never bound.
 func declared(v *corev1.PersistentVolume) {
 	v.Spec.ClaimRef, v.Spec.CSI = nil, nil
 	v.Spec.HostPath = &corev1.HostPathVolumeSource{Path: "/data"}
@@ -104,7 +104,7 @@ func aPod(changes ...func(*corev1.Pod)) *corev1.Pod {
 	return p
 }
 
-// declares returns what tells that the repository declares a claim of namespace shop.
+// declares returns the Source that declares a claim in namespace shop.
 func declares(claim string) *object.Source {
 	name := object.SourceName(object.KindFor[*corev1.PersistentVolumeClaim](), claim)
 	return &object.Source{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}

@@ -35,17 +35,17 @@ func RemoveVolume(tx *state.Txn, volume *corev1.PersistentVolume, now time.Time)
 	}
 }
 
-// marked returns a copy of an object that is being deleted.
+// marked returns a copy of an object with its deletion timestamp set.
 func marked[T object.Object](o T, now time.Time) T {
 	out := o.DeepCopyObject().(T)
 	out.SetDeletionTimestamp(&metav1.Time{Time: now.Truncate(time.Second)})
 	return out
 }
 
-// DeleteData has the data of a claim deleted as soon as no Pod uses it, and the claim with it. It refuses, and returns
-// false, if there is no such data, or if the repository still declares the claim.
+// DeleteData orders a claim and its data to be deleted as soon as no Pod uses them. It returns false if there is no
+// such data, or if the repository still declares the claim.
 func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
-	if Declared(tx, key) { // even if the claim is missing: then it comes back
+	if Declared(tx, key) { // even if the claim is missing, because it will be recreated
 		return false
 	}
 	if claim, exists := state.Get[*corev1.PersistentVolumeClaim](tx, key); exists {
@@ -58,13 +58,14 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	return found
 }
 
-// Recall withdraws all orders of DeleteData since a time, as far as the data still exists: the commits that gave them
-// are taken back. Times are whole seconds, so an order of the same second counts: it is better to keep too much.
+// Recall cancels the orders that DeleteData has given since a time, because their commits are being rolled back. It
+// skips volumes whose deletion has begun. Times are whole seconds; an order from the same second is cancelled too,
+// since it is safer to keep too much.
 func Recall(tx *state.Txn, since time.Time) {
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
 		at, ok := KeptUntil(volume)
 		ordered := ok && volume.Annotations[object.UnwantedAnnotation] == object.Ordered
-		if !ordered || at.Before(since) || goes(volume) {
+		if !ordered || at.Before(since) || beingDeleted(volume) {
 			continue
 		}
 		wanted := volume.DeepCopy()
@@ -92,10 +93,11 @@ func Ownerless(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	return len(claim.OwnerReferences) > 0
 }
 
-// Expire has the data of a volume deleted once its claim is gone. A new claim of that name, as a StatefulSet makes it,
-// gets another volume. why is a value of object.UnwantedAnnotation. Expire returns false if there is no data to delete.
+// Expire orders a volume's data to be deleted once its claim is gone. A new claim of the same name, such as a
+// StatefulSet creates, gets a different volume. why is a value of object.UnwantedAnnotation. Expire returns false if
+// there is no data to delete.
 func Expire(tx *state.Txn, volume *corev1.PersistentVolume, why string, now time.Time) bool {
-	if !object.MadeVolume(volume) || goes(volume) {
+	if !object.MadeVolume(volume) || beingDeleted(volume) {
 		return false
 	}
 	changed := volume.DeepCopy()
@@ -105,8 +107,8 @@ func Expire(tx *state.Txn, volume *corev1.PersistentVolume, why string, now time
 	return true
 }
 
-// Unclaim makes a volume from an old snapshot look for its claim by name, as if a node had just reported it. A claim
-// may have come back since, so neither the time until which the volume was kept counts, nor an order to delete it.
+// Unclaim resets a volume from an old snapshot so that it matches its claim by name, as if a node had just reported it.
+// It drops the retention deadline and any deletion order, because the claim may have come back since.
 func Unclaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 	free := volume.DeepCopy()
 	for _, order := range []string{object.KeptUntilAnnotation, object.UnwantedAnnotation, object.EraseAnnotation} {
@@ -118,19 +120,19 @@ func Unclaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 	tx.Update(free)
 }
 
-// KeptUntil returns until when a released volume is kept; ok is false if that is not decided, or if it has no end.
+// KeptUntil returns a released volume's retention deadline. ok is false if it has none yet, or is kept forever.
 func KeptUntil(volume *corev1.PersistentVolume) (at time.Time, ok bool) {
 	at, err := time.Parse(time.RFC3339, volume.Annotations[object.KeptUntilAnnotation])
 	return at, err == nil
 }
 
-// SetKeptUntil sets until when a volume is kept after its release.
+// SetKeptUntil sets the retention deadline of a released volume.
 func SetKeptUntil(volume *corev1.PersistentVolume, at time.Time) {
 	text := at.UTC().Truncate(time.Second).Format(time.RFC3339)
 	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.KeptUntilAnnotation, text)
 }
 
-// Erased records that a node has deleted its data of a volume. The object goes with the last of them.
+// Erased records that a node has deleted its data of a volume. After the last node, it deletes the object.
 func Erased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 	left := slices.DeleteFunc(object.VolumeNodes(volume), func(name string) bool { return name == node })
 	if len(left) == 0 {
@@ -142,8 +144,8 @@ func Erased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 	tx.Update(changed)
 }
 
-// Awaited returns the nodes of a rebuilt cluster that have not come back, and may have the data of any claim. Before
-// they have, or are removed, no claim may get a new or free volume.
+// Awaited returns the nodes of a rebuilt cluster that have not rejoined yet. They may hold the data of any claim, so no
+// claim may get a new or free volume until they rejoin or are removed.
 func Awaited(r state.Reader) (nodes []string) {
 	cluster := tables.Cluster(r)
 	if cluster == nil {

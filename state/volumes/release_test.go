@@ -75,7 +75,7 @@ func TestADeclaredVolumeStaysWhileAClaimHasIt(t *testing.T) {
 	}
 }
 
-// P13: only data that the repository no longer declares can be deleted, and only what Mainstay has made.
+// P13: only data that Mainstay provisioned and the repository no longer declares can be deleted.
 func TestWhichDataACommitCanDelete(t *testing.T) {
 	going := aClaim("data", func(c *corev1.PersistentVolumeClaim) { c.DeletionTimestamp = &metav1.Time{Time: now} })
 	for name, tc := range map[string]struct {
@@ -123,7 +123,7 @@ func TestWhichDataACommitCanDelete(t *testing.T) {
 	}
 }
 
-// A StatefulSet makes the claim anew before any controller has looked at the volume.
+// A StatefulSet recreates the claim before any controller has seen the volume.
 func TestNoClaimTakesDeletedDataBack(t *testing.T) {
 	s := newStore(t, aClaim("data", naming("disk")), aVolume("disk"))
 	statetest.Update(t, s, func(tx *state.Txn) {

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// bindingsAnnotation of a Node lists the bindings that it has reported, until their volumes are declared. Nodes may
-// return to a rebuilt cluster before its first commit is in force.
+// bindingsAnnotation holds the bindings that a Node has reported, until their volumes are declared. Nodes may rejoin a
+// rebuilt cluster before its first commit is in force.
 const bindingsAnnotation = "mainstay.dev/bindings"
 
 // binding says which claim had a declared volume. Git does not know that, so nodes remember it.
@@ -67,7 +67,7 @@ func takeBindings(tx *state.Txn) (due []binding) {
 	for _, node := range slices.Collect(state.List[*corev1.Node](tx, "")) {
 		var all, later []binding
 		if json.Unmarshal([]byte(node.Annotations[bindingsAnnotation]), &all) != nil {
-			continue // it has none
+			continue // the node has no bindings
 		}
 		for _, b := range all {
 			if _, exists := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: b.Volume}); exists {
