@@ -1,5 +1,5 @@
-// Package files knows the ConfigMaps and Secrets that a node needs, for its Pods and its router, and turns volumes into
-// files. It writes nothing: Secrets are only in memory here. Start at Follower.
+// Package files tracks the ConfigMaps and Secrets that a node needs, for its Pods and its router, and turns volumes
+// into files. It writes nothing: Secrets are only in memory here. Start at Follower.
 package files
 
 import (
@@ -43,24 +43,24 @@ type Config struct {
 }
 
 // Follower follows the ConfigMaps and Secrets that the node's Pods mount, and the Secrets that its router needs. It
-// asks servers only while there are any. Safe for concurrent use.
+// polls only while at least one is needed. Safe for concurrent use.
 type Follower struct {
 	Config
 
 	mu     sync.Mutex
-	pods   map[types.UID]*pod        // those that mount any; guarded by mu
-	served map[string]ingress.Secret // what the router needs, by kind/namespace/name; guarded by mu
+	pods   map[types.UID]*pod        // Pods that mount a ConfigMap or Secret; guarded by mu
+	served map[string]ingress.Secret // the router's Secrets, by kind/namespace/name; guarded by mu
 	known  known                     // guarded by mu
-	wake   chan struct{}             // capacity 1: there is something to ask for
+	wake   chan struct{}             // capacity 1: wakes Run to start polling
 }
 
 // pod is a Pod that mounts ConfigMaps or Secrets.
 type pod struct {
 	keys    []string      // of the objects, as kind/namespace/name
-	covered chan struct{} // closed once a server has sent them, as far as they exist
+	covered chan struct{} // closed once a server has sent all of them that exist
 }
 
-// known is what servers have sent.
+// known caches the data that servers have sent.
 type known struct {
 	store   string
 	version uint64
@@ -78,8 +78,8 @@ func New(cfg Config) *Follower {
 	}
 }
 
-// Add makes the Follower follow what a Pod mounts. It does nothing for a Pod that it follows already, or that mounts no
-// ConfigMap and no Secret.
+// Add starts following the ConfigMaps and Secrets that a Pod mounts. It does nothing for a Pod that it follows already,
+// or that mounts no ConfigMap and no Secret.
 func (f *Follower) Add(p *corev1.Pod) {
 	var keys []string
 	for ref := range object.MountedReferences(&p.Spec) {
@@ -98,7 +98,7 @@ func (f *Follower) Add(p *corev1.Pod) {
 	f.ask()
 }
 
-// ask has Run ask servers, if it does not yet.
+// ask wakes Run if it is not polling yet.
 func (f *Follower) ask() {
 	select {
 	case f.wake <- struct{}{}:
@@ -106,22 +106,22 @@ func (f *Follower) ask() {
 	}
 }
 
-// Remove forgets a Pod, and with the last Pod all that nobody needs any more.
+// Remove stops following a Pod. Removing the last Pod clears the cache, unless the router needs Secrets.
 func (f *Follower) Remove(uid types.UID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.pods, uid)
-	f.forgetAll()
+	f.clearIfUnused()
 }
 
-// forgetAll forgets what servers have sent if nobody needs any of it. The caller holds mu.
-func (f *Follower) forgetAll() {
+// clearIfUnused clears the cache if there are no Pods and the router needs no Secrets. The caller holds mu.
+func (f *Follower) clearIfUnused() {
 	if len(f.pods)+len(f.served) == 0 {
 		f.known = known{objects: map[string]object.Object{}}
 	}
 }
 
-// Wait waits until a server has sent what a Pod mounts, or ctx ends.
+// Wait blocks until a server has sent the objects that a Pod mounts, or ctx ends.
 func (f *Follower) Wait(ctx context.Context, uid types.UID) error {
 	f.mu.Lock()
 	p := f.pods[uid]
@@ -137,7 +137,7 @@ func (f *Follower) Wait(ctx context.Context, uid types.UID) error {
 	}
 }
 
-// Known reports whether a server has sent what a Pod mounts.
+// Known reports whether a server has sent the objects that a Pod mounts.
 func (f *Follower) Known(uid types.UID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -153,7 +153,7 @@ func (f *Follower) Known(uid types.UID) bool {
 	}
 }
 
-// Run asks servers until ctx ends.
+// Run polls servers until ctx ends.
 func (f *Follower) Run(ctx context.Context) error {
 	var delay time.Duration // until the next try; 0 if the last one succeeded
 	wait := link.FirstWait(pollWait)
@@ -181,7 +181,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	return nil
 }
 
-// explain adds what to do about a server of a version that had no such volumes.
+// explain replaces the NotFound error of a server that predates these volumes with advice to upgrade.
 func explain(err error) error {
 	if apierrors.IsNotFound(err) {
 		return errOlder
@@ -226,12 +226,12 @@ func (f *Follower) request(wait metav1.Duration) link.FilesRequest {
 	}
 }
 
-// take applies an answer, and tells of the Pods whose files it changes.
+// take applies an answer, and calls Changed with the Pods whose files it changes.
 func (f *Follower) take(answer *link.FilesResponse) {
 	f.mu.Lock()
 	changed := map[string]bool{}
 	if answer.Store != f.known.store {
-		f.known.objects = map[string]object.Object{} // all that these Pods need is in the answer
+		f.known.objects = map[string]object.Object{} // a new store sends everything again
 	}
 	put := func(key string, obj object.Object) {
 		old, had := f.known.objects[key]
@@ -254,7 +254,7 @@ func (f *Follower) take(answer *link.FilesResponse) {
 	f.known.version = answer.Version
 	f.known.pods = answer.Pods
 	affected := f.cover(answer.Pods, changed)
-	f.tellServed(changed)
+	f.notifyServed(changed)
 	f.drop(answer.Unused)
 	f.mu.Unlock()
 	if len(affected) > 0 {
@@ -262,8 +262,8 @@ func (f *Follower) take(answer *link.FilesResponse) {
 	}
 }
 
-// cover notes that everything is known that these Pods mount, and returns those of them that mount something that has
-// changed. The caller holds mu.
+// cover marks these Pods as having all their objects. It returns the Pods that were not marked before or that mount a
+// changed object. The caller holds mu.
 func (f *Follower) cover(pods []types.UID, changed map[string]bool) (affected []types.UID) {
 	for _, uid := range pods {
 		p := f.pods[uid]

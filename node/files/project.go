@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Holds reports whether a volume is one of those that Project fills.
+// Holds reports whether Project supports a volume's type.
 func Holds(v *corev1.Volume) bool {
 	return v.ConfigMap != nil || v.Secret != nil || v.DownwardAPI != nil || v.Projected != nil
 }
@@ -54,7 +54,7 @@ func (f *Follower) Project(p *corev1.Pod, v *corev1.Volume, resource Resource) (
 	return sorted, nil
 }
 
-// mountedBy returns the objects that a Pod mounts, as far as they exist.
+// mountedBy returns the objects that a Pod mounts, leaving out any that do not exist.
 func (f *Follower) mountedBy(uid types.UID) map[string]object.Object {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,7 +76,7 @@ type tree struct {
 	pod      *corev1.Pod
 	objects  map[string]object.Object // by kind/namespace/name
 	resource Resource
-	mode     os.FileMode // of files without one of their own
+	mode     os.FileMode // default for files that set no mode
 	files    map[string]runtime.File
 	missing  []error
 }

@@ -21,20 +21,20 @@ func (f *Follower) Serve(secrets []ingress.Secret) {
 		f.served[key] = secret
 		added[key] = !had && known
 	}
-	f.forgetAll()
-	f.tellServed(added)
+	f.clearIfUnused()
+	f.notifyServed(added)
 	if len(f.served) > 0 {
 		f.ask()
 	}
 }
 
-// tellServed passes on those of the objects that the router needs and that have changed. The caller holds mu, so that
-// the last call has the newest data.
-func (f *Follower) tellServed(changed map[string]bool) {
+// notifyServed calls Served with the changed Secrets that the router needs. The caller holds mu, so that the last call
+// always carries the newest data.
+func (f *Follower) notifyServed(changed map[string]bool) {
 	data := map[ingress.Secret]map[string][]byte{}
-	for key, is := range changed {
+	for key, differs := range changed {
 		name, served := f.served[key]
-		if !is || !served {
+		if !differs || !served {
 			continue
 		}
 		data[name] = nil

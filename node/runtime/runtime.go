@@ -1,5 +1,5 @@
-// Package runtime is the agent's interface to something that runs Pods. node/docker implements it; runtimetest has a
-// fake in memory, and the tests that every implementation must pass. Nothing here decides what should run.
+// Package runtime is the agent's interface to something that runs Pods. node/docker implements it; runtimetest has an
+// in-memory fake, and the tests that every implementation must pass. Nothing here decides what should run.
 package runtime
 
 import (
@@ -17,7 +17,7 @@ import (
 )
 
 // Runtime runs Pods. Every method is idempotent, safe for concurrent use, and returns when its context ends. A Runtime
-// recognizes what it made by labels alone, so it has no state that a restart could lose.
+// recognizes its containers by labels alone, so it has no state that a restart could lose.
 type Runtime interface {
 	// Info describes the engine and the host it runs on.
 	Info(ctx context.Context) (Info, error)
@@ -30,16 +30,16 @@ type Runtime interface {
 	Configure(ctx context.Context, network Network) error
 
 	// RepairNetwork restores whatever was removed or changed by hand in the Pods' network, and touches nothing else.
-	// Call it every few seconds: no event tells of such changes. It fails before the first call of Configure.
+	// Call it every few seconds: such changes cause no event. It fails before the first call of Configure.
 	RepairNetwork(ctx context.Context) error
 
-	// Pods lists all Pods that this cluster's agents have made here and not removed, running or not. A Pod that has
+	// Pods lists all Pods that this cluster's agents have created here and not removed, running or not. A Pod that has
 	// only files left is listed with its uid alone.
 	Pods(ctx context.Context) ([]Pod, error)
 
-	// EnsureSandbox returns the running sandbox of p. It creates and starts the sandbox, and connects it to the
-	// network, as far as that is needed. It replaces a sandbox that has died: containers that still run in the old
-	// one's network namespace are killed, and stay listed as exited.
+	// EnsureSandbox returns the running sandbox of p. If necessary, it creates the sandbox, starts it and connects it
+	// to the network. It replaces a sandbox that has died: containers that still run in the old one's network namespace
+	// are killed, and stay listed as exited.
 	EnsureSandbox(ctx context.Context, p *corev1.Pod) (Sandbox, error)
 
 	// EndSandbox frees the process, address and host ports of an ended Pod's sandbox. The sandbox and the Pod's
@@ -50,8 +50,8 @@ type Runtime interface {
 	// the policy is Never and the image is absent, and an *ImageError if a pull has failed. secrets may be nil.
 	EnsureImage(ctx context.Context, ref string, policy corev1.PullPolicy, secrets PullSecrets) (string, error)
 
-	// WriteFiles makes files the whole content of one of the Pod's configMap, secret, downwardAPI or projected volumes,
-	// and creates the volume if needed. Running containers see either all of the old files or all of the new ones.
+	// WriteFiles replaces the content of one of the Pod's configMap, secret, downwardAPI or projected volumes, and
+	// creates the volume if needed. Running containers see either all of the old files or all of the new ones.
 	WriteFiles(ctx context.Context, p *corev1.Pod, volume string, files []File) error
 
 	// StartContainer creates and starts one attempt of a container in the sandbox. If the attempt exists, it is only
@@ -73,7 +73,8 @@ type Runtime interface {
 	// RemoveContainer removes a container that is not running.
 	RemoveContainer(ctx context.Context, id string) error
 
-	// RemovePod removes all of a Pod: containers, sandbox, address, volumes. It kills containers that still run.
+	// RemovePod removes everything that belongs to a Pod: containers, sandbox, address, volumes. It kills containers
+	// that still run.
 	RemovePod(ctx context.Context, uid types.UID) error
 
 	// DiskUse measures how much of the node's disk a Pod takes. It is expensive.
@@ -105,7 +106,7 @@ type PullSecrets func(ctx context.Context) ([]corev1.Secret, error)
 // ErrNotConfigured is returned by EnsureSandbox and RepairNetwork before Configure was called.
 var ErrNotConfigured = errors.New("the node's Pod address range is not known yet")
 
-// ErrNoFiles is in a MountError for a volume that WriteFiles has not written.
+// ErrNoFiles is wrapped in a MountError for a volume that WriteFiles has not written.
 var ErrNoFiles = errors.New("the volume's files were not written yet")
 
 // ErrNotFound is returned by Exec and Logs for a container that does not exist.
@@ -126,10 +127,10 @@ type ImageError struct {
 func (e *ImageError) Error() string { return "pull image " + e.Image + ": " + e.Err.Error() }
 func (e *ImageError) Unwrap() error { return e.Err }
 
-// Network is the cluster's addresses as one node needs them.
+// Network holds the cluster addresses that a node needs.
 type Network struct {
 	PodCIDR netip.Prefix // the range of this node's Pods; its first address is their gateway, the node itself
-	// ClusterCIDR is the range of all nodes' Pods: packets to them keep their source address. PodCIDR if zero.
+	// ClusterCIDR is the range of all nodes' Pods: packets to them keep their source address. It defaults to PodCIDR.
 	ClusterCIDR netip.Prefix
 	DNS         netip.Addr // the nameserver for Pods while the gateway does not answer; zero for none
 }
@@ -146,7 +147,7 @@ type Info struct {
 	Room             Room
 }
 
-// Room is how much the host has left. A zero Share was not measured, or is unlimited.
+// Room describes the host's free resources. A zero Share was not measured, or is unlimited.
 type Room struct {
 	Memory      Share // bytes
 	Disk        Share // bytes, of the disk with images and containers' own files
@@ -155,7 +156,7 @@ type Room struct {
 	Connections Share // entries in the kernel's table of connections
 }
 
-// Share is how much of something is free.
+// Share is the free and the total amount of a resource.
 type Share struct{ Free, All uint64 }
 
 // Pod is a Pod as recovered from labels.
@@ -189,7 +190,7 @@ const (
 type Container struct {
 	ID        string
 	Name      string
-	Attempt   int    // 0 for the first; that of the newest attempt is the restart count
+	Attempt   int    // 0 for the first; the newest attempt's number is the restart count
 	SpecHash  string // see ContainerHash
 	Image     string // as named in the Pod
 	ImageID   string
@@ -204,25 +205,25 @@ type Container struct {
 	Finished  time.Time
 }
 
-// ContainerConfig is one attempt to start.
+// ContainerConfig describes the attempt that StartContainer starts.
 type ContainerConfig struct {
 	Pod       *corev1.Pod
-	Container *corev1.Container // of Pod, app or init
+	Container *corev1.Container // one of Pod's app or init containers
 	Attempt   int
 	ImageID   string
 	Env       []string // NAME=value, every reference resolved
 	Command   []string // Container's, with every $(reference) resolved
 	Args      []string // likewise
-	// Volumes has the volumes of the Pod's claims, by the claim's name. For a claim that is missing, the Pod's volume
-	// is the one that an earlier container was started with.
+	// Volumes maps the Pod's claim names to their volumes. A claim that is missing here uses the volume that an earlier
+	// container of the Pod was started with.
 	Volumes map[string]corev1.PersistentVolume
-	// Secrets returns what may be used to pull an image that is mounted as a volume; nil: nothing.
+	// Secrets returns the pull Secrets for an image that is mounted as a volume. It may be nil.
 	Secrets func(image string) PullSecrets
 }
 
 // File is a file in a volume.
 type File struct {
-	Path string // below the volume's root, without dots that lead upwards
+	Path string // relative to the volume's root; must not escape it with ".."
 	Mode os.FileMode
 	Data []byte // may be secret: never print it
 }
@@ -235,9 +236,9 @@ type LogOptions struct {
 	Since      time.Time
 }
 
-// Event says that something about a Pod has changed. It is only a hint: list the Pods to know more. Ended is there
-// because that list may have to wait until the engine has cleaned up after a container, and meanwhile nobody should
-// connect to it.
+// Event says that something about a Pod has changed. It is only a hint: list the Pods to know more. Ended exists
+// because that list can lag while the engine cleans up after a container, and no traffic should go to the container in
+// the meantime.
 type Event struct {
 	UID    types.UID // of the Pod; "" if any Pod may have changed
 	Ended  string    // ID of a container whose process has ended; "" for other changes

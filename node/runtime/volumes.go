@@ -9,16 +9,16 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Volumes is the part of a Runtime that keeps volumes which outlive Pods. StartContainer makes them. Only EraseVolume
-// ever deletes their data: not the removal of a Pod, nor a volume that no server mentions.
+// Volumes is the part of a Runtime that manages volumes which outlive Pods. StartContainer creates them. Only
+// EraseVolume deletes their data: the data survives when a Pod is removed or no server mentions the volume.
 type Volumes interface {
-	// Volumes lists the volumes whose data is on this node, with their present capacity. Of those that Git
-	// declares, it lists each that was ever mounted here, with at least its claim and when that was bound. If some
-	// cannot be read, it returns the others and an error.
+	// Volumes lists the volumes whose data is on this node, with their current capacity. It also lists every
+	// Git-declared volume that was ever mounted here, with at least its claim and the time of binding. If some cannot
+	// be read, it returns the others and an error.
 	Volumes(ctx context.Context) ([]corev1.PersistentVolume, error)
 
-	// GrowVolume enlarges a volume to at least size, and returns the capacity that it has now: still the old one if it
-	// can grow only when no container uses it. Then the next start of a container enlarges it.
+	// GrowVolume enlarges a volume to at least size, and returns its current capacity. If the volume cannot grow while
+	// it is in use, the capacity is unchanged, and the next container start enlarges it.
 	GrowVolume(ctx context.Context, name string, size resource.Quantity) (resource.Quantity, error)
 
 	// EraseVolume deletes a volume and its data for good. The error is ErrVolumeInUse if a container uses it. It does

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Exit codes, as Docker has them.
+// Exit codes, the same as Docker's.
 const (
 	exitKilled     = 128 + 9 // by SIGKILL
 	exitNotStarted = 128     // the engine could not start the container
@@ -88,7 +88,7 @@ func (f *Fake) usable(p *fakePod) bool {
 	return p.sandbox.Running && (ip == hostIP || !f.network.PodCIDR.IsValid() || f.network.PodCIDR.Contains(ip))
 }
 
-// stored returns a Pod without what a runtime does not store in its labels.
+// stored returns a copy of a Pod without the fields that a runtime does not store in labels.
 func stored(p *corev1.Pod) *corev1.Pod {
 	p = p.DeepCopy()
 	p.Status = corev1.PodStatus{}
@@ -161,7 +161,7 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 	return f.start(c)
 }
 
-// start does what StartContainer does with a new attempt. The caller holds mu.
+// start runs a newly created attempt. The caller holds mu.
 func (f *Fake) start(c *fakeContainer) error {
 	if err := c.behaviour.StartErr; err != nil {
 		c.State = runtime.Exited
@@ -316,8 +316,8 @@ func (f *Fake) drop(pod *fakePod, c *fakeContainer) {
 	f.changed(c.uid)
 }
 
-// forgetIfEmpty drops a Pod without containers and sandbox: without their labels a runtime knows no Pod. The caller
-// holds mu.
+// forgetIfEmpty drops a Pod that has no containers and no sandbox, since a runtime knows Pods only from their labels.
+// The caller holds mu.
 func (f *Fake) forgetIfEmpty(uid types.UID) {
 	if pod := f.pods[uid]; pod != nil && pod.sandbox.ID == "" && len(pod.containers) == 0 {
 		delete(f.pods, uid)

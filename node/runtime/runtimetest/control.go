@@ -82,7 +82,7 @@ func (f *Fake) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.DiskUse, err
 	return f.diskUse[p.UID], nil
 }
 
-// Kill ends a container as if its process had exited with exitCode. That of SIGKILL is 137.
+// Kill ends a container as if its process had exited with exitCode. Use 137 for SIGKILL.
 func (f *Fake) Kill(id string, exitCode int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -116,7 +116,7 @@ func (f *Fake) Remove(id string) {
 	f.drop(pod, c)
 }
 
-// KillSandbox ends a Pod's sandbox. Its containers run on.
+// KillSandbox ends a Pod's sandbox. Its containers keep running.
 func (f *Fake) KillSandbox(uid types.UID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -126,7 +126,7 @@ func (f *Fake) KillSandbox(uid types.UID) {
 	}
 }
 
-// RemoveSandbox kills and removes a Pod's sandbox, as `docker rm -f` does. Its containers run on.
+// RemoveSandbox kills and removes a Pod's sandbox, as `docker rm -f` does. Its containers keep running.
 func (f *Fake) RemoveSandbox(uid types.UID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -174,7 +174,7 @@ func (f *Fake) emit(e runtime.Event) {
 	}
 }
 
-// LeaveFiles adds a Pod that has only files left, as after the death of an agent that was removing it.
+// LeaveFiles adds a Pod that has only files left, as if an agent had died while removing it.
 func (f *Fake) LeaveFiles(uid types.UID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// listener holds the events that one Events sequence has not yielded yet. Equal events wait only once, so their number
-// is bounded.
+// listener holds the events that one Events sequence has not yielded yet. Duplicates are dropped, which bounds the
+// queue.
 type listener struct {
 	mu      sync.Mutex
 	pending []runtime.Event

@@ -1,4 +1,4 @@
-// Package runtimetest has the tests that every runtime.Runtime must pass (Run), and a runtime in memory for tests of
+// Package runtimetest has the tests that every runtime.Runtime must pass (Run), and an in-memory runtime for tests of
 // the agent (Fake). A Fake behaves like an engine instead of replaying calls: containers run, exit, ignore signals, and
 // can be killed behind the agent's back. It works under testing/synctest. Start at NewFake.
 package runtimetest
@@ -31,7 +31,7 @@ type Behaviour struct {
 	RunFor      time.Duration
 	ExitCode    int    // when it ends by itself or by the stop signal
 	IgnoresTerm bool   // only SIGKILL ends it, after the whole grace period
-	OOMKilled   bool   // with Exits: the kernel killed it for its memory
+	OOMKilled   bool   // with Exits: the kernel killed it for running out of memory
 	Output      string // what Logs returns
 }
 
@@ -44,7 +44,7 @@ type Call struct {
 	Volume    string    // for GrowVolume and EraseVolume
 }
 
-// Fake is a runtime.Runtime in memory. It is safe for concurrent use.
+// Fake is an in-memory runtime.Runtime. It is safe for concurrent use.
 type Fake struct {
 	mu        sync.Mutex
 	network   runtime.Network
@@ -120,7 +120,7 @@ func (f *Fake) enter(ctx context.Context, c Call) error {
 	return context.Cause(ctx)
 }
 
-// SetRoom sets what the host has left. Before, it counts as not measured.
+// SetRoom sets the host's free resources. Until it is called, they count as not measured.
 func (f *Fake) SetRoom(room runtime.Room) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -252,7 +252,7 @@ func (f *Fake) Exec(ctx context.Context, id string, command []string) (int, []by
 	return f.exec(ctx, "Exec", id, command)
 }
 
-// Probe implements runtime.Runtime. Its outcome is that of Exec.
+// Probe implements runtime.Runtime. It has the same outcome as Exec.
 func (f *Fake) Probe(ctx context.Context, id string, command []string, timeout time.Duration) (int, []byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, runtime.ErrProbeTimeout)
 	defer cancel()

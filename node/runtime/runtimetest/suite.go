@@ -28,7 +28,7 @@ type Subject struct {
 	PodCIDR netip.Prefix           // for Configure
 }
 
-// Run tests that a runtime keeps the contract of runtime.Runtime. Every test has Pods of its own, so all share one
+// Run tests that a runtime fulfils the contract of runtime.Runtime. Every test has Pods of its own, so all share one
 // subject.
 func Run(t *testing.T, s Subject) {
 	if err := s.Runtime.Configure(t.Context(), runtime.Network{PodCIDR: s.PodCIDR}); err != nil {

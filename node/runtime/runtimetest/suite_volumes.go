@@ -38,7 +38,7 @@ func volume(name string) map[string]corev1.PersistentVolume {
 	return map[string]corev1.PersistentVolume{"data": v}
 }
 
-// capacity returns the capacity of a volume as the runtime lists it, "" if it does not.
+// capacity returns the capacity of a volume as the runtime lists it, or "" if it is not listed.
 func (s *suite) capacity(r runtime.Runtime, name string) string {
 	s.Helper()
 	all, err := r.Volumes(s.ctx)
@@ -82,7 +82,7 @@ func volumeErased(s *suite) {
 	s.erase("pv-erased")
 }
 
-// erase erases a volume, which nothing must use.
+// erase erases a volume, which must not be in use.
 func (s *suite) erase(name string) {
 	s.Helper()
 	if err := s.Runtime.EraseVolume(s.ctx, name); err != nil {

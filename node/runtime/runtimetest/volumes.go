@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// mount makes the volumes of the claims that a container uses. The caller holds mu.
+// mount creates the volumes of the claims that a container uses. The caller holds mu.
 func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 	for _, m := range cfg.Container.VolumeMounts {
 		i := slices.IndexFunc(cfg.Pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name })
