@@ -74,7 +74,7 @@ func accounts(from string, auths map[string]account) []entry {
 	return entries
 }
 
-// credentials returns what an account holds.
+// credentials decodes an account's credentials.
 func (a account) credentials(context.Context) (registry.AuthConfig, error) {
 	auth := registry.AuthConfig{
 		Username:      a.Username,
@@ -97,8 +97,8 @@ func (a account) credentials(context.Context) (registry.AuthConfig, error) {
 	return auth, nil
 }
 
-// logins returns the logins for an image. As in Docker's client, a registry's own helper is used in place of the store
-// for all others, and an account without credentials means that the store has them.
+// logins returns the logins for an image. As in Docker's client, a registry's own helper overrides credsStore, and an
+// account without credentials means that the store has them.
 func (c config) logins(path string, image reference.Named) []login {
 	var entries []entry
 	for _, e := range accounts(path, c.Auths) {

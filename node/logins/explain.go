@@ -49,8 +49,8 @@ func (t *tries) explain(last error) error {
 	return errors.New(strings.Join(parts, "; "))
 }
 
-// advice returns what to do. It is "" if the credentials are probably not at fault, or if a trouble already says what
-// to fix.
+// advice returns what to do. It is "" if the credentials are probably not at fault, or if an entry in troubles already
+// says what to fix.
 func (t *tries) advice(last error) string {
 	for _, r := range t.refusals {
 		if !says(errors.New(r.text), denials) {

@@ -17,20 +17,21 @@ import (
 )
 
 const (
-	// helperTimeout is how long a credential helper may take. Those of clouds ask their provider, some several times.
+	// helperTimeout is how long a credential helper may take. Cloud helpers call their provider, some of them several
+	// times.
 	helperTimeout = 30 * time.Second
 	// helperPrefix, followed by the name in a configuration, is the name of a helper's program.
 	helperPrefix = "docker-credential-"
 	// tokenUser is the user name that a helper returns with an identity token.
 	tokenUser = "<token>"
-	// saidNone is what helpers print if they have no credentials for a registry.
-	saidNone = "credentials not found in native keychain"
-	// maxSaid is how many bytes of a helper's error are quoted.
-	maxSaid = 200
+	// notFoundMessage is what helpers print if they have no credentials for a registry.
+	notFoundMessage = "credentials not found in native keychain"
+	// maxQuoted is how many bytes of a helper's error are quoted.
+	maxQuoted = 200
 )
 
 // helper returns a login that asks a credential helper for the image's registry. Docker's own code is no use here: it
-// cannot end a helper that hangs.
+// cannot kill a helper that hangs.
 func helper(path, name string, image reference.Named) login {
 	server := reference.Domain(image)
 	if server == hub {
@@ -49,7 +50,7 @@ func ask(ctx context.Context, program, server string) (registry.AuthConfig, erro
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, "get")
 	cmd.Stdin = strings.NewReader(server)
-	cmd.Env = append(os.Environ(), "HOME="+homeDir()) // has the configuration of clouds' helpers
+	cmd.Env = append(os.Environ(), "HOME="+homeDir()) // cloud helpers keep their configuration there
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the whole group
 	cmd.WaitDelay = time.Second
@@ -57,7 +58,7 @@ func ask(ctx context.Context, program, server string) (registry.AuthConfig, erro
 	switch {
 	case ctx.Err() != nil:
 		return registry.AuthConfig{}, context.Cause(ctx)
-	case err != nil && bytes.Contains(out, []byte(saidNone)):
+	case err != nil && bytes.Contains(out, []byte(notFoundMessage)):
 		return registry.AuthConfig{}, errNone
 	case err != nil:
 		return registry.AuthConfig{}, failed(err, out)
@@ -74,12 +75,12 @@ func ask(ctx context.Context, program, server string) (registry.AuthConfig, erro
 
 // failed returns err with the first line of the helper's output, unless that could be an answer with credentials.
 func failed(err error, out []byte) error {
-	said, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	if said == "" || bytes.ContainsRune(out, '{') {
+	message, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	if message == "" || bytes.ContainsRune(out, '{') {
 		return err
 	}
-	if len(said) > maxSaid {
-		said = strings.ToValidUTF8(said[:maxSaid], "") + "…"
+	if len(message) > maxQuoted {
+		message = strings.ToValidUTF8(message[:maxQuoted], "") + "…"
 	}
-	return fmt.Errorf("%w: %s", err, said)
+	return fmt.Errorf("%w: %s", err, message)
 }

@@ -1,6 +1,6 @@
-// Package logins finds credentials for image pulls: those in Secrets, and the node's own, as Docker's client keeps
-// them. It matches them to images as the kubelet does, and tries one after another. Its messages say where credentials
-// come from, and never contain them. Start at Node.Pull.
+// Package logins finds credentials for image pulls: from Secrets, and from the node's Docker client configuration. It
+// matches them to images as the kubelet does, and tries one after another. Its messages say where credentials come
+// from, and never contain them. Start at Node.Pull.
 package logins
 
 import (
@@ -20,13 +20,13 @@ import (
 
 // Node finds a node's own credentials. It reads their files again for each pull.
 type Node struct {
-	// Config is a file like Docker's config.json, which comes before that of this process's user; "" for none.
+	// Config is a file like Docker's config.json, which takes precedence over the current user's file; "" for none.
 	Config string
 }
 
 // login is a source of credentials for an image. It may turn out to have none.
 type login struct {
-	from string // for people: Secret shop/ghcr, /root/.docker/config.json
+	from string // shown in messages: Secret shop/ghcr, /root/.docker/config.json
 	read func(ctx context.Context) (registry.AuthConfig, error)
 }
 
@@ -38,8 +38,8 @@ func broken(from string, err error) login {
 	return login{from: from, read: func(context.Context) (none registry.AuthConfig, _ error) { return none, err }}
 }
 
-// logins returns all logins for an image, in the order to try them: Secrets come first, and the most specific of each
-// group. Sources without credentials for the image are included, so that people learn of them.
+// logins returns all logins for an image, in the order to try them: Secrets before files, and most specific first
+// within each. Sources without credentials for the image are included, so that error messages can name them.
 func (n Node) logins(image reference.Named, secrets []corev1.Secret) []login {
 	var shared []entry
 	var useless []login

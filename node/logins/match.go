@@ -9,7 +9,7 @@ import (
 	"k8s.io/kubernetes/pkg/credentialprovider"
 )
 
-// entry is a login for all images below a place.
+// entry is a login for all images under a registry or path prefix.
 type entry struct {
 	place string // a registry, perhaps with a port and part of a path; "*" stands for one part of the registry's name
 	login login
@@ -46,8 +46,8 @@ func matching(entries []entry, image reference.Named) []entry {
 	})
 }
 
-// mostSpecificFirst sorts entries as the kubelet does: backwards, so that longer paths come before shorter ones, and
-// names before "*".
+// mostSpecificFirst sorts entries as the kubelet does: in reverse order, so that longer paths come before shorter ones,
+// and names before "*".
 func mostSpecificFirst(entries []entry) []entry {
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(b.place, a.place) })
 	return entries

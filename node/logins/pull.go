@@ -16,8 +16,8 @@ import (
 // Secrets fetches the Secrets whose credentials may be used for a pull.
 type Secrets func(context.Context) ([]corev1.Secret, error)
 
-// Pull calls pull with one login after another, and at last without credentials, until the registry does not refuse.
-// secrets may be nil. If all are refused, the error says whose credentials were tried, and what to do.
+// Pull calls pull with each login in turn, and finally without credentials, until one is not refused. secrets may be
+// nil. If all are refused, the error says whose credentials were tried, and what to do.
 func (n Node) Pull(ctx context.Context, image string, secrets Secrets, pull func(registry.AuthConfig) error) error {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
@@ -55,12 +55,12 @@ func (n Node) Pull(ctx context.Context, image string, secrets Secrets, pull func
 	return t.explain(err)
 }
 
-// Registries and engines share no error codes, so their words must do.
+// Registries and engines share no error codes, so errors are classified by their text.
 var (
 	// denials mean that credentials are missing or not sufficient.
 	denials = []string{"unauthorized", "denied", "forbidden", "unauthenticated", "authentication required",
 		"authorization failed", "no basic auth credentials", "insufficient_scope"}
-	// personal are answers that depend on the account: registries say that a private image does not exist, and each
+	// personal lists answers that depend on the account: registries say that a private image does not exist, and each
 	// account has limits of its own.
 	personal = []string{"manifest unknown", "name unknown", "not known to registry", "not found", "toomanyrequests",
 		"too many requests"}
@@ -81,32 +81,32 @@ func says(err error, words []string) bool {
 // query matches the part of a URL that may contain the user's name.
 var query = regexp.MustCompile(`\?[^\s"']+`)
 
-// conceal removes credentials from an error: a registry may repeat them.
+// conceal removes credentials from an error, because a registry may echo them.
 func conceal(err error, auth registry.AuthConfig, image reference.Named) error {
 	if err == nil {
 		return nil
 	}
-	said := query.ReplaceAllString(err.Error(), "")
+	message := query.ReplaceAllString(err.Error(), "")
 	// The image's own name may equal the user's, and is no secret.
-	rest := strings.NewReplacer(reference.Path(image), "", reference.Domain(image), "").Replace(said)
+	rest := strings.NewReplacer(reference.Path(image), "", reference.Domain(image), "").Replace(message)
 	sent := base64.StdEncoding.EncodeToString([]byte(auth.Username + ":" + auth.Password))
 	for _, secret := range []string{auth.Password, sent, auth.IdentityToken, auth.RegistryToken} {
 		if secret != "" && strings.Contains(rest, secret) {
-			return inBrief(err)
+			return redacted(err)
 		}
 	}
 	user := regexp.MustCompile(`(^|\W)` + regexp.QuoteMeta(auth.Username) + `(\W|$)`)
 	if auth.Username != "" && user.MatchString(rest) {
-		return inBrief(err)
+		return redacted(err)
 	}
-	if said == err.Error() {
+	if message == err.Error() {
 		return err
 	}
-	return errors.New(said)
+	return errors.New(message)
 }
 
-// inBrief reduces an error that repeats credentials to the word that classifies it.
-func inBrief(err error) error {
+// redacted reduces an error that repeats credentials to the word that classifies it.
+func redacted(err error) error {
 	for _, word := range slices.Concat(denials, personal) {
 		if says(err, []string{word}) {
 			return errors.New(word + " (the rest of the answer would repeat the credentials)")

@@ -38,7 +38,7 @@ func install(t *testing.T, name, script string) (asked func() string) {
 	}
 }
 
-// try pulls ghcr.io/team/app from a registry that accepts only the user welcome; "" stands for a pull without
+// try pulls ghcr.io/team/app from a registry that accepts only the user named by welcome; "" stands for a pull without
 // credentials.
 func try(t *testing.T, n Node, welcome string, secrets ...corev1.Secret) (tried []string, err error) {
 	t.Helper()
@@ -92,7 +92,7 @@ func TestARefusedPullSaysWhoseCredentialsWereTriedAndWhatToDo(t *testing.T) {
 	own := filepath.Join(t.TempDir(), "config.json")
 	t.Setenv("DOCKER_CONFIG", filepath.Dir(own))
 	install(t, "broken", "echo this machine has no role; exit 1")
-	install(t, "empty", "echo "+saidNone+"; exit 1")
+	install(t, "empty", "echo "+notFoundMessage+"; exit 1")
 	install(t, "leaks", `echo '{"Secret": "hunter2"}'; exit 1`)
 	for name, tc := range map[string]struct {
 		config  string

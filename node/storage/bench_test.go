@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkSyncedWrites writes 8 kB and syncs them, as PostgreSQL does for a commit: into a file that was written
-// before, in turn in a plain directory and in a volume whose size an image enforces. ratio is the time for the latter
-// divided by that for the former.
+// BenchmarkSyncedWrites overwrites 8 kB of an existing file and syncs it, as PostgreSQL does for a commit. It
+// alternates between a plain directory and an image-backed volume. ratio is the volume's time divided by the
+// directory's.
 func BenchmarkSyncedWrites(b *testing.B) {
 	const segment = 16 << 20 // of PostgreSQL's log
 	s := newStore(b)

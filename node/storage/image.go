@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// smallestImage is the least size with which ext4 has a journal.
+	// smallestImage is the minimum size at which ext4 has a journal.
 	smallestImage = 8 << 20
 	blockSize     = 4 << 10
-	undoFile      = "image.undo" // what resize2fs has overwritten so far; see growUnmounted
+	undoFile      = "image.undo" // blocks that resize2fs has overwritten; see growUnmounted
 	imageMode     = 0o600
 	// mountOptions return the space of deleted files to the node's disk, and stop all writes after an error.
 	mountOptions = "discard,errors=remount-ro"
 )
 
-// makeImage makes a sparse file of the size with an ext4 file system, which has a copy of the data directory in dir.
-// That directory is removed: containers get the one in the image, so they never see lost+found.
+// makeImage creates a sparse file of the given size with an ext4 file system, and moves dir's data directory into it.
+// Containers mount that subdirectory, so they never see lost+found.
 func makeImage(ctx context.Context, dir string, size int64) error {
 	path, data := filepath.Join(dir, imageFile), filepath.Join(dir, dataDir)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, imageMode)
@@ -46,7 +46,7 @@ func makeImage(ctx context.Context, dir string, size int64) error {
 	if err := os.Rename(data, filepath.Join(root, dataDir)); err != nil {
 		return err
 	}
-	err = run(ctx, "mkfs.ext4", "-q", "-F", // without questions
+	err = run(ctx, "mkfs.ext4", "-q", "-F", // do not prompt
 		"-b", strconv.Itoa(blockSize),
 		"-m", "0", // nothing is reserved for root
 		"-E", "lazy_journal_init=1", // a new file is all zeros already
@@ -61,7 +61,7 @@ func wholeBlocks(size int64) int64 {
 	return (max(size, smallestImage) + blockSize - 1) / blockSize * blockSize
 }
 
-// run runs one of ext4's programs.
+// run runs a program from e2fsprogs.
 func run(ctx context.Context, program string, args ...string) error {
 	out, err := exec.CommandContext(ctx, program, args...).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
@@ -109,8 +109,9 @@ func unmountImage(dir string) error {
 	return nil
 }
 
-// awaitFree waits until an image that was unmounted here is mounted nowhere else. Every container that starts has the
-// host's mounts for a moment. If it takes longer, a container uses the image, and the error is ErrInUse.
+// awaitFree waits until an image that was unmounted here is mounted nowhere else. Every starting container briefly
+// holds a copy of the host's mounts. If the image stays mounted for longer, a container is using it, and the error is
+// ErrInUse.
 func awaitFree(ctx context.Context, image string) error {
 	const (
 		patience = 5 * time.Second
@@ -164,8 +165,8 @@ func growMounted(ctx context.Context, image string, size int64) error {
 	return run(ctx, "resize2fs", device.Name())
 }
 
-// growUnmounted enlarges an image that is not mounted. Whatever resize2fs overwrites, it keeps in another file first.
-// If that file exists, resize2fs was interrupted, and the image is restored before anything else.
+// growUnmounted enlarges an image that is not mounted. resize2fs saves each block to an undo file before overwriting
+// it. If that file exists, an earlier run was interrupted, and the image is restored first.
 func growUnmounted(ctx context.Context, dir string, size int64) error {
 	image, undo := filepath.Join(dir, imageFile), filepath.Join(dir, undoFile)
 	if exists(undo) {
@@ -188,8 +189,8 @@ func growUnmounted(ctx context.Context, dir string, size int64) error {
 	return syncAndRemove(image, undo)
 }
 
-// undoGrowth makes an image whole after resize2fs was interrupted. e2undo refuses an undo file that has no header yet,
-// and an image whose superblock is newer than that header.
+// undoGrowth restores an image after resize2fs was interrupted. e2undo refuses an undo file that has no header yet, and
+// an image whose superblock is newer than that header.
 func undoGrowth(ctx context.Context, image, undo string) error {
 	refused := run(ctx, "e2undo", undo, image)
 	if refused == nil {
@@ -205,7 +206,7 @@ func undoGrowth(ctx context.Context, image, undo string) error {
 	return run(ctx, "e2undo", "-f", undo, image)
 }
 
-// repair mends what an unclean shutdown has left, as at a machine's start.
+// repair runs e2fsck to fix damage from an unclean shutdown, as a boot would.
 func repair(ctx context.Context, image string) error {
 	err := run(ctx, "e2fsck", "-f", "-p", image)
 	const repaired = 1
@@ -230,7 +231,7 @@ func syncAndRemove(image, undo string) error {
 	return durable.SyncDir(filepath.Dir(undo)) // it must not come back after a crash, when the image has newer data
 }
 
-// lengthen makes the file of an image at least as long as size.
+// lengthen extends an image file to at least size.
 func lengthen(image string, size int64) error {
 	info, err := os.Stat(image)
 	if err != nil || info.Size() >= wholeBlocks(size) {

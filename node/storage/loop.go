@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attaching makes sure that a file gets only one loop device. It also guards find, which opens every device in use for
-// a moment, and thereby keeps it attached.
+// attaching makes sure that a file gets only one loop device. It also guards find, which briefly opens every loop
+// device in use and so delays its detachment.
 var attaching sync.Mutex
 
 // attach returns the loop device of a file, and attaches the file to one if necessary. It never attaches a file twice:
@@ -47,7 +47,7 @@ func attach(path string) (*os.File, error) {
 			return device, nil
 		}
 		device.Close()
-		if !errors.Is(err, unix.EBUSY) { // another program was faster
+		if !errors.Is(err, unix.EBUSY) { // EBUSY: another program took the device first
 			return nil, err
 		}
 	}
@@ -81,7 +81,7 @@ func attached(path string) (*os.File, error) {
 	return find(path)
 }
 
-// find is attached for a caller that holds attaching.
+// find is like attached, but the caller must hold attaching.
 func find(path string) (*os.File, error) {
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil {

@@ -8,14 +8,14 @@ import (
 	"syscall"
 )
 
-// What a group gets on files and directories of its volume, as in Kubernetes.
+// Mode bits that SetGroup adds to files and directories, as in Kubernetes.
 const (
 	groupFile      = 0o660
 	groupDirectory = 0o110 | groupFile | os.ModeSetgid
 )
 
-// SetGroup gives a volume to a group: everything in it belongs to the group, which may read and write it, and so will
-// everything that is made there later. With onlyIfRootDiffers it does nothing if the top directory is that way already.
+// SetGroup makes group the owning group of everything in a volume, with read and write access. New files inherit the
+// group. With onlyIfRootDiffers it does nothing if the top directory already has that group and mode.
 func SetGroup(dir string, group int, onlyIfRootDiffers bool) error {
 	if onlyIfRootDiffers {
 		info, err := os.Stat(dir)
@@ -42,16 +42,16 @@ func SetGroup(dir string, group int, onlyIfRootDiffers bool) error {
 		if name == "." {
 			return nil
 		}
-		return give(root, name, group)
+		return chgrp(root, name, group)
 	})
 	if err != nil {
 		return err
 	}
-	return give(root, ".", group) // last: if this is interrupted, the next try must not take the volume for done
+	return chgrp(root, ".", group) // last, so that an interrupted run does not look complete
 }
 
-// give gives one file or directory to a group. A symbolic link has no mode of its own.
-func give(root *os.Root, name string, group int) error {
+// chgrp sets the group and mode bits of one file or directory. A symbolic link has no mode of its own.
+func chgrp(root *os.Root, name string, group int) error {
 	info, err := root.Lstat(name)
 	if err == nil && !belongsTo(info, group) {
 		err = root.Lchown(name, -1, group)
@@ -65,7 +65,7 @@ func give(root *os.Root, name string, group int) error {
 	return err
 }
 
-// belongsTo reports whether a file has the group, and the mode that it should have then.
+// belongsTo reports whether a file already has the group and the required mode bits.
 func belongsTo(info fs.FileInfo, group int) bool {
 	return int(info.Sys().(*syscall.Stat_t).Gid) == group &&
 		(info.Mode()&fs.ModeSymlink != 0 || info.Mode()&wanted(info) == wanted(info))

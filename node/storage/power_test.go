@@ -10,8 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/testhost"
 )
 
-// A database believes fsync. What it has synced in a volume must be on the node's disk, even in an image on a loop
-// device.
+// A database relies on fsync. Data synced in a volume must be on the node's disk, even in an image on a loop device.
 func TestSyncedDataSurvivesAPowerCut(t *testing.T) {
 	for _, size := range []string{"", OpenSize} {
 		t.Run("size="+size, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/durable"
 )
 
-// Projects of volumes have numbers from here on. Administrators, Docker and the kubelet count up from smaller ones.
+// The range of project IDs for volumes. Administrators, Docker and the kubelet use lower IDs.
 const (
 	firstProject = 1 << 30
 	projects     = 1 << 30
@@ -22,8 +22,8 @@ const (
 // assigning makes sure that two volumes never get the same project.
 var assigning sync.Mutex
 
-// limitDirectory sets the quota of a volume's data to size bytes, unless it is larger already. For that, the data needs
-// a project of its own. If it has none yet, or has lost it, it gets one.
+// limitDirectory sets the quota of a volume's data to size bytes, unless it is larger already. It first assigns the
+// data a project of its own if it has none, or has lost it.
 func limitDirectory(dir string, size int64) error {
 	size = wholeBlocks(size) // as with an image
 	data, err := found(filepath.Join(dir, dataDir))
@@ -44,8 +44,8 @@ func limitDirectory(dir string, size int64) error {
 	return limitProject(data, project, size)
 }
 
-// ownProject returns the project that a volume was given, or 0 if its data does not belong to that one. A copy on
-// another disk does not, and there the number may be somebody else's.
+// ownProject returns the volume's recorded project ID, or 0 if the data does not belong to that project. That happens
+// when the volume is copied to another disk, where the ID may be in use for something else.
 func ownProject(dir string) (uint32, error) {
 	given, err := os.ReadFile(filepath.Join(dir, projectFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,11 +66,11 @@ func ownProject(dir string) (uint32, error) {
 	return project, nil
 }
 
-// projectName returns what the file beside the data says.
+// projectName returns the content of projectFile for a project.
 func projectName(project uint32) string { return strconv.FormatUint(uint64(project), 10) + "\n" }
 
-// assignProject gives the data of a volume to a project that nobody uses. The top directory comes last: once it belongs
-// to the project, everything does.
+// assignProject moves a volume's data into an unused project. The top directory comes last: once it belongs to the
+// project, everything does.
 func assignProject(dir string) (uint32, error) {
 	assigning.Lock()
 	defer assigning.Unlock()
@@ -122,11 +122,11 @@ func unusedProject(start uint32, inUse func(uint32) (bool, error)) (uint32, erro
 	return 0, fmt.Errorf("all %d projects are in use", projects)
 }
 
-// freeProject removes the quota of a volume that is about to be deleted. Once its files are gone, too, nothing is left
-// of the project, and others may use it.
+// freeProject removes the quota of a volume that is about to be deleted. Once its files are gone, too, the project ID
+// can be reused.
 func freeProject(dir string) error {
 	project, err := ownProject(dir)
-	if errors.Is(err, fs.ErrNotExist) { // the data is gone, and its limit went first
+	if errors.Is(err, fs.ErrNotExist) { // the data is gone, so its quota was already removed
 		return nil
 	}
 	if err != nil || project == 0 {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Numbers of the kernel's interface that package unix does not have.
+// Kernel constants that package unix lacks.
 const (
 	projectQuota   = 2 // PRJQUOTA
 	getQuota       = 0x800007
@@ -48,7 +48,7 @@ type attributes struct {
 	_       [3]uint32
 }
 
-// quotactl calls the kernel for the file system of a directory. Linux has this call since 5.14.
+// quotactl calls quotactl_fd for a directory's file system. It needs Linux 5.14 or later.
 func quotactl(dir string, command, project uint32, arg unsafe.Pointer) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -63,7 +63,8 @@ func quotactl(dir string, command, project uint32, arg unsafe.Pointer) error {
 	return nil
 }
 
-// projectQuotas returns nil if the file system of a directory enforces project quotas, and else why it does not.
+// projectQuotas returns nil if the file system of a directory enforces project quotas, and otherwise an error that says
+// why not.
 func projectQuotas(dir string) error {
 	state := struct {
 		version, _ uint8
@@ -81,11 +82,11 @@ func projectQuotas(dir string) error {
 	return nil
 }
 
-// quotaOf returns what the file system of a directory knows of a project.
+// quotaOf returns a project's limits and usage on a directory's file system.
 func quotaOf(dir string, project uint32) (quota, error) {
 	var q quota
 	err := quotactl(dir, getQuota, project, unsafe.Pointer(&q))
-	if errors.Is(err, unix.ENOENT) { // XFS has never heard of it
+	if errors.Is(err, unix.ENOENT) { // XFS returns this for an unknown project
 		return quota{}, nil
 	}
 	if err != nil {
@@ -94,7 +95,7 @@ func quotaOf(dir string, project uint32) (quota, error) {
 	return q, nil
 }
 
-// limitProject lets the files of a project take up size bytes. With 0 there is no limit.
+// limitProject sets a project's quota to size bytes. A size of 0 removes the limit.
 func limitProject(dir string, project uint32, size int64) error {
 	q := quota{valid: blockLimits, hardSpace: (uint64(size) + limitUnit - 1) / limitUnit}
 	if err := quotactl(dir, setQuota, project, unsafe.Pointer(&q)); err != nil {
@@ -110,7 +111,7 @@ func projectOf(f *os.File) (uint32, error) {
 	return a.project, err
 }
 
-// setProject gives a file or directory to a project, and with a directory everything that will be made in it.
+// setProject assigns a file or directory to a project. Files created later in a directory inherit its project.
 func setProject(f *os.File, project uint32) error {
 	info, err := f.Stat()
 	if err != nil {

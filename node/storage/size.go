@@ -11,7 +11,7 @@ import (
 const (
 	// SizeParameter is the parameter of a StorageClass that says whether a volume's size is enforced.
 	SizeParameter = "size"
-	// OpenSize is the value with which a volume may grow until the node's disk is full.
+	// OpenSize is the value of SizeParameter that lets a volume grow until the node's disk is full.
 	OpenSize = "open"
 )
 
@@ -32,7 +32,7 @@ func (s *Store) limit(ctx context.Context, dir string, size int64) error {
 }
 
 // enforce makes sure that a volume may take up size bytes, and no more if its size is enforced. It never makes a volume
-// smaller. The kernel may refuse to enlarge a mounted image, which is no error.
+// smaller. The kernel may refuse to enlarge a mounted image, which is not an error.
 func (s *Store) enforce(ctx context.Context, dir string, size int64) error {
 	switch {
 	case exists(filepath.Join(dir, imageFile)):
@@ -48,7 +48,7 @@ func (s *Store) enforce(ctx context.Context, dir string, size int64) error {
 	return nil
 }
 
-// present returns the capacity that a volume has now.
+// present returns a volume's current capacity.
 func present(dir string, pv *corev1.PersistentVolume) (resource.Quantity, error) {
 	image := filepath.Join(dir, imageFile)
 	if !exists(image) {

@@ -1,6 +1,6 @@
 // Package storage keeps the data of volumes that outlive Pods, on the node that they are tied to. Each volume has a
-// directory of its own, which holds the data and, beside it, the PersistentVolume as a server gave it. Only Erase ever
-// deletes data. Start at Store.Mount.
+// directory of its own, which holds the data and, beside it, the PersistentVolume as received from a server. Only Erase
+// ever deletes data. Start at Store.Mount.
 package storage
 
 import (
@@ -20,16 +20,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/durable"
 )
 
-// What is in a volume's directory. How its size is enforced is decided when it is made, and stays that way.
+// Entries in a volume's directory. The way its size is enforced is chosen at creation and never changes.
 const (
 	recordFile  = "volume.json" // the PersistentVolume
 	dataDir     = "data"        // the data; in an image, the directory with the data
-	projectFile = "project"     // the number of the data's project, if a project quota enforces the size
+	projectFile = "project"     // the project ID, if a project quota enforces the size
 	imageFile   = "image"       // the ext4 file system with the data, if that enforces the size
 	mountDir    = "mount"       // where the image is mounted
 )
 
-// Beginnings of the names of directories that are being made or erased. No volume's name starts with a dot.
+// Name prefixes of directories that are being created or erased. No volume's name starts with a dot.
 const (
 	newPrefix    = ".new-"
 	erasedPrefix = ".erased-"
@@ -43,12 +43,12 @@ const (
 // ErrInUse means that a container still uses a volume.
 var ErrInUse = errors.New("a container still uses it")
 
-// Store holds the volumes of one cluster on this node. It is safe for concurrent use, but there must be only one for a
-// directory. All its state is in that directory.
+// Store holds the volumes of one cluster on this node. It is safe for concurrent use, but there must be only one Store
+// per directory. All its state is in that directory.
 type Store struct {
 	dir    string
 	locks  sync.Map           // a *sync.Mutex for each volume's name
-	quotas func(string) error // projectQuotas, except in tests of what happens without them
+	quotas func(string) error // projectQuotas, except in tests that simulate a disk without quotas
 }
 
 // New returns the store in a directory, which need not exist.
@@ -61,18 +61,18 @@ func (s *Store) lock(name string) func() {
 	return lock.(*sync.Mutex).Unlock
 }
 
-// place returns the directory of a volume.
-func (s *Store) place(name string) (string, error) {
+// volumeDir returns the directory of a volume.
+func (s *Store) volumeDir(name string) (string, error) {
 	if name == "" || strings.HasPrefix(name, ".") || filepath.Base(name) != name {
 		return "", fmt.Errorf("the volume's name %q cannot name a directory", name)
 	}
 	return filepath.Join(s.dir, name), nil
 }
 
-// Mount returns the directory with a volume's data. It makes the volume if the node has nothing of it, and enlarges it
-// if needed. An image that is mounted already may stay smaller than it should be: see Grow.
+// Mount returns the directory with a volume's data. It creates the volume if it does not exist on this node, and
+// enlarges it if needed. An image that is mounted already may stay below the requested size: see Grow.
 func (s *Store) Mount(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
-	dir, err := s.place(pv.Name)
+	dir, err := s.volumeDir(pv.Name)
 	if err != nil {
 		return "", err
 	}
@@ -98,7 +98,8 @@ func (s *Store) Mount(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	return found(filepath.Join(dir, mountDir, dataDir))
 }
 
-// found returns a path if it exists. A directory that is missing is never made anew: its data must be somewhere.
+// found returns a path if it exists. A missing directory is never recreated, because that would hide the loss of its
+// data.
 func found(path string) (string, error) {
 	if _, err := os.Stat(path); err != nil {
 		return "", fmt.Errorf("the volume's data is missing: %w", err)
@@ -106,7 +107,7 @@ func found(path string) (string, error) {
 	return path, nil
 }
 
-// create makes a volume under another name first, so that after a crash it exists as a whole or not at all.
+// create builds a volume under a temporary name and renames it, so that a crash never leaves a partial volume.
 func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir string) error {
 	next := filepath.Join(s.dir, newPrefix+pv.Name)
 	if err := s.discard(next); err != nil { // left by a crash; no container has ever seen it
@@ -132,7 +133,7 @@ func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir str
 	return durable.SyncDir(s.dir)
 }
 
-// record keeps the PersistentVolume beside its data. It writes only if something has changed.
+// record saves the PersistentVolume beside its data. It writes only if something has changed.
 func record(dir string, pv *corev1.PersistentVolume) error {
 	raw, err := json.Marshal(pv)
 	if err != nil {
@@ -155,12 +156,12 @@ func read(dir string) (*corev1.PersistentVolume, error) {
 
 // Has reports whether there is a volume of that name.
 func (s *Store) Has(name string) bool {
-	dir, err := s.place(name)
+	dir, err := s.volumeDir(name)
 	return err == nil && exists(dir)
 }
 
-// List returns all volumes whose data is here, with the capacity that they have now. If some cannot be read, it returns
-// the others and an error.
+// List returns all volumes whose data is here, with their current capacity. If some cannot be read, it returns the
+// others and an error.
 func (s *Store) List() (volumes []corev1.PersistentVolume, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -185,10 +186,10 @@ func (s *Store) List() (volumes []corev1.PersistentVolume, err error) {
 	return volumes, errors.Join(errs...)
 }
 
-// Grow enlarges a volume to at least size, and returns the capacity that it has now. That is the old one if the kernel
-// refuses to enlarge a mounted image. Then the first Mount after an Unmount enlarges it.
+// Grow enlarges a volume to at least size, and returns its current capacity. If the kernel refuses to enlarge a mounted
+// image, the capacity is unchanged, and the first Mount after an Unmount enlarges it.
 func (s *Store) Grow(ctx context.Context, name string, size resource.Quantity) (resource.Quantity, error) {
-	dir, err := s.place(name)
+	dir, err := s.volumeDir(name)
 	if err != nil {
 		return size, err
 	}
@@ -209,10 +210,11 @@ func (s *Store) Grow(ctx context.Context, name string, size resource.Quantity) (
 	return present(dir, pv)
 }
 
-// Erase deletes a volume and its data for good. The error is ErrInUse while its image is mounted anywhere else. Whether
-// a container uses a volume without an image, the caller must know. Erase does nothing if the volume does not exist.
+// Erase deletes a volume and its data for good. The error is ErrInUse while its image is mounted anywhere else. For a
+// volume without an image, the caller must check that no container uses it. Erase does nothing if the volume does not
+// exist.
 func (s *Store) Erase(ctx context.Context, name string) error {
-	dir, err := s.place(name)
+	dir, err := s.volumeDir(name)
 	if err != nil {
 		return err
 	}
@@ -248,7 +250,7 @@ func (s *Store) discard(dir string) error {
 
 // Unmount unmounts a volume that no container uses.
 func (s *Store) Unmount(name string) error {
-	dir, err := s.place(name)
+	dir, err := s.volumeDir(name)
 	if err != nil {
 		return err
 	}
@@ -256,7 +258,7 @@ func (s *Store) Unmount(name string) error {
 	return unmountImage(dir)
 }
 
-// Release unmounts all volumes, which stay as they are. The error is ErrInUse if a container still uses one.
+// Release unmounts all volumes and keeps their data. The error is ErrInUse if a container still uses one.
 func (s *Store) Release(ctx context.Context) error {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -271,8 +273,8 @@ func (s *Store) Release(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// release unmounts a volume's image. It makes sure that no other file system is mounted in the volume's directory:
-// whoever deletes the directory must not delete the content of that.
+// release unmounts a volume's image. It returns an error if another file system is mounted in the volume's directory,
+// because deleting the directory would also delete that file system's content.
 func release(ctx context.Context, dir string) error {
 	if err := unmountImage(dir); err != nil {
 		return err

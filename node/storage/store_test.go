@@ -110,7 +110,7 @@ func TestSizeIsEnforcedUnlessItIsOpen(t *testing.T) {
 	}
 }
 
-// A volume grows at once where the kernel allows that, and else once nobody uses it. Both end with the same size.
+// A volume grows at once where the kernel allows that, and otherwise once nobody uses it. Both end with the same size.
 func TestVolumeGrowsAndKeepsItsData(t *testing.T) {
 	s := newStore(t)
 	dir := mount(t, s, volumeOf("data", "16Mi", ""))
@@ -142,7 +142,7 @@ func TestInterruptedGrowthIsUndoneFirst(t *testing.T) {
 	check(t, exec.Command("resize2fs", "-z", undo, image).Run()) // as if it was killed before the file was removed
 	f, err := os.OpenFile(image, os.O_WRONLY, 0)
 	check(t, err)
-	_, err = f.WriteAt(make([]byte, blockSize), blockSize) // the descriptors of all groups
+	_, err = f.WriteAt(make([]byte, blockSize), blockSize) // the block group descriptors
 	check(t, errors.Join(err, f.Close()))
 	wantFile(t, mount(t, s, volumeOf("data", "64Mi", "")), "f", "kept")
 	if _, err := os.Stat(undo); !errors.Is(err, os.ErrNotExist) {
