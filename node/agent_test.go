@@ -62,7 +62,7 @@ func ready(p *corev1.Pod) {
 	}
 }
 
-// answering sets the exit codes of commands in containers, by their first word. The others exit with 0.
+// answering sets the exit codes of commands in containers, by their first word. Other commands exit with 0.
 func (c *cluster) answering(codes map[string]int) {
 	c.engine.OnExec(func(_ runtime.Container, command []string) (int, []byte, error) {
 		return codes[command[0]], []byte(command[0] + " said so"), nil

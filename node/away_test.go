@@ -209,7 +209,7 @@ func TestPodDeletedWhileTheAgentWasDownIsNotRestarted(t *testing.T) {
 	})
 }
 
-// Thousands of agents may start, or lose their server, at the same moment. They must not poll in step from then on.
+// Thousands of agents may start, or lose their server, at the same moment. They must not poll in lockstep from then on.
 func TestAgentsDoNotPollInStep(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.after(3 * pollWait)

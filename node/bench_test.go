@@ -12,8 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
-// BenchmarkAssignToStart measures the agent's own part of a rollout: from the moment the server has a Pod until the
-// engine is told to start its container. The engine takes no time, and 50 Pods run already.
+// BenchmarkAssignToStart measures the agent's share of a rollout: from the moment the server has a Pod until the engine
+// is told to start its container. The engine takes no time, and 50 Pods run already.
 func BenchmarkAssignToStart(b *testing.B) {
 	s := newServer()
 	engine := runtimetest.NewFake(image1)

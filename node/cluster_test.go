@@ -52,7 +52,7 @@ func (c *cluster) start() {
 	c.settle()
 }
 
-// startOn starts an agent on an engine and sets stop, which ends the agent. To the engine and the server that looks as
+// startOn starts an agent on an engine and sets stop, which ends the agent. To the engine and the server, it looks as
 // if the agent was killed.
 func (c *cluster) startOn(engine runtime.Runtime) {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -158,7 +158,7 @@ func TestOnDocker(t *testing.T) {
 	stop()
 }
 
-// A Pod that waits for another one's host port gets it when the other has ended, however often it has tried before.
+// A Pod that waits for another Pod's host port gets it once that Pod has ended, however often it has retried.
 func TestAHostPortPassesFromPodToPod(t *testing.T) {
 	h := testhost.Local(t)
 	h.BusyboxImage(t, busybox)

@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
-// ended has Pods that end within four seconds, and their last status.
+// ended lists Pods that end within four seconds, and their last status.
 var ended = map[string]struct {
 	change []func(*corev1.Pod)
 	want   string
@@ -29,7 +29,7 @@ var ended = map[string]struct {
 	},
 }
 
-// An ended Pod takes no process, address or host port. Neither this agent nor the next one starts it again, even
+// An ended Pod holds no process, address or host port. Neither this agent nor the next one starts it again, even
 // without a server, and even after its containers were removed by hand.
 func TestAnEndedPodTakesNothing(t *testing.T) {
 	for name, tc := range ended {

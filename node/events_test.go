@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A server takes only so many Events at once. A larger request would be refused however often it is repeated.
+// A server limits the number of Events per request. A larger request would be refused on every retry.
 func TestEventsAreSentInBatches(t *testing.T) {
 	r := newRecorder("n1", nil, quiet())
 	for i := range 250 {

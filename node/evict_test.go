@@ -34,7 +34,7 @@ func TestPodsThatTakeTooMuchDiskAreEvicted(t *testing.T) {
 	for name, tc := range map[string]struct {
 		spec func(*corev1.Pod)
 		use  runtime.DiskUse
-		want string // "": it runs on
+		want string // "": it keeps running
 	}{
 		"emptyDir": {scratch, runtime.DiskUse{EmptyDirs: map[string]int64{"tmp": tooMuch}},
 			`Usage of EmptyDir volume "tmp" exceeds the limit "1Mi". `},

@@ -19,7 +19,7 @@ var errAway = errors.New("connection refused")
 
 func away(string) error { return errAway }
 
-// P5: whatever people do to containers by hand is repaired within a second, thanks to events.
+// P5: any manual change to a container is repaired within a second, thanks to events.
 func TestRepair(t *testing.T) {
 	for name, tc := range map[string]struct {
 		damage func(c *cluster, id string)

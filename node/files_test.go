@@ -40,7 +40,7 @@ func (s *server) files(ctx context.Context, req link.FilesRequest) link.FilesRes
 	}
 }
 
-// mounted returns the answer for a node that knows nothing. The caller holds mu.
+// mounted returns the answer for a node with an empty cache. The caller holds mu.
 func (s *server) mounted() link.FilesResponse {
 	resp := link.FilesResponse{Store: "s", Version: s.configured, Pods: []types.UID{}}
 	resp.ConfigMaps = s.config.ConfigMaps

@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// now is the present in the tables of these tests.
+// now is the current time in these table tests.
 var now = t0.Add(10 * time.Minute)
 
 // withInit adds an ordinary init container.
@@ -29,7 +29,7 @@ func withSidecar(name string) func(*corev1.Pod) {
 	}
 }
 
-// attemptOf adds attempt n of any container, changed as given. Without change it runs.
+// attemptOf adds attempt n of any container, changed as given. By default it is running.
 func attemptOf(name string, n int, change ...func(a *attempt)) func(o *observed) {
 	return func(o *observed) {
 		a := attempt{Container: runtime.Container{
@@ -205,7 +205,7 @@ func TestWhenAContainerStartsAgain(t *testing.T) {
 	}
 }
 
-// Of several reasons to wait, the one that ends first counts.
+// If there are several reasons to wait, the earliest deadline wins.
 func TestTheWorkerWakesForTheFirstContainer(t *testing.T) {
 	o := seen(sandboxed,
 		attemptOf("app", 1, exited(1, 0)), backingOff(time.Minute),

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// In the tables of these tests the Pod came to the node, and its sandbox was made, at t0. Now it is ten minutes later.
+// In these table tests, the Pod arrived and its sandbox was created at t0. The current time is ten minutes later.
 var t0 = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 
 // wanted returns what the cluster wants of pod, or of a plain Pod for nil.
@@ -23,7 +23,7 @@ func wanted(pod *corev1.Pod) desired {
 	return desired{Pod: pod}
 }
 
-// seen returns what is known of a Pod, changed as given. Without change nothing of it is on the engine.
+// seen returns a Pod's observed state with the given changes. By default nothing of the Pod is on the engine.
 func seen(change ...func(o *observed)) *observed {
 	o := newObserved()
 	o.Now = t0.Add(10 * time.Minute)
@@ -41,7 +41,7 @@ func pulled(n int) func(o *observed) {
 	return func(o *observed) { o.track("app").Image = image{Ref: image1, ID: "i", Attempt: n} }
 }
 
-// made adds attempt n of container app, changed as given. Without change it runs.
+// made adds attempt n of container app, changed as given. By default it is running.
 func made(n int, change ...func(a *attempt)) func(o *observed) {
 	return func(o *observed) {
 		a := attempt{Container: runtime.Container{
@@ -93,7 +93,7 @@ func deleted(p *corev1.Pod) {
 	p.DeletionGracePeriodSeconds = ptr.To(int64(7))
 }
 
-// nextCase is a case of next: what to do, given what is wanted and what is known.
+// nextCase is a test case for next: the expected action for a desired and an observed state.
 type nextCase struct {
 	pod  *corev1.Pod // nil: a plain one
 	gone bool

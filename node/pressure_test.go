@@ -11,7 +11,7 @@ import (
 
 const gibi = 1 << 30
 
-// roomy returns a host's room, changed as given. Without change there is just enough of everything.
+// roomy returns a host's room, changed as given. By default there is just enough of everything.
 func roomy(change func(*runtime.Room)) runtime.Room {
 	r := runtime.Room{
 		Memory:      runtime.Share{Free: gibi, All: 8 * gibi},

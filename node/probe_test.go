@@ -39,7 +39,7 @@ func portOf(t *testing.T, addr string) int {
 // local returns a target at this host's loopback address.
 func local(c *corev1.Container) target { return target{Container: c, IP: "127.0.0.1"} }
 
-// httpAnswers answers in each way that a probe must tell apart.
+// httpAnswers serves each kind of response that a probe must distinguish.
 func httpAnswers() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/ok", func(w http.ResponseWriter, r *http.Request) {

@@ -141,7 +141,7 @@ func TestImagesPulledAheadThatVanishArePulledAgain(t *testing.T) {
 		c.settle()
 		c.engine.RemoveImage("new:1")
 		c.after(nodeEvery + time.Second)
-		if n := c.ensured("new:1"); n < 3 || !c.lists("new:1") { // pulled, missed, pulled again
+		if n := c.ensured("new:1"); n < 3 || !c.lists("new:1") { // pulled, found missing, pulled again
 			t.Errorf("%d calls, images = %+v, want it pulled again", n, c.node().Status.Images)
 		}
 		c.pulls()

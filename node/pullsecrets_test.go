@@ -71,7 +71,7 @@ func TestCredentialsAreFetchedOnlyForPulls(t *testing.T) {
 	})
 }
 
-// People who build images on the node itself, without a tag, would not learn from the registry why they do not run.
+// If someone builds an untagged image on the node itself, the registry's error does not explain why it fails to run.
 func TestAFailedPullMentionsTheImageOnTheNode(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.engine.SetRegistry(image1, errors.New("denied"))
@@ -117,7 +117,7 @@ func TestRestartWithoutServerNeedsNoCredentials(t *testing.T) {
 	})
 }
 
-// A server that is too old to know of pull Secrets answers 404.
+// A server that is too old to support pull Secrets answers 404.
 func TestAnOlderServerHasNoPullSecrets(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.server.answerWith(func(path string) error {

@@ -105,7 +105,7 @@ func TestRunRefusesAnIncompleteConfig(t *testing.T) {
 	}
 }
 
-// The Pod range is kept only for restarts without a server, so a node must work even if that fails.
+// The Pod range is saved only for restarts without a server, so a node must work even if saving fails.
 func TestANodeWorksAlthoughItsPodRangeCannotBeKept(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.stop()

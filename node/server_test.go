@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// server is a control plane in memory that speaks the protocol of package link. It keeps Pods, adopts those of a node
+// server is an in-memory control plane that speaks the protocol of package link. It keeps Pods, adopts those of a node
 // that it does not know, and forgets removed ones.
 type server struct {
 	mu            sync.Mutex
@@ -245,7 +245,7 @@ func (s *server) note(name, what string) {
 	}
 }
 
-// describe writes a status in short: the phase, then name#restarts:state of each container.
+// describe summarizes a status: the phase, then name#restarts:state of each container.
 func describe(st *corev1.PodStatus) string {
 	text := string(st.Phase)
 	for _, c := range slices.Concat(st.InitContainerStatuses, st.ContainerStatuses) {
@@ -369,7 +369,7 @@ func (s *server) has(uid types.UID) bool {
 	return s.pods[uid] != nil
 }
 
-// order orders the node to erase a volume.
+// order tells the node to erase a volume.
 func (s *server) order(volume string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -159,7 +159,7 @@ func TestStatusOfAContainerThatHasStarted(t *testing.T) {
 	})
 }
 
-// An agent that has just started, or whose containers were removed by hand, goes on with what the server has.
+// An agent that has just started, or whose containers were removed by hand, continues from the server's last status.
 func TestAStatusGoesOnWithTheServers(t *testing.T) {
 	known := func(phase corev1.PodPhase, state corev1.ContainerState) func(o *observed) {
 		return func(o *observed) {

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// unreadable is an engine whose labels tell only a Pod's name and uid.
+// unreadable is an engine whose labels contain only a Pod's name and uid.
 type unreadable struct{ runtime.Runtime }
 
 func (u unreadable) Pods(ctx context.Context) ([]runtime.Pod, error) {
@@ -26,7 +26,7 @@ func (u unreadable) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	return pods, err
 }
 
-// P5: a Pod whose labels cannot be read runs on until a server says that it must stop.
+// P5: a Pod whose labels cannot be read keeps running until a server says that it must stop.
 func TestPodWithUnreadableLabelsIsStoppedOnlyWhenTold(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.server.bind(aPod("web"))

@@ -6,7 +6,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// showing is what a look shows of a Pod with one container in that state.
+// showing returns a look at a Pod with one container in that state.
 func showing(state runtime.State) runtime.Pod {
 	return runtime.Pod{Containers: []runtime.Container{{ID: "id0", State: state}}}
 }
@@ -34,7 +34,7 @@ func TestOnlyLooksThatDifferWakeTheWorker(t *testing.T) {
 	}
 }
 
-// A worker that has just started a container must not believe a look that began before: it would start another one.
+// A worker that has just started a container must not trust a look that began earlier, or it would start another one.
 func TestLooksFromBeforeTheLastStepAreIgnored(t *testing.T) {
 	v := &view{}
 	v.show(1, showing(runtime.Running))

@@ -25,7 +25,7 @@ func claiming(p *corev1.Pod) {
 	p.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/v"}}
 }
 
-// bound answers that a volume of that name is bound to the claim "data".
+// bound returns a response in which a volume of that name is bound to the claim "data".
 func bound(name string) link.ConfigResponse {
 	v := corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
@@ -122,7 +122,7 @@ func TestContainersWithVolumesRestartWithoutServers(t *testing.T) {
 	})
 }
 
-// P13: a node that was silent gets the successor of a Pod together with the news that the Pod is not wanted any more.
+// P13: a node that was unreachable receives a Pod's replacement in the same response that removes the Pod.
 func TestAPodStartsWhenTheLastOneHasLeftItsVolume(t *testing.T) {
 	for mode, together := range map[corev1.PersistentVolumeAccessMode]bool{
 		corev1.ReadWriteOnce: false,

@@ -32,7 +32,7 @@ func BenchmarkStartPodsWithVolumes(b *testing.B) {
 		f.removePods(b)
 	}
 	for round := 0; b.Loop(); round++ {
-		if round%2 == 0 { // whoever comes second finds a warmer engine
+		if round%2 == 0 { // the second run finds a warmer engine
 			plain(round)
 			full(round)
 		} else {

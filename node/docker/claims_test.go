@@ -182,8 +182,8 @@ func TestFilesInAnEmptyDirHaveTheirModes(t *testing.T) {
 	}
 }
 
-// With a class that names a driver of the engine, each claim has a volume of its own, even if all of them are in one
-// shared directory.
+// With a StorageClass that names a Docker volume driver, each claim has a volume of its own, even if all of them are in
+// one shared directory.
 func TestVolumesOfTheEnginesDrivers(t *testing.T) {
 	engine := newFixture(t)
 	share := t.TempDir()
@@ -217,7 +217,7 @@ func TestVolumesOfTheEnginesDrivers(t *testing.T) {
 	}
 }
 
-// P12: a volume of the engine that somebody else made is never mounted or removed.
+// P12: a Docker volume that somebody else created is never mounted or removed.
 func TestForeignVolumesStay(t *testing.T) {
 	engine := newFixture(t)
 	engine.host.API(t, "POST", "/volumes/create", map[string]string{"Name": engineName("pv")}, nil)
@@ -259,7 +259,7 @@ func TestAShareThatIsDeclaredAnewIsMountedFromItsNewPlace(t *testing.T) {
 	}
 }
 
-// This engine cannot mount images. The error must say what can.
+// This engine cannot mount images. The error must say which version can.
 func TestImageVolumesNeedANewEngine(t *testing.T) {
 	f := newFixture(t)
 	p := pod("image", "true")
@@ -284,7 +284,7 @@ func TestLostDataIsNotReplacedByAnEmptyVolume(t *testing.T) {
 	}
 }
 
-// What a container has synced is there after kill -9 of itself, of the engine and of the agent, and after a reboot.
+// Synced data survives kill -9 of the container, the engine and the agent, as well as a reboot.
 func TestSyncedDataSurvivesEveryKill(t *testing.T) {
 	for name, size := range map[string]string{"enforced": "", "open": "open"} {
 		t.Run(name, func(t *testing.T) {

@@ -30,11 +30,11 @@ func (f *fixture) output(t *testing.T, p *corev1.Pod) string {
 	return string(out)
 }
 
-// containerCase is a container and what it finds inside.
+// containerCase is a container spec and the output expected from inside it.
 type containerCase struct {
 	script string
 	spec   changeSpec
-	want   string // of the output; a part of the error if it starts with "error: "
+	want   string // the output, or part of the error if it starts with "error: "
 }
 
 // settingCases are cases of everything in a spec except volumes.

@@ -61,7 +61,7 @@ func TestNothingThatAProbeStartedOutlivesIt(t *testing.T) {
 	}
 }
 
-// Otherwise a busy engine or a small CPU limit would have healthy containers restarted.
+// Otherwise a busy engine or a small CPU limit would cause restarts of healthy containers.
 func TestTheStartOfAProbeIsNotPartOfItsTimeout(t *testing.T) {
 	const timeout = 5 * time.Second
 	f := newFixture(t)
@@ -72,7 +72,7 @@ func TestTheStartOfAProbeIsNotPartOfItsTimeout(t *testing.T) {
 		_, _, err := f.Probe(t.Context(), id, []string{"true"}, timeout)
 		done <- err
 	}()
-	time.Sleep(timeout + time.Second) // of an engine that starts nothing
+	time.Sleep(timeout + time.Second) // simulates an engine that is slow to start the command
 	f.host.ThawEngine(t)
 	check(t, <-done)
 }

@@ -35,7 +35,7 @@ func TestPauseProgramsMatchTheirSources(t *testing.T) {
 var (
 	// hexLine is a line of the assembler's listing with up to 16 bytes, in hexadecimal and then as text.
 	hexLine = regexp.MustCompile(`(?m)^\t0x[0-9a-f]{4}((?: [0-9a-f]{2})+)  `)
-	// distanceLine is a line that asks a linker to fill in the distance to the data, four bytes long.
+	// distanceLine is a line that asks a linker to fill in the four-byte offset of the data.
 	distanceLine = regexp.MustCompile(`(?m)^\trel (\d+)\+4 t=R_PCREL all\+0$`)
 	codeSize     = regexp.MustCompile(`(?m)^pause .* size=(\d+) `)
 )

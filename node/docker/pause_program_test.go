@@ -30,7 +30,7 @@ func TestPauseProgramsAreExecutables(t *testing.T) {
 	}
 }
 
-// The tests may run on a machine that is no arm64, so a small emulator runs the few instructions of that program.
+// The tests may run on a machine that is not arm64, so a small emulator runs the few instructions of that program.
 func TestPauseOnARM64ExitsOnSignalsAndReaps(t *testing.T) {
 	const (
 		sighup  = 1

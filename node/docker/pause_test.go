@@ -56,7 +56,7 @@ func awaitSleep(t *testing.T, pid int) {
 	t.Fatal("the program does not wait for signals")
 }
 
-// An image with another name would be loaded onto every node once more.
+// An image with a new name would have to be loaded on every node again.
 func TestPauseImageKeepsItsName(t *testing.T) {
 	for goarch, want := range map[string]string{
 		"amd64": "mainstay.dev/pause:756365ba979b",

@@ -94,7 +94,7 @@ func TestLeftoversOfAnUnfinishedWriteAreReplaced(t *testing.T) {
 	}
 }
 
-// Whoever opens the directory once reads files of one version.
+// A reader that opens the directory once sees files of a single version.
 func TestReadersSeeOneVersion(t *testing.T) {
 	root := t.TempDir()
 	write := func(version int) {

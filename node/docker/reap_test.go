@@ -72,7 +72,7 @@ func allProcesses(t *testing.T) map[int]process {
 	return all
 }
 
-// A large process takes a while to end after it was killed. It must not be taken for a new one meanwhile.
+// A large process takes a while to end after it was killed. It must not be mistaken for a new one meanwhile.
 func TestALargeKilledProcessIsAwaited(t *testing.T) {
 	// dd blocks until all of its output was read.
 	cmd := exec.Command("dd", "if=/dev/zero", "bs=256M", "count=1", "status=none")

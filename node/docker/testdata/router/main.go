@@ -1,4 +1,4 @@
-// Router stands for `mainstay router` in tests: it opens a port that needs rights, and writes down how it was called.
+// Router stands in for `mainstay router` in tests: it opens a privileged port and records how it was called.
 package main
 
 import (
