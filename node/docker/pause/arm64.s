@@ -5,8 +5,8 @@
 #define SIGCHLD $17
 #define WNOHANG $1
 
-// CLEAR sets register Rn to 0. It and MOVZ keep the bytes of the program that nodes already have an image of: MOVD would
-// do the same in other bytes, and each node would load another image.
+// CLEAR sets register Rn to 0. It and MOVZ reproduce the exact bytes of the image that nodes already have. MOVD would
+// work too, but its encoding differs, so every node would have to load a new image.
 #define CLEAR(n) WORD $(0xd2800000 + n)
 
 TEXT pause(SB), 4, $0 // 4 is NOSPLIT
