@@ -1,6 +1,7 @@
-// Package announce makes one node answer for each address of a LoadBalancer on the local network, by ARP, and another
-// one when that dies. It routes nothing: every node leads these addresses to endpoints, whoever answers for them.
-// DESIGN.md says why no two nodes answer. Start at claimsOf, which decides who answers, then decide.
+// Package announce makes one node answer ARP for each LoadBalancer address on the local network, and fails over to
+// another node when that one dies. It routes nothing: every node forwards these addresses to endpoints, whichever node
+// answers for them. DESIGN.md explains how two nodes avoid answering at once. Start at claimsOf, which chooses the
+// node, then read decide.
 package announce
 
 import (
@@ -19,28 +20,28 @@ import (
 )
 
 const (
-	// watchEvery is how often a node looks whether another one answers for its addresses, too, and renews them.
+	// watchEvery is how often a node renews its addresses and checks whether another machine answers for them too.
 	watchEvery = 5 * time.Second
-	// retryEvery is the same while an address changes hands.
+	// retryEvery replaces watchEvery while an address changes hands.
 	retryEvery = 500 * time.Millisecond
-	// answerWithin is how long others have to answer. On a local network, they need a millisecond.
+	// answerWithin is the timeout for ARP replies. On a local network, they take a millisecond.
 	answerWithin = 100 * time.Millisecond
-	// repeatFor is how long a node repeats that it has taken an address over. Neighbours ignore what comes within a
-	// second of the last news, and packets may be lost.
+	// repeatFor is how long a node repeats its announcement after taking over an address. Packets may be lost, and
+	// neighbours ignore an announcement within a second of the previous one.
 	repeatFor = 4 * time.Second
-	// youngFor is how long the node that has taken an address over does not give way to the one that had it.
+	// youngFor is how long the new owner of an address refuses to yield to the previous one.
 	youngFor = time.Minute
 	// lease is how long the kernel answers for an address without its agent. Servers call a node silent after 20 s, and
 	// then another one takes the address over.
 	lease = 30 * time.Second
-	// strangeFor is how long an unknown machine answers for an address before that is a problem: a node may be unknown
-	// for a moment.
+	// strangeFor is how long an unknown machine may answer for an address before that is reported. A node of the
+	// cluster may be unknown for a moment.
 	strangeFor = 10 * time.Second
 )
 
 // Config configures an Announcer.
 type Config struct {
-	Cluster string // its id; it is part of the device's name
+	Cluster string // the cluster's id, which determines the device's name
 	Node    string // this node's name
 	Log     *slog.Logger
 }
@@ -58,8 +59,8 @@ type Announcer struct {
 	problem string               // guarded by mu
 
 	// The rest belongs to Run.
-	watched time.Time                // when the addresses were last looked after
-	taken   map[netip.Addr]time.Time // when this node took each address over; those of an earlier agent are missing
+	watched time.Time                // when the addresses were last checked and renewed
+	taken   map[netip.Addr]time.Time // when this agent took over each address; none if an earlier agent did
 	rivals  map[netip.Addr]rival
 }
 
@@ -69,7 +70,7 @@ type rival struct {
 	since time.Time
 }
 
-// New returns an Announcer that does nothing yet.
+// New returns an Announcer that does nothing until Run.
 func New(config Config) *Announcer {
 	return &Announcer{
 		config: config,
@@ -80,7 +81,7 @@ func New(config Config) *Announcer {
 	}
 }
 
-// Apply takes in what has changed; see routing.Router. The error is what Run has found out.
+// Apply records a change of the network; see routing.Router. It returns the problems that Run last found.
 func (a *Announcer) Apply(_ context.Context, n *link.Network, changed link.NetworkChange) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -125,8 +126,8 @@ func (a *Announcer) concerned(n *link.Network, changed link.NetworkChange) bool 
 	return false
 }
 
-// Run answers for addresses until ctx ends. Those that it has then stay for a while, so that an agent that restarts
-// finds them.
+// Run answers for addresses until ctx ends. The addresses stay on the device for a while afterwards, so that a
+// restarted agent finds them.
 func (a *Announcer) Run(ctx context.Context) error {
 	next := time.NewTimer(watchEvery)
 	defer next.Stop()
@@ -141,7 +142,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	}
 }
 
-// step looks after all addresses once, and returns when to do so again.
+// step reconciles all addresses once, and returns the delay until the next step.
 func (a *Announcer) step(now time.Time) time.Duration {
 	a.mu.Lock()
 	known := a.claims != nil
@@ -163,7 +164,7 @@ func (a *Announcer) step(now time.Time) time.Duration {
 	return again
 }
 
-// tend takes, gives up and renews addresses.
+// tend takes, releases and renews addresses.
 func (a *Announcer) tend(
 	now time.Time, claims map[netip.Addr]claim, peers map[netip.Addr]bool, heard time.Time,
 ) (again time.Duration, err error) {
@@ -178,7 +179,7 @@ func (a *Announcer) tend(
 	if due {
 		a.watched = now
 	}
-	answers, err := host.ask(concerning(claims, host.held, due), peers)
+	answers, err := host.ask(addressesToProbe(claims, host.held, due), peers)
 	if err != nil {
 		return watchEvery, err
 	}
@@ -226,9 +227,9 @@ func (a *Announcer) compare(answers map[netip.Addr]neighbour, now time.Time) {
 	})
 }
 
-// concerning returns the addresses for which it matters whether others answer: those that this node may take, those
-// that it holds for another one, and from time to time all that it holds.
-func concerning(claims map[netip.Addr]claim, held map[netip.Addr]bool, due bool) (list []netip.Addr) {
+// addressesToProbe returns the addresses that this node may take, and the ones that it holds for another node. If due
+// is true, it also returns all other addresses that the node holds.
+func addressesToProbe(claims map[netip.Addr]claim, held map[netip.Addr]bool, due bool) (list []netip.Addr) {
 	for address, c := range claims {
 		if held[address] && (due || c.role < standIn) || !held[address] && c.role >= standIn {
 			list = append(list, address)
@@ -264,7 +265,7 @@ func (a *Announcer) carryOut(m move, host *host, address netip.Addr, c claim, no
 	return host.announce(address)
 }
 
-// strangers names the addresses that machines outside the cluster use.
+// strangers returns a message for each address that a machine outside the cluster uses.
 func (a *Announcer) strangers(now time.Time, claims map[netip.Addr]claim) (problems []string) {
 	for _, address := range slices.SortedFunc(maps.Keys(a.rivals), netip.Addr.Compare) {
 		if by := a.rivals[address]; !by.known && now.Sub(by.since) >= strangeFor {

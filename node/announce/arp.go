@@ -38,7 +38,7 @@ func openWire(link int) (*wire, error) {
 
 func (w *wire) close() { _ = unix.Close(w.socket) }
 
-// bigEndian returns a number as the kernel wants it in an address: in network byte order.
+// bigEndian returns n in network byte order, as the kernel expects it in a socket address.
 func bigEndian(n uint16) uint16 {
 	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
 }
@@ -49,7 +49,7 @@ func (w *wire) to(hardware net.HardwareAddr) *unix.SockaddrLinklayer {
 	return a
 }
 
-// The kinds of ARP packets, and where their parts are.
+// The ARP operations, and the size of a packet.
 const (
 	arpRequest = 1
 	arpReply   = 2
@@ -95,8 +95,8 @@ func (w *wire) send(m message) error {
 // maxLate bounds the packets that ask reads after its time is up. It is more than a socket holds by default.
 const maxLate = 1024
 
-// ask returns the other machines that answer for these addresses in time. The questions name no sender, so that nobody
-// takes them for news.
+// ask probes the addresses and returns the other machines that reply in time. The probes have no sender address, so
+// that nobody mistakes them for announcements.
 func (w *wire) ask(addresses []netip.Addr, within time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
 	for _, address := range addresses {
 		if err := w.send(message{
@@ -141,7 +141,8 @@ func (w *wire) ask(addresses []netip.Addr, within time.Duration) (map[netip.Addr
 	return found, nil
 }
 
-// announce tells everybody that the address belongs to this machine. Some understand only one of the two forms.
+// announce broadcasts that the address belongs to this machine. It sends both a request and a reply, because some
+// neighbours understand only one of them.
 func (w *wire) announce(address netip.Addr) error {
 	for _, kind := range []uint16{arpRequest, arpReply} {
 		if err := w.send(message{

@@ -14,14 +14,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// role is a node's part in answering for an address, the smallest first.
+// role is a node's part in answering for an address. Roles are ordered from weakest to strongest.
 type role int
 
 const (
-	unable  role = iota // it has none of the endpoints that are needed
-	spare               // others come first, or it is about to leave: if it has the address, it waits for a successor
-	standIn             // it comes first among the nodes that answer it
-	first               // it comes first among all nodes
+	unable  role = iota // the node lacks the local endpoint that the Service requires
+	spare               // others come first, or the node is leaving; it keeps the address until a successor answers
+	standIn             // the node comes first among the nodes that it can reach
+	first               // the node comes first among all nodes
 )
 
 // claim is this node's part in answering for an address.
@@ -31,8 +31,9 @@ type claim struct {
 	service types.NamespacedName
 }
 
-// claimsOf returns the addresses of all LoadBalancers with this node's part in each. It depends only on what all nodes
-// know. So they agree on who comes first, except while news spread and about nodes that only some can reach.
+// claimsOf returns the addresses of all LoadBalancers with this node's part in each. It depends only on data that all
+// nodes share. So they agree on which node comes first, except while an update spreads or when only some of them can
+// reach a node.
 func claimsOf(n *link.Network, node string) map[netip.Addr]claim {
 	claims := map[netip.Addr]claim{}
 	for name, svc := range n.Services {
@@ -64,7 +65,7 @@ func claimsOf(n *link.Network, node string) map[netip.Addr]claim {
 	return claims
 }
 
-// readyNodes returns the nodes with a ready endpoint of a Service, nil if that does not matter.
+// readyNodes returns the nodes with a ready endpoint of a Service, or nil unless its externalTrafficPolicy is Local.
 func readyNodes(n *link.Network, svc *corev1.Service, name types.NamespacedName) map[string]bool {
 	if svc.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
 		return nil
@@ -80,8 +81,7 @@ func readyNodes(n *link.Network, svc *corev1.Service, name types.NamespacedName)
 	return ready
 }
 
-// candidates returns the nodes that can answer for an address: those in its network, and among the ready ones if that
-// matters.
+// candidates returns the nodes that are in the address's network. If ready is not nil, they must also be in ready.
 func candidates(n *link.Network, ready map[string]bool, address netip.Addr) (able []string) {
 	for _, peer := range n.Peers {
 		if (ready == nil || ready[peer.Name]) && isIn(peer.Networks, address) {
@@ -91,7 +91,7 @@ func candidates(n *link.Network, ready map[string]bool, address netip.Addr) (abl
 	return able
 }
 
-// isIn reports whether one of these networks, separated by spaces, has the address.
+// isIn reports whether one of the space-separated networks contains the address.
 func isIn(networks string, address netip.Addr) bool {
 	for _, text := range strings.Fields(networks) {
 		if prefix, err := netip.ParsePrefix(text); err == nil && prefix.Contains(address) {
@@ -101,8 +101,8 @@ func isIn(networks string, address netip.Addr) bool {
 	return false
 }
 
-// choose returns the node that answers for an address, "" if there is none: the one with the highest digest. When a
-// node comes or goes, no address moves between the others.
+// choose returns the node with the highest hash for an address, or "" if there are no nodes. When a node joins or
+// leaves, no address moves between the other nodes.
 func choose(address netip.Addr, nodes []string) (chosen string) {
 	var highest [sha256.Size]byte
 	for _, node := range nodes {
@@ -114,14 +114,14 @@ func choose(address netip.Addr, nodes []string) (chosen string) {
 	return chosen
 }
 
-// situation is what decides about one address.
+// situation holds the facts from which decide chooses a move for one address.
 type situation struct {
 	role      role
 	held      bool // this node answers for it
-	young     bool // it has begun to lately
+	young     bool // this node took it over recently
 	answered  bool // another machine answers for it
-	stranger  bool // that machine is no node of the cluster
-	confirmed bool // a server has told what it knows since another machine was found to answer
+	stranger  bool // that machine is not a node of the cluster
+	confirmed bool // this node has heard from a server since it noticed that machine
 }
 
 // move is what to do about an address.
@@ -131,15 +131,16 @@ const (
 	stay move = iota
 	take
 	release
-	insist // repeat that the address is here
+	insist // announce the address again
 )
 
 // decide returns what a node does about an address:
-//   - Whoever comes first takes it. If another node has it, that may know better, so first a server must have answered.
-//   - Whoever stands in for a node that it cannot reach takes it only if nobody answers: others may reach that node.
-//   - Whoever has it for another one keeps it until that answers.
-//   - Of two that come first in their own eyes, the one that took it lately knows better.
-//   - What a machine outside the cluster uses is left to it.
+//   - The first node takes it. If another node already answers, this node's data may be stale, so it waits until it has
+//     heard from a server.
+//   - A stand-in for an unreachable node takes it only if nobody answers, because clients may still reach that node.
+//   - A node that holds it for another node keeps it until that node answers.
+//   - If two nodes each believe that they come first, the one that took the address recently keeps it.
+//   - An address that a machine outside the cluster uses is left to that machine.
 func decide(s situation) move {
 	switch {
 	case !s.held && s.stranger:

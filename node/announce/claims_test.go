@@ -31,7 +31,7 @@ func balanced(addresses ...string) *link.Network {
 	return n
 }
 
-// roles returns what each node has to do with an address, by what it knows.
+// roles returns the role that each node computes for itself for an address.
 func roles(n *link.Network, address string, lost map[string]string) map[string]role {
 	found := map[string]role{}
 	for node := range n.Peers {

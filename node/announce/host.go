@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// deviceOf returns the name of the device that has the addresses that a node answers for. The kernel answers ARP for an
-// address of any device on all others, and programs that manage the real ones leave ours alone.
+// deviceOf returns the name of the device that holds the addresses for which this node answers. The kernel answers ARP
+// on every device for the addresses of all devices, and programs that manage the real devices leave ours alone.
 func deviceOf(cluster string) string {
 	sum := sha256.Sum256([]byte(cluster))
 	return "ml-" + hex.EncodeToString(sum[:4])
@@ -64,8 +64,8 @@ func networks() (found []network, err error) {
 // dockers matches the bridges that Docker makes, one for each of its networks.
 var dockers = regexp.MustCompile(`^(docker\d+|br-[0-9a-f]{12})$`)
 
-// answers reports whether the kernel answers ARP on a link, even for the addresses of other links. Those of Mainstay
-// and Docker lead to no other machine.
+// answers reports whether the kernel answers ARP on a link, even for the addresses of other links. It excludes the
+// links of Mainstay and Docker, which lead to no other machine.
 func answers(link *netlink.LinkAttrs) bool {
 	for _, of := range []string{"all", link.Name} {
 		value, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + of + "/arp_ignore")
@@ -79,7 +79,7 @@ func answers(link *netlink.LinkAttrs) bool {
 	return !ours && !dockers.MatchString(link.Name) && speaksARP && link.Flags&net.FlagUp != 0
 }
 
-// host is what an Announcer sees and changes of its machine in one step.
+// host is the machine's network state, as an Announcer reads and changes it during one step.
 type host struct {
 	device   string
 	own      netlink.Link // the device, nil if it does not exist
@@ -113,7 +113,7 @@ func look(device string) (*host, error) {
 	return h, nil
 }
 
-// hold has the kernel answer for an address as long as the lease lasts, or forever if that is 0.
+// hold makes the kernel answer for an address until the lease expires, or forever if lease is 0.
 func (h *host) hold(address netip.Addr, lease time.Duration) error {
 	if h.own == nil {
 		if err := h.makeDevice(); err != nil {
@@ -166,7 +166,8 @@ func (h *host) removeDevice() error {
 	return nil
 }
 
-// Cleanup removes the device of a cluster with all addresses that this node answers for. A missing one is no error.
+// Cleanup removes the device of a cluster with all addresses that this node answers for. A missing device is not an
+// error.
 func Cleanup(cluster string) error {
 	h, err := look(deviceOf(cluster))
 	if err != nil {
@@ -222,7 +223,7 @@ func (h *host) ask(addresses []netip.Addr, peers map[netip.Addr]bool) (map[netip
 // each other all the time.
 func hardwareOf(link int, peers map[netip.Addr]bool) map[string]bool {
 	nodes := map[string]bool{}
-	entries, _ := netlink.NeighList(link, netlink.FAMILY_V4) // without them, all are strangers for now
+	entries, _ := netlink.NeighList(link, netlink.FAMILY_V4) // after an error, all machines count as strangers
 	for _, e := range entries {
 		if ip, ok := netip.AddrFromSlice(e.IP.To4()); ok && peers[ip] {
 			nodes[e.HardwareAddr.String()] = true
@@ -231,7 +232,7 @@ func hardwareOf(link int, peers map[netip.Addr]bool) map[string]bool {
 	return nodes
 }
 
-// announce tells all neighbours that the address is here now.
+// announce tells all neighbours that this machine now has the address.
 func (h *host) announce(address netip.Addr) error {
 	for _, link := range h.linksTo(address) {
 		w, err := openWire(link)

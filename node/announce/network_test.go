@@ -98,7 +98,7 @@ func (l *lan) connect(ns netns.NsHandle, name string) {
 	l.run(l.wiring, await(name, "forwarding"))
 }
 
-// meet makes the nodes' kernels know each other, as pings do.
+// meet fills the nodes' neighbour tables, as pings do.
 func (l *lan) meet() {
 	for _, n := range l.nodes {
 		for _, peer := range l.know.Peers {
@@ -111,7 +111,7 @@ func (l *lan) meet() {
 	}
 }
 
-// step lets a node look after its addresses, some time after the last step of any.
+// step makes a node reconcile its addresses, some time after the last step of any node.
 func (l *lan) step(name string, later time.Duration) {
 	l.t.Helper()
 	n := l.nodes[name]
@@ -124,7 +124,7 @@ func (l *lan) step(name string, later time.Duration) {
 	testhost.InNetNS(l.t, n.ns, func() { n.Announcer.step(l.now) })
 }
 
-// owners returns the hardware addresses that a client gets for the address, within the time that answers take.
+// owners returns the hardware addresses that answer a client's ARP request for the address in time.
 func (l *lan) owner() (owner string) {
 	l.t.Helper()
 	testhost.InNetNS(l.t, l.client, func() {
@@ -242,7 +242,7 @@ func TestAnAddressThatAnotherMachineUsesIsLeftToIt(t *testing.T) {
 	}
 }
 
-// The address of an agent that ends must not stay forever: its routes grow old.
+// A stopped agent must not keep its address forever, because its routes go stale.
 func TestTheKernelForgetsAddressesWithoutAnAgent(t *testing.T) {
 	l := newLAN(t)
 	usual := choose(netip.MustParseAddr(theAddress), []string{"n1", "n2"})
@@ -284,7 +284,7 @@ func TestAnAnswerCountsThoughTheNodeIsLateToReadIt(t *testing.T) {
 		must(t, err)
 	})
 	defer w.close()
-	l.meet() // the nodes' questions for each other wait in the socket
+	l.meet() // the nodes' probes are still queued in the socket
 	found, err := w.ask([]netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}, 0)
 	if len(found) == 0 || err != nil {
 		t.Errorf("found %v, %v", found, err)

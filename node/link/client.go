@@ -58,8 +58,8 @@ var errNoServers = errors.New("no server address is configured")
 
 // Client calls the servers of a cluster. It stays with one server as long as that answers, but chooses a new one at a
 // random time within an hour. So the clients of a server that died spread over the others, and a server that returns
-// gets its share again. Running calls are not moved. A failed call is tried once with each other server; retrying after
-// that is up to the caller. A Client is safe for concurrent use.
+// gets its share again. Calls in progress are not moved. A failed call is tried once with each other server; further
+// retries are up to the caller. A Client is safe for concurrent use.
 type Client struct {
 	seeds []string // base URLs as configured
 	http  *http.Client
@@ -158,7 +158,7 @@ func (c *Client) first() (url string, count int) {
 	return c.servers[0], len(c.servers)
 }
 
-// answered notes whether a server has answered; err is nil if it has. A server that has not is moved to the end of the
+// answered records whether a server has answered; err is nil if it has. A server that failed moves to the end of the
 // list.
 func (c *Client) answered(url string, err error) {
 	c.mu.Lock()
@@ -174,7 +174,7 @@ func (c *Client) answered(url string, err error) {
 	}
 }
 
-// redraw moves a random server to the front if it is time for that. The present server stays second.
+// redraw moves a random server to the front once c.until has passed. The current server then comes second.
 func (c *Client) redraw() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,7 +237,7 @@ func call[Answer any](ctx context.Context, c *Client, path string, request any, 
 		server, _ := c.first()
 		err = c.once(ctx, server+path, body, &answer, timeout)
 		switch {
-		case err == nil || !elsewhere(err):
+		case err == nil || !shouldFailOver(err):
 			c.answered(server, nil)
 			return answer, err
 		case ctx.Err() != nil:
@@ -261,8 +261,8 @@ func unanswered(tried []string, err error) error {
 		strings.Join(tried, ", "), err)
 }
 
-// elsewhere reports whether the request should be tried with another server after this error.
-func elsewhere(err error) bool {
+// shouldFailOver reports whether the request should be tried with another server after this error.
+func shouldFailOver(err error) bool {
 	var status apierrors.APIStatus
 	return !errors.As(err, &status) || status.Status().Code >= http.StatusInternalServerError
 }
@@ -279,7 +279,7 @@ func (c *Client) once(ctx context.Context, url string, body []byte, answer any, 
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return because(ctx, err)
+		return causeOr(ctx, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusBadRequest {
@@ -290,7 +290,7 @@ func (c *Client) once(ctx context.Context, url string, body []byte, answer any, 
 	}
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
-		return fmt.Errorf("read answer of %s: %w", url, because(ctx, err))
+		return fmt.Errorf("read answer of %s: %w", url, causeOr(ctx, err))
 	}
 	if len(raw) > 0 && json.Unmarshal(raw, answer) != nil {
 		return fmt.Errorf("the answer of %s is not what was expected", url) // the decoder's error may quote secrets
@@ -298,8 +298,8 @@ func (c *Client) once(ctx context.Context, url string, body []byte, answer any, 
 	return nil
 }
 
-// because returns the reason why ctx ended, if it has, and else err.
-func because(ctx context.Context, err error) error {
+// causeOr returns the reason why ctx ended, or err if ctx is still live.
+func causeOr(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}

@@ -18,23 +18,23 @@ type FilesRequest struct {
 	Store string      `json:"store"` // as in the last answer; empty: there was none
 	After uint64      `json:"after"` // Version in the last answer
 	Pods  []types.UID `json:"pods"`  // as in the last answer
-	// Have has the resourceVersion of each object that the node knows, by kind/namespace/name. It is "" for those that
-	// it knows to be missing.
+	// Have maps kind/namespace/name to the resourceVersion of each object that the node knows. The value is "" if the
+	// node knows that the object does not exist.
 	Have map[string]string `json:"have"`
 	Wait metav1.Duration   `json:"wait"`
 }
 
-// FilesResponse holds the objects that are new or changed. With all that the node had before, it is what the listed
-// Pods mount.
+// FilesResponse holds the objects that are new or changed. Together with the objects that the node already has, they
+// are everything that the listed Pods mount.
 type FilesResponse struct {
 	Store   string `json:"store"`
 	Version uint64 `json:"version"`
-	// Pods lists all Pods on the node that mount ConfigMaps or Secrets, sorted. One is missing as long as the server
-	// does not know what declares it.
+	// Pods lists all Pods on the node that mount ConfigMaps or Secrets, sorted. A Pod is left out until the server
+	// knows what declares it.
 	Pods []types.UID `json:"pods"`
 	// Missing lists, as kind/namespace/name, all objects that these Pods refer to and that do not exist.
 	Missing []string `json:"missing,omitempty"`
-	// Unused lists what the node has and no Pod there mounts any more.
+	// Unused lists the objects that the node has but none of its Pods mounts any more.
 	Unused     []string           `json:"unused,omitempty"`
 	ConfigMaps []corev1.ConfigMap `json:"configMaps,omitempty"`
 	Secrets    []corev1.Secret    `json:"secrets,omitempty"`

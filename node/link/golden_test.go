@@ -203,8 +203,7 @@ func TestMessagesOfOlderAndNewerVersionsAreUnderstood(t *testing.T) {
 	}
 }
 
-// understood checks that text is decoded to want, apart from fields that text does not have. It must also be so if text
-// has a field that this version does not know.
+// understood checks that text decodes to want, apart from fields that text lacks, even if an unknown field is added.
 func understood(t *testing.T, want any, text json.RawMessage) {
 	t.Helper()
 	keys := keysOf(text)

@@ -43,8 +43,8 @@ type Membership struct {
 // RenewRequest asks for a new certificate for the same node.
 type RenewRequest struct {
 	Request string `json:"request,omitempty"` // as in JoinRequest
-	// Keeps, if it is set, identifies the CA that the node now trusts and has its certificate from, in the form of
-	// PodsResponse.Authority. The request then only tells the server so, and renews nothing.
+	// Keeps, if set, identifies the CA that the node now trusts and that issued its certificate, in the form of
+	// PodsResponse.Authority. Such a request only informs the server and renews nothing.
 	Keeps string `json:"keeps,omitempty"`
 }
 

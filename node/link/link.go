@@ -38,8 +38,8 @@ type Registration struct {
 	// Pods are all Pods on the engine, with their current status. The server adopts them if it does not know the node
 	// yet.
 	Pods []corev1.Pod `json:"pods"`
-	// Volumes are all volumes whose data is on the node, as a server once gave them to it. The server takes in those
-	// that it does not know. Of volumes that Git declares, it takes only which claim had them.
+	// Volumes are all volumes whose data is on the node, as the node once received them from a server. The server
+	// adopts the ones that it does not know. For a volume that Git declares, it adopts only the binding to a claim.
 	Volumes []corev1.PersistentVolume `json:"volumes,omitempty"`
 }
 
@@ -52,7 +52,7 @@ type Registered struct {
 	// DNS is the address that resolves names when the node itself does not. Empty: there is none.
 	DNS     string `json:"dns,omitempty"`
 	Adopted int    `json:"adopted"` // how many of the Pods the server adopted
-	// Store identifies the store that counts the versions in all answers. When it changes, the agent must register
+	// Store identifies the store that the versions in all answers refer to. When it changes, the agent must register
 	// again.
 	Store string `json:"store,omitempty"`
 	// Version is a store version that contains the complete registration. The agent must not poll a server that has not
@@ -92,7 +92,7 @@ type PodsResponse struct {
 	Pull []string `json:"pull,omitempty"`
 	// Erase names the volumes whose data the node must delete, sorted. Nothing else ever deletes a volume's data.
 	Erase []string `json:"erase,omitempty"`
-	// Grow has the capacity that volumes on the node should have, by name, for those that are smaller.
+	// Grow maps the name of each volume on the node that is too small to the capacity that it should have.
 	Grow map[string]resource.Quantity `json:"grow,omitempty"`
 	// Servers is the same as in Registered.
 	Servers []string `json:"servers,omitempty"`
@@ -110,10 +110,10 @@ type Report struct {
 	NodeStatus *corev1.NodeStatus      `json:"nodeStatus,omitempty"`
 	Statuses   map[types.UID]PodStatus `json:"statuses,omitempty"`
 	Removed    []PodRef                `json:"removed,omitempty"`
-	Volumes    []VolumeReport          `json:"volumes,omitempty"` // those that have changed
+	Volumes    []VolumeReport          `json:"volumes,omitempty"` // only changed volumes
 }
 
-// VolumeReport says what has become of a volume on its node.
+// VolumeReport describes the state of a volume on its node.
 type VolumeReport struct {
 	Name     string            `json:"name"`
 	Capacity resource.Quantity `json:"capacity"`         // after it has grown
@@ -139,23 +139,24 @@ type ConfigRequest struct {
 	Pod  PodRef `json:"pod"`
 }
 
-// ConfigResponse holds the objects that the Pod refers to in env and envFrom, as far as they exist, and its volumes.
+// ConfigResponse holds the existing objects that the Pod refers to in env and envFrom, and the Pod's volumes.
 type ConfigResponse struct {
 	ConfigMaps []corev1.ConfigMap `json:"configMaps,omitempty"`
 	Secrets    []corev1.Secret    `json:"secrets,omitempty"`
-	// Volumes are those of the Pod's claims, by the claim's name. A claim without a volume is missing.
+	// Volumes holds the volumes of the Pod's claims, by claim name. A claim without a volume is left out.
 	Volumes map[string]corev1.PersistentVolume `json:"volumes,omitempty"`
 }
 
-// PullRequest asks for the Secrets with which an image can be pulled. With Pod, which must be bound to the node, these
-// are the Secrets that the Pod names. Without it, they are those of the Pods for which the node pulls the image ahead.
+// PullRequest asks for the Secrets with which an image can be pulled. If Pod is set, it must be bound to the node, and
+// the answer has the Secrets that it names. Otherwise the answer has the Secrets of the Pods for which the node
+// pre-pulls the image.
 type PullRequest struct {
 	Node  string  `json:"node"`
 	Image string  `json:"image"` // as written in the Pod
 	Pod   *PodRef `json:"pod,omitempty"`
 }
 
-// PullResponse holds those of the Secrets that exist. The agent uses them for one pull and never stores them.
+// PullResponse holds the requested Secrets that exist. The agent uses them for one pull and never stores them.
 type PullResponse struct {
 	Secrets []corev1.Secret `json:"secrets,omitempty"`
 }

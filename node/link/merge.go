@@ -15,7 +15,7 @@ func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 	}
 	changed := NetworkChange{Whole: n.Ranges != resp.Ranges}
 	n.Ranges = resp.Ranges
-	changed.Peers = !reflect.DeepEqual(n.Routers, resp.Routers) // only routers care, and a change is rare
+	changed.Peers = !reflect.DeepEqual(n.Routers, resp.Routers) // only routers care, and changes are rare
 	n.Routers = resp.Routers
 	for _, kind := range networkKinds {
 		for _, gone := range resp.Gone {

@@ -81,18 +81,18 @@ type Peer struct {
 	// Networks are the local networks in which the node may answer for addresses of LoadBalancers, separated by spaces.
 	// There are none while it is silent, cordoned, or excluded by its label.
 	Networks string `json:"networks,omitempty"`
-	Router   bool   `json:"router,omitempty"` // it runs an HTTP router as soon as there is a Host
+	Router   bool   `json:"router,omitempty"` // the node runs an HTTP router once a Host exists
 }
 
-// Challenge is a question by which certificate authorities check that a host leads to this cluster (RFC 8555, 8.3).
+// Challenge is an ACME HTTP-01 challenge: a CA uses it to check that a host leads to this cluster (RFC 8555, 8.3).
 type Challenge struct {
 	Token  string `json:"token"`
 	Answer string `json:"answer"`
 }
 
-// Policy is a NetworkPolicy with every selector resolved to the addresses of Pods. In a direction in which no Policy
-// restricts a Pod, all connections are allowed; else, those that any of its Policies allows (KEP-2091 has the
-// semantics).
+// Policy is a NetworkPolicy with every selector resolved to the addresses of Pods. If no Policy restricts a Pod in a
+// direction, all connections are allowed. Otherwise a connection is allowed if any of the Pod's Policies allows it
+// (KEP-2091 has the semantics).
 type Policy struct {
 	Namespace string   `json:"namespace"`
 	Name      string   `json:"name"`
@@ -142,10 +142,11 @@ type Network struct {
 	Slices   map[types.NamespacedName]map[string]*discoveryv1.EndpointSlice
 	Policies map[types.NamespacedName]*Policy
 	Hosts    map[string]*ingress.Host // by Key
-	// Challenges holds the answers to certificate authorities by token.
+	// Challenges holds the responses to ACME challenges, by token.
 	Challenges map[string]string
 
-	// Lost holds the nodes that do not answer this one, and Heard is when a server last answered. No server sends them.
+	// Lost holds the nodes that do not answer this node's pings, and Heard is when a server last answered. The agent
+	// sets both itself.
 	Lost  map[string]bool
 	Heard time.Time
 
@@ -157,10 +158,10 @@ type Network struct {
 type NetworkChange struct {
 	Whole    bool // everything may have changed
 	Peers    bool
-	Services []types.NamespacedName // those that were added, changed or removed, or whose EndpointSlices were; sorted
+	Services []types.NamespacedName // added, changed or removed, or with changed EndpointSlices; sorted
 	Policies bool
 	Lost     bool
-	Hosts    []string // keys of those that were added, changed or removed; sorted
+	Hosts    []string // keys of added, changed or removed Hosts; sorted
 
 	Challenges bool
 }

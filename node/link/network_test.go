@@ -30,7 +30,8 @@ func TestAnyNoticesEveryField(t *testing.T) {
 	}
 }
 
-// Each list of objects in a NetworkResponse belongs to a kind, which must note a change when they come and go.
+// Each list of objects in a NetworkResponse belongs to a kind, which must report a change when objects are added or
+// removed.
 func TestEveryKindIsMerged(t *testing.T) {
 	whole := messages()["NetworkResponse"].(*NetworkResponse)
 	lists := reflect.ValueOf(whole).Elem()

@@ -74,8 +74,8 @@ func benchmarkAgents(b *testing.B, protocol string, serve func(net.Listener, *tl
 	b.ReportMetric(0, "ns/op")
 }
 
-// startAgents starts the process with the agents, which runs until the benchmark ends. The channel is closed if it ends
-// before.
+// startAgents starts the process with the agents, which runs until the benchmark ends. The channel is closed if the
+// process exits early.
 func startAgents(b *testing.B, server, protocol string) (ended chan struct{}) {
 	b.Helper()
 	agents := exec.CommandContext(b.Context(), os.Args[0])
@@ -87,7 +87,7 @@ func startAgents(b *testing.B, server, protocol string) (ended chan struct{}) {
 	}
 	ended = make(chan struct{})
 	go func() {
-		_ = agents.Wait() // it never ends by itself without an error
+		_ = agents.Wait() // the process only exits by itself on an error
 		close(ended)
 	}()
 	b.Cleanup(func() { <-ended })

@@ -69,15 +69,15 @@ func (s *side) ask(ctx context.Context, path, body string) (int, string, error) 
 		return 0, "", err
 	}
 	defer answer.Body.Close()
-	said, err := io.ReadAll(answer.Body)
-	return answer.StatusCode, string(said), err
+	payload, err := io.ReadAll(answer.Body)
+	return answer.StatusCode, string(payload), err
 }
 
 func (s *side) want(t *testing.T, path, body string, status int, answer string) {
 	t.Helper()
-	got, said, err := s.ask(t.Context(), path, body)
-	if err != nil || got != status || said != answer {
-		t.Errorf("%s: %d %.100q (%v), want %d %.100q", path, got, said, err, status, answer)
+	got, payload, err := s.ask(t.Context(), path, body)
+	if err != nil || got != status || payload != answer {
+		t.Errorf("%s: %d %.100q (%v), want %d %.100q", path, got, payload, err, status, answer)
 	}
 }
 
@@ -225,18 +225,18 @@ func TestOnlyPOSTIsAccepted(t *testing.T) {
 	}
 }
 
-// silent is a server that answers no request. If lives is true, it gives signs of life.
+// silent is a server that answers no request. If lives is true, it still answers keepalive probes.
 func silent(conn net.Conn, lives bool) {
 	for {
 		h, err := readHead(conn)
 		if err != nil {
 			return
 		}
-		said, err := read(conn, nil, int(h.size))
+		payload, err := read(conn, nil, int(h.size))
 		if err != nil {
 			return
 		}
-		if len(said) == 0 && lives && write(conn, head{call: h.call, status: http.StatusNoContent}, nil) != nil {
+		if len(payload) == 0 && lives && write(conn, head{call: h.call, status: http.StatusNoContent}, nil) != nil {
 			return
 		}
 	}

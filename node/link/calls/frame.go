@@ -18,9 +18,9 @@ const Protocol = "mainstay-calls/1"
 // head is the header of a frame. In a request, it is followed by the path, a line feed and the body; in an answer, by a
 // part of the body.
 type head struct {
-	size   uint32 // of what follows
+	size   uint32 // length of the payload
 	call   uint32 // the client's number for the request, repeated in the answer
-	status uint16 // of an answer, as in HTTP
+	status uint16 // the HTTP status of an answer
 	flags  uint16 // of an answer
 }
 

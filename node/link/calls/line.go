@@ -51,7 +51,7 @@ func newLine() *line { return &line{made: make(chan struct{}), waiting: map[uint
 func (l *line) run(dial func() (net.Conn, error)) {
 	conn, err := dial()
 	if err != nil {
-		l.over(err)
+		l.failAll(err)
 		close(l.made)
 		return
 	}
@@ -61,11 +61,11 @@ func (l *line) run(dial func() (net.Conn, error)) {
 	l.mu.Unlock()
 	close(l.made)
 	defer conn.Close()
-	l.over(l.read())
+	l.failAll(l.read())
 }
 
-// over ends all waiting calls with an error.
-func (l *line) over(err error) {
+// failAll ends all waiting calls with an error.
+func (l *line) failAll(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err, l.retired = err, true
@@ -130,10 +130,10 @@ func (l *line) answered(h head, body []byte) {
 	}
 }
 
-func (l *line) write(h head, said []byte) error {
+func (l *line) write(h head, payload []byte) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	return write(l.conn, h, said)
+	return write(l.conn, h, payload)
 }
 
 func (l *line) takesCalls() bool {
@@ -143,7 +143,7 @@ func (l *line) takesCalls() bool {
 }
 
 // ask sends a request and waits for its answer.
-func (l *line) ask(ctx context.Context, said []byte) (reply, error) {
+func (l *line) ask(ctx context.Context, payload []byte) (reply, error) {
 	select {
 	case <-l.made:
 	case <-ctx.Done():
@@ -154,7 +154,7 @@ func (l *line) ask(ctx context.Context, said []byte) (reply, error) {
 		return reply{}, err
 	}
 	defer l.end(call)
-	if err := l.write(head{call: call}, said); err != nil {
+	if err := l.write(head{call: call}, payload); err != nil {
 		return reply{}, err
 	}
 	select {

@@ -63,24 +63,24 @@ func (s *served) read(ctx context.Context) {
 		if err != nil || h.size > maxRequest {
 			return
 		}
-		said, err := read(s.conn, nil, int(h.size))
+		payload, err := read(s.conn, nil, int(h.size))
 		if err != nil {
 			return
 		}
-		if len(said) == 0 { // the client asks for a sign of life
+		if len(payload) == 0 { // the client asks for a sign of life
 			_ = s.write(head{call: h.call, status: http.StatusNoContent}, nil) // an error ends the next read, too
 			continue
 		}
 		slots <- struct{}{}
 		s.open.Go(func() {
-			s.answer(ctx, h.call, said)
+			s.answer(ctx, h.call, payload)
 			<-slots
 		})
 	}
 }
 
 // answer handles one request.
-func (s *served) answer(ctx context.Context, call uint32, said []byte) {
+func (s *served) answer(ctx context.Context, call uint32, payload []byte) {
 	defer func() {
 		if why := recover(); why != nil {
 			s.log.Error("a request ended its connection by a panic",
@@ -88,7 +88,7 @@ func (s *served) answer(ctx context.Context, call uint32, said []byte) {
 			s.conn.Close()
 		}
 	}()
-	path, body, _ := bytes.Cut(said, []byte{'\n'})
+	path, body, _ := bytes.Cut(payload, []byte{'\n'})
 	r := &http.Request{
 		Method:        http.MethodPost,
 		URL:           &url.URL{Path: string(path)},

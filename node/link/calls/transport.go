@@ -28,13 +28,13 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("%s %s: only a POST with a body is carried", r.Method, r.URL)
 	}
 	defer r.Body.Close()
-	said := bytes.NewBufferString(r.URL.Path + "\n")
-	if _, err := said.ReadFrom(r.Body); err != nil {
+	payload := bytes.NewBufferString(r.URL.Path + "\n")
+	if _, err := payload.ReadFrom(r.Body); err != nil {
 		return nil, err
 	}
-	got, err := t.line(r.Context(), r.URL.Host).ask(r.Context(), said.Bytes())
+	got, err := t.line(r.Context(), r.URL.Host).ask(r.Context(), payload.Bytes())
 	if errors.Is(err, errNotAsked) { // the connection ended just before the request
-		got, err = t.line(r.Context(), r.URL.Host).ask(r.Context(), said.Bytes())
+		got, err = t.line(r.Context(), r.URL.Host).ask(r.Context(), payload.Bytes())
 	}
 	if err != nil {
 		return nil, err

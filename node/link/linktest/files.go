@@ -15,7 +15,7 @@ import (
 
 const filesWait = 30 * time.Second // the same as in a real agent
 
-// ConfigMap is what an Agent takes in of a ConfigMap.
+// ConfigMap holds the fields of a ConfigMap that an Agent decodes.
 type ConfigMap struct {
 	Namespace       string            `json:"namespace"`
 	Name            string            `json:"name"`
@@ -23,7 +23,7 @@ type ConfigMap struct {
 	Labels          map[string]string `json:"labels"`
 }
 
-// mounted is what an Agent takes in of a link.FilesResponse.
+// mounted holds the fields of a link.FilesResponse that an Agent decodes.
 type mounted struct {
 	store     string
 	version   uint64

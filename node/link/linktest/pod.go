@@ -25,9 +25,9 @@ type pod struct {
 	containers []container
 	host, ip   string
 	ready      bool
-	message    string // of the condition Ready
+	message    string // belongs to the Ready condition
 	started    metav1.Time
-	since      metav1.Time // of the condition Ready
+	since      metav1.Time // belongs to the Ready condition
 }
 
 // newPod returns a Pod with an address that no other Pod of the node has. The caller holds mu.

@@ -29,7 +29,7 @@ func (a *Agent) post(ctx context.Context, path string, request, answer any) erro
 	return err
 }
 
-// headBytes is more than the fields before an answer's first list take.
+// headBytes is enough to hold all fields that precede an answer's first list.
 const headBytes = 256
 
 // postForHead is like post for an answer that can be large. It receives all of the answer but decodes only the fields
