@@ -13,7 +13,7 @@ const (
 	// maxLines is how many lines of the access log may wait to be written. More are dropped: a slow disk must not hold
 	// up requests.
 	maxLines = 4096
-	// maxText bounds what a client can write into a line with its path or name.
+	// maxText bounds the length of each client-supplied value in a line, such as the path or host name.
 	maxText = 1024
 )
 
@@ -30,7 +30,7 @@ func newAccessLog(out io.Writer) *accessLog {
 	return a
 }
 
-// lineWriter passes lines on, or drops them if nobody takes them.
+// lineWriter queues lines, and drops them if the queue is full.
 type lineWriter chan []byte
 
 func (w lineWriter) Write(line []byte) (int, error) {
@@ -41,7 +41,7 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// run writes lines until ctx ends, and then those that wait.
+// run writes lines until ctx ends and the queue is empty.
 func (a *accessLog) run(ctx context.Context) error {
 	out := bufio.NewWriter(a.out)
 	defer out.Flush()

@@ -55,8 +55,8 @@ type contestant struct {
 	failed int
 }
 
-// BenchmarkSideBySide compares the router with Caddy and nginx: TLS, answers of 1 KiB, and 32 connections that are
-// kept. Each round begins with another one.
+// BenchmarkSideBySide compares the router with Caddy and nginx: TLS, answers of 1 KiB, and 32 keep-alive connections.
+// Each round starts with a different proxy.
 func BenchmarkSideBySide(b *testing.B) {
 	for _, program := range []string{"caddy", "nginx", "wrk"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -216,7 +216,7 @@ func (c *contestant) measure(b *testing.B, d time.Duration) {
 	c.costs = append(c.costs, float64((used(b, c.proc.Process.Pid)-before).Microseconds())/requests)
 }
 
-// race sends requests for a while, notes how it went, and returns how many there were.
+// race sends requests for a while, records the results, and returns the number of requests.
 func (c *contestant) race(b *testing.B, d time.Duration) (requests float64) {
 	b.Helper()
 	url := fmt.Sprintf("https://localhost:%d/", c.port)

@@ -21,7 +21,7 @@ import (
 type certificate struct {
 	secret ingress.Secret
 	pair   *tls.Certificate // nil if it cannot be used
-	err    error            // why not
+	err    error            // why pair is nil
 }
 
 var errNoSecret = errors.New("there is no such Secret, or this node has not got it yet")
@@ -42,7 +42,7 @@ func newCertificate(secret ingress.Secret, data map[string][]byte) *certificate 
 	return c
 }
 
-// warn logs which certificates of a site clients will not accept. Servers tell users about them, too.
+// warn logs which certificates of a site clients will not accept. The servers also report these problems to users.
 func (s *site) warn(log *slog.Logger, now time.Time) {
 	for _, c := range s.certificates {
 		err := c.err
@@ -56,8 +56,8 @@ func (s *site) warn(log *slog.Logger, now time.Time) {
 	}
 }
 
-// certificateFor returns the site's certificate for a name: the first that is valid, or else the first that can be
-// used, so that clients see what is wrong with it. It is nil if there is none.
+// certificateFor returns the site's first valid certificate for a name. Failing that, it returns the first usable one,
+// so that clients see what is wrong with it, or nil if there is none.
 func (s *site) certificateFor(name string, now time.Time) *tls.Certificate {
 	var usable *tls.Certificate
 	for _, c := range s.certificates {
@@ -75,8 +75,8 @@ func (s *site) certificateFor(name string, now time.Time) *tls.Certificate {
 	return usable
 }
 
-// identify returns the certificate for a client that connects to a port.
-func (r *Router) identify(port int32, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+// getCertificate returns the certificate for a client that connects to a port.
+func (r *Router) getCertificate(port int32, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	name := hostname(hello.ServerName)
 	if s, ok := ingress.Find(r.table.Load().sites[port], name); ok {
 		if found := s.certificateFor(name, time.Now()); found != nil {
@@ -86,7 +86,8 @@ func (r *Router) identify(port int32, hello *tls.ClientHelloInfo) (*tls.Certific
 	return r.standIn()
 }
 
-// newStandIn returns a function that makes a certificate once, for names that have none.
+// newStandIn returns a function that provides the self-signed fallback for names without a certificate. The first call
+// generates it.
 func newStandIn() func() (*tls.Certificate, error) {
 	return sync.OnceValues(func() (*tls.Certificate, error) {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

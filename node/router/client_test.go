@@ -39,7 +39,7 @@ func (s *stage) raw(text string) (codes []int) {
 	}
 }
 
-// A request that the router and an endpoint understood in different ways would hide a second one from its rules.
+// If the router and an endpoint parsed a request differently, it could smuggle a second one past the rules.
 func TestNoRequestHidesInAnother(t *testing.T) {
 	s := newStage(t)
 	var hidden atomic.Bool

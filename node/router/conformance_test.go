@@ -35,7 +35,7 @@ func (s *stage) serveIngress(spec string, secrets ...Secret) {
 	known := map[string]bool{}
 	for _, name := range rules.Hosts(ing) {
 		parts := rules.Parts(name, ing)
-		host := rules.Join(parts[len(parts)-1]) // with TLS, if it has that
+		host := rules.Join(parts[len(parts)-1]) // with TLS, if the Ingress has it
 		host.Port = s.port
 		u.Hosts = append(u.Hosts, *host)
 		for _, rule := range host.Rules {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deadAfter is how long an endpoint that is gone may acknowledge nothing before its connections end. Its kernel
-// acknowledges, so a slow program is not cut off. The kernel's own limit is about 15 minutes.
+// deadAfter is how long a removed endpoint may go without acknowledging packets before its connections end. The
+// acknowledgements come from its kernel, so a slow program is not cut off. The default timeout is about 15 minutes.
 const deadAfter = 5 * time.Second
 
 // connections are the open connections to one endpoint. Safe for concurrent use.
@@ -21,11 +21,11 @@ type connections struct {
 	open map[*net.TCPConn]struct{} // guarded by mu
 }
 
-// connectKey is the context key of the time that a rule gives endpoints to accept a connection.
+// connectKey is the context key for a rule's connect timeout.
 type connectKey struct{}
 
 func (c *connections) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	limit := connectIn
+	limit := connectTimeout
 	if own, ok := ctx.Value(connectKey{}).(time.Duration); ok {
 		limit = own
 	}
@@ -69,7 +69,7 @@ func (c *connection) Close() error {
 	return c.TCPConn.Close()
 }
 
-// setUserTimeout makes the kernel end a connection whose other end takes nothing for the given time.
+// setUserTimeout makes the kernel end a connection whose peer accepts no data for the given time.
 func setUserTimeout(c syscall.RawConn, limit time.Duration) error {
 	var set error
 	err := c.Control(func(fd uintptr) {

@@ -22,17 +22,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/socket"
 )
 
-// Files in Config.Dir, after a router's number.
+// Suffixes of the sockets in Config.Dir. Each name starts with the router's number.
 const (
-	controlSuffix  = ".sock"    // the agent's
-	takeOverSuffix = ".succeed" // of the router that takes over
+	controlSuffix  = ".sock"    // the agent connects here
+	takeOverSuffix = ".succeed" // the succeeding router connects here
 )
 
 func socketPath(dir string, number int, suffix string) string {
 	return filepath.Join(dir, strconv.Itoa(number)+suffix)
 }
 
-// listenUnix listens on one of the router's sockets. An earlier run with the same number may have left it.
+// listenUnix listens on one of the router's sockets. It first removes any socket that an earlier run with the same
+// number left behind.
 func (r *Router) listenUnix(suffix string) (*net.UnixListener, func(), error) {
 	path := socketPath(r.Dir, r.Number, suffix)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -79,10 +80,10 @@ func (r *Router) update(w http.ResponseWriter, in *http.Request) {
 
 func writeJSON(w http.ResponseWriter, answer any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // an agent that has left asks again
+	_ = json.NewEncoder(w).Encode(answer) // an agent that has disconnected will retry
 }
 
-// clientTime bounds a request to a router. It may have to read thousands of hosts on a busy machine.
+// clientTime bounds a request to a router. The router may have to load thousands of hosts on a busy machine.
 const clientTime = 30 * time.Second
 
 // Client is the agent's side of a router.
@@ -91,7 +92,7 @@ type Client struct {
 	http   *http.Client
 }
 
-// NewClient returns a client of the router with a number.
+// NewClient returns a client for the router with the given number.
 func NewClient(dir string, number int) *Client {
 	path := socketPath(dir, number, controlSuffix)
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, path) }
@@ -101,7 +102,7 @@ func NewClient(dir string, number int) *Client {
 	}}
 }
 
-// Numbers returns the numbers of the routers that have a socket in dir, sorted. They may have ended since.
+// Numbers returns the numbers of the routers that have a socket in dir, sorted. Some of these routers may have exited.
 func Numbers(dir string) ([]int, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,14 +119,14 @@ func Numbers(dir string) ([]int, error) {
 	return numbers, nil
 }
 
-// Forget removes the sockets of a router that has ended. It removes them itself unless it was killed.
+// Forget removes the sockets of a router that has exited. Only a router that was killed leaves them behind.
 func Forget(dir string, number int) {
 	for _, suffix := range []string{controlSuffix, takeOverSuffix} {
-		_ = os.Remove(socketPath(dir, number, suffix)) // if it stays, it is tried again
+		_ = os.Remove(socketPath(dir, number, suffix)) // a later call tries again
 	}
 }
 
-// Update sends an update. When it returns, endpoints that are gone get no more requests from the router.
+// Update sends an update. When it returns, the router sends no more requests to removed endpoints.
 func (c *Client) Update(ctx context.Context, u *Update) (Status, error) {
 	body, err := json.Marshal(u)
 	if err != nil {
@@ -151,7 +152,7 @@ func (c *Client) ask(ctx context.Context, method, path string, body []byte) (s S
 	return s, nil
 }
 
-// Metrics returns the router's metrics in the text format. The caller closes them.
+// Metrics returns the router's metrics in the text format. The caller must close the reader.
 func (c *Client) Metrics(ctx context.Context) (io.ReadCloser, error) {
 	return c.open(ctx, http.MethodGet, "/metrics", nil)
 }
@@ -167,7 +168,7 @@ func (c *Client) open(ctx context.Context, method, path string, body []byte) (io
 	}
 	if answer.StatusCode != http.StatusOK {
 		defer answer.Body.Close()
-		why, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10)) // a part of it is better than nothing
+		why, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10)) // a partial message is better than none
 		return nil, fmt.Errorf("ask the HTTP router: %s: %s", answer.Status, strings.TrimSpace(string(why)))
 	}
 	return answer.Body, nil

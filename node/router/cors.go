@@ -10,22 +10,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// every stands for all values in a list of ingress.CORS, and in the headers that browsers read.
+// every is the wildcard, both in the lists of ingress.CORS and in CORS headers.
 const every = "*"
 
-// isPreflight reports whether a browser asks if a script of another site may send a request.
+// isPreflight reports whether a request is a CORS preflight request.
 func isPreflight(in *http.Request) bool {
 	return in.Method == http.MethodOptions && in.Header.Get("Origin") != "" &&
 		in.Header.Get("Access-Control-Request-Method") != ""
 }
 
-// preflight answers such a question. To an origin that is not allowed, it says nothing.
+// preflight answers a preflight request. An origin that is not allowed gets no CORS headers.
 func (x *exchange) preflight(c *ingress.CORS) {
 	h := x.Header()
-	if share(h, x.in.Header.Get("Origin"), c) {
+	if allowOrigin(h, x.in.Header.Get("Origin"), c) {
 		allow := func(header string, allowed []string, asked string) {
 			value := strings.Join(allowed, ", ")
-			if value == every && c.Credentials { // then browsers do not take it for all
+			if value == every && c.Credentials { // with credentials, browsers take * literally
 				value = x.in.Header.Get(asked)
 			}
 			if value != "" {
@@ -39,8 +39,9 @@ func (x *exchange) preflight(c *ingress.CORS) {
 	x.WriteHeader(http.StatusNoContent)
 }
 
-// share adds to the headers of an answer whether scripts of an origin may read it. It returns false if they may not.
-func share(h http.Header, origin string, c *ingress.CORS) bool {
+// allowOrigin adds the headers that let scripts of an origin read an answer. It returns false if the origin is not
+// allowed.
+func allowOrigin(h http.Header, origin string, c *ingress.CORS) bool {
 	h.Add("Vary", "Origin")
 	if origin == "" || !slices.ContainsFunc(c.Origins, func(o string) bool { return isOrigin(o, origin) }) {
 		return false
@@ -59,7 +60,7 @@ func share(h http.Header, origin string, c *ingress.CORS) bool {
 	return true
 }
 
-// isOrigin reports whether an origin is the allowed one, in which an asterisk stands for any part of a host name.
+// isOrigin reports whether origin matches allowed, in which an asterisk stands for any part of a host name.
 func isOrigin(allowed, origin string) bool {
 	before, after, wildcard := strings.Cut(allowed, every)
 	if !wildcard || allowed == every {

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// connectIn bounds how long an endpoint may take to accept a connection: long enough for a second packet if the
-	// first is lost, which the kernel sends after a second.
-	connectIn = 2 * time.Second
+	// connectTimeout bounds how long an endpoint may take to accept a connection. It allows for one lost SYN, which the
+	// kernel retransmits after a second.
+	connectTimeout = 2 * time.Second
 	// shunFor is how long other endpoints are tried first after one did not accept a connection. By then the agent
-	// knows better whether it is alive.
+	// knows whether the endpoint is alive.
 	shunFor = 2 * time.Second
-	// idleFor is how long connections to endpoints are kept without a request. Many servers close theirs after 2 to 5
-	// s, and a request that crosses with that fails. A new connection once a second costs nothing.
+	// idleFor is how long idle connections to endpoints are kept. Many servers close theirs after 2 to 5 s, and a
+	// request that races with the close fails. One new connection a second costs next to nothing.
 	idleFor = time.Second
 	// maxIdle bounds the idle connections to one endpoint.
 	maxIdle = 1024
-	// maxAnswerHeader is generous: browsers and proxies in front take less.
+	// maxAnswerHeader bounds the headers of an answer. Browsers and upstream proxies have lower limits.
 	maxAnswerHeader = 1 << 20
-	// lastSent is how long requests that were given to an endpoint just before it went may take to reach it.
+	// lastSent is how long a request may take to reach an endpoint that was removed just after being chosen.
 	lastSent = 100 * time.Millisecond
 )
 
@@ -32,7 +32,7 @@ const (
 type endpoint struct {
 	address netip.AddrPort
 	host    string       // address as text
-	busy    atomic.Int64 // requests that it works on
+	busy    atomic.Int64 // requests in flight
 	gone    atomic.Bool  // it gets no new requests
 	shunned atomic.Int64 // until then, in Unix nanoseconds, others are tried first
 	ways    [ways]atomic.Pointer[http.Transport]
@@ -43,13 +43,13 @@ func newEndpoint(address netip.AddrPort) *endpoint {
 	return &endpoint{address: address, host: address.String()}
 }
 
-// way is how an endpoint is spoken to. Each has connections of its own.
+// way is the protocol used to talk to an endpoint. Each way has its own connection pool.
 type way int
 
 const (
 	plain  way = iota // HTTP/1.1
 	h2c               // HTTP/2 without TLS
-	secure            // TLS, with HTTP/2 if the endpoint can
+	secure            // TLS, with HTTP/2 if the endpoint supports it
 	strict            // TLS with HTTP/1.1, which WebSockets need
 	ways
 )
@@ -61,7 +61,7 @@ func (w way) scheme() string {
 	return "http"
 }
 
-// via returns the endpoint's connections of one kind.
+// via returns the endpoint's transport for w, and creates it on first use.
 func (e *endpoint) via(w way) *http.Transport {
 	if t := e.ways[w].Load(); t != nil {
 		return t
@@ -96,10 +96,10 @@ func (e *endpoint) newTransport(w way) *http.Transport {
 	return t
 }
 
-// take makes the endpoint work on one more request, until release. It returns false if the endpoint is gone.
+// take counts one more request in flight, until release. It returns false if the endpoint is gone.
 func (e *endpoint) take() bool {
 	e.busy.Add(1)
-	if e.gone.Load() { // after the count: retire reads both the other way round
+	if e.gone.Load() { // check after counting: retire sets gone first, then reads busy
 		e.release()
 		return false
 	}
@@ -108,7 +108,7 @@ func (e *endpoint) take() bool {
 
 func (e *endpoint) release() { e.busy.Add(-1) }
 
-// shun makes others be tried first for a while.
+// shun makes pick prefer other endpoints for a while.
 func (e *endpoint) shun() { e.shunned.Store(time.Now().Add(shunFor).UnixNano()) }
 
 func (e *endpoint) isShunned() bool {
@@ -116,8 +116,8 @@ func (e *endpoint) isShunned() bool {
 	return until != 0 && time.Now().UnixNano() < until
 }
 
-// retire returns once the endpoints get no more requests, so that they may be stopped. They finish those that they are
-// working on. Idle connections are closed, since a request on one could cross with the endpoint's end.
+// retire returns once the endpoints get no more requests, so that they may be stopped. They still finish the requests
+// in flight. Idle connections are closed, since a request on one could race with the endpoint's shutdown.
 func retire(endpoints []*endpoint, within time.Duration) {
 	for _, e := range endpoints {
 		e.gone.Store(true)
@@ -136,8 +136,8 @@ func retire(endpoints []*endpoint, within time.Duration) {
 	}
 }
 
-// pick returns the endpoint for a request, or nil if there is none left: of two random ones, that with less to do.
-// Those that were tried already are left out, and those that are shunned come last.
+// pick returns the less busy of two random endpoints, or nil if none is left. It skips endpoints that were already
+// tried, and uses shunned ones only as a last resort.
 func pick(all, tried []*endpoint) *endpoint {
 	if len(all) == 0 {
 		return nil

@@ -22,7 +22,7 @@ const (
 )
 
 // exchange is one request from its arrival to the end of its answer. It is also the http.ResponseWriter of the answer,
-// and notes what passes.
+// and records the status and size.
 type exchange struct {
 	http.ResponseWriter
 	router *Router
@@ -31,7 +31,7 @@ type exchange struct {
 	begun  time.Time
 	name   string     // the host that the client asks for, in lower case and without a port
 	path   string     // cleaned
-	client netip.Addr // behind trusted proxies
+	client netip.Addr // the original client, looking past trusted proxies
 	proxy  bool       // a trusted proxy sent the request
 
 	site     *site     // nil: no Host has this name
@@ -39,14 +39,15 @@ type exchange struct {
 	backend  *backend  // nil before one is chosen
 	endpoint *endpoint // the last one that was tried
 
-	code int   // of the answer
+	code int   // status of the answer
 	sent int64 // bytes of its body
 	err  error // why there is no answer from an endpoint
-	// undo is called in reverse order at the end.
+	// undo holds cleanup functions, which end calls in reverse order.
 	undo []func()
 }
 
-// handle serves a request that arrived at a port. A panic passes: http.ErrAbortHandler ends the connection.
+// handle serves a request that arrived at a port. It does not recover from panics, because http.ErrAbortHandler must
+// end the connection.
 func (r *Router) handle(port int32, w http.ResponseWriter, in *http.Request) {
 	if r.leaving.Load() {
 		w.Header().Set("Connection", "close") // the client's next request goes to the router that has taken over
@@ -73,7 +74,7 @@ func (r *Router) handle(port int32, w http.ResponseWriter, in *http.Request) {
 func (x *exchange) serve(t *table) {
 	if token, is := strings.CutPrefix(x.in.URL.Path, challengePath); is && t.challenges[token] != "" {
 		x.Header().Set("Content-Type", "text/plain")
-		_, _ = io.WriteString(x, t.challenges[token]) // an authority that has left asks again
+		_, _ = io.WriteString(x, t.challenges[token]) // a CA that has disconnected will retry
 		return
 	}
 	x.site, _ = ingress.Find(t.sites[x.port], x.name)
@@ -108,8 +109,8 @@ func (x *exchange) serve(t *table) {
 	x.forward()
 }
 
-// securedByProxy returns the site that the rule redirects to, if all it wants is HTTPS and a trusted proxy says that
-// the client uses that already. The redirect would be a loop.
+// securedByProxy returns the site that the rule redirects to, if the redirect only switches to HTTPS and a trusted
+// proxy reports that the client already uses HTTPS. Sending the redirect would cause a loop.
 func (x *exchange) securedByProxy(t *table) *site {
 	if !x.proxy || x.route == nil || x.in.TLS != nil || x.in.Header.Get("X-Forwarded-Proto") != "https" {
 		return nil
@@ -123,8 +124,8 @@ func (x *exchange) securedByProxy(t *table) *site {
 	return secure
 }
 
-// search returns the first rule that matches the request: one of its own Host, or else of the wider ones up to
-// Host.Within.
+// search returns the first rule that matches the request. It tries the request's own Host, then ever wider wildcard
+// Hosts up to Host.Within.
 func (x *exchange) search(t *table) *route {
 	if x.site == nil {
 		return nil
@@ -144,7 +145,7 @@ func (x *exchange) search(t *table) *route {
 	return found
 }
 
-// answer answers with a status alone.
+// answer responds with just a status and its standard text.
 func (x *exchange) answer(code int) {
 	h := x.Header()
 	h.Set("Content-Type", "text/plain; charset=utf-8")
@@ -215,8 +216,8 @@ func (x *exchange) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// expectReader ends the answer if its client does not read on in time, until done is called. A client of HTTP/2 can
-// read other answers on the same connection and never this one, so the kernel's limit is not enough.
+// expectReader sets a write deadline that applies until done is called. An HTTP/2 client can keep reading other streams
+// of the connection and never this one, so the kernel's timeout is not enough.
 func (x *exchange) expectReader() (done func()) {
 	client := http.NewResponseController(x.ResponseWriter)
 	_ = client.SetWriteDeadline(time.Now().Add(x.router.ports.unreadTime)) // fails if the answer has ended
@@ -234,7 +235,7 @@ func (x *exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController flush the answer.
 func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
-// hostname returns the name in a Host header: in lower case, and without a port and a dot at the end.
+// hostname returns the name in a Host header in lower case, without a port or a trailing dot.
 func hostname(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && !strings.HasSuffix(host, "]") {
 		host = host[:i]

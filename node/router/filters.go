@@ -10,8 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// changeHeaders carries out what a filter wants. set and add are http.Header's own, or treat some headers in a special
-// way.
+// changeHeaders removes, sets and adds headers as a filter specifies.
 func changeHeaders(h http.Header, c *ingress.Headers) {
 	for _, name := range c.Remove {
 		h.Del(name)
@@ -27,13 +26,13 @@ func changeHeaders(h http.Header, c *ingress.Headers) {
 // filterAnswer changes the headers of an answer as the rule says.
 func (x *exchange) filterAnswer(h http.Header) {
 	if cors := x.route.Filters.CORS; cors != nil {
-		share(h, x.in.Header.Get("Origin"), cors)
+		allowOrigin(h, x.in.Header.Get("Origin"), cors)
 	}
 	changeHeaders(h, &x.route.Filters.Response)
 }
 
-// changePath returns u with another path. The part that stays is encoded as the client encoded it. path is u's,
-// cleaned.
+// changePath returns u with its path changed as c specifies. The unchanged part keeps the client's encoding. path is
+// the cleaned form of u.Path.
 func (r *route) changePath(u url.URL, path string, c *ingress.PathChange) url.URL {
 	if c == nil {
 		return u
@@ -72,7 +71,7 @@ func replacePrefix(path, prefix, by string) string {
 	return strings.TrimSuffix(by, "/") + "/" + strings.TrimPrefix(rest, "/")
 }
 
-// redirect answers with another address.
+// redirect responds with an HTTP redirect.
 func (x *exchange) redirect(to *ingress.Redirect) {
 	scheme := cmp.Or(to.Scheme, x.scheme())
 	port := to.Port

@@ -22,7 +22,7 @@ const maxAttempts = 3
 
 var errNoEndpoint = errors.New("the Service has no endpoint")
 
-// silent drops what httputil says: the access log has it, and clients that leave are no news.
+// silent discards httputil's log. The access log has the errors, and clients that disconnect are routine.
 var silent = log.New(io.Discard, "", 0)
 
 // buffers holds buffers for bodies. Without it, each request would need a new one of 32 KiB.
@@ -68,7 +68,7 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 		out.Header.Del("Upgrade")
 		out.Header.Del("Connection")
 	}
-	x.sayForWhom(out)
+	x.setForwardedHeaders(out)
 	for _, filters := range []*ingress.Filters{&x.route.Filters, &x.backend.Filters} {
 		changeHeaders(out.Header, &filters.Request)
 		if to := filters.Rewrite; to != nil {
@@ -78,15 +78,15 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 			}
 		}
 	}
-	if host := out.Header.Get("Host"); host != "" { // net/http wants it elsewhere
+	if host := out.Header.Get("Host"); host != "" { // net/http takes it from Request.Host
 		out.Host = host
 		out.Header.Del("Host")
 	}
 	x.copyToMirrors(out)
 }
 
-// sayForWhom sets the headers that tell a backend about the client, and removes what the client says in their place.
-func (x *exchange) sayForWhom(out *http.Request) {
+// setForwardedHeaders sets the headers that tell a backend about the client, and removes the client's own versions.
+func (x *exchange) setForwardedHeaders(out *http.Request) {
 	for name := range out.Header {
 		if isForwarding(name) {
 			delete(out.Header, name)
@@ -97,8 +97,8 @@ func (x *exchange) sayForWhom(out *http.Request) {
 		passed := slices.Concat(x.in.Header["X-Forwarded-For"], []string{hostname(x.in.RemoteAddr)})
 		values[0] = strings.Join(passed, ", ")
 		for i, name := range []string{"X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port"} {
-			if said := x.in.Header.Get(name); said != "" {
-				values[i+1] = said
+			if forwarded := x.in.Header.Get(name); forwarded != "" {
+				values[i+1] = forwarded
 			}
 		}
 	}
@@ -109,8 +109,8 @@ func (x *exchange) sayForWhom(out *http.Request) {
 	out.Header["X-Real-Ip"] = values[4:5:5]
 }
 
-// isForwarding reports whether a backend may take a header for what a proxy says. To many, an underscore is the same as
-// a hyphen.
+// isForwarding reports whether a backend might trust a header as coming from a proxy. Many backends treat an underscore
+// as a hyphen.
 func isForwarding(name string) bool {
 	if name == "" || name[0] != 'X' && name[0] != 'F' {
 		return false // names are in canonical form
@@ -133,14 +133,14 @@ func (x *exchange) RoundTrip(out *http.Request) (answer *http.Response, err erro
 			break
 		}
 		if !e.take() {
-			continue // it has gone since port was read
+			continue // it was removed after port was read
 		}
 		if x.endpoint != nil {
 			x.endpoint.release()
 		}
 		x.endpoint = e
 		if len(tried) > 0 {
-			out = again(out)
+			out = copyForRetry(out)
 		}
 		if body != nil {
 			out.Body = io.NopCloser(body) // a failed attempt would close it
@@ -156,8 +156,8 @@ func (x *exchange) RoundTrip(out *http.Request) (answer *http.Response, err erro
 	return nil, err
 }
 
-// again returns a copy of a request that was sent before: the former attempt may still read it.
-func again(out *http.Request) *http.Request {
+// copyForRetry returns a copy of a request that was sent before, because the previous attempt may still read it.
+func copyForRetry(out *http.Request) *http.Request {
 	out = out.WithContext(out.Context())
 	url := *out.URL
 	out.URL = &url
@@ -176,7 +176,8 @@ func (x *exchange) send(out *http.Request, appProtocol string) (*http.Response, 
 	return answer, err
 }
 
-// wayFor returns how to speak to a backend: as its own setting says, or else the appProtocol of the Service's port.
+// wayFor returns the protocol for a backend: its own setting if it has one, or else the appProtocol of the Service's
+// port.
 func wayFor(protocol, appProtocol string, upgrade bool) way {
 	if protocol == "" {
 		switch strings.ToLower(appProtocol) {
@@ -197,8 +198,8 @@ func wayFor(protocol, appProtocol string, upgrade bool) way {
 	return plain
 }
 
-// mayRetry reports whether another endpoint may get a request after an error: if the first has got nothing of it, or if
-// getting it twice does no harm.
+// mayRetry reports whether a failed request may go to another endpoint: either it was never sent, or sending it twice
+// is harmless.
 func (x *exchange) mayRetry(out *http.Request, err error) bool {
 	if x.in.Context().Err() != nil || out.Context().Err() != nil {
 		return false
@@ -213,7 +214,7 @@ func (x *exchange) mayRetry(out *http.Request, err error) bool {
 	return false
 }
 
-// isUnsent reports whether there was no connection that the request could have been sent on.
+// isUnsent reports whether connecting failed, so that the request was never sent.
 func isUnsent(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"

@@ -178,10 +178,10 @@ func TestEndpointsThatAreGoneGetNoMoreRequests(t *testing.T) {
 	}
 }
 
-// A request may have been given to an endpoint and not be on its way yet.
+// A request may be assigned to an endpoint but not sent yet.
 func TestAnEndpointIsGoneWhenItsLastRequestWasSent(t *testing.T) {
 	for name, tc := range map[string]struct{ works, want time.Duration }{
-		"a short request": {30*time.Millisecond + 1, 31 * time.Millisecond}, // it looks every millisecond
+		"a short request": {30*time.Millisecond + 1, 31 * time.Millisecond}, // retire polls every millisecond
 		"a long one":      {time.Hour, lastSent},                            // it was sent long ago
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -337,8 +337,8 @@ func TestAPortThatIsInUseIsLeftAlone(t *testing.T) {
 	}
 	other.Close()
 	rebooted := New(s.Config)
-	rebooted.recall()
-	if _, isOpen := rebooted.ports.doors[taken.Port]; isOpen {
+	rebooted.restore()
+	if _, isOpen := rebooted.ports.listening[taken.Port]; isOpen {
 		t.Error("after a restart of the machine, the router takes the port before the other program starts")
 	}
 	s.ports.mu.Lock()

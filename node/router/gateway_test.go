@@ -35,7 +35,7 @@ func gatewayWith(hostnames ...string) string {
 		"{gatewayClassName: mainstay, listeners: ["+strings.Join(listeners, ", ")+"]}")
 }
 
-// routeOf returns an HTTPRoute of default/gw. spec goes on in flow style: its hostnames and rules.
+// routeOf returns an HTTPRoute of default/gw. spec continues the YAML in flow style, with hostnames and rules.
 func routeOf(name, section, spec string) string {
 	if section != "" {
 		section = fmt.Sprintf(", sectionName: %q", section)
@@ -48,8 +48,8 @@ func ruleTo(service, prefix string) string {
 	return fmt.Sprintf("{matches: [{path: {value: %s}}], backendRefs: [{name: %s, port: 80}]}", prefix, service)
 }
 
-// serveObjects makes the stage serve what the servers compute of manifests. All their ports are the stage's, and each
-// Service answers with its name.
+// serveObjects makes the stage serve the Hosts that servers compute from manifests. All of them use the stage's port,
+// and each Service answers with its name.
 func (s *stage) serveObjects(manifests ...string) {
 	s.t.Helper()
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
@@ -228,7 +228,7 @@ func TestGatewayConformance(t *testing.T) {
  {matches: [{method: {method: Get}}], backendRefs: [{name: v1, port: 81}]},
  {matches: [{method: {service: shop.Cart}}]},
  {matches: [{method: {service: shop.Cart, method: Add}}], backendRefs: [{name: v1, port: 81}]}]}`)},
-			want: map[string]string{ // 500 is of the rules without a backend, 503 of those with an unknown port
+			want: map[string]string{ // 500 comes from rules without a backend, 503 from rules with an unknown port
 				"POST x/shop.Cart/Add": "503 Service Unavailable",
 				"POST x/shop.Cart/Get": "500 Internal Server Error",
 				"POST x/shop.Item/Get": "503 Service Unavailable",

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// keptFile has what the router serves, for a restart of the machine. It never contains Secrets.
+	// keptFile stores what the router serves, so that it survives a reboot. It never contains Secrets.
 	keptFile = "hosts.json"
 	// keepEvery is the shortest pause between two writes of keptFile.
 	keepEvery = 5 * time.Second
@@ -25,7 +25,7 @@ type kept struct {
 	Foreign []int32 `json:"foreign,omitempty"` // ports of other programs, which may start later than the router
 }
 
-// keep writes down what is served, soon after each change, until ctx ends.
+// keep saves the router's state soon after each change, until ctx ends.
 func (r *Router) keep(ctx context.Context) error {
 	for {
 		select {
@@ -46,7 +46,7 @@ func (r *Router) keep(ctx context.Context) error {
 
 func (r *Router) save() error {
 	if r.leaving.Load() {
-		return nil // the file is the next router's
+		return nil // the file now belongs to the successor
 	}
 	r.mu.Lock()
 	known := r.known.all()
@@ -59,8 +59,8 @@ func (r *Router) save() error {
 	return durable.ReplaceFile(filepath.Join(r.Dir, keptFile), content)
 }
 
-// recall serves what an earlier run has kept. Hosts with TLS have no certificate before the agent sends it.
-func (r *Router) recall() {
+// restore serves the state that an earlier run has saved. Hosts with TLS have no certificate until the agent sends it.
+func (r *Router) restore() {
 	content, err := os.ReadFile(filepath.Join(r.Dir, keptFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return

@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// admit checks a request against the limits of its route. It answers those that it refuses.
+// admit checks a request against the limits of its route. If it refuses the request, it responds and returns false.
 func (x *exchange) admit() bool {
 	limits := &x.route.Limits
 	contains := func(p netip.Prefix) bool { return p.Contains(x.client) }
@@ -27,7 +27,7 @@ func (x *exchange) admit() bool {
 		x.answer(http.StatusForbidden)
 		return false
 	}
-	if limits.BasicAuth != nil && !x.route.users.know(x.in) {
+	if limits.BasicAuth != nil && !x.route.users.authenticate(x.in) {
 		realm := cmp.Or(limits.BasicAuth.Realm, "Authentication Required")
 		x.Header().Set("WWW-Authenticate", "Basic realm="+strconv.Quote(realm)+`, charset="UTF-8"`)
 		x.answer(http.StatusUnauthorized)
@@ -44,24 +44,24 @@ func (x *exchange) admit() bool {
 	return true
 }
 
-// maxVerified bounds the passwords that are remembered as right.
+// maxVerified bounds the cache of verified passwords.
 const maxVerified = 10_000
 
 // users are the names and passwords that a route accepts.
 type users struct {
 	file *htpasswd.File // nil: nobody
-	key  []byte         // of the hashes in verified
+	key  []byte         // HMAC key for the hashes in verified
 
 	mu sync.RWMutex
-	// verified holds hashes of the names and passwords that were right. A check of a password is slow on purpose, and
-	// browsers send it with every request.
+	// verified caches hashes of valid names and passwords. Checking a password is slow by design, and browsers send it
+	// with every request.
 	verified map[[sha256.Size]byte]bool // guarded by mu
 }
 
-// checks bounds how many passwords are checked at the same time, so that guessing leaves processors for others.
+// checks limits concurrent password checks, so that a guessing attack cannot occupy all processors.
 var checks = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
-// hashes are the forms of passwords that are accepted: those of htpasswd and of crypt(3), but no plain text.
+// hashes lists the accepted password formats: the hashes of htpasswd and crypt(3), but not plain text.
 var hashes = []htpasswd.PasswdParser{
 	htpasswd.AcceptMd5, htpasswd.AcceptSha, htpasswd.AcceptBcrypt, htpasswd.AcceptSsha, htpasswd.AcceptCryptSha,
 }
@@ -77,15 +77,15 @@ func newUsers(auth *ingress.BasicAuth, data map[string][]byte) *users {
 	}
 	u := &users{key: make([]byte, sha256.Size), verified: map[[sha256.Size]byte]bool{}}
 	_, _ = rand.Read(u.key) // never fails
-	// Lines that cannot be read are left out. They are not reported: the messages contain them.
+	// Malformed lines are skipped silently, because the error messages would quote them.
 	if file, err := htpasswd.NewFromReader(bytes.NewReader(lines), hashes, nil); err == nil {
 		u.file = file
 	}
 	return u
 }
 
-// know reports whether a request carries a name and its password.
-func (u *users) know(in *http.Request) bool {
+// authenticate reports whether a request carries a valid name and password.
+func (u *users) authenticate(in *http.Request) bool {
 	name, password, ok := in.BasicAuth()
 	if !ok || u.file == nil {
 		return false

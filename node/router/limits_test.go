@@ -57,7 +57,7 @@ func TestLimitsRefuseRequests(t *testing.T) {
 		"a Secret that is not there": {"/missing", "", "ali", "open sesame", "401 Unauthorized"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for range 2 { // the second time, a right password is remembered
+			for range 2 { // the second time, a valid password comes from the cache
 				req := s.request("POST", "a"+tc.path, tc.body)
 				if tc.user != "" {
 					req.SetBasicAuth(tc.user, tc.password)

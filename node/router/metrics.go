@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics count what passes. Their labels are names of Hosts, never what clients send, so their number is bounded.
+// metrics counts requests. Labels use the names of declared Hosts, never client input, so cardinality is bounded.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec   // by host and code

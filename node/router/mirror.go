@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxCopies bounds how many copies are under way. Further requests are not copied: mirrors must not slow down
-	// others.
+	// maxCopies bounds the copies in flight. Further requests are not copied, so that mirrors cannot slow down real
+	// traffic.
 	maxCopies = 256
 	// maxCopied is the size up to which a body is kept for copies. Requests with a larger one are not copied.
 	maxCopied = 1 << 20
@@ -28,7 +28,7 @@ type mirrors struct {
 
 func newMirrors() *mirrors { return &mirrors{slots: make(chan struct{}, maxCopies)} }
 
-// copyToMirrors has copies of a request sent to the mirrors of its route, as soon as all of its body has passed.
+// copyToMirrors arranges for copies of a request to be sent to its route's mirrors once the whole body has been read.
 func (x *exchange) copyToMirrors(out *http.Request) {
 	if len(x.route.mirrors) == 0 || out.Header.Get("Upgrade") != "" {
 		return
@@ -52,17 +52,17 @@ func (x *exchange) copyToMirrors(out *http.Request) {
 		send(nil)
 		return
 	}
-	out.Body = &witness{ReadCloser: out.Body, whole: send}
+	out.Body = &teeBody{ReadCloser: out.Body, whole: send}
 }
 
-// witness is a body that keeps what is read from it.
-type witness struct {
+// teeBody is a request body that keeps a copy of everything read from it.
+type teeBody struct {
 	io.ReadCloser
 	read  []byte
-	whole func([]byte) // called with all of it at its end; nil afterwards, and if it is too large
+	whole func([]byte) // called with the whole body at EOF; nil afterwards, or if the body is too large
 }
 
-func (w *witness) Read(p []byte) (int, error) {
+func (w *teeBody) Read(p []byte) (int, error) {
 	n, err := w.ReadCloser.Read(p)
 	if w.whole == nil {
 		return n, err
@@ -79,7 +79,7 @@ func (w *witness) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// send sends a copy of a request in the background. Nobody sees the answer.
+// send sends a copy of a request in the background. The answer is discarded.
 func (m *mirrors) send(to *backend, request *http.Request, body []byte) {
 	select {
 	case m.slots <- struct{}{}:
@@ -109,7 +109,7 @@ func (m *mirrors) send(to *backend, request *http.Request, body []byte) {
 		out.URL.Scheme = w.scheme()
 		out.URL.Host = e.host
 		if answer, err := e.via(w).RoundTrip(out); err == nil {
-			_, _ = io.Copy(io.Discard, io.LimitReader(answer.Body, maxCopied)) // then the connection is kept
+			_, _ = io.Copy(io.Discard, io.LimitReader(answer.Body, maxCopied)) // so that the connection is reused
 			answer.Body.Close()
 		}
 	})

@@ -16,32 +16,32 @@ var (
 	errSlow = errors.New("the client sent nothing for too long")
 )
 
-// receive returns a request's body with the limits for clients.
+// receive wraps a request's body to enforce the limits on its size and on pauses.
 func (x *exchange) receive(body io.ReadCloser) io.ReadCloser {
 	if limit := x.route.Limits.Body; limit > 0 {
 		body = http.MaxBytesReader(x.ResponseWriter, body, limit)
 	}
 	if x.in.ProtoMajor != 1 {
-		return body // a stream of gRPC may be silent for long; HTTP/2 asks for a sign of life by itself
+		return body // a gRPC stream may be idle for long; HTTP/2 pings detect dead clients
 	}
 	client := http.NewResponseController(x.ResponseWriter)
-	return &received{ReadCloser: body, client: client, limit: x.router.ports.pauseTime}
+	return &clientBody{ReadCloser: body, client: client, limit: x.router.ports.pauseTime}
 }
 
-// received is the body of a request of HTTP/1.1, whose client may not pause for too long.
-type received struct {
+// clientBody is the body of an HTTP/1.1 request. Read fails if the client pauses for too long.
+type clientBody struct {
 	io.ReadCloser
 	client *http.ResponseController
 	limit  time.Duration
 	whole  atomic.Bool // all of it was read
 
-	mu   sync.Mutex // held while the client is waited for
+	mu   sync.Mutex // held while Read waits for the client
 	slow bool       // the client sent nothing for too long; guarded by mu
 	over bool       // the exchange has ended; guarded by mu
 }
 
 // Read implements io.Reader.
-func (r *received) Read(p []byte) (int, error) {
+func (r *clientBody) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -63,10 +63,10 @@ func (r *received) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// keepReceiving lets the rest of a body pass although the answer begins. net/http would discard it, unless this is the
-// last request of its connection.
+// keepReceiving keeps forwarding the request's body after the answer has begun. net/http would discard the rest of the
+// body, unless this is the last request on its connection.
 func (x *exchange) keepReceiving() {
-	body, ok := x.in.Body.(*received)
+	body, ok := x.in.Body.(*clientBody)
 	if !ok || body.whole.Load() {
 		return
 	}
@@ -78,25 +78,25 @@ func (x *exchange) keepReceiving() {
 	})
 }
 
-// tooSlow reports whether the client sent nothing for too long. net/http ends the request's context then, so the error
-// of the request may be that alone.
+// tooSlow reports whether the client sent nothing for too long. net/http then cancels the request's context, so the
+// request's error may show only the cancellation.
 func (x *exchange) tooSlow() bool {
-	body, ok := x.in.Body.(*received)
+	body, ok := x.in.Body.(*clientBody)
 	if !ok || x.in.Context().Err() == nil {
 		return false
 	}
-	body.mu.Lock() // the reading that has ended the context is about to return
+	body.mu.Lock() // waits for the Read that cancelled the context
 	defer body.mu.Unlock()
 	return body.slow
 }
 
-// pause ends an attempt at a backend when nothing moves for too long. Without a limit it does nothing.
+// pause is an idle timer that cancels an attempt at a backend. Without a limit it does nothing.
 type pause struct {
 	limit time.Duration
 	timer *time.Timer
 }
 
-// newPause returns a pause that has not begun.
+// newPause returns a stopped timer that calls late when it expires.
 func (x *exchange) newPause(limit time.Duration, late func()) *pause {
 	if limit <= 0 {
 		return &pause{}
@@ -154,8 +154,8 @@ func (x *exchange) sendWithin(t http.RoundTripper, out *http.Request) (*http.Res
 // upload is the body of a request on its way to a backend.
 type upload struct {
 	io.ReadCloser
-	send *pause // runs while the backend takes what was read last
-	read *pause // begins when the backend has all
+	send *pause // runs while the last chunk is sent to the backend
+	read *pause // starts once the whole body is sent
 }
 
 func (u *upload) Read(p []byte) (int, error) {
@@ -172,7 +172,7 @@ func (u *upload) Read(p []byte) (int, error) {
 // download is the body of an answer on its way from a backend.
 type download struct {
 	io.ReadCloser
-	read *pause // runs while the backend is waited for
+	read *pause // runs while Read waits for the backend
 }
 
 func (d *download) Read(p []byte) (int, error) {
@@ -198,7 +198,7 @@ func (d *duplex) Write(p []byte) (int, error) {
 	return d.ReadWriteCloser.Write(p)
 }
 
-// CloseWrite passes on that the client sends no more.
+// CloseWrite forwards the client's half-close to the backend.
 func (d *duplex) CloseWrite() error {
 	if half, ok := d.ReadWriteCloser.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

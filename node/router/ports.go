@@ -18,34 +18,34 @@ import (
 )
 
 const (
-	// challengePort is where certificate authorities ask.
+	// challengePort is the port on which CAs check ACME challenges.
 	challengePort = 80
-	// maxHeader bounds the headers of a request. nginx takes 32 KiB.
+	// maxHeader bounds the headers of a request. nginx allows 32 KiB.
 	maxHeader = 64 << 10
 	// headerTime bounds how long a client may take for a handshake, and for the headers of a request.
 	headerTime = 30 * time.Second
 	// pauseTime bounds how long a client may pause within the body of a request, as in nginx.
 	pauseTime = time.Minute
-	// keptFor is how long a connection may be idle. Load balancers in front keep theirs for a minute, and must be the
-	// ones that close them.
-	keptFor = 3 * time.Minute
-	// unreadTime is how long a client may take nothing of what it was sent.
+	// idleTimeout is how long a client's connection may be idle. Upstream load balancers keep idle connections for a
+	// minute, and they must be the side that closes them.
+	idleTimeout = 3 * time.Minute
+	// unreadTime is how long a client may go without reading data that was sent to it.
 	unreadTime = time.Minute
-	// maxStreams bounds the requests that a client of HTTP/2 has under way on a connection.
+	// maxStreams bounds the concurrent requests on one HTTP/2 connection.
 	maxStreams = 250
 	// tryAgain is the pause between attempts to listen on a port that something else uses.
 	tryAgain = 2 * time.Second
-	// returnTime is how long such a port must have been free. Whatever used it may only be restarted or upgraded, and
-	// could not start again if the port were taken.
+	// returnTime is how long such a port must stay free before the router takes it. The other program may just be
+	// restarting or upgrading, and could not start if the port were taken.
 	returnTime = time.Minute
 	// lastAnswers bounds how long open requests may take when the router is stopped.
 	lastAnswers = 10 * time.Second
 )
 
-// ports are where requests arrive. Safe for concurrent use.
+// ports manages the router's listening ports. Safe for concurrent use.
 type ports struct {
 	router        *Router
-	challengePort int32         // where certificate authorities ask
+	challengePort int32         // the port for ACME challenges
 	headerTime    time.Duration // see the constants
 	pauseTime     time.Duration
 	unreadTime    time.Duration
@@ -56,16 +56,16 @@ type ports struct {
 	all   sync.WaitGroup
 
 	mu        sync.Mutex
-	wanted    map[int32]bool         // and whether with TLS; guarded by mu
-	doors     map[int32]*door        // guarded by mu
+	wanted    map[int32]bool         // true for ports with TLS; guarded by mu
+	listening map[int32]*openPort    // guarded by mu
 	refused   map[int32]error        // why a wanted port is not open; guarded by mu
 	foreign   map[int32]time.Time    // when something else was last seen to use a port; guarded by mu
 	inherited map[int32]net.Listener // from another router, not in use yet; guarded by mu
 	closed    bool                   // guarded by mu; no port is opened any more
 }
 
-// door is an open port.
-type door struct {
+// openPort is a listening port with its HTTP server.
+type openPort struct {
 	listener *net.TCPListener
 	server   *http.Server
 	secure   bool
@@ -79,14 +79,14 @@ func newPorts(r *Router) *ports {
 		pauseTime:     pauseTime,
 		unreadTime:    unreadTime,
 		returnTime:    returnTime,
-		doors:         map[int32]*door{},
+		listening:     map[int32]*openPort{},
 		refused:       map[int32]error{},
 		foreign:       map[int32]time.Time{},
 		inherited:     map[int32]net.Listener{},
 	}
 }
 
-// want opens and closes ports until exactly these are open, as far as nothing else uses them.
+// want opens exactly the wanted ports, unless another program uses them, and closes all others.
 func (p *ports) want(wanted map[int32]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,14 +94,14 @@ func (p *ports) want(wanted map[int32]bool) {
 	p.settle()
 }
 
-// settle does what want promises. The caller holds mu.
+// settle opens and closes ports to match p.wanted. The caller holds mu.
 func (p *ports) settle() {
 	if p.closed {
 		return
 	}
-	for port, d := range p.doors {
+	for port, d := range p.listening {
 		if secure, still := p.wanted[port]; !still || secure != d.secure {
-			delete(p.doors, port)
+			delete(p.listening, port)
 			p.finish(d)
 		}
 	}
@@ -111,7 +111,7 @@ func (p *ports) settle() {
 		return !still
 	})
 	for port, secure := range p.wanted {
-		if p.doors[port] != nil {
+		if p.listening[port] != nil {
 			continue
 		}
 		if err := p.serve(port, secure); err != nil {
@@ -130,8 +130,8 @@ func (p *ports) serve(port int32, secure bool) error {
 	if err != nil {
 		return err
 	}
-	d := &door{listener: listener.(*net.TCPListener), server: p.newServer(port, secure), secure: secure}
-	p.doors[port] = d
+	d := &openPort{listener: listener.(*net.TCPListener), server: p.newServer(port, secure), secure: secure}
+	p.listening[port] = d
 	p.all.Go(func() {
 		if secure {
 			_ = d.server.ServeTLS(listener, "", "") // it returns when the port is closed
@@ -142,8 +142,8 @@ func (p *ports) serve(port int32, secure bool) error {
 	return nil
 }
 
-// listen returns the socket of a port: that of another router if it has left one, so that no client notices. The caller
-// holds mu.
+// listen returns a listener for a port. It prefers one inherited from the previous router, so that clients do not
+// notice the handover. The caller holds mu.
 func (p *ports) listen(port int32) (net.Listener, error) {
 	if listener := p.inherited[port]; listener != nil {
 		delete(p.inherited, port)
@@ -172,8 +172,8 @@ func (p *ports) listen(port int32) (net.Listener, error) {
 // errMayReturn means that a port is free, but not for long enough.
 var errMayReturn = errors.New("another program on this node used it until just now, and may come back")
 
-// limitUnread makes the kernel end connections whose client takes nothing for unreadTime. Accepted connections inherit
-// it.
+// limitUnread makes the kernel end connections whose client reads nothing for unreadTime. Accepted connections inherit
+// the option.
 func limitUnread(_, _ string, c syscall.RawConn) error { return setUserTimeout(c, unreadTime) }
 
 func (p *ports) newServer(port int32, secure bool) *http.Server {
@@ -181,10 +181,10 @@ func (p *ports) newServer(port int32, secure bool) *http.Server {
 	s := &http.Server{
 		Handler:           http.HandlerFunc(handle),
 		ReadHeaderTimeout: p.headerTime,
-		IdleTimeout:       keptFor,
+		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
 		ConnState:         p.count,
-		ErrorLog:          log.New(io.Discard, "", 0), // it is about clients that send nonsense
+		ErrorLog:          log.New(io.Discard, "", 0), // it only reports misbehaving clients
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams,
 			SendPingTimeout:      unreadTime,
@@ -199,7 +199,7 @@ func (p *ports) newServer(port int32, secure bool) *http.Server {
 	}
 	s.Protocols.SetHTTP2(true)
 	s.TLSConfig = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return p.router.identify(port, hello)
+		return p.router.getCertificate(port, hello)
 	}}
 	return s
 }
@@ -215,9 +215,9 @@ func (p *ports) count(_ net.Conn, state http.ConnState) {
 
 func (p *ports) connections() int64 { return p.open.Load() + p.other.Load() }
 
-// finish closes a port after the requests that have arrived there, or after lastAnswers.
-func (p *ports) finish(d *door) {
-	_ = d.listener.Close() // at once, since the port may be opened in another way
+// finish closes a port and gives its open requests up to lastAnswers to complete.
+func (p *ports) finish(d *openPort) {
+	_ = d.listener.Close() // at once, since the port may be reopened with or without TLS
 	p.all.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), lastAnswers)
 		defer cancel()
@@ -232,12 +232,12 @@ func (p *ports) leave() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, d := range p.doors {
+	for _, d := range p.listening {
 		_ = d.listener.Close()
 	}
 }
 
-// run opens ports as soon as what uses them has left, until ctx ends. Then it closes all.
+// run periodically retries ports that could not be opened. When ctx ends, it closes all ports.
 func (p *ports) run(ctx context.Context) error {
 	again := time.NewTicker(tryAgain)
 	defer again.Stop()
@@ -256,7 +256,7 @@ func (p *ports) run(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	p.closed = true
-	for _, d := range p.doors {
+	for _, d := range p.listening {
 		p.finish(d)
 	}
 	p.mu.Unlock()

@@ -1,7 +1,7 @@
 // Package router forwards HTTP requests from outside the cluster to Pods. It runs as a process of its own on each node
 // that serves, so that no connection ends when the agent is restarted or upgraded. The agent tells it through a Client
-// what to serve. While the agent is away, it goes on. DESIGN.md says why it is built like this. Start at Run, and at
-// exchange.serve for one request.
+// what to serve. It keeps serving while the agent is down. DESIGN.md says why it is built like this. Start at Run, and
+// at exchange.serve for one request.
 package router
 
 import (
@@ -31,13 +31,13 @@ const gcPercent = 400
 
 // Config configures a Router.
 type Config struct {
-	// Dir is shared by the agent and all routers of a node. It has their sockets, and what they keep for a restart.
+	// Dir is shared by the agent and all routers of a node. It holds their sockets and their saved state.
 	Dir string
 	// Number orders the routers of a node: each takes over from those with lower ones.
 	Number  int
 	Program string     // identifies the program, for Status
 	Address netip.Addr // where to listen; zero: on all addresses of the machine
-	Access  io.Writer  // gets the access log
+	Access  io.Writer  // receives the access log
 	Log     *slog.Logger
 }
 
@@ -51,7 +51,7 @@ type Router struct {
 	access  *accessLog
 	mirrors *mirrors
 	standIn func() (*tls.Certificate, error)
-	unsaved chan struct{} // capacity 1: there is something new to keep
+	unsaved chan struct{} // capacity 1: there are changes to save
 
 	lastSent time.Duration // see the constant
 
@@ -60,12 +60,12 @@ type Router struct {
 	version  uint64                   // guarded by mu
 	sites    map[string]*site         // by ingress.Host.Key; guarded by mu
 	services map[ServiceName]*service // guarded by mu; none is ever removed, since routes point to them
-	// What Secrets contain, by who refers to them; guarded by mu.
+	// Parsed Secrets, keyed by the reference to them; guarded by mu.
 	certificates map[ingress.Secret]*certificate
 	users        map[ingress.BasicAuth]*users
 }
 
-// table is what requests look into. It never changes, but is replaced.
+// table is the routing table that requests use. It is immutable; an update replaces it.
 type table struct {
 	sites      map[int32]map[string]*site // by port and name
 	challenges map[string]string
@@ -114,7 +114,7 @@ func (r *Router) run(ctx context.Context) error {
 	return err
 }
 
-// Apply changes what is served. When it returns, endpoints that are gone get no more requests.
+// Apply changes what is served. When it returns, removed endpoints get no more requests.
 func (r *Router) Apply(u *Update) Status {
 	r.mu.Lock()
 	gone := r.setServices(u)
@@ -149,7 +149,8 @@ func (r *Router) setServices(u *Update) (gone []*endpoint) {
 	return gone
 }
 
-// service returns what routes point to for a Service, whether that exists or not. The caller holds mu.
+// service returns the entry that routes point to for a Service, even if the Service does not exist. The caller holds
+// mu.
 func (r *Router) service(name ServiceName) *service {
 	if r.services[name] == nil {
 		r.services[name] = &service{}
@@ -157,7 +158,7 @@ func (r *Router) service(name ServiceName) *service {
 	return r.services[name]
 }
 
-// forgetSecrets forgets what was made of Secrets that have changed. The caller holds mu.
+// forgetSecrets drops the cached certificates and users of changed Secrets. The caller holds mu.
 func (r *Router) forgetSecrets(u *Update) {
 	for _, secret := range u.Secrets {
 		delete(r.certificates, secret.Secret)
@@ -165,7 +166,7 @@ func (r *Router) forgetSecrets(u *Update) {
 	}
 }
 
-// rebuild makes the stale sites anew, and the table from all of them. The caller holds mu.
+// rebuild recreates the stale sites, then builds a new table from all sites. The caller holds mu.
 func (r *Router) rebuild(stale map[string]bool) {
 	makes := maker{service: r.service, certificate: r.certificate, users: r.usersOf}
 	for key := range stale {
@@ -192,7 +193,7 @@ func (r *Router) rebuild(stale map[string]bool) {
 	r.table.Store(next)
 }
 
-// certificate returns what a Secret contains. The caller holds mu.
+// certificate returns the certificate in a Secret, and parses it on first use. The caller holds mu.
 func (r *Router) certificate(secret ingress.Secret) *certificate {
 	if r.certificates[secret] == nil {
 		r.certificates[secret] = newCertificate(secret, r.known.secrets[secret])
@@ -208,7 +209,7 @@ func (r *Router) usersOf(auth *ingress.BasicAuth) *users {
 	return r.users[*auth]
 }
 
-// wantedPorts returns the ports to serve, and whether with TLS. The caller holds mu.
+// wantedPorts returns the ports to serve, with true for ports that use TLS. The caller holds mu.
 func (r *Router) wantedPorts() map[int32]bool {
 	wanted := map[int32]bool{}
 	for _, s := range r.sites {
@@ -240,15 +241,15 @@ func (r *Router) Status() Status {
 	return s
 }
 
-// clientOf returns who sent a request, and whether that is known from a trusted proxy.
+// clientOf returns the client's address, and whether the request came through a trusted proxy.
 func (t *table) clientOf(in *http.Request) (client netip.Addr, proxied bool) {
 	from, _ := netip.ParseAddrPort(in.RemoteAddr)
 	client = from.Addr().Unmap()
 	if !t.trusts(client) {
 		return client, false
 	}
-	said := strings.Split(strings.Join(in.Header["X-Forwarded-For"], ","), ",")
-	for _, text := range slices.Backward(said) {
+	forwarded := strings.Split(strings.Join(in.Header["X-Forwarded-For"], ","), ",")
+	for _, text := range slices.Backward(forwarded) {
 		address, err := netip.ParseAddr(strings.TrimSpace(text))
 		if err != nil {
 			break
@@ -264,14 +265,14 @@ func (t *table) trusts(address netip.Addr) bool {
 	return slices.ContainsFunc(t.settings.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(address) })
 }
 
-// begin takes over from the routers that serve here, or goes on with what an earlier run kept.
+// begin takes over from a running router or, if there is none, restores the state that an earlier run saved.
 func (r *Router) begin(ctx context.Context) error {
 	taken, err := r.takeOver(ctx)
 	if err != nil {
 		return fmt.Errorf("take over from another router: %w", err)
 	}
 	if !taken {
-		r.recall()
+		r.restore()
 	}
 	return nil
 }

@@ -6,18 +6,19 @@ import (
 	"sync/atomic"
 )
 
-// service is a Service as requests find it. Routes point to it, so that a change of its endpoints touches no route.
+// service holds the current endpoints of a Service. Routes point to it, so that a change of its endpoints touches no
+// route.
 type service struct {
 	ports atomic.Pointer[[]servicePort] // nil: there is no such Service
 }
 
 type servicePort struct {
 	Port
-	endpoints []*endpoint // as Port.Endpoints
+	endpoints []*endpoint // in the order of Port.Endpoints
 }
 
 // set replaces the ports; nil means that the Service is gone. Endpoints that stay keep their connections. It returns
-// those that are gone.
+// the endpoints that were removed.
 func (s *service) set(ports []Port) (gone []*endpoint) {
 	var before []servicePort
 	if old := s.ports.Load(); old != nil {
@@ -54,7 +55,7 @@ func (s *service) set(ports []Port) (gone []*endpoint) {
 	return gone
 }
 
-// port returns the port with a number, or with a name if the number is 0; nil if there is none.
+// port looks up a port by number, or by name if number is 0. It returns nil if there is none.
 func (s *service) port(number int32, name string) *servicePort {
 	ports := s.ports.Load()
 	if ports == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// site is a Host as requests find it. It never changes.
+// site is a Host compiled for serving requests. It is immutable.
 type site struct {
 	*ingress.Host
 	routes       []route
@@ -22,22 +22,22 @@ type site struct {
 	problems     []string
 }
 
-// route is a Rule with all that can be made ready beforehand.
+// route is a compiled Rule.
 type route struct {
 	*ingress.Rule
 	path     *regexp.Regexp // nil unless Match.Path is a Regex
 	headers  []value
 	query    []value
 	backends []backend
-	weights  int32 // of all backends
+	weights  int32 // sum of the backends' weights
 	mirrors  []backend
 	users    *users // nil unless the rule asks for a name and a password
 }
 
-// value is what a header or a parameter must be.
+// value is the condition that a header or query parameter must meet.
 type value struct {
 	name, exact string
-	regex       *regexp.Regexp // in place of exact
+	regex       *regexp.Regexp // if set, used instead of exact
 }
 
 // backend is a Backend with its Service.
@@ -46,14 +46,14 @@ type backend struct {
 	service *service
 }
 
-// maker makes sites. It knows what they refer to.
+// maker compiles Hosts into sites. Its fields resolve their references.
 type maker struct {
 	service     func(ServiceName) *service
 	certificate func(ingress.Secret) *certificate
 	users       func(*ingress.BasicAuth) *users
 }
 
-// site makes a Host ready. A rule that cannot be carried out is left out, and named in the site's problems.
+// site compiles a Host. A rule that does not compile is left out and listed in the site's problems.
 func (m maker) site(host *ingress.Host) *site {
 	s := &site{Host: host}
 	for i := range host.Rules {
@@ -107,7 +107,7 @@ func (m maker) backend(b *ingress.Backend) backend {
 	return backend{Backend: b, service: m.service(ServiceName{Namespace: b.Namespace, Name: b.Service})}
 }
 
-func values(all []ingress.Value) (made []value, err error) {
+func values(all []ingress.Value) (compiled []value, err error) {
 	for _, v := range all {
 		next := value{name: v.Name, exact: v.Value}
 		if v.Regex {
@@ -115,9 +115,9 @@ func values(all []ingress.Value) (made []value, err error) {
 				return nil, err
 			}
 		}
-		made = append(made, next)
+		compiled = append(compiled, next)
 	}
-	return made, nil
+	return compiled, nil
 }
 
 func (v *value) matches(actual string, present bool) bool {
@@ -130,7 +130,7 @@ func (v *value) matches(actual string, present bool) bool {
 	return actual == v.exact
 }
 
-// find returns the first route that matches a request, or nil. path is the request's, as cleaned returns it.
+// find returns the first route that matches a request, or nil. path is the request's cleaned path.
 func (s *site) find(in *http.Request, path string) *route {
 	var query url.Values
 	for i := range s.routes {
@@ -164,7 +164,7 @@ func (r *route) matchesPath(path string) bool {
 func (r *route) matchesHeaders(in *http.Request) bool {
 	return !slices.ContainsFunc(r.headers, func(v value) bool {
 		all, present := in.Header[v.name]
-		if v.name == "Host" { // net/http keeps it apart
+		if v.name == "Host" { // net/http moves it to Request.Host
 			all, present = []string{in.Host}, true
 		}
 		return !v.matches(strings.Join(all, ","), present)
@@ -175,7 +175,7 @@ func (r *route) matchesQuery(query url.Values) bool {
 	return !slices.ContainsFunc(r.query, func(v value) bool { return !v.matches(query.Get(v.name), query.Has(v.name)) })
 }
 
-// choose returns one of the backends by their weights, or nil if none gets anything.
+// choose picks a backend at random by weight. It returns nil if all weights are 0.
 func (r *route) choose() *backend {
 	if r.weights <= 0 {
 		return nil
@@ -192,8 +192,8 @@ func (r *route) choose() *backend {
 	return nil
 }
 
-// cleaned returns a path as a backend is likely to understand it: without empty elements, "." and "..". Else /a/../b
-// would pass by the rules for /b.
+// cleaned returns a path as a backend is likely to understand it: without empty elements, "." and "..". Otherwise
+// /a/../b would bypass the rules for /b.
 func cleaned(p string) string {
 	if !strings.Contains(p, "//") && !strings.Contains(p, "/.") && strings.HasPrefix(p, "/") {
 		return p

@@ -23,7 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// echoes switches protocols, as a WebSocket does, and returns what it gets.
+// echoes switches protocols, as a WebSocket does, and echoes what it receives.
 func echoes(w http.ResponseWriter, _ *http.Request) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {

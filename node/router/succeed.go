@@ -25,16 +25,16 @@ const (
 	takeOverTime = 10 * time.Second
 )
 
-// legacy is what a router leaves to the next one, besides its sockets. It goes through memory only: it has the keys of
-// all certificates.
-type legacy struct {
+// handoverState is the state that a router passes to its successor along with its sockets. It never touches the disk,
+// because it contains the private keys of all certificates.
+type handoverState struct {
 	Ports   []int32 `json:"ports"`             // of the sockets, in their order
 	Foreign []int32 `json:"foreign,omitempty"` // ports that something else uses
 	Known   Update  `json:"known"`
 }
 
-// takeOver takes over from the routers with lower numbers, and reports whether there was one. It leaves at once if
-// there is one with a higher number: then this is a former router that was started again.
+// takeOver takes over from the routers with lower numbers, and reports whether there was one. If a router with a higher
+// number exists, this one is an old router that was restarted, and it steps down at once.
 func (r *Router) takeOver(ctx context.Context) (taken bool, err error) {
 	numbers, err := Numbers(r.Dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func (r *Router) takeOver(ctx context.Context) (taken bool, err error) {
 		conn, err := socket.Dial(ctx, socketPath(r.Dir, number, takeOverSuffix))
 		cancel()
 		if err != nil {
-			continue // it has ended
+			continue // that router has exited
 		}
 		if number > r.Number {
 			r.leaving.Store(true)
@@ -61,7 +61,7 @@ func (r *Router) takeOver(ctx context.Context) (taken bool, err error) {
 			return true, nil
 		}
 		r.Log.Warn("another router does not hand over", "number", number, "err", err)
-		r.ports.returnTime = 0 // it will not return to its ports
+		r.ports.returnTime = 0 // that router will not come back for its ports
 	}
 	return false, nil
 }
@@ -79,7 +79,7 @@ func (r *Router) inherit(conn *net.UnixConn) error {
 	if err != nil {
 		return err
 	}
-	var left legacy
+	var left handoverState
 	if err := json.NewDecoder(conn).Decode(&left); err != nil {
 		return errors.New("what it knows cannot be read") // err may quote Secrets
 	}
@@ -95,11 +95,11 @@ func (r *Router) inherit(conn *net.UnixConn) error {
 	}
 	r.ports.expect(left.Foreign)
 	r.Apply(&left.Known)
-	_, err = io.WriteString(conn, "!") // now both serve, and the other may leave
+	_, err = io.WriteString(conn, "!") // tells the old router that it may leave
 	return err
 }
 
-// sendFiles sends descriptors with one byte.
+// sendFiles sends file descriptors, attached to a one-byte message.
 func sendFiles(conn *net.UnixConn, files []*os.File) error {
 	var descriptors []int
 	for _, f := range files {
@@ -115,7 +115,7 @@ func sendFiles(conn *net.UnixConn, files []*os.File) error {
 	return err
 }
 
-// receiveFiles receives the descriptors that come with one byte.
+// receiveFiles receives the file descriptors that sendFiles sent.
 func receiveFiles(conn *net.UnixConn) (files []*os.File, err error) {
 	passed := make([]byte, syscall.CmsgSpace(4*maxSockets))
 	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), passed)
@@ -155,7 +155,7 @@ func (r *Router) serveSuccessors(ctx context.Context) error {
 		for ctx.Err() == nil {
 			conn, err := listener.AcceptUnix()
 			if err != nil {
-				return because(ctx, err)
+				return unlessDone(ctx, err)
 			}
 			if err := r.handOver(conn); err != nil {
 				r.Log.Warn("another router does not take over; serving on", "err", err)
@@ -166,15 +166,16 @@ func (r *Router) serveSuccessors(ctx context.Context) error {
 	return g.Wait()
 }
 
-// because returns nil if ctx has ended, and else err.
-func because(ctx context.Context, err error) error {
+// unlessDone returns err, or nil if ctx has ended.
+func unlessDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// handOver passes the sockets and all knowledge to the router at the other end of conn, and leaves when that serves.
+// handOver passes the sockets and the state to the router at the other end of conn, and steps down once that router is
+// serving.
 func (r *Router) handOver(conn *net.UnixConn) error {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(takeOverTime)) // fails if the connection has ended, and so does the rest
@@ -195,7 +196,7 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 		return err
 	}
 	r.mu.Lock()
-	all, err := json.Marshal(legacy{Ports: numbers, Foreign: foreign, Known: r.known.all()})
+	all, err := json.Marshal(handoverState{Ports: numbers, Foreign: foreign, Known: r.known.all()})
 	r.mu.Unlock()
 	if err != nil {
 		return err
@@ -216,7 +217,7 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 func (p *ports) files() (numbers []int32, files []*os.File, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for port, d := range p.doors {
+	for port, d := range p.listening {
 		if len(files) == maxSockets {
 			break
 		}
@@ -230,14 +231,14 @@ func (p *ports) files() (numbers []int32, files []*os.File, err error) {
 	return numbers, files, nil
 }
 
-// usedByOthers returns the ports that something else uses, or has just left.
+// usedByOthers returns the ports that other programs use or have only just released.
 func (p *ports) usedByOthers() []int32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Keys(p.foreign))
 }
 
-// expect leaves ports for a while to what has used them.
+// expect reserves ports for returnTime for the other programs that used them.
 func (p *ports) expect(foreign []int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,8 +21,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/ingress"
 )
 
-// running runs a router with a number in dir, as a process does, until the test or stop ends it. If listener is not
-// nil, it is the socket of its port.
+// running runs the router with the given number in dir, as a process would, until the test ends or stop is called. If
+// listener is not nil, the router uses it for its port.
 func running(t *testing.T, dir string, number int, listener net.Listener) (c *Client, stop func()) {
 	t.Helper()
 	r := New(Config{
@@ -91,7 +91,7 @@ func TestASuccessorTakesOverWithoutLosingARequest(t *testing.T) {
 			client := &http.Client{Transport: &http.Transport{}}
 			defer client.CloseIdleConnections()
 			for ctx.Err() == nil {
-				resp, err := client.Do(s.request("POST", "a/", "x")) // which Go's client never repeats
+				resp, err := client.Do(s.request("POST", "a/", "x")) // Go's client never retries this method
 				if err != nil {
 					return err
 				}
@@ -125,7 +125,7 @@ func TestASuccessorTakesOverWithoutLosingARequest(t *testing.T) {
 	awaitState(t, old, "it has no connection", func(s Status) bool { return s.Open == 0 })
 }
 
-// The engine starts a router again that has crashed, even if another one has taken over.
+// The engine restarts a crashed router, even if another one has taken over.
 func TestARouterThatWasReplacedStaysAway(t *testing.T) {
 	dir := t.TempDir()
 	running(t, dir, 2, nil)
@@ -159,7 +159,7 @@ func TestARouterServesAfterARestartWithoutTheAgent(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.Dir, keptFile), kept, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	again.recall()
+	again.restore()
 	if got := again.get("a/").short(); got != "200 ok" {
 		t.Errorf("got %q", got)
 	}

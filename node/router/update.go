@@ -10,15 +10,15 @@ import (
 
 // Update tells a router what has changed in what it serves.
 type Update struct {
-	// Whole means that Hosts and Services are all there are. Secrets stay in any case: an agent that has just started
-	// may not know them yet.
+	// Whole means that Hosts and Services are complete lists. Secrets are kept regardless: an agent that has just
+	// started may not know them yet.
 	Whole        bool           `json:"whole,omitempty"`
 	Hosts        []ingress.Host `json:"hosts,omitempty"`
 	GoneHosts    []string       `json:"goneHosts,omitempty"` // by ingress.Host.Key
 	Services     []Service      `json:"services,omitempty"`
 	GoneServices []ServiceName  `json:"goneServices,omitempty"`
 	Secrets      []Secret       `json:"secrets,omitempty"`
-	// Challenges, if not nil, replaces all answers to certificate authorities, by the last element of the path.
+	// Challenges, if not nil, replaces all responses to ACME challenges. The key is the last element of the path.
 	Challenges map[string]string `json:"challenges,omitzero"`
 	Settings   *Settings         `json:"settings,omitempty"` // nil: as before
 }
@@ -40,8 +40,7 @@ type Port struct {
 	Name     string `json:"name,omitempty"`
 	Number   int32  `json:"number"`
 	Protocol string `json:"protocol,omitempty"` // the port's appProtocol
-	// Endpoints are the addresses for new requests. Those that terminate are not among them, unless there are no
-	// others.
+	// Endpoints are the addresses for new requests. Terminating endpoints are included only if there are no others.
 	Endpoints []netip.AddrPort `json:"endpoints,omitempty"`
 }
 
@@ -56,7 +55,8 @@ type Settings struct {
 	AccessLog bool `json:"accessLog,omitempty"`
 	// LogQueries adds the query to the address in the access log. It may contain passwords and the like.
 	LogQueries bool `json:"logQueries,omitempty"`
-	// TrustedProxies may say by X-Forwarded-For and the like whom they ask for. What all others say of that is dropped.
+	// TrustedProxies may identify the original client with X-Forwarded-For and similar headers. These headers are
+	// dropped from all other senders.
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
 }
 
@@ -70,7 +70,7 @@ type Status struct {
 	Problems []string `json:"problems,omitempty"` // sorted; each says what is not served, and why
 }
 
-// knowledge is all that a router was told, as data. Its owner guards it.
+// knowledge is the merged content of all updates. It is not safe for concurrent use.
 type knowledge struct {
 	hosts      map[string]*ingress.Host // by Key
 	services   map[ServiceName]Service
@@ -87,8 +87,8 @@ func newKnowledge() *knowledge {
 	}
 }
 
-// merge adds an update, and returns the keys of the Hosts that must be made anew: those that are new, changed or gone,
-// and those whose Secrets have changed.
+// merge applies an update, and returns the keys of the Hosts whose sites must be rebuilt: Hosts that were added,
+// changed or removed, and Hosts whose Secrets have changed.
 func (k *knowledge) merge(u *Update) (stale map[string]bool) {
 	stale = map[string]bool{}
 	if u.Whole {

@@ -1,5 +1,5 @@
 // Package feed is the agent's side of the HTTP router: it keeps a router running on this node while there is something
-// to route, and tells it what the cluster's network and Secrets mean for it. Start at Feed.
+// to route, and sends it the Hosts, Services and Secrets that it needs. Start at Feed.
 package feed
 
 import (
@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// tellTime bounds how long routers may take for an update, so that a hung one does not hold up the rest of the
+	// updateTimeout bounds how long routers may take for an update, so that a hung one does not hold up the rest of the
 	// node's network.
-	tellTime = 5 * time.Second
-	// lookEvery is how often processes are looked after without a reason.
-	lookEvery = 5 * time.Second
+	updateTimeout = 5 * time.Second
+	// checkEvery is how often the router processes are checked when nothing triggers a check.
+	checkEvery = 5 * time.Second
 	// startTime is how long a router may take to start before that counts as a problem.
 	startTime = 20 * time.Second
 )
@@ -36,12 +36,12 @@ type Processes interface {
 	Routers(ctx context.Context) ([]runtime.Router, error)
 	// StartRouter starts a router with this agent's own program.
 	StartRouter(ctx context.Context, number int) error
-	// RemoveRouter ends a router after its open requests.
+	// RemoveRouter stops a router once it has finished its open requests.
 	RemoveRouter(ctx context.Context, number int) error
 	// Program identifies this agent's program by its content.
 	Program() (string, error)
-	// HostPorts returns the ports of this machine that lead to Pods, with the Pods' names. Routers get no requests
-	// there.
+	// HostPorts returns the names of the Pods that use host ports of this machine, by port. Requests to these ports
+	// never reach a router.
 	HostPorts(ctx context.Context) (map[int32]string, error)
 }
 
@@ -58,19 +58,19 @@ type Config struct {
 type Feed struct {
 	Config
 	jobs chan job      // updates for the routers
-	wake chan struct{} // capacity 1: the processes must be looked after
-	news chan struct{} // capacity 1: there are new Secrets
+	wake chan struct{} // capacity 1: triggers a check of the processes
+	news chan struct{} // capacity 1: triggers an update, such as for new Secrets
 
 	mu      sync.Mutex
 	picture picture         // guarded by mu
-	known   bool            // Apply has said what this node should do; guarded by mu
+	known   bool            // Apply has been called, so serves is valid; guarded by mu
 	serves  bool            // this node should have a router; guarded by mu
-	behind  bool            // routers have missed an update, and must be told everything; guarded by mu
-	fresh   []router.Secret // not told yet; guarded by mu
-	states  []router.Status // as last heard; guarded by mu
-	taken   []string        // what is not served because a Pod has its port; guarded by mu
+	behind  bool            // routers have missed an update and need a full one; guarded by mu
+	fresh   []router.Secret // not sent to the routers yet; guarded by mu
+	states  []router.Status // from the routers' last answers; guarded by mu
+	taken   []string        // a message for each port that a Pod occupies; guarded by mu
 
-	// The rest belongs to tell.
+	// The rest belongs to sendUpdates.
 	routers map[int]*contact
 	silent  time.Time // since when no router has answered although one should; zero if one did
 }
@@ -81,10 +81,10 @@ type job struct {
 	done chan error // capacity 1
 }
 
-// contact is a router that has been told something.
+// contact is the client for one router, with the version that the router has reached.
 type contact struct {
 	*router.Client
-	version uint64 // of its knowledge after the last update; 0: it must be told everything
+	version uint64 // the router's version after the last update; 0: it needs a full update
 }
 
 // New returns a Feed that does nothing until Run.
@@ -99,16 +99,16 @@ func New(cfg Config) *Feed {
 	}
 }
 
-// Run tells routers what is new, and looks after their processes, until ctx ends. Routers live on.
+// Run sends updates to the routers and supervises their processes until ctx ends. The routers keep running afterwards.
 func (f *Feed) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return f.tell(ctx) })
+	g.Go(func() error { return f.sendUpdates(ctx) })
 	g.Go(func() error { return f.tend(ctx) })
 	return g.Wait()
 }
 
-// Apply brings the routers in line with the network; see routing.Router. When it returns, endpoints that are gone get
-// no more requests from here. The error says what is not served.
+// Apply brings the routers in line with the network; see routing.Router. When it returns, this node sends no more
+// requests to removed endpoints. The error says what is not served.
 func (f *Feed) Apply(ctx context.Context, n *link.Network, changed link.NetworkChange) error {
 	f.mu.Lock()
 	before := f.serves
@@ -124,14 +124,15 @@ func (f *Feed) Apply(ctx context.Context, n *link.Network, changed link.NetworkC
 	if !serves && !before {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, tellTime, errors.New("the HTTP router of this node does not answer"))
+	tooLong := errors.New("the HTTP router of this node does not answer")
+	ctx, cancel := context.WithTimeoutCause(ctx, updateTimeout, tooLong)
 	defer cancel()
 	select {
 	case f.jobs <- j:
 	case <-ctx.Done():
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.behind = true // the picture has moved on, so no later update has this
+		f.behind = true // the picture has moved on, so no later update repeats this change
 		nudge(f.news)
 		return context.Cause(ctx)
 	}
@@ -143,7 +144,7 @@ func (f *Feed) Apply(ctx context.Context, n *link.Network, changed link.NetworkC
 	}
 }
 
-// Secrets takes the content of Secrets that Hosts need; see node.Config.
+// Secrets receives the content of Secrets that Hosts need; see node.Config.
 func (f *Feed) Secrets(changed map[ingress.Secret]map[string][]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -162,14 +163,14 @@ func nudge(wake chan struct{}) {
 	}
 }
 
-// tell passes updates on to the routers until ctx ends.
-func (f *Feed) tell(ctx context.Context) error {
+// sendUpdates forwards updates to the routers until ctx ends.
+func (f *Feed) sendUpdates(ctx context.Context) error {
 	for {
 		select {
 		case j := <-f.jobs:
-			j.done <- f.tellAll(ctx, j.Update)
+			j.done <- f.updateAll(ctx, j.Update)
 		case <-f.news:
-			if err := f.tellAll(ctx, router.Update{}); err != nil {
+			if err := f.updateAll(ctx, router.Update{}); err != nil {
 				f.Log.Debug("the HTTP router does not have the newest certificates", "err", err)
 			}
 		case <-ctx.Done():
@@ -178,8 +179,8 @@ func (f *Feed) tell(ctx context.Context) error {
 	}
 }
 
-// tellAll passes an update on to all routers at once. The error says what is not served.
-func (f *Feed) tellAll(ctx context.Context, u router.Update) error {
+// updateAll sends an update to all routers concurrently. The error says what is not served.
+func (f *Feed) updateAll(ctx context.Context, u router.Update) error {
 	numbers, err := router.Numbers(f.Dir)
 	if err != nil {
 		return fmt.Errorf("find the HTTP router: %w", err)
@@ -204,24 +205,24 @@ func (f *Feed) tellAll(ctx context.Context, u router.Update) error {
 	errs := make([]error, len(numbers))
 	var all sync.WaitGroup
 	for i, number := range numbers {
-		all.Go(func() { states[i], errs[i] = f.routers[number].tell(ctx, &u, whole) })
+		all.Go(func() { states[i], errs[i] = f.routers[number].send(ctx, &u, whole) })
 	}
 	all.Wait()
-	return f.judge(states, errs, serves)
+	return f.recordStates(states, errs, serves)
 }
 
-// whole returns all that a router should know.
+// whole returns a full update.
 func (f *Feed) whole() *router.Update {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.picture.whole()
 }
 
-// tell passes an update on to a router, or everything if it has missed something.
-func (c *contact) tell(
+// send sends an update to a router, or a full update if the router has missed one.
+func (c *contact) send(
 	ctx context.Context, u *router.Update, whole func() *router.Update,
 ) (state router.Status, err error) {
-	ctx, cancel := context.WithTimeout(ctx, tellTime)
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	if c.version > 0 {
 		if state, err = c.Update(ctx, u); err == nil && state.Version == c.version+1 {
@@ -234,8 +235,8 @@ func (c *contact) tell(
 	return state, err
 }
 
-// judge records the states of the routers, and returns what is wrong with the newest.
-func (f *Feed) judge(states []router.Status, errs []error, serves bool) error {
+// recordStates stores the states of the routers, and returns the problems of the newest one.
+func (f *Feed) recordStates(states []router.Status, errs []error, serves bool) error {
 	var alive []router.Status
 	for i, state := range states {
 		if errs[i] != nil {

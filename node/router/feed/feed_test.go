@@ -123,7 +123,7 @@ func (m *machine) numbers() (all []int) {
 	return all
 }
 
-// following runs a Feed until the test ends, or until stop.
+// following runs a Feed until the test ends or stop is called.
 func following(t *testing.T, m *machine) (f *Feed, stop func()) {
 	f = New(Config{Node: "n1", Dir: m.dir, Processes: m, Log: slog.New(slog.DiscardHandler)})
 	return f, run(t, f)
@@ -315,7 +315,7 @@ func TestARouterRunsWhileThereIsSomethingToRoute(t *testing.T) {
 	})
 }
 
-// An agent that has just started may need longer to find out what there is to route than to look after processes.
+// A freshly started agent may check the router processes before it knows what there is to route.
 func TestARouterIsLeftAloneUntilTheNetworkIsKnown(t *testing.T) {
 	m := newMachine(t)
 	if err := m.StartRouter(t.Context(), 1); err != nil {

@@ -19,13 +19,13 @@ func (f *Feed) Gather() ([]*dto.MetricFamily, error) {
 	if err != nil || len(numbers) == 0 {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), tellTime)
+	ctx, cancel := context.WithTimeout(context.Background(), updateTimeout)
 	defer cancel()
 	client := router.NewClient(f.Dir, numbers[len(numbers)-1])
 	defer client.Close()
 	text, err := client.Metrics(ctx)
 	if err != nil {
-		return nil, nil // it is just starting or ending; monitoring needs the agent's own metrics all the same
+		return nil, nil // the router is starting or stopping; do not fail the agent's own metrics
 	}
 	defer text.Close()
 	parser := expfmt.NewTextParser(model.UTF8Validation)

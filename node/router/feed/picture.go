@@ -11,13 +11,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/router"
 )
 
-// picture is all that routers should know. Its owner guards it.
+// picture is the state that routers should have. It is not safe for concurrent use.
 type picture struct {
 	hosts    map[string]*ingress.Host // by Key
 	services map[router.ServiceName]router.Service
-	secrets  map[ingress.Secret]map[string][]byte // as far as they are known; nil data: there is no such Secret
+	secrets  map[ingress.Secret]map[string][]byte // only those received; nil data: there is no such Secret
 	settings router.Settings
-	// challenges are the answers to certificate authorities, by token.
+	// challenges holds the responses to ACME challenges, by token.
 	challenges map[string]string
 }
 
@@ -91,7 +91,7 @@ func (p *picture) followHost(key string, now *ingress.Host, u *router.Update) {
 	}
 }
 
-// followServices updates the Services that have changed, or all if others may be needed now.
+// followServices updates the Services that have changed. If all is true, it checks every Service that a Host needs.
 func (p *picture) followServices(n *link.Network, changed map[router.ServiceName]bool, all bool, u *router.Update) {
 	if !all && len(changed) == 0 {
 		return
@@ -131,7 +131,7 @@ func (p *picture) forgetSecrets() {
 	maps.DeleteFunc(p.secrets, func(secret ingress.Secret, _ map[string][]byte) bool { return !needed[secret] })
 }
 
-// whole returns all of the picture as an update for a router that may know anything.
+// whole returns the picture as a full update, which is valid whatever state a router is in.
 func (p *picture) whole() *router.Update {
 	settings := p.settings
 	u := &router.Update{

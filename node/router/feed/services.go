@@ -57,7 +57,7 @@ func serviceIn(n *link.Network, name router.ServiceName) (s router.Service, ok b
 }
 
 // endpointsOf returns the endpoints for new requests to a port, sorted: the ready ones or, if there are none, those
-// that still serve while they terminate. So Services choose, too (KEP-1669).
+// that still serve while they terminate. Services follow the same rule (KEP-1669).
 func endpointsOf(port string, all []*discoveryv1.EndpointSlice) []netip.AddrPort {
 	var ready, leaving []netip.AddrPort
 	for _, s := range all {

@@ -10,9 +10,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// tend looks after the processes until ctx ends.
+// tend supervises the router processes until ctx ends.
 func (f *Feed) tend(ctx context.Context) error {
-	regular := time.NewTicker(lookEvery)
+	regular := time.NewTicker(checkEvery)
 	defer regular.Stop()
 	failed := ""
 	for {
@@ -28,7 +28,7 @@ func (f *Feed) tend(ctx context.Context) error {
 		}
 		if err != nil && err.Error() != failed {
 			f.Log.Error("the HTTP router of this node cannot be looked after; trying again",
-				"err", err, "again", lookEvery)
+				"err", err, "again", checkEvery)
 			failed = err.Error()
 		} else if err == nil {
 			failed = ""
@@ -37,7 +37,7 @@ func (f *Feed) tend(ctx context.Context) error {
 }
 
 func (f *Feed) tendOnce(ctx context.Context) error {
-	numbers, err := router.Numbers(f.Dir) // before the processes: one that starts now has none yet
+	numbers, err := router.Numbers(f.Dir) // list sockets first, or a new router's socket could look stale
 	if err != nil {
 		return fmt.Errorf("look for HTTP routers: %w", err)
 	}
@@ -55,7 +55,7 @@ func (f *Feed) tendOnce(ctx context.Context) error {
 	serves := f.serves
 	states := f.states
 	f.mu.Unlock()
-	if !known || !serves && len(present) == 0 { // a router that serves is left alone until more is known
+	if !known || !serves && len(present) == 0 { // leave running routers alone until the first Apply
 		return nil
 	}
 	if err := f.noteTaken(ctx); err != nil {
@@ -83,7 +83,7 @@ func (f *Feed) tendOnce(ctx context.Context) error {
 	return nil
 }
 
-// noteTaken notes which ports of Hosts lead to Pods on this node.
+// noteTaken records which ports of Hosts are occupied by host ports of Pods on this node.
 func (f *Feed) noteTaken(ctx context.Context) error {
 	pods, err := f.Processes.HostPorts(ctx)
 	if err != nil {
@@ -102,10 +102,11 @@ func (f *Feed) noteTaken(ctx context.Context) error {
 	return nil
 }
 
-// await has a router told what there is to serve as soon as it listens. If that takes too long, it is told later.
+// await waits until a new router listens, then triggers an update. If that takes too long, a later update reaches the
+// router.
 func (f *Feed) await(ctx context.Context, number int) {
 	const again = 10 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()
 	client := router.NewClient(f.Dir, number)
 	defer client.Close()
@@ -122,8 +123,8 @@ func (f *Feed) await(ctx context.Context, number int) {
 	}
 }
 
-// next decides what to do about the routers: the number of the one to start, 0 for none, and those to remove. A router
-// of another program is replaced by a new one, which takes over. It is removed when its last connection has ended.
+// next returns the number of the router to start (0 for none) and the numbers of the routers to remove. A router that
+// runs another version of the program is replaced by a new one, and removed when its last connection has ended.
 func next(present []runtime.Router, states []router.Status, program string, serves bool) (start int, remove []int) {
 	newest := runtime.Router{}
 	for _, p := range present {
