@@ -1,6 +1,6 @@
-// Package loopback answers at 127.0.0.1 on the node ports of Services, for programs of the node itself, and passes
-// their connections on. The kernel leads such connections only with route_localnet on all links, which would show
-// others what listens on loopback. Start at Relay.Run.
+// Package loopback listens at 127.0.0.1 on the node ports of Services, and relays connections from the node's own
+// programs to the Services. The kernel could forward them only with route_localnet on all links, which would expose
+// everything that listens on loopback to other machines. Start at Relay.Run.
 package loopback
 
 import (
@@ -26,9 +26,9 @@ const (
 	acceptAgain = 100 * time.Millisecond
 )
 
-// Relay passes connections from loopback on to Services. Apply and Run may be called at the same time.
+// Relay forwards connections from loopback to Services. Apply and Run may be called concurrently.
 type Relay struct {
-	wake chan struct{} // capacity 1: time to look after the ports
+	wake chan struct{} // capacity 1: triggers an update of the listeners
 
 	mu       sync.Mutex
 	services map[types.NamespacedName]map[uint16]netip.AddrPort // where each node port leads; guarded by mu
@@ -42,7 +42,7 @@ func New() *Relay {
 	}
 }
 
-// Apply takes in which Services there are; see routing.Router. It never fails.
+// Apply records the node ports of changed Services; see routing.Router. It never fails.
 func (r *Relay) Apply(_ context.Context, n *link.Network, changed link.NetworkChange) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,14 +66,14 @@ func (r *Relay) Apply(_ context.Context, n *link.Network, changed link.NetworkCh
 	return nil
 }
 
-// portsOf returns where the TCP node ports of a Service lead: to its cluster address. svc may be nil.
+// portsOf maps each TCP node port of a Service to its cluster address and port. svc may be nil.
 func portsOf(svc *corev1.Service) map[uint16]netip.AddrPort {
 	if svc == nil {
 		return nil
 	}
 	address, err := netip.ParseAddr(svc.Spec.ClusterIP)
 	if err != nil {
-		return nil // it has none, or not yet
+		return nil // headless, or not allocated yet
 	}
 	ports := map[uint16]netip.AddrPort{}
 	for _, p := range svc.Spec.Ports {
@@ -97,7 +97,7 @@ func (r *Relay) targets() map[uint16]netip.AddrPort {
 	return all
 }
 
-// Run listens on the ports until ctx ends. A port that a program has is left to it, and tried again at each Apply.
+// Run listens on the ports until ctx ends. It skips ports that other programs use, and retries them after each Apply.
 func (r *Relay) Run(ctx context.Context) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
@@ -132,10 +132,10 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 }
 
-// serve passes connections on until the listener is closed, and returns when all of them have ended.
+// serve relays connections until the listener is closed, and returns when all of them have ended.
 func (r *Relay) serve(ctx context.Context, l net.Listener, port uint16) {
-	var passing sync.WaitGroup
-	defer passing.Wait()
+	var relaying sync.WaitGroup
+	defer relaying.Wait()
 	for {
 		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -148,29 +148,29 @@ func (r *Relay) serve(ctx context.Context, l net.Listener, port uint16) {
 			}
 			continue
 		}
-		passing.Go(func() { r.pass(ctx, conn.(*net.TCPConn), port) })
+		relaying.Go(func() { r.relayConn(ctx, conn.(*net.TCPConn), port) })
 	}
 }
 
-// pass connects a client with the Service that has the port now, until both sides have ended or ctx ends.
-func (r *Relay) pass(ctx context.Context, client *net.TCPConn, port uint16) {
+// relayConn connects a client to the Service that currently has the port, until both sides have closed or ctx ends.
+func (r *Relay) relayConn(ctx context.Context, client *net.TCPConn, port uint16) {
 	defer client.Close()
 	dialer := net.Dialer{Timeout: connectWithin}
 	conn, err := dialer.DialContext(ctx, "tcp4", r.targets()[port].String())
 	if err != nil {
-		_ = client.SetLinger(0) // the client sees a reset: nothing else says that nobody answers
+		_ = client.SetLinger(0) // a reset is the only way to report the failure to the client
 		return
 	}
 	service := conn.(*net.TCPConn)
 	defer service.Close()
 	defer context.AfterFunc(ctx, func() { client.Close(); service.Close() })()
-	var there sync.WaitGroup
-	there.Go(func() { forward(service, client) })
+	var upstream sync.WaitGroup
+	upstream.Go(func() { forward(service, client) })
 	forward(client, service)
-	there.Wait()
+	upstream.Wait()
 }
 
-// forward copies one direction of a connection, and its end.
+// forward copies one direction of a connection, and propagates its close.
 func forward(to, from *net.TCPConn) {
 	if _, err := io.Copy(to, from); err != nil {
 		to.Close() // the other direction would wait forever

@@ -22,8 +22,8 @@ import (
 // patience bounds every wait. Even a busy machine needs far less.
 const patience = 30 * time.Second
 
-// echo answers each connection with all that it has sent, once that is complete. It listens at an address of loopback
-// that stands for a Service's cluster address.
+// echo reads each connection to its end, then sends the data back. It listens at a loopback address that stands for a
+// Service's cluster address.
 func echo(t *testing.T, address string) (port int32) {
 	t.Helper()
 	l, err := net.Listen("tcp4", address+":0")

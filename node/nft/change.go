@@ -18,17 +18,18 @@ const (
 	// maxElements is how many elements go into one message. Its list may have 64 KiB, and an element with the name of a
 	// chain has up to 130 bytes.
 	maxElements = 500
-	// minBuffer, sentBytes and answerBytes give the size of a socket's buffers: the least, what an element adds to the
-	// send buffer, and what a message adds to the receive buffer.
+	// These size a socket's buffers. Each has at least minBuffer bytes; every element adds sentBytes to the send
+	// buffer, and every message adds answerBytes to the receive buffer.
 	minBuffer   = 256 << 10
 	sentBytes   = 256
 	answerBytes = 1 << 10
-	// answerWithin is long for the kernel.
+	// answerWithin is a generous timeout for the kernel's answer.
 	answerWithin = time.Minute
 )
 
 // Change removes elements from an IPv4 table and then adds others, all or nothing. To change an element's value, do
-// both. The program nft takes ten times as long for very many elements, and for one, most of its time to start.
+// both. The nft command is ten times slower for large changes, and for a single element spends most of its time
+// starting up.
 func Change(table string, gone, added []Element) error {
 	if len(gone)+len(added) == 0 {
 		return nil
@@ -59,7 +60,8 @@ func change(conn *nftables.Conn, table string, gone, added []Element) error {
 	return conn.Flush()
 }
 
-// prepareFor returns an option that makes a socket ready for a transaction with this many elements and for its answers.
+// prepareFor returns an option that sets a socket's buffer sizes and deadline for a transaction with this many
+// elements.
 func prepareFor(elements int) nftables.SockOption {
 	return func(conn *netlink.Conn) error {
 		return errors.Join(

@@ -35,7 +35,7 @@ func hashOf(key, value []byte) uint64 {
 }
 
 const (
-	// fieldBytes is the size of a register. The kernel pads each part of a key or value to whole ones.
+	// fieldBytes is the size of a register. The kernel pads each part of a key or value to whole registers.
 	fieldBytes = 4
 	// verdictBytes is the size of a verdict without its chain.
 	verdictBytes = 4

@@ -2,7 +2,7 @@
 // table before it lists a single chain, and is slow to parse many changes. It does not interpret rules. Start at Rules,
 // Elements and Change.
 //
-// Changes are written by github.com/google/nftables, reading is our own: that library decodes everything, needs a
+// Writing uses github.com/google/nftables, but reading is implemented here: that library decodes everything, needs a
 // request for each chain, and does not notice that a change has interrupted a dump. Processor time and allocated memory
 // on two cores, Linux 6.18:
 //
@@ -32,12 +32,12 @@ const (
 	// genmsgBytes is the size of the header before a message's attributes. It contains a counter of changes to all
 	// tables, so it must not be part of a fingerprint.
 	genmsgBytes = 4
-	// dumpTries bounds how often a list is read again because any table was changed meanwhile.
+	// dumpTries bounds the attempts at a dump, which a concurrent change to any table interrupts.
 	dumpTries = 5
 )
 
 // Rules returns a fingerprint of an IPv4 table's rules. It changes whenever somebody edits a rule. A missing table has
-// that of an empty one.
+// the same fingerprint as an empty one.
 func Rules(table string) (string, error) {
 	all, err := rules(table)
 	hash := sha256.New()

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// balancerRoute returns the route by which clients outside the cluster reach a port of a Service of type LoadBalancer:
-// at an address of its own, or on all nodes. outside is the route of its node port. ok is false if there is none.
+// balancerRoute returns the route by which external clients reach a port of a LoadBalancer, either at its own address
+// or on all nodes. outside is the route of its node port. ok is false if there is no such route.
 func balancerRoute(svc *corev1.Service, port *corev1.ServicePort, outside route) (r route, ok bool) {
 	given := object.BalancerOf(svc)
 	r = outside
@@ -56,8 +56,8 @@ func sourceRanges(svc *corev1.Service) []netip.Prefix {
 	return apart
 }
 
-// guard adds a chain that goes on to another one only for clients that may connect, and returns its name. The name
-// follows from all that the chain does: while elements change, both the old and the new one must work.
+// guard adds a chain that goes to next only for allowed clients, and returns its name. The name is a hash of the
+// chain's whole content, because the old and the new chain must both work while elements change.
 func (w *wants) guard(r *route, next string) string {
 	var ranges []string
 	for _, p := range r.admits {
@@ -69,21 +69,21 @@ func (w *wants) guard(r *route, next string) string {
 	return name
 }
 
-// The chain "yield" leads connections to ports that LoadBalancers have on all nodes. It comes after everything else
-// that may translate a packet: host ports of Pods, node ports, and what others forward.
+// The chain "yield" forwards connections to the ports that LoadBalancers have on all nodes. It runs after everything
+// else that may translate a packet: host ports of Pods, node ports, and the NAT rules of other programs.
 const (
 	chainYield = "yield"
-	// toPrograms matches packets for which a program of this node has a socket. So a program that begins to listen has
-	// its connections at once. It works only for packets that arrive: others have the socket of their sender.
+	// toPrograms matches packets for which a program on this node has a socket, so a program gets its connections as
+	// soon as it listens. It works only for incoming packets: for outgoing ones, the kernel finds the sender's socket.
 	toPrograms = "socket wildcard <= 1 "
-	// toListed matches packets to a program that is in the set of those known to listen.
+	// toListed matches packets to an address and port in setInUse, where a program is known to listen.
 	toListed   = "ip daddr . " + byFrontend + "@" + setInUse + " "
 	byFrontend = "meta l4proto . th dport "
 )
 
 var (
 	yieldRules = []string{ownAddress + "return", toNode + byNodePort + mapYielding}
-	// yieldArriving are the rules for packets that arrive. Most end at the first one.
+	// yieldArriving are the rules for incoming packets. Most packets return at the first rule.
 	yieldArriving = []string{
 		byFrontend + "!= @" + setYielding + " return",
 		toPrograms + "return",
@@ -92,9 +92,9 @@ var (
 	yieldLeaving = []string{toListed + "return", "jump " + chainYield}
 )
 
-// spare updates the set of addresses and ports that programs of this node use although a LoadBalancer has the port. It
-// is for connections that the node itself makes, and for kernels that cannot look for sockets.
-func (p *Proxy) spare() error {
+// updateInUse refreshes setInUse, the addresses and LoadBalancer ports on which programs of this node listen. The set
+// serves connections that the node itself opens, and kernels that cannot match sockets.
+func (p *Proxy) updateInUse() error {
 	l := p.programmed
 	if len(l.yielding)+len(l.spared) == 0 {
 		return nil
@@ -117,7 +117,7 @@ func (p *Proxy) spare() error {
 	return nil
 }
 
-// sparedOf returns the elements for those sockets that have a yielding port. own are the node's addresses.
+// sparedOf returns the elements of setInUse for the sockets on yielding ports. own holds the node's addresses.
 func sparedOf(open []sockets.Socket, yielding map[frontend]bool, own []netip.Addr) (spared []element) {
 	seen := map[element]bool{}
 	for _, s := range open {
@@ -139,8 +139,8 @@ func sparedOf(open []sockets.Socket, yielding map[frontend]bool, own []netip.Add
 	return spared
 }
 
-// isBlind reports whether the kernel has no rules that match sockets, and logs what that means.
-func (p *Proxy) isBlind(ctx context.Context) bool {
+// lacksSocketMatch reports whether the kernel cannot match sockets in rules, and if so logs a warning.
+func (p *Proxy) lacksSocketMatch(ctx context.Context) bool {
 	tx := p.nft.NewTransaction()
 	tx.Add(&knftables.Table{})
 	tx.Add(&knftables.Chain{Name: chainYield})
@@ -153,7 +153,7 @@ func (p *Proxy) isBlind(ctx context.Context) bool {
 	return err != nil
 }
 
-// usable returns the rules in a form that this kernel knows.
+// usable returns the rules in a form that this kernel supports.
 func (c Config) usable(rules []string) []string {
 	if !c.blind {
 		return rules

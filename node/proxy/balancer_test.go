@@ -126,7 +126,7 @@ func byClientBriefly(address string) func(*world) string {
 	return func(w *world) string { return w.briefly(w.client, "tcp", address) }
 }
 
-// Nothing that uses a port of the node may lose it to a LoadBalancer, even if it comes later.
+// A program that uses a port of the node must not lose it to a LoadBalancer, even if the program starts later.
 func TestWhateverUsesAPortKeepsIt(t *testing.T) {
 	w := servers(t)
 	w.address(w.node, "gate0", "198.51.100.1/32")

@@ -57,8 +57,8 @@ func BenchmarkFromScratch(b *testing.B) {
 	b.ReportMetric(spent.Seconds()/float64(b.N), "cpu-s")
 }
 
-// processorTime returns the processor time of this process and of the nft processes it ran. On a busy machine, that
-// says more than a clock.
+// processorTime returns the processor time of this process and of the nft processes it ran. On a busy machine, that is
+// more telling than wall-clock time.
 func processorTime(b *testing.B) (sum time.Duration) {
 	for _, who := range []int{unix.RUSAGE_SELF, unix.RUSAGE_CHILDREN} {
 		var used unix.Rusage

@@ -13,7 +13,7 @@ import (
 // flow is a connection in the kernel's connection tracking table.
 type flow struct {
 	frontend                   // what the client connected to
-	target      netip.AddrPort // what answers; the frontend itself if the connection was not translated
+	target      netip.AddrPort // the source of replies; the frontend itself if there was no translation
 	ours        bool           // Mainstay translated it
 	established bool           // the TCP handshake was answered; always false for UDP
 }
@@ -66,7 +66,7 @@ func (v verdicts) ends(f flow) bool {
 	})
 }
 
-// behind returns the endpoints of a frontend. known is false if it is none of ours.
+// behind returns the endpoints of a frontend. known is false if the frontend is not ours.
 func (v verdicts) behind(f frontend) (list []endpoint, known bool) {
 	if list, known = v.known[f]; known {
 		return list, true
@@ -80,8 +80,8 @@ func (v verdicts) behind(f frontend) (list []endpoint, known bool) {
 
 func serves(e endpoint) bool { return e.ready || e.serving }
 
-// mayEnd reports whether a change may end any connection. Most changes only add endpoints, and the kernel's table is
-// long to read.
+// mayEnd reports whether a change may end any connection. Most changes only add endpoints, and reading the kernel's
+// connection table is slow.
 func mayEnd(old, wanted []route) bool {
 	before := verdictsOn(nil, old, netip.Prefix{})
 	after := verdictsOn(old, wanted, netip.Prefix{})

@@ -44,7 +44,7 @@ func (w *world) accept(ns netns.NsHandle, address string) func() net.Conn {
 }
 
 // A packet outside its connection's window is not translated, so its receiver knows no such connection. Its reset must
-// not end the real one. Older kernels call more packets invalid; all of them do so with these.
+// not end the real one. Older kernels treat more packets as invalid, but all kernels do so with these.
 func TestAnInvalidPacketEndsNoConnectionToAService(t *testing.T) {
 	external := func(spec *corev1.ServiceSpec) { spec.ExternalIPs = []string{nodeIP} }
 	pod := func(w *world) netns.NsHandle { return w.one }
@@ -54,7 +54,7 @@ func TestAnInvalidPacketEndsNoConnectionToAService(t *testing.T) {
 		from    func(*world) netns.NsHandle
 		to      string
 		change  func(*corev1.ServiceSpec)
-		outside bool // the endpoint is no Pod
+		outside bool // the endpoint is not a Pod
 	}{
 		"from a Pod":                       {pod, clusterIP + ":80", plain, false},
 		"from the node":                    {node, clusterIP + ":80", plain, false},

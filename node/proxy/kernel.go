@@ -11,8 +11,8 @@ import (
 )
 
 // routeServices routes the range of Services to the bridge. The node's own processes then reach Services without a
-// default route, from an address that other nodes' Pods can answer. A missing bridge is no error: the first Pod makes
-// it.
+// default route, from an address that other nodes' Pods can answer. A missing bridge is not an error: it is created
+// with the first Pod.
 func routeServices(services netip.Prefix, bridge string) error {
 	if !services.IsValid() || bridge == "" {
 		return nil

@@ -29,7 +29,7 @@ type named struct {
 	input
 }
 
-// inputsOf returns the Services of these names in n. The input of one that n does not have is empty.
+// inputsOf returns the inputs of the named Services. A Service that n does not have gets an empty input.
 func inputsOf(n *link.Network, names []types.NamespacedName) []named {
 	list := make([]named, 0, len(names))
 	for _, name := range names {
@@ -87,11 +87,11 @@ func (l *ledger) claim(s named, node string) (mine []route) {
 	return mine
 }
 
-// isCommon reports whether several Services may want an element. It goes with the last of them.
+// isCommon reports whether several Services may want an element. Such an element is removed with the last of them.
 func isCommon(e element) bool { return e.Set == setHairpin || e.Set == setExternal }
 
-// count updates how many Services want each common element. It returns old and wanted with the common elements that
-// exist before and after.
+// count updates how many Services want each common element. It returns old and wanted, adjusted to contain each
+// affected common element only if it exists before or after the change, respectively.
 func (l *ledger) count(old, wanted wants) (before, after wants) {
 	was := map[element]int{}
 	for _, e := range old.elements {
@@ -149,7 +149,7 @@ func (l *ledger) tally(gone, added []element) {
 }
 
 // chains returns the chains that are new or differ between old and wanted, and the chains and sets of clients to
-// remove. Shared chains are made once and stay; it records them.
+// remove. It also records shared chains, which are created once and never removed.
 func (l *ledger) chains(old, wanted wants) (came map[string]chain, gone, clients []string) {
 	came = map[string]chain{}
 	for name, c := range wanted.chains {

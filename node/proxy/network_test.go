@@ -343,7 +343,7 @@ func TestAChangedTableIsProgrammedAgain(t *testing.T) {
 		if got := w.briefly(w.one, "tcp", clusterIP+":80"); got == "two "+oneIP {
 			t.Fatalf("%s did no damage", damage)
 		}
-		w.proxy.read = time.Time{} // have the elements read now
+		w.proxy.read = time.Time{} // force the elements to be read now
 		w.applyChange(link.NetworkChange{})
 		if got := w.once(w.one, "tcp", clusterIP+":80"); got != "two "+oneIP {
 			t.Errorf("after %s: %q", damage, got)

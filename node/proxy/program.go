@@ -27,7 +27,7 @@ func (p program) prepare(w wants, c Config) {
 		p.Add(&knftables.Element{Set: setPods, Key: []string{c.Pods.Masked().String()}})
 	}
 	p.chains(behindElements)
-	p.chains(w.chains) // some go to those above
+	p.chains(w.chains) // some of these jump to the chains above
 }
 
 // chains creates the wanted chains or replaces their rules.

@@ -38,7 +38,7 @@ type Config struct {
 	Bridge string
 	Log    *slog.Logger
 
-	blind bool // see isBlind
+	blind bool // see lacksSocketMatch
 }
 
 // Proxy routes one cluster's Services on this node. It is not safe for concurrent use.
@@ -54,7 +54,8 @@ type Proxy struct {
 	end func(doomed func(flow) bool) (int, error)
 	// route makes the route to Services for the node's own processes.
 	route func() error
-	// listening returns the ports that programs of this node use, and addresses its addresses except loopback.
+	// listening returns the sockets on which programs of this node listen. addresses returns the node's addresses,
+	// except loopback.
 	listening func() ([]sockets.Socket, error)
 	addresses func() ([]netip.Addr, error)
 
@@ -84,12 +85,12 @@ type kernel struct {
 type ledger struct {
 	inputs   map[types.NamespacedName]input
 	owners   map[frontend]types.NamespacedName
-	waiting  map[types.NamespacedName]bool // Services that want a frontend of another one
+	waiting  map[types.NamespacedName]bool // Services that want a frontend that another Service owns
 	common   map[element]int               // how many Services want each common element; see isCommon
 	shared   map[string]bool               // the shared chains that exist
 	elements map[string]nft.Digest         // by map or set
 	rules    string                        // the table's rules, as kernel.rules identifies them
-	yielding map[frontend]bool             // ports that anything else on the node may use; see route.yields
+	yielding map[frontend]bool             // ports on which other users take precedence; see route.yields
 	spared   []element                     // the content of setInUse
 }
 
@@ -137,7 +138,7 @@ func TableName(cluster string) string {
 func (p *Proxy) Apply(ctx context.Context, n *link.Network, c link.NetworkChange) error {
 	err := p.apply(ctx, n, c)
 	if err == nil {
-		err = p.spare()
+		err = p.updateInUse()
 	}
 	if err != nil {
 		return fmt.Errorf("route Services: %w", err)
@@ -147,7 +148,7 @@ func (p *Proxy) Apply(ctx context.Context, n *link.Network, c link.NetworkChange
 
 func (p *Proxy) apply(ctx context.Context, n *link.Network, c link.NetworkChange) error {
 	if p.programmed == nil || c.Whole || !c.Any() {
-		intact, err := p.look()
+		intact, err := p.verify()
 		switch {
 		case err != nil:
 			return err
@@ -167,8 +168,8 @@ func (p *Proxy) apply(ctx context.Context, n *link.Network, c link.NetworkChange
 	return nil
 }
 
-// look reports whether the table is as it was programmed. If so, it also restores a missing route.
-func (p *Proxy) look() (intact bool, err error) {
+// verify reports whether the table is as it was programmed. If so, it also restores a missing route.
+func (p *Proxy) verify() (intact bool, err error) {
 	if p.programmed == nil {
 		return false, nil
 	}
@@ -187,8 +188,8 @@ func (p *Proxy) look() (intact bool, err error) {
 	return true, p.route()
 }
 
-// readShare bounds the cost of reading very many elements: they are read again only after readShare times as long as
-// reading took.
+// readShare bounds the cost of reading very many elements: the pause before the next read is readShare times the
+// duration of the last one.
 const readShare = 100
 
 // complete reports whether every map and set still has exactly the elements that were programmed.

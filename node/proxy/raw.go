@@ -27,7 +27,7 @@ func rawDrawn(number int) string {
 
 func rawTarget(to netip.AddrPort) string { return rawAddress(to.Addr()) + rawPort(to.Port()) }
 
-// raw returns the frontend's key in the maps. That of a node port has no address.
+// raw returns the frontend's key in the maps. The key of a node port has no address.
 func (f frontend) raw() string {
 	protocol := byte(unix.IPPROTO_TCP)
 	if f.protocol == "udp" {

@@ -39,19 +39,20 @@ type target struct {
 type route struct {
 	frontend
 	target
-	// inside is the target for Pods and the node itself if it differs from that of other clients; else nil.
+	// inside is the target for Pods and the node itself, or nil if they have the same target as other clients.
 	inside *target
 	// refusal is what happens to a connection if there is no endpoint: drop, or the chain that answers with a reset or
 	// an ICMP message.
 	refusal string
-	// affinity is for how many seconds a client keeps its endpoint; 0 if each connection may get another one.
+	// affinity is how many seconds a client sticks to its endpoint; 0 means no session affinity.
 	affinity int32
 	name     string     // identifies the Service's port; all its frontends share their clients' endpoints
 	outside  bool       // the frontend is a port of the node or an external address
 	known    []endpoint // all endpoints, usable or not
-	// yields means that anything else on the node that uses the port keeps it: a LoadBalancer has it on all nodes.
+	// yields marks a port that a LoadBalancer has on all nodes. Any other user of the port on this node takes
+	// precedence.
 	yields bool
-	// admits are the only clients that may connect; nil: all may.
+	// admits lists the source ranges that may connect; nil allows all clients.
 	admits []netip.Prefix
 }
 
@@ -122,7 +123,7 @@ func (r route) refuse(everywhere []netip.AddrPort) route {
 	switch {
 	case r.yields: // the node itself refuses what is not translated
 	case r.admits != nil && len(everywhere) > 0:
-		r.refusal = drop // of those that may not connect
+		r.refusal = drop // for clients outside the allowed ranges
 	case len(r.endpoints) > 0:
 	case len(everywhere) > 0:
 		r.refusal = drop

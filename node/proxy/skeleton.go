@@ -28,8 +28,8 @@ const (
 	mapRefusedNodePorts = "refused-node-ports"
 	mapYielding         = "yielding-node-ports" // see chainYield
 	setYielding         = "yielding-node-frontends"
-	setInUse            = "in-use"    // addresses and yielding ports that programs of the node have
-	setAddresses        = "addresses" // all addresses that Services have for themselves
+	setInUse            = "in-use"    // addresses and yielding ports on which local programs listen
+	setAddresses        = "addresses" // cluster addresses, and the own addresses of LoadBalancers
 	setHairpin          = "hairpins"  // address . address of each endpoint on this node: a Pod that reaches itself
 	setPods             = "pods"
 	// The next four recognise packets of a Service's connection that connection tracking calls invalid; see
@@ -48,7 +48,7 @@ const (
 // after is a priority at which destination NAT is over: rules there see the packets that it left alone.
 const after = knftables.DNATPriority + "+10"
 
-// last and lastAgain are priorities at which all others have translated what they want to.
+// last and lastAgain are priorities that come after all other destination NAT chains.
 const (
 	last      = knftables.DNATPriority + "+2"
 	lastAgain = knftables.DNATPriority + "+3"
@@ -97,7 +97,7 @@ func tableSets() []*knftables.Set {
 	}
 }
 
-// resetComesWithin is longer than a packet takes to a client and back.
+// resetComesWithin is longer than the round trip to a client.
 const resetComesWithin = 10 * time.Second
 
 // checkedSets returns the maps and sets whose elements all belong to Services. The range of Pods and the sets of
@@ -124,8 +124,8 @@ var translate = []string{"jump translate"}
 var hooks = []hook{
 	{"nat-prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority, translate},
 	{"nat-output", knftables.NATType, knftables.OutputHook, "-100", translate},
-	// A packet that is on its way while the table changes may find nothing in the chains above. These look again, in
-	// the new content.
+	// A packet in flight while the table changes may match nothing in the chains above. These chains repeat the look-up
+	// in the new content.
 	{"nat-prerouting-again", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority + "+1", translate},
 	{"nat-output-again", knftables.NATType, knftables.OutputHook, "-99", translate},
 	{"nat-prerouting-last", knftables.NATType, knftables.PreroutingHook, last, yieldArriving},
@@ -149,7 +149,7 @@ const (
 
 	fromPods = "ip saddr @" + setPods + " "
 	fromNode = "fib saddr type local "
-	// ownAddress matches what is for a cluster address, or for that of a LoadBalancer.
+	// ownAddress matches packets to a cluster address or to a LoadBalancer's own address.
 	ownAddress = "ip daddr @" + setAddresses + " "
 	toNode     = "ip daddr != 127.0.0.0/8 fib daddr type local "
 )
@@ -209,7 +209,7 @@ func beforeElements(services netip.Prefix) map[string]chain {
 			byService + mapRefused,
 			toNode + byNodePort + mapRefusedNodePorts,
 			unknown + " goto " + chainReject,
-			// A node that answers for a LoadBalancer's address would show its own programs there.
+			// Otherwise the node that holds a LoadBalancer's address would expose its own programs there.
 			ownAddress + "meta l4proto { tcp, udp } goto " + chainReject,
 		}},
 		chainInvalid: {rules: invalidRules()},

@@ -28,7 +28,7 @@ func (p *Proxy) open(ctx context.Context) error {
 	if err := p.use(name); err != nil {
 		return err
 	}
-	p.config.blind = p.isBlind(ctx)
+	p.config.blind = p.lacksSocketMatch(ctx)
 	return nil
 }
 
@@ -102,7 +102,7 @@ func (p *Proxy) unwanted(ctx context.Context, w wants) (chains, sets []string, e
 	})
 	sets = slices.DeleteFunc(sets, func(name string) bool {
 		isNamed := func(s *knftables.Set) bool { return s.Name == name }
-		isPartOfRule := strings.HasPrefix(name, "__") // it goes with the rule
+		isPartOfRule := strings.HasPrefix(name, "__") // an anonymous set, removed with its rule
 		return isPartOfRule || w.chains[name].clients > 0 || slices.ContainsFunc(tableSets(), isNamed)
 	})
 	return chains, sets, nil
@@ -161,7 +161,7 @@ func (p *Proxy) change(ctx context.Context, l *ledger, before, after wants) erro
 	return err
 }
 
-// Cleanup removes a cluster's tables for Services. Missing ones are no error. Existing connections go on.
+// Cleanup removes a cluster's tables for Services. Missing ones are no error. Existing connections continue.
 func Cleanup(ctx context.Context, cluster string) error {
 	name := TableName(cluster)
 	return errors.Join(remove(ctx, name), remove(ctx, spareOf(name)))

@@ -25,8 +25,8 @@ type wants struct {
 	chains   map[string]chain
 }
 
-// insideOffset is added to the numbers of endpoints for clients inside the cluster, where those outside have their own
-// endpoints. No Service has so many.
+// insideOffset is added to the endpoint numbers for clients inside the cluster, if outside clients have other
+// endpoints. No Service has that many endpoints, so the numbers never collide.
 const insideOffset = 1 << 20
 
 // wantsOf turns routes into elements and chains.
@@ -88,7 +88,7 @@ func (w *wants) verdict(set string, r *route, verdict string) {
 	})
 }
 
-// drop is the refusal without an answer, in place of a chain.
+// drop stands in place of a chain's name for a refusal that silently drops packets.
 const drop = "drop"
 
 func verdictOf(chain string) string {
@@ -120,7 +120,8 @@ func (r *route) entry() string {
 	return r.pick(mapServices, mapNodePorts)
 }
 
-// lead sends the frontend's packets from a map to a chain. Those of clients that may not connect stay.
+// lead adds an element to a map that sends the frontend's packets to a chain. Packets from clients that may not connect
+// are left untranslated.
 func (w *wants) lead(set string, r *route, chain string) {
 	if r.admits != nil && set == r.entry() {
 		chain = w.guard(r, chain)

@@ -23,20 +23,20 @@ type Socket struct {
 	Protocol string     // "tcp" or "udp"
 	Port     uint16
 
-	inode string // identifies the socket; "0" if the kernel itself has it
+	inode string // identifies the socket; "0" if the kernel owns it
 }
 
-// Text returns the port as Services have it, such as 80/TCP.
+// Text returns the port with its protocol, such as 80/TCP.
 func (s Socket) Text() string { return strconv.Itoa(int(s.Port)) + "/" + strings.ToUpper(s.Protocol) }
 
-// The states of sockets that wait for anybody, as the kernel numbers them.
+// The kernel's state codes for sockets that accept any peer.
 const (
 	listening   = "0A" // TCP
 	unconnected = "07" // UDP
 )
 
-// Listening returns all sockets of this network namespace that wait for connections or datagrams of anybody. One that
-// listens on all IPv6 addresses counts, since it mostly accepts IPv4 as well.
+// Listening returns all listening TCP sockets and unconnected UDP sockets of this network namespace. A socket on the
+// IPv6 wildcard address is included, since it usually accepts IPv4 as well.
 func Listening() (all []Socket, err error) {
 	for _, table := range []struct{ file, protocol, state string }{
 		{"tcp", "tcp", listening},
@@ -53,8 +53,8 @@ func Listening() (all []Socket, err error) {
 	return all, nil
 }
 
-// read returns the sockets in a table of the kernel that have the given state. In those of TCP, they come before all
-// connections, of which there may be very many.
+// read returns the sockets with the given state from a table in /proc. TCP tables put listening sockets first, so read
+// stops at the first connection; there may be very many.
 func read(path, protocol, state string) (all []Socket, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -84,8 +84,8 @@ func read(path, protocol, state string) (all []Socket, err error) {
 	return all, lines.Err()
 }
 
-// parse reads an address as the kernel prints it: each of its words as a number of this machine, in hexadecimal. ok is
-// false for an address that accepts no IPv4.
+// parse reads an address as the kernel prints it: as hexadecimal 32-bit words in host byte order. ok is false for an
+// address that accepts no IPv4.
 func parse(text string) (at netip.AddrPort, ok bool) {
 	address, port, _ := strings.Cut(text, ":")
 	number, err := strconv.ParseUint(port, 16, 16)
@@ -106,8 +106,8 @@ func parse(text string) (at netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(ip, uint16(number)), ip.Is4()
 }
 
-// Users returns which of these ports, such as 80/TCP, programs have at an address of this machine, and the programs'
-// names.
+// Users returns the name of the program that listens on each of the given ports, such as 80/TCP, at an address of this
+// machine. Unused ports are left out.
 func Users(address netip.Addr, ports map[string]bool) (map[string]string, error) {
 	all, err := Listening()
 	if err != nil {
@@ -125,14 +125,14 @@ func Users(address netip.Addr, ports map[string]bool) (map[string]string, error)
 		}
 	}
 	if len(byInode) > 0 {
-		name(users, byInode)
+		nameOwners(users, byInode)
 	}
 	return users, nil
 }
 
-// name replaces the users of ports by the names of the programs that have the sockets. Programs that end meanwhile, or
-// that this one may not look at, stay unnamed.
-func name(users, byInode map[string]string) {
+// nameOwners sets each entry of users to the name of the program that owns the socket. Programs that exit meanwhile, or
+// that this process may not inspect, stay unnamed.
+func nameOwners(users, byInode map[string]string) {
 	files, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
 	for _, file := range files {
 		target, err := os.Readlink(file)
@@ -146,7 +146,7 @@ func name(users, byInode map[string]string) {
 			continue
 		}
 		users[port] = strings.TrimSpace(string(comm))
-		if users[port] == "mainstay" { // say which part of it
+		if users[port] == "mainstay" { // add the subcommand
 			line, _ := os.ReadFile(filepath.Join(process, "cmdline"))
 			if args := strings.Split(string(line), "\x00"); len(args) > 1 {
 				users[port] = strings.TrimSpace(users[port] + " " + args[1])
