@@ -17,8 +17,8 @@ const (
 )
 
 // BenchmarkAcrossHosts compares Pods on two hosts with namespaces that were connected by hand, by a veth and a static
-// route each way. All hosts have the rules that a Docker Engine makes. The two take turns, since other load disturbs
-// single runs a lot. of-static is the median time by hand divided by the median time between Pods.
+// route each way. All hosts have the rules that a Docker Engine makes. The two setups alternate, since other load
+// disturbs single runs a lot. of-static is the median time of the static setup divided by the median time between Pods.
 func BenchmarkAcrossHosts(b *testing.B) {
 	l := newLab(b)
 	m := l.host(b, 1)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// P12: Cleanup removes only what this cluster made. For everything that a Network makes, the test adds something of
+// Cleanup removes only what this cluster made. For everything that a Network makes, the test adds something of
 // the same kind that belongs to others.
 func TestHostIsLeftAsItWas(t *testing.T) {
 	l := newLab(t)

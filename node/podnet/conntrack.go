@@ -30,8 +30,8 @@ func (r *rules) endTranslated(addresses map[netip.Addr]bool) error {
 	})
 }
 
-// endOthers removes UDP connections to these host ports that do not lead to address, to which the ports are forwarded
-// now. They lead to the host itself or to a dead Pod.
+// endOthers removes UDP connections to these host ports that do not lead to address, the ports' new target. Such
+// connections lead to the host itself or to a dead Pod.
 func (r *rules) endOthers(address netip.Addr, ports []HostPort) error {
 	udp := map[uint16]bool{}
 	for _, p := range ports {

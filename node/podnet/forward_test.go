@@ -77,7 +77,7 @@ func TestDatagramsToAHostPortFollowIt(t *testing.T) {
 	if got := answer(""); got != "" {
 		t.Errorf("%q answers before any Pod has the port", got)
 	}
-	for name, leave := range map[string]func(sandbox){ // one Pod after the other has the port, and gives it up
+	for name, leave := range map[string]func(sandbox){ // each Pod in turn takes the port and gives it up
 		"unplugged": func(sandbox) { check(t, a.Unplug(t.Context(), "unplugged")) },
 		"dies": func(s sandbox) {
 			s.kill()

@@ -25,8 +25,8 @@ var errNoRange = errors.New("no address range was given")
 // gateway returns the node's own address in a range of Pods. Pods use it as their gateway, and see the host by it.
 func gateway(pods netip.Prefix) netip.Addr { return pods.Masked().Addr().Next() }
 
-// ensureGateway makes the host have the gateway's address, forward packets, and reject those for addresses of the range
-// that no Pod has. The address is on a bridge without ports, since every kernel has bridges. No packet ever passes it.
+// ensureGateway gives the host the gateway's address, turns on forwarding, and rejects packets to unused addresses of
+// the range. The address is on a bridge without ports, since every kernel has bridges. No packet ever passes it.
 func (n *Network) ensureGateway() error {
 	if !n.config.Pods.IsValid() {
 		return errNoRange
@@ -89,7 +89,8 @@ func (n *Network) addresses(device netlink.Link) ([]netlink.Addr, error) {
 }
 
 // refuseOverlap returns an error if the host has other addresses or routes in the range, since only one of the two
-// could be reached. It does not if the gateway exists already: others may have added theirs later.
+// could be reached. It skips the check if the gateway already exists, because others may have added their addresses
+// later.
 func (n *Network) refuseOverlap() error {
 	held, err := n.addresses(nil)
 	if err != nil {
@@ -101,7 +102,7 @@ func (n *Network) refuseOverlap() error {
 			return nil
 		}
 	}
-	around, err := n.lookAround()
+	around, err := n.scanHost()
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func familyOf(address netip.Addr) int {
 
 // forward turns on forwarding. If it was off, the device's alias records that.
 func (n *Network) forward(device netlink.Link) error {
-	changed, err := turn(ipForward, "0", "1")
+	changed, err := swapSysctl(ipForward, "0", "1")
 	if err != nil || !changed {
 		return err
 	}
@@ -127,8 +128,8 @@ func (n *Network) forward(device netlink.Link) error {
 	return nil
 }
 
-// turn sets a kernel parameter to another value. It changes nothing if the present value is not from.
-func turn(path, from, to string) (changed bool, err error) {
+// swapSysctl sets a kernel parameter to the value to, but only if its current value is from.
+func swapSysctl(path, from, to string) (changed bool, err error) {
 	value, err := os.ReadFile(path)
 	if err == nil && strings.TrimSpace(string(value)) == from {
 		changed, err = true, os.WriteFile(path, []byte(to), 0)

@@ -73,7 +73,7 @@ func (e element) remove(tx *knftables.Transaction) {
 	tx.Delete(e.frontend())
 }
 
-// add forwards ports to an address. If a port is already forwarded to another address, the error names that.
+// add forwards ports to an address. If a port is already forwarded to another address, the error names that address.
 func (r *rules) add(ctx context.Context, address netip.Addr, ports []HostPort) error {
 	err := r.update(ctx, func(_ knftables.Interface, tx *knftables.Transaction, now forwarded) error {
 		r.skeleton(tx)
@@ -95,8 +95,8 @@ func (r *rules) add(ctx context.Context, address netip.Addr, ports []HostPort) e
 	return r.endOthers(address, ports)
 }
 
-// sync repairs the table. wanted has the ports to forward to each address, unless its sandbox is gone by now. If
-// everything is in order, it writes nothing.
+// sync repairs the table. wanted has the ports to forward to each address; addresses whose sandbox is gone are skipped.
+// If everything is in order, sync writes nothing.
 func (r *rules) sync(ctx context.Context, wanted map[netip.Addr][]HostPort) error {
 	err := r.update(ctx, func(nft knftables.Interface, tx *knftables.Transaction, now forwarded) error {
 		whole, err := r.whole(ctx, nft)

@@ -17,7 +17,7 @@ const (
 	podLink = "eth0" // inside the sandbox
 	// defaultMTU is used on hosts without a default route.
 	defaultMTU = 1500
-	// aliasParts are the network's name, the key and the address.
+	// aliasParts counts the fields of an alias: the network's name, the key and the address.
 	aliasParts = 3
 	// upWithin is how long to wait for a new link. The kernel needs some microseconds, or milliseconds if it is busy.
 	upWithin   = time.Second
@@ -99,8 +99,8 @@ func (n *Network) connect(s Sandbox, address netip.Addr) error {
 }
 
 // awaitUp waits until the kernel sends packets over a new link. It drops them for a moment after the sandbox's end has
-// come up. If that hits the first ARP request, the next one follows after a second, and the sandbox's first answer with
-// it. A link that takes longer than upWithin is no error, since it works later.
+// come up. If the first ARP request is dropped, the retry comes a second later and delays the sandbox's first answer.
+// Exceeding upWithin is not an error, since the link will work later.
 func (n *Network) awaitUp(link netlink.Link) error {
 	for begun := time.Now(); time.Since(begun) < upWithin; time.Sleep(upInterval) {
 		current, err := n.handle.LinkByIndex(link.Attrs().Index)
@@ -114,7 +114,7 @@ func (n *Network) awaitUp(link netlink.Link) error {
 // setUpPort configures the host's end of a link, which is up already.
 func (n *Network) setUpPort(link netlink.Link, address netip.Addr) error {
 	// This makes host ports work at 127.0.0.1. The chain "protect" keeps Pods from reaching the host's loopback by it.
-	if _, err := turn("/proc/sys/net/ipv4/conf/"+link.Attrs().Name+"/route_localnet", "0", "1"); err != nil {
+	if _, err := swapSysctl("/proc/sys/net/ipv4/conf/"+link.Attrs().Name+"/route_localnet", "0", "1"); err != nil {
 		return err
 	}
 	return n.routePort(link, address)
@@ -216,7 +216,7 @@ func (n *Network) removeLinks() error {
 			continue
 		}
 		if link.Attrs().Alias == n.names.gateway+turnedOn {
-			_, err := turn(ipForward, "1", "0")
+			_, err := swapSysctl(ipForward, "1", "0")
 			errs = append(errs, err)
 		}
 		if err := n.handle.LinkDel(link); err != nil && !gone(err) {

@@ -14,7 +14,8 @@ type names struct {
 	gateway string // the device with the gateway's address, and the nftables table
 	ports   string // prefix of the host's ends of Pods' links
 	tunnel  string // the VXLAN device
-	// number is the cluster's VXLAN network identifier and the metric of its routes. Protocol and metric identify them.
+	// number is the cluster's VXLAN network identifier and the metric of its routes. Our routes are recognised by
+	// protocol and metric.
 	number int
 }
 

@@ -31,7 +31,7 @@ type Config struct {
 
 // Sandbox is a network namespace to connect.
 type Sandbox struct {
-	Key       string     // unique for ever, also among removed sandboxes; no spaces, at most 64 bytes
+	Key       string     // never reused, even after removal; no spaces, at most 64 bytes
 	NetNS     string     // path of the namespace
 	HostPorts []HostPort // ports of the host that are forwarded to it
 }
@@ -59,7 +59,7 @@ type Network struct {
 	peers   []Peer
 }
 
-// netlinkTimeout is long for the kernel and short for a Pod that waits.
+// netlinkTimeout is ample for the kernel, yet short enough for a waiting Pod.
 const netlinkTimeout = 5 * time.Second
 
 // Open returns the network of a cluster in the network namespace of the calling process. It changes nothing before the
@@ -197,7 +197,8 @@ func (n *Network) Unplug(ctx context.Context, key string) error {
 	if err != nil && !gone(err) {
 		return fmt.Errorf("unplug %s: %w", key, err)
 	}
-	// Necessary even without a link: the kernel removes that with the sandbox's process, but not the host ports.
+	// This is necessary even without a link: when the sandbox's process exits, the kernel removes the link but not the
+	// host ports.
 	if err := n.rules.tidy(ctx); err != nil {
 		return fmt.Errorf("free the host ports of %s: %w", key, err)
 	}

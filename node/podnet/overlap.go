@@ -93,8 +93,8 @@ func (h host) holds(address netip.Addr) bool {
 	return false
 }
 
-// lookAround lists what the host has besides the network.
-func (n *Network) lookAround() (host, error) {
+// scanHost lists the host's addresses and routes that do not belong to the network.
+func (n *Network) scanHost() (host, error) {
 	links, err := n.links()
 	if err != nil {
 		return host{}, err

@@ -54,8 +54,8 @@ type paths struct {
 }
 
 // plan decides how to reach each peer. own is this node's range. Peers whose ranges overlap something are left out and
-// named by the error. But a range that is routed already stays: what others add to a host must not cut off running
-// Pods.
+// named by the error. But a range that is already routed stays, so that later changes to the host cannot cut off
+// running Pods.
 func plan(own netip.Prefix, peers []Peer, around host, routed map[netip.Prefix]netlink.Route) (paths, error) {
 	var errs []error
 	p := paths{self: selfAmong(own, peers, around)}
@@ -135,7 +135,7 @@ func (n *Network) applyPeers(ctx context.Context) error {
 	if !n.config.Pods.IsValid() {
 		return errNoRange
 	}
-	around, err := n.lookAround()
+	around, err := n.scanHost()
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ const (
 	nodes    = "nodes"       // addresses of other nodes that have a route to this one's Pods
 	anyPorts = "hostports"   // protocol . port → address . port
 	oneIP    = "hostipports" // host's address . protocol . port → address . port
-	// frontends ends the names of two sets with the same keys as these maps. Rules use them to match without
+	// frontends is the name suffix of two sets with the same keys as these maps. Rules use them to match without
 	// forwarding.
 	frontends = "-frontends"
 )

@@ -71,7 +71,7 @@ func TestSyncForwardsNoPortToAnAddressThatWasFreedMeanwhile(t *testing.T) {
 	}
 }
 
-// P12: rules and links of others stay as they are.
+// Rules and links of others stay as they are.
 func TestOthersRulesStay(t *testing.T) {
 	testhost.Local(t)
 	before := foreign(t)

@@ -193,7 +193,7 @@ func (n *Network) adjust(link netlink.Link, wanted netlink.LinkAttrs) error {
 	return nil
 }
 
-// tunnelMTU returns the largest packet that fits, in the tunnel, through the link with the node's address.
+// tunnelMTU returns the MTU of the link with the node's address, less the tunnel's overhead.
 func (n *Network) tunnelMTU(self netip.Addr, around host) int {
 	overhead := tunnelOverhead
 	if !self.Is4() {

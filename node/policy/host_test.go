@@ -171,7 +171,7 @@ func (h *host) send(t *testing.T, protocol corev1.Protocol, from string, to neti
 var lastPorts = map[string]uint16{}
 
 // unusedPort returns a port from which no recent packet of an address came. The kernel tracks connections for minutes.
-// It takes a new one between the same ports for a part of the old one, and policies let that through.
+// It would treat a new connection between the same ports as part of the old one, which policies let through.
 func unusedPort(address string) uint16 {
 	const first = 10_000
 	const last = 60_000
@@ -207,8 +207,8 @@ func (h *host) collect(fd int, got map[netip.AddrPort]bool) {
 	}
 }
 
-// judge fails the test unless all wanted probes arrive and no unwanted one does. It sends the unwanted ones first: when
-// the wanted ones have arrived, they would have too.
+// judge fails the test unless all wanted probes arrive and no unwanted one does. It sends the unwanted probes first, so
+// they have had time to arrive once the wanted ones have.
 func (h *host) judge(t *testing.T, wanted, unwanted []suite.Probe) {
 	t.Helper()
 	var passing, failing []*try

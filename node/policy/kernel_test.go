@@ -187,7 +187,7 @@ func TestApplyRepairs(t *testing.T) {
 	}
 }
 
-// P12: rules of others stay. Also, there is no table when there is nothing to enforce.
+// Rules of others stay. Also, there is no table when there is nothing to enforce.
 func TestOthersRulesStay(t *testing.T) {
 	run(t, "nft add table ip np-theirs")
 	t.Cleanup(func() { run(t, "nft delete table ip np-theirs") })
@@ -261,8 +261,7 @@ func newlyStarted() *Enforcer {
 	return New(Config{Cluster: "test", Node: node, Log: slog.New(slog.DiscardHandler)})
 }
 
-// writeLong enforces n with chains that take packets long to pass, so that many are on their way whenever the table
-// changes.
+// writeLong enforces n with slow chains, so that many packets are in flight whenever the table changes.
 func writeLong(e *Enforcer, n *link.Network) error {
 	want := e.render(n)
 	for _, base := range []string{egress, ingress, input} {

@@ -78,7 +78,7 @@ func (e *Enforcer) Apply(ctx context.Context, n *link.Network, changed link.Netw
 		return nil // only Services have changed
 	}
 	if e.have != nil && (changed.Whole || unchanged) {
-		if err := e.look(); err != nil {
+		if err := e.verify(); err != nil {
 			return err
 		}
 		if e.have != nil && unchanged {
@@ -113,7 +113,7 @@ func (e *Enforcer) change(ctx context.Context, want *ruleset) (err error) {
 	return err
 }
 
-// rebuild makes a new table beside the existing one, and removes that only afterwards.
+// rebuild creates a new table beside the existing one, and only then removes the old table.
 func (e *Enforcer) rebuild(ctx context.Context, want *ruleset) error {
 	standing, err := nft.HasRules(e.table)
 	if err != nil {
@@ -154,8 +154,8 @@ func (e *Enforcer) run(ctx context.Context, table string, fill func(*knftables.T
 	return true, nil
 }
 
-// look checks that nobody else has changed the table. If someone has, its content counts as unknown.
-func (e *Enforcer) look() error {
+// verify checks that nobody else has changed the table. If someone has, its content counts as unknown.
+func (e *Enforcer) verify() error {
 	found, err := fingerprint(e.table)
 	if err != nil {
 		return err

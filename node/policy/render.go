@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// Names in the table. Those of a policy's chains and sets consist of a direction and a digest.
+// Names in the table. The names of a policy's chains and sets consist of a direction and a digest.
 const (
 	egress  = "egress"  // map: Pod of this node → chain for its egress; also the base chain that uses the map
 	ingress = "ingress" // the same for ingress
@@ -71,7 +71,7 @@ func (e *Enforcer) render(n *link.Network) *ruleset {
 		}
 	}
 	for direction, byPod := range judges {
-		want.judge(direction, byPod)
+		want.addPodChains(direction, byPod)
 	}
 	if len(want.sets[itself].elements) == 0 {
 		return &ruleset{}
@@ -83,9 +83,9 @@ func (e *Enforcer) render(n *link.Network) *ruleset {
 
 func byName(a, b types.NamespacedName) int { return strings.Compare(a.String(), b.String()) }
 
-// judge gives each Pod a chain that calls the chains of all its policies and then drops the packet. Pods with the same
-// policies share one.
-func (r *ruleset) judge(direction string, byPod map[string][]string) {
+// addPodChains gives each Pod a chain that calls the chains of all its policies and then drops the packet. Pods with
+// the same policies share one.
+func (r *ruleset) addPodChains(direction string, byPod map[string][]string) {
 	for pod, judges := range byPod {
 		name := direction + "-of-" + digest(strings.Join(judges, " "))
 		if _, known := r.chains[name]; !known {

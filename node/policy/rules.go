@@ -11,8 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// renderRules returns rules that accept what a policy allows in one direction, and adds their sets to the part. What
-// cannot be parsed allows nothing.
+// renderRules returns rules that accept what a policy allows in one direction, and adds their sets to the part.
+// Anything that cannot be parsed allows nothing.
 func (p *part) renderRules(d direction, judge string, rules []link.PolicyRule) []string {
 	var lines []string
 	for i, rule := range rules {
@@ -73,7 +73,7 @@ func renderBlock(other string, b link.PolicyBlock) (expression string, ok bool) 
 	return expression, true
 }
 
-// protocols in the order of their rules.
+// protocols lists the protocols in the order of their rules.
 var protocols = []corev1.Protocol{corev1.ProtocolTCP, corev1.ProtocolUDP, corev1.ProtocolSCTP}
 
 // renderPorts returns expressions for ports and protocols, any of which may match. "" always matches.

@@ -157,8 +157,8 @@ func updateElements(tx *knftables.Transaction, name string, have, want *set) {
 	}
 }
 
-// elementsOf returns the elements of s with these keys. Those of a set share one command in nftables' list syntax,
-// which is five times as fast as a command for each.
+// elementsOf returns the elements of s with these keys. The elements of a set share one command in nftables' list
+// syntax, which is five times as fast as a command for each.
 func elementsOf(name string, s *set, keys []string) []*knftables.Element {
 	var out []*knftables.Element
 	if s.isMap() {
