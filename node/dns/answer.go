@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// ttl of the cluster's names and of their absence, in seconds. A client may use a removed endpoint for that long.
+	// ttl is how many seconds clients may cache the cluster's names, or their absence. A client may use a removed
+	// endpoint for that long.
 	ttl = 5
 	// srvWeight is the same for all records, so that clients choose evenly.
 	srvWeight = 100
@@ -80,7 +81,7 @@ func (f found) records(name string, qtype uint16) (records []dns.RR) {
 	return records
 }
 
-// addressRecords returns the addresses from a random start, since clients use the first.
+// addressRecords returns the address records, rotated at random because clients use the first one.
 func addressRecords(name string, qtype uint16, addresses []netip.Addr) (records []dns.RR) {
 	for _, address := range addresses {
 		switch {

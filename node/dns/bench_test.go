@@ -66,8 +66,8 @@ func BenchmarkLookUp(b *testing.B) {
 	}
 }
 
-// BenchmarkQuestion asks the server by UDP, in turns with a server of the same library that always gives the same
-// answer. The latter's latency is the share of the machine and the library.
+// BenchmarkQuestion queries the server over UDP, alternating with a server of the same library that gives a fixed
+// answer. That server's latency is the baseline for the machine and the library.
 func BenchmarkQuestion(b *testing.B) {
 	port := freePort(b, "127.77.20.1")
 	serverOn(b, "127.77.20.0/24", large(), port, noServers(b))

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// cacheEntries and cacheBytes bound the cache. An answer has a few hundred bytes, so the first is usually reached.
+	// cacheEntries and cacheBytes bound the cache. An answer has a few hundred bytes, so cacheEntries is usually
+	// reached first.
 	cacheEntries = 10_000
 	cacheBytes   = 4 << 20
 	// maxTTL bounds how long a wrong answer is used after its owner has corrected it.

@@ -59,7 +59,7 @@ func TestQuestionsBeforeTheEndAreAnswered(t *testing.T) {
 	}
 }
 
-// Each question must be answered or refused. Without either, clients would wait for seconds.
+// Each question must be answered or refused. Otherwise clients would wait for seconds.
 func TestNoQuestionIsLostWhenServersComeAndGo(t *testing.T) {
 	s := New(Config{
 		Node:       "me",

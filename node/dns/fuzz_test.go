@@ -8,8 +8,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// FuzzQuestion sends any bytes through the path of a question. If they can be unpacked, the answer must be one that can
-// be packed, to the same question, within the client's bounds. There are no nameservers, so nothing leaves the process.
+// FuzzQuestion handles arbitrary bytes as a question. If they can be unpacked, the answer must be packable, repeat the
+// question, and fit the client's size limit. There are no nameservers, so nothing leaves the process.
 func FuzzQuestion(f *testing.F) {
 	for _, q := range []*dns.Msg{
 		query("A", "web.shop.svc.cluster.local."),

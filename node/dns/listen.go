@@ -42,16 +42,16 @@ func freeBind(_, _ string, c syscall.RawConn) error {
 }
 
 const (
-	// lastAnswers bounds how long upstream nameservers may take at the end, for questions that arrived before it.
+	// lastAnswers bounds how long shutdown waits for upstream nameservers to answer pending questions.
 	lastAnswers = 200 * time.Millisecond
-	// lastReads bounds how long it may take at the end to read the questions that arrived before it. Normally they are
-	// read at once, but not on a very busy machine.
+	// lastReads bounds how long shutdown waits for queued questions to be read. That is normally immediate, except on a
+	// very busy machine.
 	lastReads = 5 * time.Second
 )
 
-// run serves until ctx ends, left is closed (errLeft) or a socket fails. It still answers questions that arrived before
-// the end, within lastAnswers. Later ones are refused at once, so that no client waits in vain. Then run closes both
-// sockets.
+// run serves until ctx ends, left is closed (errLeft) or a socket fails. It still answers questions that have already
+// arrived, within lastAnswers. Later ones are refused at once, so that no client waits for a timeout. Then run closes
+// both sockets.
 func (l *listener) run(ctx context.Context, s *Server, left <-chan struct{}) error {
 	defer l.tcp.Close()
 	defer l.udp.Close()

@@ -50,7 +50,7 @@ var errLeft = errors.New("the node's Pods have another range now")
 // place is where to listen.
 type place struct {
 	address netip.Addr    // zero if it is not known yet
-	left    chan struct{} // closed when there is a new place
+	left    chan struct{} // closed when the address changes
 }
 
 // New returns a server that answers nothing before Run and Apply.

@@ -23,9 +23,10 @@ const (
 	// maxStandbys is how many other nodes share the questions of one that is down: enough that some of them work, and
 	// few enough that the table seldom changes.
 	maxStandbys = 3
-	// lookEvery is how many calls without a change pass between checks of the table.
-	lookEvery = 12
-	// beforeServices is the priority of the table's NAT chain. The proxy does not touch packets that it has translated.
+	// checkEvery is the number of Apply calls without a change between two checks of the table.
+	checkEvery = 12
+	// beforeServices is the priority of the table's NAT chain. The proxy does not touch packets that this chain has
+	// translated.
 	beforeServices = knftables.DNATPriority + "-10"
 )
 
@@ -34,8 +35,8 @@ const (
 //
 // Refusing the questions would not be enough: the kernel sends each Pod only one refusal a second, and resolvers wait
 // seconds for a question without any reply. Questions that the agent answers are not tracked. Otherwise the kernel
-// would remember their way for half a minute, and a resolver that reuses a port would still reach the agent that is
-// gone, or another node that has died since.
+// would remember their translation for half a minute, and a resolver that reuses a port would still reach the agent
+// that is gone, or another node that has died since.
 //
 // All rules are in one nftables table, which outlives the process. Standby is not safe for concurrent use.
 type Standby struct {
@@ -58,7 +59,7 @@ func NewStandby(cluster, node string, log *slog.Logger) *Standby {
 // Pods then wait until the agent is back.
 func (s *Standby) Apply(ctx context.Context, n *link.Network, changed link.NetworkChange) error {
 	concerned := changed.Whole || changed.Peers || slices.Contains(changed.Services, nameService)
-	if !concerned && !s.look(ctx, changed) {
+	if !concerned && !s.isDamaged(ctx, changed) {
 		return nil
 	}
 	s.known = s.known && !changed.Whole
@@ -75,13 +76,12 @@ func (s *Standby) Cleanup(ctx context.Context) error { return s.write(ctx, nil) 
 
 var nameService = types.NamespacedName{Namespace: object.NameServiceNamespace, Name: object.NameService}
 
-// look reports whether the table is damaged and must be written again. It checks only at every lookEvery-th call
-// without a change.
-func (s *Standby) look(ctx context.Context, changed link.NetworkChange) bool {
+// isDamaged reports whether the table must be written again. It checks only once in checkEvery calls without a change.
+func (s *Standby) isDamaged(ctx context.Context, changed link.NetworkChange) bool {
 	if changed.Any() || len(s.have) == 0 {
 		return false
 	}
-	if s.quiet++; s.quiet < lookEvery {
+	if s.quiet++; s.quiet < checkEvery {
 		return false
 	}
 	s.quiet = 0

@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// standing returns a network with nameservers at these addresses. That of node "me" would be 10.244.3.1.
+// standing returns a network with nameservers at these addresses. The nameserver of node "me" would be 10.244.3.1.
 func standing(addresses ...string) *link.Network {
 	n := link.NewNetwork()
 	n.Peers["me"] = link.Peer{Name: "me", PodCIDR: "10.244.3.0/24"}
@@ -32,7 +32,7 @@ func standing(addresses ...string) *link.Network {
 
 func TestTheNextNodesStandIn(t *testing.T) {
 	for name, tc := range map[string]struct {
-		have, want string // the last but one number of each address, 10.244.N.1
+		have, want string // N in each address 10.244.N.1
 	}{
 		"those that follow":         {"1 3 4 5 10 11", "4 5 10"},
 		"then those from the start": {"3 2 1 9", "9 1 2"},
@@ -43,7 +43,7 @@ func TestTheNextNodesStandIn(t *testing.T) {
 		for _, number := range strings.Fields(tc.have) {
 			addresses = append(addresses, "10.244."+number+".1")
 		}
-		n := standing(append(addresses, "n1", "fd00::1")...) // the last two are no IPv4 addresses
+		n := standing(append(addresses, "n1", "fd00::1")...) // the last two are not IPv4 addresses
 		var got []string
 		for _, address := range standbys(n.EndpointSlicesOf(nameService), netip.MustParseAddr("10.244.3.1")) {
 			got = append(got, strconv.Itoa(int(address.As4()[2])))
@@ -91,7 +91,7 @@ func TestTheStandbysTableFollows(t *testing.T) {
 	tx := fake.NewTransaction()
 	tx.Flush(&knftables.Chain{Name: elsewhere})
 	check(t, fake.Run(t.Context(), tx))
-	for range lookEvery { // the chain is empty now
+	for range checkEvery { // the chain is empty now
 		check(t, s.Apply(t.Context(), standing("10.244.5.1"), link.NetworkChange{}))
 	}
 	holds("mod 1 map { 0 : 10.244.5.1 }")

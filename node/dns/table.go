@@ -18,7 +18,7 @@ const (
 	zone = object.ClusterDomain + "."
 	// schema is the version of Kubernetes' DNS specification.
 	schema = "1.1.0"
-	// degree of the B-trees, as in the store.
+	// degree is the degree of the B-trees, as in the store.
 	degree  = 32
 	reverse = ".in-addr.arpa."
 )
@@ -114,9 +114,9 @@ func (t *table) set(n *link.Network, key types.NamespacedName) {
 	}
 }
 
-// hasService reports whether a name is a single label and a Service in any namespace has it. A client asks for it
-// without a namespace when it has reached the end of its search path: the Service has no address, or is in another
-// namespace. Then the name does not exist, even if upstream nameservers fail.
+// hasService reports whether name is a single label that is the name of a Service in any namespace. A client asks for
+// such a bare name at the end of its search path, when the Service has no address or is in another namespace. The
+// answer is then NXDOMAIN, even if upstream nameservers fail.
 func (t *table) hasService(name string) (has bool) {
 	label := strings.TrimSuffix(name, ".")
 	if strings.Contains(label, ".") {
@@ -137,7 +137,7 @@ func newPointer(address netip.Addr, host, under string) pointer {
 	return pointer{reverse: name, target: below(host, under)}
 }
 
-// below puts a label before a name, unless it is empty.
+// below prepends a label to a name, unless the label is empty.
 func below(label, name string) string {
 	if label == "" {
 		return name
@@ -156,8 +156,8 @@ type found struct {
 	text      string
 }
 
-// holds reports whether only this table can answer for a name, in lower case and with a dot at the end. Upstream
-// nameservers are asked for all others.
+// holds reports whether this table is authoritative for a name, which must be in lower case and end with a dot. All
+// other names go to upstream nameservers.
 func (t *table) holds(name string) bool {
 	if name == zone || strings.HasSuffix(name, "."+zone) {
 		return true

@@ -28,15 +28,16 @@ var (
 	errBusy      = errors.New("too many questions wait for the host's nameservers")
 )
 
-// upstream asks the host's nameservers. Clients with the same question share one request. If a nameserver sends the
-// question back here, it therefore waits for itself and times out, so that no endless loop arises.
+// upstream asks the host's nameservers. Clients with the same question share one request. So if a nameserver forwards a
+// question back here, the request waits for itself and times out instead of looping forever.
 type upstream struct {
 	resolvers resolvers
 	port      uint16
 	cache     *cache
 	flights   singleflight.Group
 	asking    chan struct{} // holds a token for each waiting question
-	// preferred is the index of the nameserver that answered last. So a dead one delays a single question and not all.
+	// preferred is the index of the nameserver that answered last. So a dead nameserver delays one question, not all of
+	// them.
 	preferred atomic.Int64
 }
 

@@ -47,7 +47,7 @@ func fakeOn(t testing.TB, address string, port uint16, say dns.HandlerFunc) *fak
 	return f
 }
 
-// says answers with records, as in a zone file.
+// says answers with records given in zone file syntax.
 func says(rcode int, records ...string) dns.HandlerFunc {
 	return func(w dns.ResponseWriter, r *dns.Msg) {
 		m := new(dns.Msg).SetRcode(r, rcode)

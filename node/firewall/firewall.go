@@ -1,6 +1,7 @@
-// Package firewall finds out whether a firewall keeps the node's Pods from the nameserver, from each other or from Pods
-// of other nodes. It sends packets from links like those of Pods, so it need not understand any firewall's rules. It
-// identifies the firewall only to name the command that solves the problem. It changes no rules. Start at Watch.Run.
+// Package firewall finds out whether a firewall blocks traffic from the node's Pods to the nameserver, to each other or
+// to Pods of other nodes. It sends packets from links like those of Pods, so it need not understand any firewall's
+// rules. It identifies the firewall only to name the command that solves the problem. It changes no rules. Start at
+// Watch.Run.
 package firewall
 
 import (
@@ -21,10 +22,11 @@ import (
 )
 
 const (
-	// tryEvery is how soon a new firewall is noticed. A try takes a fraction of a millisecond.
+	// tryEvery is the interval between probes, and so how soon a new firewall is noticed. A probe takes a fraction of a
+	// millisecond.
 	tryEvery = 10 * time.Second
-	// tryAgain is the pause after a failed try. Only sureAfter failures in a row count, since packets may get lost for
-	// other reasons.
+	// tryAgain is the pause after a failed probe. Only sureAfter failures in a row count, since packets may get lost
+	// for other reasons.
 	tryAgain  = time.Second
 	sureAfter = 3
 )
@@ -37,8 +39,8 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Plug connects a network namespace to the host like that of a Pod, and returns its address. The key must be unique for
-// ever.
+// Plug connects a network namespace to the host like that of a Pod, and returns its address. A key must never be
+// reused.
 type Plug func(ctx context.Context, key, netns string) (netip.Addr, error)
 
 // Ping pings every host once and returns, after wait, those that answered. Calls do not overlap.
@@ -67,12 +69,13 @@ func gatewayOf(pods netip.Prefix) netip.Addr { return pods.Masked().Addr().Next(
 // New returns a Watch that does nothing before Run and Apply.
 func New(config Config) *Watch { return &Watch{config: config, moved: make(chan struct{}, 1)} }
 
-// Apply updates the addresses to try; see routing.Router. It returns at once, with the problem that Run has found last.
+// Apply updates the addresses to try; see routing.Router. It does not block, and returns the problem that Run last
+// found.
 func (w *Watch) Apply(_ context.Context, n *link.Network, changed link.NetworkChange) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if changed.Whole || changed.Peers || slices.Contains(changed.Services, nameService) {
-		if err := w.take(n); err != nil {
+		if err := w.record(n); err != nil {
 			return err
 		}
 	}
@@ -98,8 +101,8 @@ func readyGateways(n *link.Network) map[string]bool {
 	return ready
 }
 
-// take records the ranges of Pods. The caller holds mu.
-func (w *Watch) take(n *link.Network) error {
+// record stores the Pod ranges and the peers to probe. The caller holds mu.
+func (w *Watch) record(n *link.Network) error {
 	var r ranges
 	w.peers = nil
 	ready := readyGateways(n)
@@ -148,9 +151,9 @@ func (w *Watch) Run(ctx context.Context) error {
 // trial is the state of Run.
 type trial struct {
 	*Watch
-	links  *pair // nil until they are needed
-	doubts int   // failed tries in a row
-	reach  reach
+	links    *pair // nil until they are needed
+	failures int   // failed probes in a row
+	reach    reach
 }
 
 // renew makes the next try use new links.
@@ -159,7 +162,7 @@ func (t *trial) renew() {
 	t.links = nil
 }
 
-// round tries once, and returns how long to wait before the next round.
+// round probes once, and returns how long to wait before the next round.
 func (t *trial) round(ctx context.Context) time.Duration {
 	t.mu.Lock()
 	at := t.ranges
@@ -175,12 +178,12 @@ func (t *trial) round(ctx context.Context) time.Duration {
 		return tryAgain
 	}
 	if found == (blocked{}) {
-		t.doubts = 0
+		t.failures = 0
 		t.note(&t.here, nil)
 		return tryEvery
 	}
 	t.renew() // the links themselves may be broken
-	if t.doubts++; t.doubts < sureAfter {
+	if t.failures++; t.failures < sureAfter {
 		return tryAgain
 	}
 	t.note(&t.here, explain(ctx, found, at.cluster))
@@ -209,7 +212,7 @@ func (t *trial) askOthers(ctx context.Context, peers []peer) {
 	t.note(&t.beyond, explainLost(ctx, t.reach.lost()))
 }
 
-// note stores a part of what Apply returns.
+// note stores one of the two problems that Apply reports.
 func (w *Watch) note(problem *error, found error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

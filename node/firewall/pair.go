@@ -13,19 +13,19 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// patience is how long to wait for a packet. It does not leave the host, so a second is long.
-const patience = time.Second
+// packetTimeout is how long to wait for a packet. The packet never leaves the host, so a second is ample.
+const packetTimeout = time.Second
 
 const dnsPort = 53
 
-// blocked holds which packets do not arrive.
+// blocked records which kinds of traffic do not arrive.
 type blocked struct {
 	names bool // from a Pod to the node's nameserver
 	pods  bool // from one Pod to another
 }
 
 // pair is two network namespaces that are connected like those of Pods. No process runs in them, and the kernel removes
-// them with this one.
+// them when this process exits.
 type pair struct {
 	ns        [2]netns.NsHandle
 	addresses [2]netip.Addr
@@ -34,7 +34,7 @@ type pair struct {
 func newPair(ctx context.Context, plug Plug) (*pair, error) {
 	p := &pair{ns: [2]netns.NsHandle{netns.None(), netns.None()}}
 	for i := range p.ns {
-		err := inOther(func() (err error) {
+		err := onOwnThread(func() (err error) {
 			p.ns[i], err = netns.New()
 			return err
 		})
@@ -86,7 +86,7 @@ func (p *pair) try(gateway netip.Addr) (found blocked, err error) {
 
 // in runs do in one of the namespaces. Sockets that do opens stay in it.
 func (p *pair) in(i int, do func() error) error {
-	return inOther(func() error {
+	return onOwnThread(func() error {
 		if err := netns.Set(p.ns[i]); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
 		}
@@ -94,8 +94,8 @@ func (p *pair) in(i int, do func() error) error {
 	})
 }
 
-// inOther runs do on its own thread, which do may move to another network namespace.
-func inOther(do func() error) error {
+// onOwnThread runs do on a locked thread, which do may move to another network namespace.
+func onOwnThread(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
@@ -143,7 +143,7 @@ func send(to *net.UDPConn) error {
 }
 
 func receive(conn *net.UDPConn) error {
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(packetTimeout)); err != nil {
 		return err
 	}
 	_, _, err := conn.ReadFromUDPAddrPort(make([]byte, 1))

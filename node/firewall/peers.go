@@ -27,10 +27,10 @@ type peer struct {
 
 // reach records the nodes that answer at their own address but not at their gateway's. The zero value is ready for use.
 type reach struct {
-	missed map[peer]int // how many rounds in a row
+	missed map[peer]int // rounds missed in a row
 }
 
-// round pings both addresses of some nodes, first of those that missed the last round.
+// round pings both addresses of some nodes. It prefers nodes that missed the last round.
 func (r *reach) round(ctx context.Context, all []peer, ping Ping) error {
 	there := map[peer]bool{}
 	for _, p := range all {

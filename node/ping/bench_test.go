@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkMinute measures what pinging other nodes costs: seconds of a core per minute. node/routing pings twice a
-// second, and less often if there are more than a hundred nodes. Here all are addresses of this host, so the figure
-// includes the cost of answering.
+// BenchmarkMinute measures what pinging other nodes costs: seconds of a core per minute. It assumes two rounds a
+// second, and fewer with more than a hundred nodes, roughly as in node/routing. Here all are addresses of this host, so
+// the figure includes the cost of answering.
 func BenchmarkMinute(b *testing.B) {
 	const rounds = 120 // in a minute
 	for _, peers := range []int{3, 100} {

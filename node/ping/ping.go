@@ -1,5 +1,5 @@
-// Package ping finds out which hosts answer an ICMP echo. The kernel answers it, so a host does even while its agent is
-// down or busy. What follows from that, the caller decides. Start at Pinger.Round.
+// Package ping finds out which hosts answer an ICMP echo. The kernel sends the reply, so a host answers even while its
+// agent is down or busy. The caller decides what the result means. Start at Pinger.Round.
 package ping
 
 import (
@@ -24,7 +24,7 @@ const (
 // Pinger sends ICMP echoes and receives the answers. It is not safe for concurrent use.
 type Pinger struct {
 	conn *icmp.PacketConn
-	id   int // in each echo: tells our answers from those to other programs on this host
+	id   int // sent in each echo, to tell our replies from those of other programs
 	seq  int
 }
 
@@ -48,8 +48,7 @@ func Open() (*Pinger, error) {
 func (p *Pinger) Close() error { return p.conn.Close() }
 
 // Round sends one echo to each host, waits, and returns the hosts that have answered since the last round. That
-// includes late answers to earlier echoes. Hosts that cannot be reached, and addresses other than IPv4, have not
-// answered.
+// includes late answers to earlier echoes. Unreachable hosts and non-IPv4 addresses count as not answering.
 func (p *Pinger) Round(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[netip.Addr]bool, error) {
 	if err := p.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return nil, err

@@ -14,10 +14,10 @@ type port struct {
 	protocol corev1.Protocol
 }
 
-// around marks endpoints on nodes that do not answer as not ready, so that a Service's connections go elsewhere. A port
-// without any other ready endpoint keeps them: the node may still be up and only unreachable from here. It replaces
-// EndpointSlices in all and never changes one.
-func (r *reach) around(svc *corev1.Service, all map[string]*discoveryv1.EndpointSlice) {
+// avoidLost marks endpoints on nodes that do not answer as not ready, so that a Service's connections go elsewhere. A
+// port without any other ready endpoint keeps them: the node may still be up and only unreachable from here. avoidLost
+// replaces entries of all, and never modifies an EndpointSlice.
+func (r *reach) avoidLost(svc *corev1.Service, all map[string]*discoveryv1.EndpointSlice) {
 	if !r.anyLost() || svc == nil || svc.Spec.PublishNotReadyAddresses || svc.Spec.ClusterIP == corev1.ClusterIPNone {
 		return // clients of a headless Service get all addresses and choose for themselves
 	}

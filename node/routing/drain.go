@@ -10,16 +10,16 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// otherNodes is the least time that other nodes get to stop sending connections to a Pod after this node has. They hear
-// of it at the same time, and changing the rules takes each a few milliseconds, or some hundred on an overloaded
-// machine. If this node needed longer, the others get that long too.
+// otherNodes is the minimum time that other nodes get to stop sending connections to a Pod after this node has stopped.
+// All nodes hear of the change at the same time, and each needs a few milliseconds to update its rules, or a few
+// hundred if overloaded. If this node needed longer, the others get that long too.
 const otherNodes = time.Second
 
 // drain is one call of Drain that is waiting.
 type drain struct {
 	uid  types.UID
 	done chan struct{} // closed when no Service sends new connections to the Pod
-	used bool          // a Service did while Drain waited, or stopped only because the Pod is terminating
+	used bool          // a Service sent to the Pod during Drain, or stopped only as it terminates
 }
 
 // Drain waits until no Service sends new connections to a Pod of this node, or until ctx ends. It returns at once if
@@ -48,10 +48,10 @@ func (f *Follower) Drain(ctx context.Context, uid types.UID) {
 func (f *Follower) hasOtherSenders() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.told.Peers) > 1 || len(f.told.Hosts) > 0
+	return len(f.received.Peers) > 1 || len(f.received.Hosts) > 0
 }
 
-// endDrains ends each drain whose Pod gets no new connections by the rules in place.
+// endDrains ends each drain whose Pod gets no new connections under the current rules.
 func (f *Follower) endDrains() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,7 +72,7 @@ func (f *Follower) endDrains() {
 // terminating.
 func (f *Follower) leadsTo(uid types.UID) (sent, leaving bool) {
 	isPod := func(e discoveryv1.Endpoint) bool { return e.TargetRef != nil && e.TargetRef.UID == uid }
-	for _, byName := range f.shown.Slices {
+	for _, byName := range f.view.Slices {
 		for _, s := range byName {
 			i := slices.IndexFunc(s.Endpoints, isPod)
 			if i >= 0 {

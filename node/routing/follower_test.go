@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// Every router gets all kinds of the network, also those that have not changed.
+// Every router gets all kinds of objects in the network, including unchanged ones.
 func TestRoutersGetTheWholeNetwork(t *testing.T) {
 	type content struct{ Peers, Services, SlicesOf, Policies int }
 	var got content
@@ -69,7 +69,7 @@ func TestServicesAreSortedByName(t *testing.T) {
 // A server without news answers a poll with nothing. That does not mean that there are no Services.
 func TestAnEmptyAnswerIsNotTheNetwork(t *testing.T) {
 	routed(t, "", func(t *testing.T, _ *server, f *Follower, r *table) {
-		time.Sleep(3 * pollWait) // virtual
+		time.Sleep(3 * pollWait) // virtual time
 		if _, known := f.Services("a"); known {
 			t.Error("Services are known although no server has sent any")
 		}
@@ -82,7 +82,7 @@ func TestTroubledIsCalledOnceForEachChange(t *testing.T) {
 	routedBy(t, Config{Troubled: func() { calls++ }}, func(t *testing.T, s *server, _ *Follower, r *table) {
 		want := func(what string, want int) {
 			t.Helper()
-			time.Sleep(3 * checkEvery) // virtual
+			time.Sleep(3 * checkEvery) // virtual time
 			synctest.Wait()
 			if calls != want {
 				t.Errorf("%s: Troubled was called %d times, want %d", what, calls, want)
@@ -99,11 +99,11 @@ func TestTroubledIsCalledOnceForEachChange(t *testing.T) {
 	})
 }
 
-// After a long outage, a node must notice soon that the server is back from a short one.
+// Even after an earlier long outage, a node must notice quickly when a short one ends.
 func TestRetriesStartAgainAfterASuccess(t *testing.T) {
 	routed(t, "", func(t *testing.T, s *server, _ *Follower, _ *table) {
 		s.setAway(true)
-		time.Sleep(5 * maxRetry) // virtual
+		time.Sleep(5 * maxRetry) // virtual time
 		s.setAway(false)
 		time.Sleep(maxRetry + 2*pollWait)
 		s.setAway(true)
@@ -131,7 +131,7 @@ func TestAnEndedPodIsForgottenAfterAWhile(t *testing.T) {
 		r.want(t, "Whole, web=10.0.0.2 up")
 		f.EndLocal("u1") // without SetLocal before: the agent has just started
 		r.want(t, "web=10.0.0.2 down")
-		time.Sleep(forgetAfter / 2) // virtual
+		time.Sleep(forgetAfter / 2) // virtual time
 		told(s, 6, "10.0.0.3")
 		r.want(t, "web=10.0.0.3 down")
 		time.Sleep(forgetAfter/2 + 2*checkEvery)

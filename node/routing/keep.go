@@ -28,12 +28,12 @@ const (
 // kept is what the file holds.
 type kept struct {
 	link.NetworkResponse
-	// Kinds are the kinds of objects that the program knew which wrote the file.
+	// Kinds lists the kinds of objects known to the program that wrote the file.
 	Kinds []string `json:"kinds"`
 }
 
-// recall loads the network that an earlier run saved. The change is Whole if there was one.
-func (f *Follower) recall() (link.NetworkChange, error) {
+// restore loads the network that an earlier run saved. The change is Whole if there was one.
+func (f *Follower) restore() (link.NetworkChange, error) {
 	if f.cfg.DataDir == "" {
 		return link.NetworkChange{}, nil
 	}
@@ -49,11 +49,11 @@ func (f *Follower) recall() (link.NetworkChange, error) {
 		return link.NetworkChange{}, fmt.Errorf("read the network from %s: %w", networkFile, err)
 	}
 	if !slices.Equal(file.Kinds, link.NetworkKinds()) {
-		file.Store, file.Version = "", 0 // another version wrote it: have a server tell everything again
+		file.Store, file.Version = "", 0 // written by another version: fetch the whole network again
 	}
-	change := f.take(&file.NetworkResponse)
+	change := f.merge(&file.NetworkResponse)
 	select {
-	case <-f.unsaved: // take marked it as unsaved, but it comes from the file
+	case <-f.unsaved: // merge marked it as unsaved, but it comes from the file
 	default:
 	}
 	return change, nil
@@ -81,15 +81,15 @@ func (f *Follower) keepLast() {
 	}
 }
 
-// save writes the whole network as the servers described it: what this node knows better, it finds out again. It
-// returns how long to pause before the next save.
+// save writes the whole network as the servers described it, without local corrections, which are rediscovered after a
+// restart. It returns how long to pause before the next save.
 func (f *Follower) save() time.Duration {
 	if f.cfg.DataDir == "" {
 		return 0
 	}
 	start := time.Now()
 	f.mu.Lock()
-	file := kept{NetworkResponse: f.told.Response(f.store, f.after), Kinds: link.NetworkKinds()}
+	file := kept{NetworkResponse: f.received.Response(f.store, f.after), Kinds: link.NetworkKinds()}
 	f.mu.Unlock()
 	raw, err := json.Marshal(file)
 	encoded := time.Now()

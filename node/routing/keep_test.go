@@ -37,7 +37,7 @@ func TestAFailedSaveIsRepeated(t *testing.T) {
 		s.tell(whole(5, slice("web-1", "10.0.0.2", "u1", true)))
 		synctest.Wait()
 		clear()
-		time.Sleep(saveAgain + time.Second) // virtual
+		time.Sleep(saveAgain + time.Second) // virtual time
 		wantSaved(t, dir, "10.0.0.2")
 	})
 }

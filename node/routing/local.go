@@ -38,7 +38,7 @@ func newLocals(wake chan struct{}) *locals {
 	}
 }
 
-// SetLocal records the state of a Pod of this node. Until its first call for a Pod, what servers say counts.
+// SetLocal records the state of a Pod of this node. Until the first call for a Pod, the servers' view of it applies.
 func (f *Follower) SetLocal(uid types.UID, now Local) { f.local.set(uid, now, time.Time{}) }
 
 // EndLocal records that a Pod of this node is gone.
@@ -120,7 +120,7 @@ func (l *locals) correct(s *discoveryv1.EndpointSlice) *discoveryv1.EndpointSlic
 	return corrected
 }
 
-// agrees reports whether an endpoint says of a Pod what this node knows.
+// agrees reports whether an endpoint matches the local state of its Pod.
 func agrees(e *discoveryv1.Endpoint, pod Local) bool {
 	return ptr.Deref(e.Conditions.Serving, false) == pod.Ready &&
 		ptr.Deref(e.Conditions.Ready, false) == acceptsNew(e, pod) &&

@@ -11,7 +11,7 @@ func (f *Follower) BalancedPorts() map[string]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ports := map[string]bool{}
-	for _, svc := range f.told.Services {
+	for _, svc := range f.received.Services {
 		for _, port := range object.BalancerOf(svc).Ports {
 			ports[port] = true
 		}
@@ -24,10 +24,10 @@ func (f *Follower) RoutedPorts() map[string]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ports := map[string]bool{}
-	if !f.told.Peers[f.cfg.Node].Router {
+	if !f.received.Peers[f.cfg.Node].Router {
 		return ports
 	}
-	for _, host := range f.told.Hosts {
+	for _, host := range f.received.Hosts {
 		ports[object.PortText(&corev1.ServicePort{Port: host.Port})] = true
 	}
 	return ports

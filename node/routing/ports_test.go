@@ -14,7 +14,7 @@ func TestOnlyNodesWithARouterServeTheHosts(t *testing.T) {
 		Hosts: map[string]*ingress.Host{"x:80": {Port: 80}, "x:443": {Port: 443}, "y:80": {Port: 80}},
 	}
 	for node, want := range map[string]map[string]bool{"a": {"80/TCP": true, "443/TCP": true}, "b": {}} {
-		f := &Follower{cfg: Config{Node: node}, told: told}
+		f := &Follower{cfg: Config{Node: node}, received: told}
 		if got := f.RoutedPorts(); !maps.Equal(got, want) {
 			t.Errorf("node %s should serve at %v, want %v", node, got, want)
 		}

@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// pingEvery is the shortest round of pings. With lostAfter, traffic avoids a node within two seconds of its death,
-	// and another one answers for its addresses. Servers wait for twenty, because they replace its Pods.
+	// pingEvery is the minimum length of a round of pings. Together with lostAfter, it ensures that within two seconds
+	// of a node's death, traffic avoids it and another node answers for its addresses. Servers wait for twenty seconds,
+	// because they then replace its Pods.
 	pingEvery = 400 * time.Millisecond
 	// pingsEach makes a round longer where there are very many nodes: at most 200 pings a second.
 	pingsEach = 5 * time.Millisecond
-	// lostAfter and backAfter are how many rounds in a row a node must miss, or answer, to count as lost, or as back.
+	// A node counts as lost after missing lostAfter rounds in a row, and as back after answering backAfter in a row.
 	lostAfter = 3
 	backAfter = 3
 )
@@ -37,7 +38,7 @@ func (c *contact) answered() (changed bool) {
 		c.streak = 0
 		return false
 	}
-	return c.doubt(backAfter)
+	return c.countTowardFlip(backAfter)
 }
 
 // missed records a round in which the node did not answer. It reports whether lost has changed.
@@ -46,11 +47,11 @@ func (c *contact) missed() (changed bool) {
 		c.streak = 0
 		return false
 	}
-	return c.doubt(lostAfter)
+	return c.countTowardFlip(lostAfter)
 }
 
-// doubt counts a round that contradicts lost, and flips lost after enough of them in a row.
-func (c *contact) doubt(enough int) (changed bool) {
+// countTowardFlip counts a round that contradicts lost, and flips lost after enough of them in a row.
+func (c *contact) countTowardFlip(enough int) (changed bool) {
 	if c.streak++; c.streak < enough {
 		return false
 	}
@@ -98,15 +99,15 @@ func (r *reach) takeChanged() map[string]bool {
 	return changed
 }
 
-// turned records the nodes that were lost or came back in one round, all at once: if two are lost together, neither
-// may stand in for the other.
-func (r *reach) turned(turns map[string]*contact) {
-	if len(turns) == 0 {
+// record stores the nodes that were lost or came back in one round. It does so atomically: if two are lost together,
+// neither may stand in for the other.
+func (r *reach) record(flipped map[string]*contact) {
+	if len(flipped) == 0 {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for node, c := range turns {
+	for node, c := range flipped {
 		delete(r.lost, node)
 		if c.lost {
 			r.lost[node] = true
@@ -134,31 +135,31 @@ func (f *Follower) watch(ctx context.Context) error {
 			pause(ctx, wait)
 			continue
 		}
-		f.tellReach(turnsOf(contacts, answered))
+		f.reportReach(recordRound(contacts, answered))
 	}
 	return nil
 }
 
-// turnsOf records a round in all contacts and returns those for which lost has changed.
-func turnsOf(contacts map[string]*contact, answered map[netip.Addr]bool) map[string]*contact {
-	turns := map[string]*contact{}
+// recordRound records a round in all contacts and returns the contacts whose lost flag has changed.
+func recordRound(contacts map[string]*contact, answered map[netip.Addr]bool) map[string]*contact {
+	flipped := map[string]*contact{}
 	for node, c := range contacts {
-		turn := c.missed
+		count := c.missed
 		if answered[c.address] {
-			turn = c.answered
+			count = c.answered
 		}
-		if turn() {
-			turns[node] = c
+		if count() {
+			flipped[node] = c
 		}
 	}
-	return turns
+	return flipped
 }
 
 // refresh brings contacts in line with the cluster's other nodes and returns their addresses.
 func (f *Follower) refresh(contacts map[string]*contact) (hosts []netip.Addr) {
 	f.mu.Lock()
-	peers := make(map[string]netip.Addr, len(f.told.Peers))
-	for name, peer := range f.told.Peers {
+	peers := make(map[string]netip.Addr, len(f.received.Peers))
+	for name, peer := range f.received.Peers {
 		if address, err := netip.ParseAddr(peer.Address); err == nil && name != f.cfg.Node {
 			peers[name] = address
 			hosts = append(hosts, address)
@@ -175,7 +176,7 @@ func (f *Follower) refresh(contacts map[string]*contact) (hosts []netip.Addr) {
 			}
 		}
 	}
-	f.reach.turned(found)
+	f.reach.record(found)
 	for name, address := range peers {
 		if contacts[name] == nil {
 			contacts[name] = &contact{address: address}
@@ -184,9 +185,9 @@ func (f *Follower) refresh(contacts map[string]*contact) (hosts []netip.Addr) {
 	return hosts
 }
 
-func (f *Follower) tellReach(turns map[string]*contact) {
-	f.reach.turned(turns)
-	for node, c := range turns {
+func (f *Follower) reportReach(flipped map[string]*contact) {
+	f.reach.record(flipped)
+	for node, c := range flipped {
 		if c.lost {
 			f.cfg.Log.Warn("a node does not answer: Services lead around it here until it does",
 				"node", node, "address", c.address)

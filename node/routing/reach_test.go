@@ -68,7 +68,7 @@ func among(t *testing.T, change func(*link.NetworkResponse), test func(t *testin
 		change(&all)
 		s.tell(all)
 		r.want(t, "Whole, web=10.0.2.2 up, web=10.0.3.2 up")
-		time.Sleep(2*pingEvery + pingEvery/2) // virtual; all nodes have answered, and a round is half over
+		time.Sleep(2*pingEvery + pingEvery/2) // virtual time; all nodes have answered, and a round is half over
 		test(t, l, s, r)
 	})
 }

@@ -1,5 +1,5 @@
 // Package routing holds what an agent knows of the cluster's network. It follows the servers by a long poll, corrects
-// what they say by what this node knows better, saves it all for a restart without servers, and hands each change to
+// their data with fresher local knowledge, saves the network for a restart without servers, and hands each change to
 // the routers. It decides nothing about routes itself. Start at Follower.Run.
 package routing
 
@@ -48,7 +48,7 @@ type Config struct {
 	Ping    Ping   // finds the nodes that cannot be reached from here; nil: all count as reachable
 	Log     *slog.Logger
 	Metrics *prometheus.Registry // may be nil
-	// Troubled is called when the answer of Problem has changed. It may be nil.
+	// Troubled is called when the result of Problem has changed. It may be nil.
 	Troubled func()
 }
 
@@ -59,22 +59,22 @@ type Follower struct {
 	answers chan link.NetworkResponse
 	known   chan struct{} // closed once the network is known
 
-	mu     sync.Mutex
-	told   *link.Network     // as the servers described it; only route changes it; guarded by mu
-	store  string            // from the last answer; guarded by mu
-	after  uint64            // version in the last answer; guarded by mu
-	heard  time.Time         // when a server last answered; guarded by mu
-	drains []*drain          // guarded by mu
-	ailing map[string]string // last error of each router that failed, by its name; guarded by mu
+	mu       sync.Mutex
+	received *link.Network     // as the servers described it; only route changes it; guarded by mu
+	store    string            // from the last answer; guarded by mu
+	after    uint64            // version in the last answer; guarded by mu
+	heard    time.Time         // when a server last answered; guarded by mu
+	drains   []*drain          // guarded by mu
+	failing  map[string]string // last error of each router that failed, by its name; guarded by mu
 
 	local *locals
 	reach *reach
 	wake  chan struct{} // capacity 1: local or reach has changed, or a drain has begun
 
-	unsaved chan struct{} // capacity 1: told differs from the saved file
+	unsaved chan struct{} // capacity 1: received differs from the saved file
 
 	// The rest belongs to route.
-	shown *link.Network // told, corrected by what this node knows better; routers get this
+	view *link.Network // received, with local corrections; routers get this
 }
 
 // New returns a Follower that does nothing until Run.
@@ -84,29 +84,29 @@ func New(cfg Config) *Follower {
 	}
 	wake := make(chan struct{}, 1)
 	return &Follower{
-		cfg:     cfg,
-		metrics: newMetrics(cfg.Metrics),
-		answers: make(chan link.NetworkResponse),
-		known:   make(chan struct{}),
-		told:    link.NewNetwork(),
-		local:   newLocals(wake),
-		reach:   newReach(wake),
-		ailing:  map[string]string{},
-		wake:    wake,
-		unsaved: make(chan struct{}, 1),
-		shown:   link.NewNetwork(),
+		cfg:      cfg,
+		metrics:  newMetrics(cfg.Metrics),
+		answers:  make(chan link.NetworkResponse),
+		known:    make(chan struct{}),
+		received: link.NewNetwork(),
+		local:    newLocals(wake),
+		reach:    newReach(wake),
+		failing:  map[string]string{},
+		wake:     wake,
+		unsaved:  make(chan struct{}, 1),
+		view:     link.NewNetwork(),
 	}
 }
 
 // Run follows the network until ctx ends. What the routers programmed stays in place.
 func (f *Follower) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	recalled, err := f.recall()
+	restored, err := f.restore()
 	if err != nil {
 		f.cfg.Log.Warn("the network of the last run cannot be used; waiting for a server to tell it", "err", err)
 	}
 	g.Go(func() error { return f.poll(ctx) })
-	g.Go(func() error { return f.route(ctx, recalled) })
+	g.Go(func() error { return f.route(ctx, restored) })
 	g.Go(func() error { return f.watch(ctx) })
 	g.Go(func() error { return f.keep(ctx) })
 	defer f.keepLast()
@@ -120,7 +120,7 @@ var errPart = errors.New("the server tells a part of what another store holds: a
 func (f *Follower) poll(ctx context.Context) error {
 	var delay time.Duration
 	req := link.NetworkRequest{Node: f.cfg.Node, Wait: link.FirstWait(pollWait)}
-	req.Store, req.After = f.toldUpTo()
+	req.Store, req.After = f.position()
 	for ctx.Err() == nil {
 		resp, err := f.cfg.Client.Network(ctx, req)
 		if err == nil && resp.Store != req.Store && !resp.Whole {
@@ -150,7 +150,7 @@ func (f *Follower) poll(ctx context.Context) error {
 	return nil
 }
 
-func (f *Follower) toldUpTo() (store string, version uint64) {
+func (f *Follower) position() (store string, version uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.store, f.after
@@ -183,7 +183,7 @@ func (f *Follower) next(ctx context.Context, check <-chan time.Time) (change lin
 		case <-ctx.Done():
 			return link.NetworkChange{}, false
 		case resp := <-f.answers:
-			change = f.take(&resp)
+			change = f.merge(&resp)
 		case <-f.wake:
 			change = f.refreshKnown()
 			if f.isKnown() && len(change.Services) == 0 {
@@ -199,17 +199,17 @@ func (f *Follower) next(ctx context.Context, check <-chan time.Time) (change lin
 	}
 }
 
-// take merges a server's answer into what is known.
-func (f *Follower) take(resp *link.NetworkResponse) link.NetworkChange {
+// merge applies a server's answer to the known network.
+func (f *Follower) merge(resp *link.NetworkResponse) link.NetworkChange {
 	f.mu.Lock()
-	change := f.told.Merge(resp)
+	change := f.received.Merge(resp)
 	f.store = resp.Store
 	f.after = resp.Version
 	f.mu.Unlock()
 	if change.Any() {
 		nudge(f.unsaved)
 	}
-	f.show(change)
+	f.updateView(change)
 	if change.Whole && !f.isKnown() {
 		close(f.known)
 	}
@@ -225,41 +225,41 @@ func (f *Follower) isKnown() bool {
 	}
 }
 
-// show brings shown in line with a change of told.
-func (f *Follower) show(change link.NetworkChange) {
-	shown := *f.told
+// updateView brings view in line with a change of received.
+func (f *Follower) updateView(change link.NetworkChange) {
+	view := *f.received
 	if change.Whole {
-		shown.Slices = make(map[types.NamespacedName]map[string]*discoveryv1.EndpointSlice, len(f.told.Slices))
-		change.Services = slices.Collect(maps.Keys(f.told.Slices))
+		view.Slices = make(map[types.NamespacedName]map[string]*discoveryv1.EndpointSlice, len(f.received.Slices))
+		change.Services = slices.Collect(maps.Keys(f.received.Slices))
 	} else {
-		shown.Slices = f.shown.Slices
+		view.Slices = f.view.Slices
 	}
-	f.shown = &shown
+	f.view = &view
 	for _, service := range change.Services {
-		f.showService(service)
+		f.updateServiceView(service)
 	}
 }
 
-func (f *Follower) showService(service types.NamespacedName) {
-	told := f.told.Slices[service]
-	if len(told) == 0 {
-		delete(f.shown.Slices, service)
+func (f *Follower) updateServiceView(service types.NamespacedName) {
+	received := f.received.Slices[service]
+	if len(received) == 0 {
+		delete(f.view.Slices, service)
 		return
 	}
-	svc := f.told.Services[service]
-	all := make(map[string]*discoveryv1.EndpointSlice, len(told))
-	for name, slice := range told {
+	svc := f.received.Services[service]
+	all := make(map[string]*discoveryv1.EndpointSlice, len(received))
+	for name, slice := range received {
 		all[name] = slice
 		if svc == nil || !svc.Spec.PublishNotReadyAddresses {
 			all[name] = f.local.correct(slice)
 		}
 	}
-	f.reach.around(svc, all)
-	f.shown.Slices[service] = all
+	f.reach.avoidLost(svc, all)
+	f.view.Slices[service] = all
 }
 
-// refreshKnown updates, in shown, the Services with endpoints on Pods of this node that have changed or on nodes that
-// were lost or came back. It returns what that changes.
+// refreshKnown updates view for the Services that have endpoints on changed local Pods, or on nodes that were lost or
+// came back. It returns the resulting change.
 func (f *Follower) refreshKnown() (change link.NetworkChange) {
 	pods := f.local.takeChanged()
 	nodes := f.reach.takeChanged()
@@ -267,10 +267,10 @@ func (f *Follower) refreshKnown() (change link.NetworkChange) {
 	changed := func(e discoveryv1.Endpoint) bool {
 		return e.TargetRef != nil && pods[e.TargetRef.UID] || e.NodeName != nil && nodes[*e.NodeName]
 	}
-	for service, byName := range f.told.Slices {
+	for service, byName := range f.received.Slices {
 		for _, slice := range byName {
 			if slices.ContainsFunc(slice.Endpoints, changed) {
-				f.showService(service)
+				f.updateServiceView(service)
 				change.Services = append(change.Services, service)
 				break
 			}
@@ -279,11 +279,11 @@ func (f *Follower) refreshKnown() (change link.NetworkChange) {
 	return change
 }
 
-// apply calls all routers at once: a slow one must not hold up the others.
+// apply calls all routers concurrently, so that a slow one does not hold up the others.
 func (f *Follower) apply(ctx context.Context, change link.NetworkChange) {
-	f.shown.Lost = f.reach.allLost()
+	f.view.Lost = f.reach.allLost()
 	f.mu.Lock()
-	f.shown.Heard = f.heard
+	f.view.Heard = f.heard
 	f.mu.Unlock()
 	var all sync.WaitGroup
 	for _, r := range f.cfg.Routers {
@@ -294,13 +294,13 @@ func (f *Follower) apply(ctx context.Context, change link.NetworkChange) {
 
 func (f *Follower) applyOne(ctx context.Context, r Router, change link.NetworkChange) {
 	f.mu.Lock()
-	_, ails := f.ailing[r.Name]
+	_, failing := f.failing[r.Name]
 	f.mu.Unlock()
-	if ails {
+	if failing {
 		change = link.NetworkChange{Whole: true}
 	}
 	start := time.Now()
-	err := r.Apply(ctx, f.shown, change)
+	err := r.Apply(ctx, f.view, change)
 	if ctx.Err() != nil {
 		return
 	}
@@ -308,19 +308,19 @@ func (f *Follower) applyOne(ctx context.Context, r Router, change link.NetworkCh
 	f.note(r.Name, err)
 }
 
-// note records a router's error, or that it has none, and logs a change of that.
+// note records the outcome of a router's Apply, and logs it if it differs from the previous one.
 func (f *Follower) note(router string, err error) {
 	f.mu.Lock()
-	was, ailed := f.ailing[router]
-	delete(f.ailing, router)
+	was, failed := f.failing[router]
+	delete(f.failing, router)
 	now := ""
 	if err != nil {
 		now = err.Error()
-		f.ailing[router] = now
+		f.failing[router] = now
 	}
 	f.mu.Unlock()
 	switch {
-	case now == was && ailed == (err != nil):
+	case now == was && failed == (err != nil):
 		return
 	case err != nil:
 		f.cfg.Log.Error("the network is not as it should be on this node; trying again",
@@ -336,8 +336,8 @@ func (f *Follower) Problem() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(f.ailing)) {
-		parts = append(parts, name+": "+f.ailing[name])
+	for _, name := range slices.Sorted(maps.Keys(f.failing)) {
+		parts = append(parts, name+": "+f.failing[name])
 	}
 	return strings.Join(parts, "; ")
 }
@@ -350,7 +350,7 @@ func (f *Follower) Services(namespace string) ([]*corev1.Service, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var list []*corev1.Service
-	for key, svc := range f.told.Services {
+	for key, svc := range f.received.Services {
 		if key.Namespace == namespace {
 			list = append(list, svc)
 		}

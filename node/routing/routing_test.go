@@ -26,7 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
-// server sends its answers in turn. Without one, a poll lasts until its timeout.
+// server sends its answers in turn. When none is left, a poll lasts until its timeout.
 type server struct {
 	mu      sync.Mutex
 	answers []link.NetworkResponse // guarded by mu
@@ -259,7 +259,7 @@ func TestAChangeInAnotherStoreIsNotApplied(t *testing.T) {
 		all := whole(4, slice("web-2", "10.0.0.3", "u2", true))
 		all.Store = "other"
 		s.tell(all)
-		time.Sleep(firstRetry) // virtual
+		time.Sleep(firstRetry) // virtual time
 		r.want(t, "Whole, web=10.0.0.3 up")
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -273,7 +273,7 @@ func TestAChangeInAnotherStoreIsNotApplied(t *testing.T) {
 // When thousands of nodes start together, or lose their server together, their polls must spread over time.
 func TestNodesDoNotPollInStep(t *testing.T) {
 	routed(t, "", func(t *testing.T, s *server, _ *Follower, _ *table) {
-		time.Sleep(3 * pollWait) // virtual
+		time.Sleep(3 * pollWait) // virtual time
 		s.setAway(true)
 		time.Sleep(2 * pollWait)
 		s.setAway(false)
@@ -289,7 +289,7 @@ func TestNodesDoNotPollInStep(t *testing.T) {
 	})
 }
 
-// P5: the node knows first whether its Pods are ready and, without servers, it is the only one that does.
+// The node is the first to know whether its Pods are ready. Without servers, nobody else knows.
 func TestThisNodeKnowsItsOwnPodsBest(t *testing.T) {
 	routed(t, "", func(t *testing.T, s *server, f *Follower, r *table) {
 		s.tell(whole(5, slice("web-1", "10.0.0.2", "u1", true), slice("web-2", "10.0.0.3", "u2", true)))
@@ -328,7 +328,7 @@ func TestAFailedRouterGetsEverythingAgain(t *testing.T) {
 			t.Errorf("Problem() = %q", got)
 		}
 		r.fails(nil)
-		time.Sleep(checkEvery) // virtual
+		time.Sleep(checkEvery) // virtual time
 		r.want(t, "Whole, web=10.0.0.2 up")
 		if got := f.Problem(); got != "" {
 			t.Errorf("Problem() = %q after the router has succeeded", got)
@@ -336,7 +336,7 @@ func TestAFailedRouterGetsEverythingAgain(t *testing.T) {
 	})
 }
 
-// P5: an agent that starts while no server answers uses the network of its last run.
+// An agent that starts while no server answers uses the network of its last run.
 func TestTheNetworkOutlivesARestartWithoutServers(t *testing.T) {
 	dir := t.TempDir()
 	routed(t, dir, func(t *testing.T, s *server, _ *Follower, r *table) {
@@ -360,7 +360,7 @@ func TestTheNetworkOutlivesAPowerCut(t *testing.T) {
 		for version, address := range []string{"10.0.0.3", "10.0.0.4"} {
 			s.tell(changed(6+uint64(version), slice("web-1", address, "u1", true)))
 			r.want(t, "web="+address+" up")
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second) // virtual time
 			saved, err := os.ReadFile(filepath.Join(dir, networkFile))
 			if err != nil || !strings.Contains(string(saved), address) {
 				t.Errorf("a second later, %s is not saved: %s (%v)", address, saved, err)
@@ -389,10 +389,10 @@ func draining(t *testing.T, test func(t *testing.T, s *server, elapsed drainTime
 	})
 }
 
-// A Pod is stopped only after Services have turned to others, on all nodes.
+// A Pod is stopped only after Services have switched to other endpoints on all nodes.
 func TestDrainLastsUntilNoServiceSendsConnections(t *testing.T) {
 	for name, tc := range map[string]struct {
-		until time.Duration // when the Service turns away from the Pod
+		until time.Duration // when the Service stops sending to the Pod
 		want  time.Duration
 	}{
 		"soon":                        {until: time.Second, want: time.Second + otherNodes},
