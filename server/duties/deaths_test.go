@@ -32,8 +32,8 @@ const (
 	mortalEviction              = 30 * time.Second
 )
 
-// mortal is a cluster in virtual time whose nodes die and return. Controllers and scheduler are real, and act plays the
-// agents.
+// mortal is a cluster in virtual time whose nodes die and return. The controllers and the scheduler are real; act
+// simulates the agents.
 type mortal struct {
 	t     *testing.T
 	store *state.Store
@@ -41,7 +41,7 @@ type mortal struct {
 	names []string
 	dead  map[string]bool
 	runs  map[string]map[types.UID]bool // by node
-	calm  map[types.UID]string          // the nodes of Pods that became Ready and whose node has not died since
+	calm  map[types.UID]string          // node of each Ready Pod, unless that node has died since
 }
 
 func mortalNode(name string) *corev1.Node {
@@ -146,7 +146,7 @@ func (m *mortal) back(name string) {
 	})
 }
 
-// check holds at every instant: there are no more Pods than wanted, and no healthy one is removed (P5).
+// check verifies the invariants: there are no more Pods than desired, and no healthy one is removed (P5).
 func (m *mortal) check() {
 	m.t.Helper()
 	here, active := map[types.UID]bool{}, 0

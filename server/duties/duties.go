@@ -1,6 +1,6 @@
-// Package duties is everything that the leader does and followers do not: it follows the repository, and runs the
-// scheduler and the controllers. A new or rebuilt cluster first takes in what its nodes run. Start at Duties.Run; to
-// add a controller, at Controllers.
+// Package duties runs the work that only the leader does: it follows the repository, and runs the scheduler and the
+// controllers. A new or rebuilt cluster first adopts the Pods that its nodes run. Start at Duties.Run; to add a
+// controller, start at Controllers.
 package duties
 
 import (
@@ -87,7 +87,7 @@ func Simulated() simulate.Cluster {
 	return simulate.Cluster{Controllers: Controllers(nil), Rules: gitsync.Rules}
 }
 
-// Duties are those of this server while it leads.
+// Duties is the work that this server does while it is the leader.
 type Duties struct {
 	*peers.Peers
 	Members *members.Members
@@ -98,14 +98,14 @@ type Duties struct {
 	Metrics Metrics
 
 	Forge    *forge.Access       // its TokenFile may be ""
-	Pulls    <-chan struct{}     // makes the leader look at pull requests now; may be nil
-	Webhooks []*announce.Webhook // are called at the end of each commit
+	Pulls    <-chan struct{}     // triggers a check of pull requests; may be nil
+	Webhooks []*announce.Webhook // called when a commit's rollout ends
 
-	OnlyNode bool          // this process has a node, and no other need be expected unless Git declares it
-	HadNodes bool          // nodes may have joined before this process started: the CA is older
+	OnlyNode bool          // this process runs a node; expect no others unless Git declares them
+	HadNodes bool          // the CA predates this process, so nodes may have joined already
 	Quiet    time.Duration // QuietTime, or less in tests
 
-	copy turn // of the repository
+	copy copyLock // guards the local copy of the repository
 }
 
 // Run does the leader's duties until ctx ends or one of them fails.
@@ -133,7 +133,7 @@ func (d *Duties) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// begin writes down what the store must know before anything else happens in a term.
+// begin records the cluster, the CA and the membership in the store, before any other work of a term.
 func (d *Duties) begin(ctx context.Context) (*object.Cluster, error) {
 	if err := d.Store.Leading(ctx); err != nil {
 		return nil, err
@@ -169,8 +169,8 @@ func (d *Duties) decide(ctx context.Context, g *errgroup.Group, beats *nodelife.
 	}
 }
 
-// takeIn begins a cluster that is new, or rebuilt from its repository. First it takes in what the nodes run, then it
-// reads the whole repository, and only then may anything be started or stopped.
+// takeIn starts a cluster that is new or rebuilt from its repository. It first adopts the Pods that nodes run, then
+// reads the whole repository. Only then may anything be started or stopped.
 func (d *Duties) takeIn(ctx context.Context, g *errgroup.Group) error {
 	if !d.OnlyNode { // its own node reports at once
 		d.Log.Info("waiting for a node to report what it runs; " +
@@ -204,8 +204,7 @@ func (d *Duties) takeIn(ctx context.Context, g *errgroup.Group) error {
 	return d.reportRebuild(ctx)
 }
 
-// reportRebuild logs what the controllers are about to do with the Pods that nodes brought. It logs nothing if there
-// are none.
+// reportRebuild logs what the controllers are about to do with the adopted Pods. It logs nothing if there are none.
 func (d *Duties) reportRebuild(ctx context.Context) error {
 	adopted := running(d.Store.View())
 	if adopted == 0 {
@@ -282,7 +281,7 @@ func (d *Duties) newCluster(id string, declared *object.Cluster) *object.Cluster
 // readCluster reads the cluster's settings from the repository, and tries again until it can: without the cluster's id,
 // no container can be recognised. It logs each reason once.
 func (d *Duties) readCluster(ctx context.Context) (*object.Cluster, error) {
-	said := ""
+	lastLogged := ""
 	defer d.Members.Unread.Store(nil)
 	for {
 		declared, err := gitsync.ReadCluster(ctx, d.Git)
@@ -292,8 +291,8 @@ func (d *Duties) readCluster(ctx context.Context) (*object.Cluster, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		if why := err.Error(); why != said {
-			said = why
+		if why := err.Error(); why != lastLogged {
+			lastLogged = why
 			unread := gitsync.Unread(d.Git, err)
 			d.Members.Unread.Store(&unread)
 			d.Log.Error("a new cluster needs the manifests of its repository: trying again until they can be read",

@@ -19,9 +19,9 @@ import (
 func TestEachReasonForAnUnreadableRepositoryIsLoggedOnce(t *testing.T) {
 	repo := filepath.Join(t.TempDir(), "repo")
 	synctest.Test(t, func(t *testing.T) {
-		var said lockedLog
+		var output lockedLog
 		d := &Duties{
-			Peers:   &peers.Peers{Log: slog.New(slog.NewTextHandler(&said, nil))},
+			Peers:   &peers.Peers{Log: slog.New(slog.NewTextHandler(&output, nil))},
 			Members: &members.Members{},
 			Git:     gitsync.Config{Repo: repo},
 		}
@@ -33,16 +33,16 @@ func TestEachReasonForAnUnreadableRepositoryIsLoggedOnce(t *testing.T) {
 		}()
 		time.Sleep(20 * retryRepository)
 		synctest.Wait()
-		if told := strings.Count(said.String(), "until they can be read"); told != 1 {
-			t.Errorf("the reason was logged %d times, want once:\n%s", told, &said)
+		if told := strings.Count(output.String(), "until they can be read"); told != 1 {
+			t.Errorf("the reason was logged %d times, want once:\n%s", told, &output)
 		}
 		if err := os.WriteFile(repo, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * retryRepository)
 		synctest.Wait()
-		if told := strings.Count(said.String(), "until they can be read"); told != 2 {
-			t.Errorf("after another error, %d reasons were logged, want 2:\n%s", told, &said)
+		if told := strings.Count(output.String(), "until they can be read"); told != 2 {
+			t.Errorf("after another error, %d reasons were logged, want 2:\n%s", told, &output)
 		}
 		cancel()
 		if err := <-done; err == nil {
@@ -51,7 +51,8 @@ func TestEachReasonForAnUnreadableRepositoryIsLoggedOnce(t *testing.T) {
 	})
 }
 
-// lockedLog is a log that a test may read while it is written. To the race detector, virtual time orders nothing.
+// lockedLog is a log that a test may read while it is written. It needs a lock because the race detector does not treat
+// virtual time as synchronization.
 type lockedLog struct {
 	mu   sync.Mutex
 	text strings.Builder // guarded by mu

@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// announce tells the forge and webhooks how commits fare.
+// announce starts reporting each commit's progress to the forge and to webhooks.
 func (d *Duties) announce(ctx context.Context, g *errgroup.Group) {
 	var listeners []announce.Listener
 	for _, hook := range d.Webhooks {
@@ -34,13 +34,13 @@ func (d *Duties) announce(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return d.mentionForge(ctx) })
 }
 
-// review says on pull requests what they would do.
+// review starts commenting on pull requests with their plans.
 func (d *Duties) review(ctx context.Context, g *errgroup.Group) {
 	if d.Forge.TokenFile == "" {
 		return
 	}
 	repository := d.Git
-	repository.CacheDir += "-pulls" // a copy with history, beside the one of the newest commit
+	repository.CacheDir += "-pulls" // a second copy, with history; the first holds only the newest commit
 	repository.Look = d.Pulls
 	g.Go(func() error {
 		return review.Run(ctx, review.Config{
@@ -54,8 +54,8 @@ func (d *Duties) review(ctx context.Context, g *errgroup.Group) {
 
 var errNoCluster = errors.New("the cluster is not known yet")
 
-// OpenForge returns the host of the repository, as mainstay.yaml and the repository's location name it now. Without a
-// token, its calls fail.
+// OpenForge returns the forge that hosts the repository, according to the current mainstay.yaml and the repository's
+// location. Without a token, the forge's calls fail.
 func (d *Duties) OpenForge() (forge.Forge, error) {
 	cluster := tables.Cluster(d.Store.View())
 	if cluster == nil {
@@ -72,12 +72,12 @@ func forgeOf(cluster *object.Cluster) forge.Address {
 	return forge.Find(cluster.Status.Repo, declared.Kind, declared.URL)
 }
 
-// silence is what the cluster says about a forge that is told nothing.
+// silence is the message shown when the repository is on a forge but the servers have no token for it.
 const silence = "no commit gets a check and no pull request a plan, because the servers have no --forge-token: " +
 	"docs/pull-requests.md tells how to make one"
 
-// mentionForge mentions once that a forge could be told how commits fare: by an Event, which `mainstay status` shows
-// for an hour. The condition remembers that.
+// mentionForge tells users, once, that a token would let the cluster report to the forge. It emits an Event, which
+// `mainstay status` shows for an hour, and sets a condition so that the Event is not repeated.
 func (d *Duties) mentionForge(ctx context.Context) error {
 	known := func(r state.Reader) bool {
 		cluster := tables.Cluster(r)
@@ -96,7 +96,7 @@ func (d *Duties) mentionForge(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		d.Log.Debug("mention the forge", "err", err) // the next leader does
+		d.Log.Debug("mention the forge", "err", err) // the next leader tries again
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func mention(tx *state.Txn, cluster *object.Cluster, silent bool) {
 			LastTransitionTime: metav1.NewTime(time.Now().Truncate(time.Second)),
 		})
 	}
-	tx.Require(cluster) // Others write its status, too.
+	tx.Require(cluster) // others write its status, too
 	tx.SetStatus(changed)
 	if silent {
 		event.Emit(tx, event.Event{

@@ -29,7 +29,7 @@ func TestAForgeWithoutATokenIsMentionedOnce(t *testing.T) {
 			cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "prod"}}
 			cluster.Status.Repo = tc.repo
 			store := statetest.New(t, cluster)
-			for range 3 { // terms
+			for range 3 { // three leadership terms
 				d := &Duties{
 					Peers: &peers.Peers{Store: store, Log: slog.New(slog.DiscardHandler)},
 					Forge: &forge.Access{TokenFile: tc.token},

@@ -19,8 +19,8 @@ const (
 	// patience is how long a rebuilt server waits for nodes that Git declares or a snapshot names. A machine reboots in
 	// less. Nodes that come later are taken in, too, but their Pods may have been replaced.
 	patience = 2 * time.Minute
-	// QuietTime is how long no further node must come before a rebuilt server assumes that it has seen them all. It is
-	// twice an agent's longest pause between attempts to connect.
+	// QuietTime is how long a rebuilt server waits after the last node arrived before it assumes that it has seen them
+	// all. It is twice an agent's longest pause between attempts to connect.
 	QuietTime = 20 * time.Second
 )
 
@@ -83,7 +83,7 @@ func notJoined(r state.Reader) (names []string) {
 // joined counts the nodes that have joined.
 func joined(r state.Reader) int { return state.Len[*corev1.Node](r) - len(notJoined(r)) }
 
-// awaitingNodes returns the condition of a Cluster that still waits for nodes.
+// awaitingNodes returns the condition of a Cluster that is still waiting for nodes.
 func awaitingNodes(message string) metav1.Condition {
 	return metav1.Condition{
 		Type:    object.Recovering,
@@ -93,8 +93,8 @@ func awaitingNodes(message string) metav1.Condition {
 	}
 }
 
-// recovering records in the Cluster what a rebuilt server waits for. Until recovered, nodes get no network, because it
-// is only partly known, and a server that restarts goes on waiting.
+// recovering records in the Cluster what a rebuilt server is waiting for. Until recovered is called, nodes receive no
+// network configuration, because it is only partly known, and a server that restarts keeps waiting.
 func (d *Duties) recovering(ctx context.Context, message string) error {
 	d.Log.Info(message)
 	return d.recordRecovery(ctx, awaitingNodes(message))

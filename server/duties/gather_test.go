@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// gathering runs gather on a store with these objects. done gets what it returns.
+// gathering runs gather on a store with these objects, and sends its result to done.
 func gathering(t *testing.T, objects ...object.Object) (d *Duties, done chan error) {
 	t.Helper()
 	p := &peers.Peers{Store: statetest.New(t, objects...), Log: slog.New(slog.DiscardHandler)}
@@ -56,8 +56,8 @@ func TestGatherEndsOnceNoNodeHasComeForAWhile(t *testing.T) {
 	})
 }
 
-// The declared nodes are waited for first, then any others: that the declared ones are complete says nothing about the
-// rest.
+// gather waits for the declared nodes first, and then for any others: undeclared nodes may still be missing when all
+// declared ones have joined.
 func TestGatherWaitsForDeclaredNodesAndThenForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		declared := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2"}}

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// awaitPush waits until somebody pushes manifests to a new cluster that keeps its repository itself. The push makes the
-// Cluster: see Judge.
+// awaitPush waits for the first push to a new cluster that hosts its own repository. That push creates the Cluster: see
+// Judge.
 func (d *Duties) awaitPush(ctx context.Context) (*object.Cluster, error) {
 	unread := gitsync.Unread(d.Git, errors.New("nothing has been pushed yet: "+
 		"`mainstay token create --role push` makes a token, and says how to push"))
@@ -39,7 +39,7 @@ func (d *Duties) Judge(ctx context.Context, pushed gitsync.Proposal) (gitsync.Ve
 	return verdict, err
 }
 
-// Foretell returns what would become of the cluster's Pods and data if a judged commit were in force.
+// Foretell simulates what applying a judged commit would do to the cluster's Pods and data.
 func (d *Duties) Foretell(ctx context.Context, v gitsync.Verdict) (plan.Report, error) {
 	return simulate.Run(ctx, d.Store.View(), Simulated(), v.Desired, simulate.Commit{Deletes: v.Deletes})
 }

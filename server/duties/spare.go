@@ -17,8 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// spare waits as long as the revision in force of a rebuilt cluster would stop much of what its nodes run. The commit
-// may have been held: the store that knew so is lost, and with it what was in force instead (P3).
+// spare blocks while a rebuilt cluster's active revision would stop a large share of the running workloads. The old
+// cluster may have held that commit back, but the hold was lost with the store, as was the revision that ran instead.
 func (d *Duties) spare(ctx context.Context) error {
 	for {
 		view := d.Store.View()
@@ -44,11 +44,11 @@ func (d *Duties) spare(ctx context.Context) error {
 	}
 }
 
-// losses are what the nodes of a rebuilt cluster run and no declared object wants, in workloads: each was at least one
-// object, so a commit that was allowed to delete them passes here, too.
+// losses describes the running workloads of a rebuilt cluster that no declared object accounts for. Each workload was
+// at least one object, so a commit that was allowed to delete those objects also passes this check.
 type losses struct {
 	all, lost  map[string]bool
-	namespaces []string // that have Pods and are not declared
+	namespaces []string // namespaces that have Pods but are not declared
 }
 
 func (l losses) isMuch() bool { return plan.IsMuch(len(l.lost), len(l.all)) || len(l.namespaces) > 0 }
@@ -61,7 +61,8 @@ func (l losses) String() string {
 	return text
 }
 
-// unwanted finds out what a rebuilt cluster would stop. Only what the repository declares has been created so far.
+// unwanted returns the workloads that a rebuilt cluster would stop. It assumes that controllers have not run yet, so
+// that only declared workloads exist.
 func unwanted(r state.Reader) losses {
 	found := losses{all: map[string]bool{}, lost: map[string]bool{}}
 	wanted := selectors(r)
@@ -84,7 +85,8 @@ func unwanted(r state.Reader) losses {
 	return found
 }
 
-// workloadOf returns the name of the workload that made a Pod, as far as the Pod tells, or that of a Pod on its own.
+// workloadOf infers from a Pod the name of the workload that created it. For a standalone Pod, it returns the Pod's
+// name.
 func workloadOf(pod *corev1.Pod) string {
 	if pod.GenerateName != "" {
 		return strings.TrimSuffix(pod.GenerateName, pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// podsOf returns two Pods that nodes have reported, of a Deployment that is called app.
+// podsOf returns two reported Pods of the Deployment named app.
 func podsOf(namespace, app string) (pods []object.Object) {
 	for i := range 2 {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprint(app, "-1f2e-", i)}}
@@ -30,7 +30,7 @@ func TestARebuiltClusterAsksBeforeItStopsMuch(t *testing.T) {
 	for name, tc := range map[string]struct {
 		others    int // Deployments that run and are not declared
 		namespace string
-		want      string // what it would stop; "" if it does not ask
+		want      string // the workloads it would stop; "" if it needs no confirmation
 	}{
 		"all is declared": {},
 		"a few are not":   {others: 10, namespace: "default"},

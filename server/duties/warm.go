@@ -10,22 +10,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// coldFor is how often a server checks whether it should keep its copy of the repository up to date. So a former leader
-// begins with that at most a second after its term.
+// coldFor is how often a server checks whether it should keep its copy of the repository up to date. A former leader
+// therefore resumes doing so within a second of losing leadership.
 const coldFor = time.Second
 
-// turn decides who uses the local copy of the repository: the leader's duties, or warm on a follower. The leader has
-// priority. The zero value is free.
-type turn struct {
+// copyLock decides who uses the local copy of the repository: the leader's duties, or Warm on a follower. The leader
+// has priority. The zero value is unlocked.
+type copyLock struct {
 	sync.Mutex // held while the copy is in use
 
 	next sync.Mutex         // held by the next user while it waits
-	end  context.CancelFunc // stops warm; nil before its first turn; guarded by next
+	end  context.CancelFunc // interrupts Warm; nil until it first takes the lock; guarded by next
 }
 
-// takeOver stops warm and waits until the copy is free, which does not take long.
-func (t *turn) takeOver() (release func()) {
-	t.next.Lock() // so that warm cannot begin again before the copy is taken
+// takeOver interrupts Warm and locks the copy. The wait is short.
+func (t *copyLock) takeOver() (release func()) {
+	t.next.Lock() // keeps Warm from taking the lock again first
 	defer t.next.Unlock()
 	if t.end != nil {
 		t.end()
@@ -34,8 +34,9 @@ func (t *turn) takeOver() (release func()) {
 	return t.Unlock
 }
 
-// keepReady takes the copy for warm, unless the leader's duties have it or wait for it. end must make warm release it.
-func (t *turn) keepReady(end context.CancelFunc) bool {
+// keepReady locks the copy for Warm. It reports false if the leader's duties hold the lock or are waiting for it.
+// Calling end must make Warm unlock the copy.
+func (t *copyLock) keepReady(end context.CancelFunc) bool {
 	if !t.next.TryLock() {
 		return false
 	}

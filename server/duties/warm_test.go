@@ -2,14 +2,14 @@ package duties
 
 import "testing"
 
-// If warm took the copy while a new leader waits for it, nobody would tell it to stop, and the leader would wait for
-// ever.
+// If Warm took the copy while a new leader was waiting for it, nothing would interrupt Warm, and the leader would wait
+// forever.
 func TestNobodyKeepsTheCopyReadyWhileALeaderWaitsForIt(t *testing.T) {
-	var copy turn
+	var copy copyLock
 	ended := 0
 	end := func() {
 		ended++
-		copy.Unlock() // warm lets the copy go when it is stopped, and tries to take it again at once
+		copy.Unlock() // when interrupted, Warm unlocks the copy and at once tries to lock it again
 		if copy.keepReady(func() {}) {
 			t.Error("warm took the copy although the leader waits for it")
 			copy.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 )
 
-// What the services can do, in the words of Git's protocol.
+// The capabilities that each service advertises in Git's protocol.
 const (
 	canUpload = "multi_ack_detailed multi_ack side-band side-band-64k ofs-delta shallow no-progress " +
 		"object-format=sha1 agent=mainstay"
@@ -79,7 +79,7 @@ func head(repo *origin.Repository) []reference {
 	return nil
 }
 
-// withTargets adds what each annotated tag is about: git fetches a tag by itself once it has that commit.
+// withTargets adds the peeled target of each annotated tag. Git fetches a tag automatically once it has the target.
 func withTargets(repo *origin.Repository, refs []reference) (all []reference) {
 	for _, ref := range refs {
 		all = append(all, ref)

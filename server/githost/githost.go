@@ -1,6 +1,6 @@
-// Package githost offers the cluster's own repository to git, over HTTPS and with tokens. Every server can be cloned
-// from. The leader takes pushes, and others pass them on to it. A commit of the branch that the cluster follows is
-// taken only if the cluster would accept it. Start at Host.ServeHTTP.
+// Package githost serves the cluster's own Git repository over HTTPS, with tokens for authentication. Any server can be
+// cloned from. The leader handles pushes; followers forward them to it. A push to the branch that the cluster follows
+// succeeds only if the cluster would accept the commit. Start at Host.ServeHTTP.
 package githost
 
 import (
@@ -22,28 +22,29 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 )
 
-// Path is where each server has the repository.
+// Path is the URL path of the repository on every server.
 const Path = "/cluster.git/"
 
 // URL returns the address of the repository on a server at host:port.
 func URL(address string) string { return "https://" + address + strings.TrimSuffix(Path, "/") }
 
 // CloneCommand returns the command that clones the repository from a server at host:port. authority is a file with the
-// CA's certificates. Git remembers it in the clone. The variable is for machines where it is set: it counts more.
+// CA's certificates; Git saves its path in the clone's configuration. The command also sets GIT_SSL_CAINFO, because
+// that variable overrides the setting on machines that define it.
 func CloneCommand(authority, address string) string {
 	return fmt.Sprintf("GIT_SSL_CAINFO=%[1]s git clone -c http.sslCAInfo=%[1]s %[2]s", authority, URL(address))
 }
 
-// Config is what a Host needs. All fields are required, except for Branch.
+// Config configures a Host. All fields are required except Branch.
 type Config struct {
 	Origin *origin.Origin
 	Log    *slog.Logger
-	// Branch is the one that the cluster was told to follow. If it is "", the first push decides.
+	// Branch is the branch that the cluster is configured to follow. If it is "", the first push decides.
 	Branch string
 
 	Holder  func(password string) (join.Holder, error)
-	Current func(context.Context) error // waits until the store has all that was acknowledged before
-	// Leader returns the address of the server that leads, "" if it is this one. Peers sends requests there.
+	Current func(context.Context) error // waits until the store has every acknowledged write
+	// Leader returns the leader's address, or "" if this server leads. Peers forwards requests to that address.
 	Leader func(context.Context) (address string, err error)
 	Peers  http.RoundTripper
 
@@ -56,10 +57,11 @@ type Host struct {
 	Config
 	fetches *semaphore.Weighted
 	pushes  *semaphore.Weighted
-	turn    *semaphore.Weighted // one push is judged and written at a time
+	writing *semaphore.Weighted // serializes judging and writing pushes
 }
 
-// So many clones and pushes may be under way; the others wait. A push may take as much memory as the whole repository.
+// Limits on concurrent clones and pushes. Further requests wait. A push may need as much memory as the whole
+// repository.
 const (
 	maxFetches = 32
 	maxPushes  = 4
@@ -71,7 +73,7 @@ func New(c Config) *Host {
 		Config:  c,
 		fetches: semaphore.NewWeighted(maxFetches),
 		pushes:  semaphore.NewWeighted(maxPushes),
-		turn:    semaphore.NewWeighted(1),
+		writing: semaphore.NewWeighted(1),
 	}
 }
 
@@ -81,8 +83,8 @@ const (
 	receivePack = "git-receive-pack" // push
 )
 
-// serviceOf returns the service that a request is for, and whether it only asks for the references. service is "" if it
-// is not a request of git.
+// serviceOf returns the service that a request is for, and whether the request only discovers references. service is ""
+// if the request is not a Git request.
 func serviceOf(r *http.Request) (service string, discovers bool) {
 	what := strings.TrimPrefix(r.URL.Path, Path)
 	switch {
@@ -97,7 +99,7 @@ func serviceOf(r *http.Request) (service string, discovers bool) {
 	return service, discovers
 }
 
-// ServeHTTP implements http.Handler. Git shows the text of errors.
+// ServeHTTP implements http.Handler. Git shows the body of an error response to the user.
 func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	service, discovers := serviceOf(r)
 	if service == "" {
@@ -117,7 +119,7 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, text, http.StatusForbidden)
 			return
 		}
-		if h.passOn(w, r) {
+		if h.forward(w, r) {
 			return
 		}
 	}
@@ -135,8 +137,8 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// authenticate returns who holds the request's token. Before it refuses one, it catches up with the leader: the token
-// may be newer than this server's state.
+// authenticate returns the holder of the request's token. Before rejecting a token, it catches up with the leader,
+// because the token may be newer than this server's state.
 func (h *Host) authenticate(r *http.Request) (join.Holder, error) {
 	_, password, _ := r.BasicAuth()
 	holder, err := h.Holder(password)
@@ -149,17 +151,17 @@ func (h *Host) authenticate(r *http.Request) (join.Holder, error) {
 	return h.Holder(password)
 }
 
-// passedOn marks a request that another server has passed on. It is not passed on again: two servers that take each
-// other for the leader would go on for ever.
-const passedOn = "Mainstay-Passed-On"
+// forwardedHeader marks a request that another server has forwarded. Such a request is not forwarded again: two servers
+// that each take the other for the leader would loop forever.
+const forwardedHeader = "Mainstay-Passed-On"
 
-// passOn lets the leader answer a request. It returns false if this server is the leader.
-func (h *Host) passOn(w http.ResponseWriter, r *http.Request) bool {
+// forward proxies a request to the leader. It returns false, and does nothing, if this server is the leader.
+func (h *Host) forward(w http.ResponseWriter, r *http.Request) bool {
 	leader, err := h.Leader(r.Context())
 	switch {
 	case err == nil && leader == "":
 		return false
-	case err == nil && r.Header.Get(passedOn) != "":
+	case err == nil && r.Header.Get(forwardedHeader) != "":
 		err = errors.New("another server has just taken the lead: push again")
 	}
 	if err != nil {
@@ -169,10 +171,10 @@ func (h *Host) passOn(w http.ResponseWriter, r *http.Request) bool {
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(&url.URL{Scheme: "https", Host: leader})
-			p.Out.Header.Set(passedOn, "1")
+			p.Out.Header.Set(forwardedHeader, "1")
 		},
 		Transport:     h.Peers,
-		FlushInterval: -1, // progress is sent as it comes
+		FlushInterval: -1, // stream progress messages without buffering
 		ErrorLog:      slog.NewLogLogger(h.Log.Handler(), slog.LevelDebug),
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			text := fmt.Sprintf("the server that leads, at %s, did not answer: %v: fetch, and push again", leader, err)
@@ -183,11 +185,11 @@ func (h *Host) passOn(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// currentWithin bounds how long a clone waits to be up to date. After that, it gets what this server has: if the others
-// are lost, that is what is left.
+// currentWithin bounds how long a request waits for this server to catch up. After that, it is served from local state,
+// which may be the only copy left if the other servers are lost.
 const currentWithin = 6 * time.Second
 
-// open returns the repository, as new as it can be.
+// open returns the repository, after trying to catch up with the leader.
 func (h *Host) open(ctx context.Context) (*origin.Repository, error) {
 	bounded, cancel := context.WithTimeout(ctx, currentWithin)
 	defer cancel()

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// foretellWithin bounds how long a push waits to hear what it will do to Pods.
+	// foretellWithin bounds how long a push waits for the simulation of its effect on Pods.
 	foretellWithin = 5 * time.Second
-	// shownProblems and shownDeletions are how many lines of each a terminal gets.
+	// shownProblems and shownDeletions limit how many problems and deletions are listed to the user.
 	shownProblems  = 50
 	shownDeletions = 10
 )
 
 // judge refuses a commit of the followed branch if the cluster would not accept it, and says why.
-func (t *taking) judge(ctx context.Context) error {
+func (t *pendingPush) judge(ctx context.Context) error {
 	isNew := tables.Cluster(t.Origin.Store.View()) == nil
 	i := slices.IndexFunc(t.moves, func(m move) bool { return m.Name == t.branch && m.refused == "" })
 	if i < 0 {
@@ -58,7 +58,7 @@ func (t *taking) judge(ctx context.Context) error {
 }
 
 // reject lists the problems as `mainstay lint` does.
-func (t *taking) reject(v gitsync.Verdict) (why string) {
+func (t *pendingPush) reject(v gitsync.Verdict) (why string) {
 	for _, problem := range v.Problems[:min(shownProblems, len(v.Problems))] {
 		t.out.say("%s", problem.Text())
 	}
@@ -71,8 +71,8 @@ func (t *taking) reject(v gitsync.Verdict) (why string) {
 	return fmt.Sprintf("it has %d problems: see above", len(v.Problems))
 }
 
-// hold says what a commit would delete, and how it is let through.
-func (t *taking) hold(ctx context.Context, v gitsync.Verdict) (why string) {
+// hold lists the objects that a commit would delete, and explains how to confirm it.
+func (t *pendingPush) hold(ctx context.Context, v gitsync.Verdict) (why string) {
 	t.out.say("This commit must be confirmed: %s.", v.Hold.Reason())
 	if report, err := t.report(ctx, v); err == nil {
 		deleted := slices.DeleteFunc(report.Objects, func(c plan.ObjectChange) bool { return c.Action != plan.Delete })
@@ -90,14 +90,14 @@ func (t *taking) hold(ctx context.Context, v gitsync.Verdict) (why string) {
 	return "it would delete much: see above"
 }
 
-func (t *taking) report(ctx context.Context, v gitsync.Verdict) (plan.Report, error) {
+func (t *pendingPush) report(ctx context.Context, v gitsync.Verdict) (plan.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, foretellWithin)
 	defer cancel()
 	return t.Foretell(ctx, v)
 }
 
-// foretell says in one line what the commit will do. A cluster that has not begun to run anything has no plan yet.
-func (t *taking) foretell(ctx context.Context, v gitsync.Verdict) {
+// foretell prints a one-line summary of the commit's effect. A cluster without a revision has no plan to summarize.
+func (t *pendingPush) foretell(ctx context.Context, v gitsync.Verdict) {
 	cluster := tables.Cluster(t.Origin.Store.View())
 	if cluster == nil || cluster.Status.Revision == "" {
 		t.out.say("The cluster begins with this commit. Objects that it declares: %d.", len(v.Desired))
@@ -108,7 +108,7 @@ func (t *taking) foretell(ctx context.Context, v gitsync.Verdict) {
 		t.Log.Debug("what a push will do is not known", "err", err)
 		return
 	}
-	report.Held = nil // the commit's message confirms it
+	report.Held = nil // the commit message has confirmed the deletions
 	if good, why := (&review.Review{Report: report}).Verdict(); good {
 		t.out.say("%s.", why)
 	} else {

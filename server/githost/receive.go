@@ -21,32 +21,33 @@ import (
 const (
 	// sendWithin bounds how long a client takes to send a push.
 	sendWithin = 10 * time.Minute
-	// maxIgnored bounds how much is read of a push that is too large. Git shows no answer before it has sent all.
+	// maxIgnored bounds how much of an oversized push is read and discarded. Git shows no response until it has sent
+	// everything.
 	maxIgnored = 4 << 30
 	// maxMoves bounds how many references a push changes.
 	maxMoves = 10_000
-	// optionWait of `git push -o` asks for progress until the commit runs.
+	// optionWait is the push option (`git push -o wait`) that shows progress until the commit is running.
 	optionWait = "wait"
 )
 
-// push is what a client asks for.
+// push is a parsed push request.
 type push struct {
 	moves   []move
 	can     []string // the client's capabilities
-	options []string // of `git push -o`
+	options []string // from `git push -o`
 }
 
 // move is a change of one reference.
 type move struct {
 	origin.Move
-	refused string // why it does not happen; "" if it does
+	refused string // why the change is refused; "" if it is accepted
 }
 
 // receive answers a push.
 func (h *Host) receive(w http.ResponseWriter, r *http.Request, by join.Holder) error {
 	control := http.NewResponseController(w)
 	in := bufio.NewReader(r.Body)
-	_ = control.SetReadDeadline(time.Now().Add(sendWithin)) // works with every server of Go's
+	_ = control.SetReadDeadline(time.Now().Add(sendWithin)) // all of Go's HTTP servers support this
 	p, err := readPush(in)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -54,7 +55,7 @@ func (h *Host) receive(w http.ResponseWriter, r *http.Request, by join.Holder) e
 	}
 	w.Header().Set("Content-Type", "application/x-"+receivePack+"-result")
 	if len(p.moves) == 0 {
-		return nil // before a large push, git asks whether its password is good
+		return nil // before a large push, Git sends an empty request to check its credentials
 	}
 	out := newTerminal(w, control.Flush, p.can)
 	deployed, err := h.readAndTake(r.Context(), p, in, out)
@@ -72,7 +73,7 @@ func (h *Host) receive(w http.ResponseWriter, r *http.Request, by join.Holder) e
 	return out.end()
 }
 
-// readAndTake reads the pack of a push, and carries out what it may: see take.
+// readAndTake reads the pack of a push and applies the acceptable moves: see take.
 func (h *Host) readAndTake(ctx context.Context, p *push, in io.Reader, out *terminal) (origin.Move, error) {
 	if err := h.pushes.Acquire(ctx, 1); err != nil {
 		return origin.Move{}, err
@@ -85,7 +86,7 @@ func (h *Host) readAndTake(ctx context.Context, p *push, in io.Reader, out *term
 	return h.take(ctx, p, pack, out)
 }
 
-// refuse refuses everything that is not refused yet.
+// refuse refuses every move that has not been refused yet.
 func (p *push) refuse(why string) {
 	for i := range p.moves {
 		if p.moves[i].refused == "" {
@@ -116,14 +117,14 @@ func (h *Host) log(p *push, by join.Holder) {
 	}
 }
 
-// readPush reads what the client asks for, and leaves the pack.
+// readPush parses the commands and options of a push. It leaves the pack unread.
 func readPush(in io.Reader) (*push, error) {
 	p, lines := &push{}, pktline.NewScanner(in)
 	for lines.Scan() && len(lines.Bytes()) > 0 {
 		line, can, _ := strings.Cut(strings.TrimSuffix(string(lines.Bytes()), "\n"), "\x00")
 		p.can = append(p.can, strings.Fields(can)...)
 		if strings.HasPrefix(line, "shallow ") {
-			continue // what is missing is found out from the commits
+			continue // missing history is detected from the commits themselves
 		}
 		fields := strings.SplitN(line, " ", 3)
 		if len(fields) < 3 || !plumbing.IsHash(fields[0]) || !plumbing.IsHash(fields[1]) {

@@ -17,16 +17,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// take carries out a push as far as it may, and returns the move of the followed branch, if there is one. After an
-// error, nothing was carried out.
+// take applies the acceptable moves of a push, and returns the move of the followed branch, if there is one. If it
+// returns an error, nothing was applied.
 func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (deployed origin.Move, err error) {
 	if err := p.checkOptions(); err != nil {
 		return origin.Move{}, err
 	}
-	if err := h.turn.Acquire(ctx, 1); err != nil {
+	if err := h.writing.Acquire(ctx, 1); err != nil {
 		return origin.Move{}, err
 	}
-	defer h.turn.Release(1)
+	defer h.writing.Release(1)
 	repo, err := h.Origin.Open()
 	if err == nil && len(pack) > 0 {
 		repo, err = repo.With(pack)
@@ -34,9 +34,9 @@ func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (d
 	if err != nil {
 		return origin.Move{}, err
 	}
-	t := &taking{Host: h, push: p, repo: repo, out: out, branch: h.deployed(repo, p)}
+	t := &pendingPush{Host: h, push: p, repo: repo, out: out, branch: h.deployed(repo, p)}
 	t.checkMoves()
-	if _, err := t.needed(); err != nil { // before the cluster reads any of it
+	if _, err := t.needed(); err != nil { // check for missing objects before the commit is judged
 		return origin.Move{}, err
 	}
 	if err := t.judge(ctx); err != nil {
@@ -53,14 +53,14 @@ func (h *Host) take(ctx context.Context, p *push, pack []byte, out *terminal) (d
 	return deployed, nil
 }
 
-// taking is a push that is being carried out.
-type taking struct {
+// pendingPush is a push that is being checked and applied.
+type pendingPush struct {
 	*Host
 	*push
-	repo   *origin.Repository // with the objects of the push
+	repo   *origin.Repository // includes the pushed objects
 	out    *terminal
-	branch plumbing.ReferenceName // the one that the cluster follows
-	begins *object.Cluster        // the new one, if there is none yet
+	branch plumbing.ReferenceName // the branch that the cluster follows
+	begins *object.Cluster        // the Cluster to create, if there is none yet
 }
 
 func (p *push) checkOptions() error {
@@ -97,8 +97,8 @@ func (h *Host) deployed(repo *origin.Repository, p *push) plumbing.ReferenceName
 	return append(pushed, plumbing.Main)[0]
 }
 
-// checkMoves refuses what no repository would do, and what would take the followed branch away.
-func (t *taking) checkMoves() {
+// checkMoves refuses moves that any Git repository would refuse, and the deletion of the followed branch.
+func (t *pendingPush) checkMoves() {
 	after := maps.Clone(t.repo.References)
 	for i := range t.moves {
 		m := &t.moves[i]
@@ -109,7 +109,7 @@ func (t *taking) checkMoves() {
 			delete(after, m.Name)
 		}
 	}
-	below := map[plumbing.ReferenceName]bool{} // names that others are below
+	below := map[plumbing.ReferenceName]bool{} // names that are a path prefix of another name
 	for name := range after {
 		for above := range above(name) {
 			below[above] = true
@@ -131,7 +131,7 @@ func (t *taking) checkMoves() {
 	t.allOrNone()
 }
 
-// above yields the names above one: refs/heads/a and so on for refs/heads/a/b.
+// above yields the path prefixes of name: refs, refs/heads and refs/heads/a for refs/heads/a/b.
 func above(name plumbing.ReferenceName) iter.Seq[plumbing.ReferenceName] {
 	return func(yield func(plumbing.ReferenceName) bool) {
 		for i, c := range name {
@@ -142,7 +142,7 @@ func above(name plumbing.ReferenceName) iter.Seq[plumbing.ReferenceName] {
 	}
 }
 
-func (t *taking) checkMove(m origin.Move) string {
+func (t *pendingPush) checkMove(m origin.Move) string {
 	now, exists := t.repo.References[m.Name]
 	switch {
 	case !strings.HasPrefix(m.Name.String(), "refs/") || m.Name.Validate() != nil || len(m.Name) > origin.MaxName:
@@ -167,14 +167,14 @@ func (t *taking) checkMove(m origin.Move) string {
 }
 
 // allOrNone refuses the rest if one part of an atomic push is refused.
-func (t *taking) allOrNone() {
+func (t *pendingPush) allOrNone() {
 	if slices.Contains(t.can, "atomic") && len(t.accepted()) < len(t.moves) {
 		t.refuse("another part was refused, and --atomic wants all or none")
 	}
 }
 
 // needed returns the objects that the accepted moves add.
-func (t *taking) needed() ([]plumbing.Hash, error) {
+func (t *pendingPush) needed() ([]plumbing.Hash, error) {
 	var tips []plumbing.Hash
 	for _, m := range t.accepted() {
 		if !m.New.IsZero() {
@@ -184,8 +184,8 @@ func (t *taking) needed() ([]plumbing.Hash, error) {
 	return t.repo.Added(tips)
 }
 
-// write carries out what is accepted, in one transaction.
-func (t *taking) write(ctx context.Context) error {
+// write applies the accepted moves in one transaction.
+func (t *pendingPush) write(ctx context.Context) error {
 	moves := t.accepted()
 	if len(moves) == 0 {
 		return nil
@@ -194,7 +194,7 @@ func (t *taking) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	restored := origin.RestoredName(t.branch) // is of no use once the branch is there again
+	restored := origin.RestoredName(t.branch) // obsolete once the branch exists again
 	if hash, ok := t.repo.References[restored]; ok && slices.ContainsFunc(moves, isOf(t.branch)) {
 		moves = append(moves, origin.Move{Name: restored, Old: hash})
 	}
@@ -220,7 +220,7 @@ func isOf(name plumbing.ReferenceName) func(origin.Move) bool {
 	return func(m origin.Move) bool { return m.Name == name }
 }
 
-// explain says in one line, to the person who pushes, why nothing was carried out.
+// explain returns a one-line message that tells the user why the push failed.
 func explain(err error) string {
 	var missing *origin.MissingError
 	switch {

@@ -10,13 +10,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 )
 
-// Every server keeps all references in memory, and every clone hears of them.
+// The limit matters because every server keeps all references in memory, and advertises them to every clone.
 func TestReferencesAreBounded(t *testing.T) {
 	refs := map[plumbing.ReferenceName]plumbing.Hash{}
 	for i := range origin.MaxReferences {
 		refs[plumbing.NewBranchReferenceName(fmt.Sprint(i))] = plumbing.NewHash(someHash)
 	}
-	full := &taking{repo: &origin.Repository{References: refs}}
+	full := &pendingPush{repo: &origin.Repository{References: refs}}
 	for name, want := range map[string]string{
 		"refs/heads/one-more":                               "delete some first",
 		"refs/heads/" + strings.Repeat("a", origin.MaxName): "not a valid name",

@@ -15,11 +15,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// terminal is that of the person who pushes. Git shows each line after "remote: ".
+// terminal writes to the terminal of the user who pushes. Git prefixes each line with "remote: ".
 type terminal struct {
 	out     *bufio.Writer
-	flush   func() error    // sends what was written before
-	bands   *sideband.Muxer // nil if the client takes nothing but the report
+	flush   func() error    // flushes the HTTP response
+	bands   *sideband.Muxer // nil if the client does not support side bands
 	reports bool            // the client wants the report
 }
 
@@ -35,7 +35,7 @@ func newTerminal(w io.Writer, flush func() error, can []string) *terminal {
 	return t
 }
 
-// report says what has become of each reference.
+// report sends the result for each reference.
 func (t *terminal) report(moves []move) error {
 	var to io.Writer = t.out
 	if t.bands != nil {
@@ -58,7 +58,7 @@ func reportTo(to io.Writer, moves []move) error {
 		status.CommandStatuses = append(status.CommandStatuses,
 			&packp.CommandStatus{ReferenceName: m.Name, Status: result})
 	}
-	var text bytes.Buffer // one piece, since each gets a header of its own
+	var text bytes.Buffer // buffered, because each write gets its own side-band header
 	if err := status.Encode(&text); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func reportTo(to io.Writer, moves []move) error {
 	return err
 }
 
-// say shows a line at once. Errors show when the report is sent.
+// say shows a line immediately. Write errors surface later, when the report is sent.
 func (t *terminal) say(format string, args ...any) {
 	if t.bands == nil {
 		return
@@ -76,8 +76,8 @@ func (t *terminal) say(format string, args ...any) {
 	_ = t.send()
 }
 
-// stay keeps the connection open through proxies that end silent ones. Git shows nothing.
-func (t *terminal) stay() error {
+// keepAlive sends an empty packet, so that proxies do not close the connection as idle. Git shows nothing.
+func (t *terminal) keepAlive() error {
 	if t.bands == nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (t *terminal) stay() error {
 
 func (t *terminal) send() error { return errors.Join(t.out.Flush(), t.flush()) }
 
-// end ends the answer.
+// end finishes the response.
 func (t *terminal) end() error {
 	if t.bands == nil {
 		return t.send()

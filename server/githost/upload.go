@@ -19,17 +19,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 )
 
-// maxRequest bounds what a client may say about itself: the commits that it has.
+// maxRequest bounds the size of a fetch request, which lists the commits that the client has.
 const maxRequest = 16 << 20
 
-// fetch is what a client asks for.
+// fetch is a parsed fetch request.
 type fetch struct {
 	origin.Selection
 	can   []string // the client's capabilities
-	depth int      // how many commits of the history it wants; 0 is all
+	depth int      // how many commits of history to send; 0 means all
 }
 
-// upload answers a clone or a fetch. Nothing is kept between requests: the client repeats what it has said.
+// upload answers a clone or a fetch. It is stateless: the client repeats its earlier lines in each request.
 func (h *Host) upload(w http.ResponseWriter, r *http.Request) error {
 	if err := h.fetches.Acquire(r.Context(), 1); err != nil {
 		return err
@@ -97,7 +97,8 @@ func readFetch(lines *pktline.Scanner) (f fetch, err error) {
 	return f, lines.Err()
 }
 
-// mayFetch refuses objects that no reference leads to. A branch may have moved since it was advertised.
+// mayFetch refuses objects that are unreachable from every reference. Objects need not be tips, because a branch may
+// have moved since it was advertised.
 func mayFetch(repo *origin.Repository, wants []plumbing.Hash) error {
 	unreached, err := repo.Unreached(wants)
 	if err == nil && len(unreached) > 0 {
@@ -106,12 +107,12 @@ func mayFetch(repo *origin.Repository, wants []plumbing.Hash) error {
 	return err
 }
 
-// answer agrees with the client on what it has, and then sends what it lacks.
+// answer negotiates the common commits with the client, and then sends the objects that it lacks.
 func (f *fetch) answer(repo *origin.Repository, lines *pktline.Scanner, out *bufio.Writer) error {
 	if err := f.cut(repo, pktline.NewEncoder(out)); err != nil {
 		return err
 	}
-	if ready, err := f.agree(repo, lines, pktline.NewEncoder(out)); err != nil || !ready {
+	if ready, err := f.negotiate(repo, lines, pktline.NewEncoder(out)); err != nil || !ready {
 		return err
 	}
 	objects, err := repo.Select(f.Selection)
@@ -134,7 +135,7 @@ func (f *fetch) answer(repo *origin.Repository, lines *pktline.Scanner, out *buf
 	return errors.Join(band.Flush(), pktline.NewEncoder(out).Flush())
 }
 
-// cut finds out where the client's history is to end, and says so.
+// cut computes the boundary of a shallow fetch and sends it to the client.
 func (f *fetch) cut(repo *origin.Repository, out *pktline.Encoder) error {
 	f.Cut = maps.Clone(f.Lacks)
 	if f.depth == 0 {
@@ -163,9 +164,11 @@ func (f *fetch) cut(repo *origin.Repository, out *pktline.Encoder) error {
 	return errors.Join(err, out.Flush())
 }
 
-// agree reads which commits the client has, and says which of them are known here. It returns true once the client has
-// said all that it wants to say.
-func (f *fetch) agree(repo *origin.Repository, lines *pktline.Scanner, out *pktline.Encoder) (ready bool, err error) {
+// negotiate reads which commits the client has, and acknowledges the ones that this repository has too. It returns true
+// once the client has sent "done".
+func (f *fetch) negotiate(
+	repo *origin.Repository, lines *pktline.Scanner, out *pktline.Encoder,
+) (ready bool, err error) {
 	detailed := slices.Contains(f.can, "multi_ack_detailed")
 	many := detailed || slices.Contains(f.can, "multi_ack")
 	for lines.Scan() {

@@ -15,14 +15,13 @@ import (
 )
 
 const (
-	// waitAtMost is longer than a rollout takes that makes no progress: that fails after ten minutes, unless it says
-	// otherwise.
+	// waitAtMost exceeds the default progress deadline of ten minutes, after which a stuck rollout fails.
 	waitAtMost = 15 * time.Minute
-	// stayEvery is how often something is sent.
-	stayEvery = 20 * time.Second
+	// keepAliveEvery is the interval between keep-alive packets.
+	keepAliveEvery = 20 * time.Second
 )
 
-// wait shows what a commit waits for, until it runs or will not.
+// wait shows a commit's progress until it is running or has reached another final state.
 func (h *Host) wait(ctx context.Context, pushed origin.Move, out *terminal) {
 	commit := pushed.New
 	store, begun := h.Origin.Store, time.Now()
@@ -39,19 +38,19 @@ func (h *Host) wait(ctx context.Context, pushed origin.Move, out *terminal) {
 			next, _ := fateOf(r, pushed.Name, commit.String())
 			return next != said
 		}
-		if store.AwaitFor(ctx, stayEvery, changed) != nil || out.stay() != nil {
-			return // the person has left
+		if store.AwaitFor(ctx, keepAliveEvery, changed) != nil || out.keepAlive() != nil {
+			return // the client has disconnected
 		}
 	}
 	out.say("It does not run after %s. To go on waiting: mainstay wait --commit %s", waitAtMost, commit)
 }
 
-// fateOf says how far the cluster is with a commit that was pushed, and whether that is the end.
+// fateOf describes the progress of a pushed commit, and reports whether that state is final.
 func fateOf(r state.Reader, branch plumbing.ReferenceName, commit string) (text string, ended bool) {
 	cluster := tables.Cluster(r)
 	rev, known := state.Get[*object.Revision](r, state.Key{Name: gitsync.RevisionName(commit)})
 	head := isHead(r, branch, commit)
-	// Until the cluster has seen the branch move, a Revision is that of an earlier push of the same commit.
+	// Until the cluster has seen the branch move, any Revision found belongs to an earlier push of the same commit.
 	if cluster == nil || !known || head && cluster.Status.Head != commit {
 		switch {
 		case !head:

@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// A commit is often also the head of the branch that it was written on.
+// A superseded commit is often still the head of its feature branch.
 func TestWaitingEndsWhenAnotherPushTookItsPlace(t *testing.T) {
 	next := strings.Repeat("b", 40)
 	branch := func(name, hash string) *object.GitReference {
