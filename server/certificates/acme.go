@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	requestTime = 30 * time.Second // for one request to an authority
-	orderTime   = 5 * time.Minute  // for a certificate
-	// nonceTries is how often a request is repeated because its nonce was too old. Authorities expect that.
+	requestTime = 30 * time.Second // timeout for one request to an authority
+	orderTime   = 5 * time.Minute  // timeout for a whole certificate order
+	// nonceTries is how often a request is retried after its nonce was rejected as stale. Authorities expect retries.
 	nonceTries = 5
 )
 
@@ -52,7 +52,8 @@ func (a *ACME) client(account *object.CertificateAccount) (*acme.Client, error) 
 	}, nil
 }
 
-// onlyNonces repeats nothing but requests whose nonce was refused, since every other pause is kept in the store.
+// onlyNonces is a backoff that retries only requests with a rejected nonce. All other retries are scheduled in the
+// store.
 func onlyNonces(n int, _ *http.Request, answer *http.Response) time.Duration {
 	if answer.StatusCode != http.StatusBadRequest || n > nonceTries {
 		return 0
@@ -70,7 +71,7 @@ func (a *ACME) Register(ctx context.Context, account *object.CertificateAccount)
 	if account.Spec.Contact != "" {
 		wanted.Contact = []string{"mailto:" + account.Spec.Contact}
 	}
-	// Settings without acceptTerms are rejected.
+	// Accepting is safe: validation rejects settings without acceptTerms.
 	_, err = client.Register(ctx, wanted, acme.AcceptTOS)
 	if errors.Is(err, acme.ErrAccountAlreadyExists) && len(wanted.Contact) > 0 {
 		_, err = client.UpdateReg(ctx, wanted)
@@ -118,8 +119,9 @@ func (a *ACME) Sign(ctx context.Context, o Order, publish Publish) (*Signed, err
 	return encode(chain, key, o.Hosts)
 }
 
-// collect fetches the certificate of an order that was sent and has no answer: one that was signed counts, whether it
-// arrives or not. Some authorities also leave out where the order is, and then package acme cannot go on by itself.
+// collect fetches the certificate of an order whose finalization got no usable response. A signed certificate counts
+// against rate limits even if it never arrives. Some authorities also omit the order's URL from the response, so
+// package acme cannot continue by itself.
 func collect(ctx context.Context, client *acme.Client, url string, why error) ([][]byte, error) {
 	order, err := client.WaitOrder(ctx, url)
 	if err != nil {
@@ -131,17 +133,17 @@ func collect(ctx context.Context, client *acme.Client, url string, why error) ([
 	return client.FetchCert(ctx, order.CertURL, true)
 }
 
-// prove shows an authority that all hosts of an order lead to this cluster.
+// prove completes an order's challenges, which show the authority that all its hosts point to this cluster.
 func prove(ctx context.Context, client *acme.Client, order *acme.Order, publish Publish) error {
 	answers := map[string]string{}
-	challenges := map[string]*acme.Challenge{} // by the address of their authorization
+	challenges := map[string]*acme.Challenge{} // by authorization URL
 	for _, url := range order.AuthzURLs {
 		authorization, err := client.GetAuthorization(ctx, url)
 		if err != nil {
 			return err
 		}
 		if authorization.Status == acme.StatusValid {
-			continue // since an earlier order
+			continue // validated in an earlier order
 		}
 		challenge := byHTTP(authorization)
 		if challenge == nil {
@@ -180,7 +182,7 @@ func byHTTP(a *acme.Authorization) *acme.Challenge {
 	return nil
 }
 
-// encode returns a certificate in the form of a Secret, or why browsers would refuse it.
+// encode returns a certificate in the format of a TLS Secret, or an error if browsers would reject it.
 func encode(chain [][]byte, key *ecdsa.PrivateKey, hosts []string) (*Signed, error) {
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

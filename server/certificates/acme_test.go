@@ -24,13 +24,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// authority is Let's Encrypt's test server on loopback, with a DNS server that leads every host to a router there.
+// authority is Let's Encrypt's test server on loopback, with a DNS server that resolves every host to a local router.
 type authority struct {
 	*httptest.Server
-	fault func(w http.ResponseWriter, r *http.Request) bool // answers instead, if it returns true; may be nil
+	fault func(w http.ResponseWriter, r *http.Request) bool // intercepts a request by returning true; may be nil
 
 	mu      sync.Mutex
-	answers map[string]string // what the router says, by path
+	answers map[string]string // the router's responses, by path
 }
 
 func newAuthority(t *testing.T) *authority {
@@ -87,7 +87,7 @@ func loopbackDNS(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// publish is what the store and the routers do.
+// publish stands in for the store and the routers.
 func (a *authority) publish(_ context.Context, answers map[string]string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -184,7 +184,7 @@ func TestEachRefusalOfAnAuthorityIsUnderstood(t *testing.T) {
 		account *object.CertificateAccount
 		publish Publish
 		fault   func(http.ResponseWriter, *http.Request) bool
-		want    refusal // its message is a part of the real one
+		want    refusal // its message is a substring of the real one
 	}{
 		"a host that leads elsewhere": {
 			publish: silent,

@@ -1,7 +1,7 @@
-// Package certificates gets certificates from an authority by ACME (RFC 8555) and renews them in time, for the hosts
-// that package controllers/certificate lists. Only the leader runs it. The store has each step before and after it is
-// taken, so that no restart and no change of leader makes it ask in a loop. The pure methods of task decide what to do
-// next. Start at Run.
+// Package certificates obtains and renews certificates by ACME (RFC 8555) for the hosts that package
+// controllers/certificate lists. Only the leader runs it. Each step is recorded in the store before and after it is
+// taken, so restarts and leader changes cannot cause a request loop. The pure methods of task decide what to do next.
+// Start at Run.
 package certificates
 
 import (
@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// atOnce is how many certificates are asked for at a time.
+	// atOnce is how many certificates are requested concurrently.
 	atOnce = 4
 	// lookEvery is how often hosts without a certificate are looked up in DNS. It is also the pause after a step that
 	// could not be stored.
 	lookEvery = time.Minute
-	// idle is the longest pause, so that a clock that was corrected meanwhile is noticed.
+	// idle is the longest sleep. The limit ensures that a correction of the clock is noticed.
 	idle = time.Hour
 )
 
@@ -33,32 +33,32 @@ const (
 type Config struct {
 	Store *state.Store
 	Log   *slog.Logger
-	// Ask gets certificates. nil: by ACME.
+	// Ask is the authority that signs certificates. If it is nil, ACME is used.
 	Ask Authority
-	// Lookup returns the addresses of a host, as net.Resolver.LookupHost does. nil: by this machine's resolver.
+	// Lookup resolves a host, like net.Resolver.LookupHost. If it is nil, this machine's resolver is used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Port is where routers answer authorities. 0: port 80.
+	// Port is the port on which routers answer challenges. 0 means 80.
 	Port int
 }
 
 // Authority signs certificates.
 type Authority interface {
-	// Register makes an account, or corrects its contact, and returns its address.
+	// Register creates an account, or updates its contact, and returns the account's URL.
 	Register(ctx context.Context, account *object.CertificateAccount) (url string, err error)
-	// Sign returns a certificate for hosts. Before the authority checks them, it calls publish.
+	// Sign returns a certificate for the order's hosts. It calls publish before the authority validates them.
 	Sign(ctx context.Context, order Order, publish Publish) (*Signed, error)
 }
 
-// Publish has all routers give these answers, by token, to whoever checks where hosts lead.
+// Publish makes all routers serve the given challenge responses, which are keyed by token.
 type Publish func(ctx context.Context, answers map[string]string) error
 
-// Order is what an authority is asked for.
+// Order is a request for a certificate.
 type Order struct {
 	Account *object.CertificateAccount
 	Hosts   []string
 }
 
-// Signed is a certificate as it is in a Secret of type kubernetes.io/tls, and when it is valid.
+// Signed holds a certificate in the format of a kubernetes.io/tls Secret, and its validity period.
 type Signed struct {
 	Chain, Key  []byte
 	From, Until time.Time
@@ -67,7 +67,7 @@ type Signed struct {
 // keeper gets and renews the certificates of a cluster.
 type keeper struct {
 	Config
-	looked map[state.Key]time.Time // when each certificate was last looked after
+	looked map[state.Key]time.Time // when each certificate was last processed
 }
 
 // Run gets certificates and renews them until ctx ends.
@@ -77,7 +77,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	k := &keeper{Config: cfg, looked: map[state.Key]time.Time{}}
 	for {
-		// Changes after this version start another round, whenever they happen.
+		// Open the feed first, so that a change during the round triggers another one.
 		certificates := state.Changes[*object.Certificate](cfg.Store, cfg.Store.View().Version)
 		wait := k.round(ctx)
 		if ctx.Err() != nil {
@@ -93,12 +93,12 @@ func Run(ctx context.Context, cfg Config) error {
 func awaitChange(ctx context.Context, changes *state.Feed[*object.Certificate], d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	// An error ends the wait, too: the next round looks at everything.
+	// An error also ends the wait. That is harmless, because the next round checks every certificate.
 	_, _ = changes.Next(ctx, make([]state.Change[*object.Certificate], 1))
 }
 
-// round looks after the certificates that have waited longest. It returns how long nothing will be due, 0 if there may
-// be more now.
+// round processes the certificates that have been due longest. It returns the time until the next one is due, or 0 if
+// more may be due already.
 func (k *keeper) round(ctx context.Context) time.Duration {
 	now := time.Now()
 	due, wait := k.due(now)
@@ -115,11 +115,11 @@ func (k *keeper) round(ctx context.Context) time.Duration {
 	return 0
 }
 
-// due returns the certificates to look after, the longest overdue first, and how long until the next one is due.
+// due returns the certificates to process, most overdue first, and the time until the next one is due.
 func (k *keeper) due(now time.Time) (due []*task, wait time.Duration) {
 	wait = idle
 	since := map[*task]time.Time{}
-	looked := map[state.Key]time.Time{} // without those that are gone
+	looked := map[state.Key]time.Time{} // rebuilt to drop deleted certificates
 	view := k.Store.View()
 	for c := range state.List[*object.Certificate](view, "") {
 		t := taskOf(view, c)
@@ -143,7 +143,7 @@ func (k *keeper) due(now time.Time) (due []*task, wait time.Duration) {
 	return due, wait
 }
 
-// accounts makes the accounts that are missing, one after the other: authorities limit their number.
+// accounts registers missing accounts. It works sequentially, because authorities limit the number of accounts.
 func (k *keeper) accounts(ctx context.Context, settings *object.CertificatesSpec) {
 	for _, directory := range []string{settings.Rehearsal(), settings.Authority} {
 		if directory == "" {
@@ -161,7 +161,7 @@ func (k *keeper) accounts(ctx context.Context, settings *object.CertificatesSpec
 	}
 }
 
-// register makes an account. Its key is stored first, so that it is used again after a crash.
+// register creates an account. It stores the key first, so that the key is reused after a crash.
 func (k *keeper) register(ctx context.Context, directory, contact string) error {
 	account, err := k.writeAccount(ctx, directory, contact)
 	if err != nil {
@@ -205,7 +205,7 @@ func (k *keeper) writeAccount(
 	return stored, err
 }
 
-// trouble records that an authority serves nobody, or not this account, and when it may be asked again.
+// trouble records that an authority is unavailable or rejects this account, and when to retry.
 func (k *keeper) trouble(ctx context.Context, account *object.CertificateAccount, r *refusal) error {
 	now := accountAt(k.Store.View(), account.Spec.Directory)
 	if now == nil {
@@ -242,7 +242,7 @@ func after(now time.Time, d time.Duration) *metav1.Time {
 	return new(metav1.NewTime(now.Add(d).Truncate(time.Second)))
 }
 
-// reload returns a certificate as it is now, nil if it is gone.
+// reload returns the task for a certificate's current state, or nil if the certificate is gone.
 func (k *keeper) reload(key state.Key) *task {
 	view := k.Store.View()
 	c, ok := state.Get[*object.Certificate](view, key)

@@ -96,7 +96,7 @@ func TestAHostWithoutADNSRecordIsNotAskedFor(t *testing.T) {
 func TestCrashesAndNewLeadersMakeNobodyAskInALoop(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.set(func() { w.working = func(ctx context.Context) { <-ctx.Done() } })
-		for range 360 { // an hour with servers that die while they ask
+		for range 360 { // an hour in which leaders die in mid-request
 			w.lead(10 * time.Second)
 		}
 		if got := w.asks(time.Time{}); len(got) < 2 || len(got) > 6 {

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// A try that fails is repeated after retryMin, then after twice as long each time, up to retryMax. That makes five
-	// tries in the first hour, which is what Let's Encrypt allows for one host.
+	// A failed attempt is retried after retryMin; the delay then doubles up to retryMax. That gives five attempts in
+	// the first hour, which is Let's Encrypt's limit for one host.
 	retryMin = 2 * time.Minute
 	retryMax = 24 * time.Hour
-	// An authority that is away is asked again after outageMin, doubling up to outageMax.
+	// An unavailable authority is retried after outageMin; the delay then doubles up to outageMax.
 	outageMin = time.Minute
 	outageMax = time.Hour
-	// changeRest is the least pause between two tries if the hosts or the authority have changed, and moveRest if hosts
-	// lead elsewhere than before. They bound what somebody who keeps changing things can use up.
+	// changeRest is the minimum delay between two attempts if the hosts or the authority have changed; moveRest is the
+	// minimum if the hosts' DNS records have. They keep frequent changes from using up the rate limits.
 	changeRest = time.Minute
 	moveRest   = 15 * time.Minute
-	// patience is how long a host without a DNS record waits for one. After that, the authority is asked anyway: it may
-	// see a record that the DNS server of this machine does not.
+	// patience is how long to wait for a host's DNS record to appear. After that, the authority is asked anyway: it may
+	// see a record that this machine's DNS server does not.
 	patience = 24 * time.Hour
 	// stagingTries is the number of failures after which certificates no longer wait for the staging authority.
 	stagingTries = 4
@@ -40,10 +40,10 @@ const (
 	request
 )
 
-// task is a certificate with all that decides what to do for it. Its methods are pure.
+// task holds a certificate and the state that decides its next action. Its methods are pure.
 type task struct {
 	*object.Certificate
-	settings *object.CertificatesSpec // nil: no authority may be asked
+	settings *object.CertificatesSpec // nil if no authority may be asked
 	account  *object.CertificateAccount
 	staging  *object.CertificateAccount
 }
@@ -64,7 +64,7 @@ func accountAt(r state.Reader, directory string) *object.CertificateAccount {
 	return account
 }
 
-// due returns when to look after the certificate. It returns false if only a change can make that necessary.
+// due returns when the certificate next needs attention. It returns false if it needs none until something changes.
 func (t *task) due() (at time.Time, ever bool) {
 	if t.settings == nil || len(t.Spec.Hosts) == 0 {
 		return time.Time{}, false
@@ -75,7 +75,7 @@ func (t *task) due() (at time.Time, ever bool) {
 	return latest(at, t.free(), heldUntil(t.accountFor(t.wants()), t.settings)), true
 }
 
-// good reports whether there is a certificate for all hosts from the right authority, however old.
+// good reports whether the configured authority has issued a certificate for all hosts, even an expired one.
 func (t *task) good() bool {
 	return t.Status.Until != nil && t.Status.Authority == t.settings.Authority && covers(t.Status.For, t.Spec.Hosts)
 }
@@ -84,23 +84,23 @@ func covers(has, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(host string) bool { return !slices.Contains(has, host) })
 }
 
-// renewal returns when the certificate is to be renewed: after two thirds of its life, as authorities recommend. It is
-// up to a thirtieth earlier, so that those that were made together are not renewed together. It is never right after
-// the last time, even if the clock of this machine is months ahead.
+// renewal returns when to renew the certificate: after two thirds of its lifetime, as authorities recommend. Jitter of
+// up to a thirtieth of the lifetime brings that forward, so certificates issued together are not renewed together. A
+// renewal never closely follows the last attempt, even if this machine's clock is months ahead.
 func (t *task) renewal() time.Time {
 	life := t.Status.Until.Sub(t.Status.From.Time)
 	return latest(t.Status.Until.Add(-life/3-t.spread(life/30)), t.Status.Tried.Add(life/10))
 }
 
-// spread returns a part of d that differs from certificate to certificate, and is the same on every server.
+// spread returns jitter: a fraction of d that differs between certificates but is the same on every server.
 func (t *task) spread(d time.Duration) time.Duration {
 	h := fnv.New32a()
 	fmt.Fprint(h, t.Namespace, "/", t.Name, t.Status.Failures)
 	return time.Duration(float64(d) * float64(h.Sum32()%1000) / 1000)
 }
 
-// free returns the earliest time to ask an authority again after a failure. That is before RetryAt if the hosts or the
-// authority have changed, or if DNS may lead the hosts elsewhere by now.
+// free returns the earliest time to retry after a failure. That can be before RetryAt if the hosts or the authority
+// have changed, or if the hosts' DNS records may have.
 func (t *task) free() time.Time {
 	s := &t.Status
 	switch {
@@ -114,10 +114,10 @@ func (t *task) free() time.Time {
 	return s.RetryAt.Time
 }
 
-// subject returns what is asked for, and of whom.
+// subject identifies a request: its hosts, followed by the authority.
 func (t *task) subject() []string { return append(slices.Clone(t.Spec.Hosts), t.settings.Authority) }
 
-// wants returns what must be done to get a certificate.
+// wants returns the next step towards a certificate: a rehearsal or the real request.
 func (t *task) wants() action {
 	stagingIsAway := t.staging != nil && t.staging.Status.Failures >= stagingTries
 	if t.settings.Rehearsal() == "" || stagingIsAway || covers(t.Status.Rehearsed, t.Spec.Hosts) {
@@ -134,8 +134,8 @@ func (t *task) accountFor(a action) *object.CertificateAccount {
 	return t.account
 }
 
-// heldUntil returns when the authority of an account may be asked again. It is zero, for at once, if there is no pause
-// or if the contact has been changed, which the authority may have refused.
+// heldUntil returns when an account's authority may be asked again. It returns the zero time, meaning now, if there is
+// no backoff or if the contact has changed: the old contact may have caused the refusal.
 func heldUntil(account *object.CertificateAccount, settings *object.CertificatesSpec) time.Time {
 	if account == nil || account.Status.RetryAt == nil || account.Spec.Contact != settings.Contact {
 		return time.Time{}
@@ -143,7 +143,8 @@ func heldUntil(account *object.CertificateAccount, settings *object.Certificates
 	return account.Status.RetryAt.Time
 }
 
-// next returns what to do now, and what to tell users if that is nothing. led is where DNS leads the hosts.
+// next returns the action to take now. If that is nothing, it also returns a message for users. led holds the results
+// of the hosts' DNS lookups.
 func (t *task) next(led places, now time.Time) (do action, message string) {
 	if at, ever := t.due(); !ever || now.Before(at) {
 		return nothing, t.Status.Message
@@ -164,7 +165,7 @@ func (t *task) next(led places, now time.Time) (do action, message string) {
 	do = t.wants()
 	switch account := t.accountFor(do); {
 	case account == nil:
-		return nothing, s.Message // the next round makes one
+		return nothing, s.Message // the next round creates the account
 	case account.Status.URL == "":
 		return nothing, account.Status.Message
 	}
@@ -173,8 +174,8 @@ func (t *task) next(led places, now time.Time) (do action, message string) {
 
 const noRecord = " has no DNS record yet: make one that leads to this cluster, and the certificate follows"
 
-// retryAfter returns how long to wait after a number of failures in a row. A certificate that lives for a day only is
-// tried more often than one for months.
+// retryAfter returns the backoff after a number of consecutive failures. Short-lived certificates are retried more
+// often than long-lived ones.
 func (t *task) retryAfter(failures int32) time.Duration {
 	most := retryMax
 	if t.Status.Until != nil {
@@ -186,7 +187,7 @@ func (t *task) retryAfter(failures int32) time.Duration {
 
 // doubled returns first, doubled for each failure after the first one.
 func doubled(first time.Duration, failures int32) time.Duration {
-	const enough = 16 // more than any limit, and far from an overflow
+	const enough = 16 // doublings: exceeds every cap, but cannot overflow
 	return first << min(max(failures-1, 0), enough)
 }
 

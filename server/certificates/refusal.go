@@ -11,21 +11,21 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// refusal says why there is no certificate, for users, and what that means for the next try. It is an error, too.
+// refusal is an error that tells users why there is no certificate. Its flags decide when to retry.
 type refusal struct {
 	message   string
-	authority bool          // it is not about this certificate: others would fare no better
+	authority bool          // the problem is with the authority or account, not with this certificate
 	noAccount bool          // the authority does not know the account any more
-	limited   bool          // a limit of the authority is reached
-	hosts     bool          // a host was found not to lead here
-	after     time.Duration // how long the authority wants to be left alone; 0: it does not say
+	limited   bool          // a rate limit was reached
+	hosts     bool          // validation found that a host does not point here
+	after     time.Duration // the authority's Retry-After; 0 if it sent none
 }
 
 func (r *refusal) Error() string { return r.message }
 
 const unexpected = "the authority does not answer as it should: "
 
-// explain returns what an error of an Authority means.
+// explain converts an error from an Authority into a refusal.
 func explain(err error) *refusal {
 	var own *refusal
 	var checked *acme.AuthorizationError
@@ -43,7 +43,7 @@ func explain(err error) *refusal {
 		return &refusal{message: checked.Identifier + text + strings.Join(details, "; "), hosts: true}
 	case errors.As(err, &order) && order.Problem != nil:
 		r := explainProblem(order.Problem)
-		r.authority = false // it has accepted the order, so it answers
+		r.authority = false // the authority accepted the order, so it is available
 		return r
 	case errors.As(err, &order):
 		return &refusal{message: "the authority gave up the order and does not say why"}
@@ -53,7 +53,7 @@ func explain(err error) *refusal {
 	return &refusal{message: unexpected + object.OneLine(err.Error()), authority: true}
 }
 
-// detailOf returns the text that an authority wrote for people.
+// detailOf returns the human-readable part of an authority's error.
 func detailOf(err error) string {
 	var problem *acme.Error
 	if !errors.As(err, &problem) {
@@ -68,7 +68,7 @@ func detailOf(err error) string {
 	return object.OneLine(strings.Join(details, "; "))
 }
 
-// explainProblem returns what an error document means (RFC 8555, 6.7).
+// explainProblem converts a problem document (RFC 8555, 6.7) into a refusal.
 func explainProblem(p *acme.Error) *refusal {
 	detail := detailOf(p)
 	r := &refusal{after: retryAfter(p.Header)}
@@ -101,7 +101,7 @@ func explainProblem(p *acme.Error) *refusal {
 	return r
 }
 
-// retryAfter returns how long an answer asks to be left alone, 0 if it does not say.
+// retryAfter returns the delay in a response's Retry-After header, or 0 if there is none.
 func retryAfter(h http.Header) time.Duration {
 	wait, _ := acme.RateLimit(&acme.Error{ProblemType: ":ratelimited", Header: h})
 	return max(wait, 0)

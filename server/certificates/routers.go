@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// routersTime is how long an authority waits for routers that do not answer this server.
+	// routersTime is how long to delay validation for routers that do not answer this server.
 	routersTime = 5 * time.Second
 	askAgain    = 100 * time.Millisecond
 	httpPort    = 80
-	// challengePath is where authorities ask (RFC 8555, 8.3).
+	// challengePath is where authorities fetch challenge responses (RFC 8555, 8.3).
 	challengePath = "/.well-known/acme-challenge/"
 )
 
-// awaitRouters returns once every node with a router gives an answer, since an authority may ask any of them. It gives
-// up after routersTime: a firewall may be in between that lets authorities pass and not this server.
+// awaitRouters waits until every node with a router serves the challenge responses, since the authority may ask any of
+// them. It gives up after routersTime, because a firewall may admit the authority but block this server.
 func (k *keeper) awaitRouters(ctx context.Context, answers map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, routersTime)
 	defer cancel()
@@ -35,7 +35,7 @@ func (k *keeper) awaitRouters(ctx context.Context, answers map[string]string) {
 	for _, address := range hosts.Addresses(k.Store.View()) {
 		url := "http://" + net.JoinHostPort(address, strconv.Itoa(cmp.Or(k.Port, httpPort))) + challengePath
 		all.Go(func() {
-			for token, answer := range answers { // all come and go together
+			for token, answer := range answers { // responses are published together, so checking one is enough
 				awaitAnswer(ctx, client, url+token, answer)
 				return
 			}
@@ -54,7 +54,7 @@ func awaitAnswer(ctx context.Context, client *http.Client, url, want string) {
 	}
 }
 
-// get returns the beginning of a page, "" if there is none.
+// get returns the start of the response body at url, or "" on error.
 func get(ctx context.Context, client *http.Client, url string) string {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -17,17 +17,17 @@ import (
 // lookTime bounds how long DNS may take for one host.
 const lookTime = 10 * time.Second
 
-// places is where DNS leads hosts.
+// places holds the results of looking up hosts in DNS.
 type places struct {
-	found   []string // each host with each address, or with nowhere; sorted
+	found   []string // sorted "host address" pairs; the address may be the constant nowhere
 	missing []string // hosts without a record
-	unsure  bool     // a host could not be looked up now
+	unsure  bool     // a lookup failed, so the results are incomplete
 }
 
 // nowhere stands for the address of a host without a DNS record.
 const nowhere = "-"
 
-// tend does all that is due for a certificate now. A rehearsal that succeeds is followed by the request.
+// tend takes the steps that are due for a certificate. A successful rehearsal is followed by the real request.
 func (k *keeper) tend(ctx context.Context, key state.Key) {
 	t := k.reload(key)
 	if t == nil {
@@ -47,7 +47,7 @@ func (k *keeper) tend(ctx context.Context, key state.Key) {
 	}
 }
 
-// lookUp finds out where hosts lead.
+// lookUp resolves hosts in DNS.
 func (k *keeper) lookUp(ctx context.Context, hosts []string) (p places) {
 	lookup := k.Lookup
 	if lookup == nil {
@@ -73,7 +73,7 @@ func (k *keeper) lookUp(ctx context.Context, hosts []string) (p places) {
 	return p
 }
 
-// say tells users what is missing, if that is new.
+// say records in the status why the certificate is missing, unless the message is unchanged.
 func (k *keeper) say(ctx context.Context, t *task, message string) {
 	if message == t.Status.Message {
 		return
@@ -83,11 +83,11 @@ func (k *keeper) say(ctx context.Context, t *task, message string) {
 	}
 	err := k.write(ctx, t, func(s *object.CertificateStatus) { s.Message = message })
 	if err != nil {
-		k.Log.Debug("the reason for a missing certificate could not be stored", "err", err) // the next look does it
+		k.Log.Debug("the reason for a missing certificate could not be stored", "err", err) // retried later
 	}
 }
 
-// write changes the status of a certificate. Nobody else does, so it cannot get lost.
+// write updates a certificate's status. There is no other writer, so no update can be lost.
 func (k *keeper) write(ctx context.Context, t *task, change func(*object.CertificateStatus)) error {
 	_, err := k.Store.Update(ctx, func(tx *state.Txn) error {
 		if now, ok := state.Get[*object.Certificate](tx, state.KeyOf(t.Certificate)); ok && now.UID == t.UID {
@@ -119,7 +119,7 @@ func (k *keeper) try(ctx context.Context, t *task, do action, led places) error 
 	defer cancel()
 	signed, err := k.Ask.Sign(limited, Order{Account: account, Hosts: t.Spec.Hosts}, k.publish(t))
 	if ctx.Err() != nil {
-		return context.Cause(ctx) // another server goes on, after a pause
+		return context.Cause(ctx) // the next leader retries after the backoff
 	}
 	if err != nil && limited.Err() != nil {
 		err = errSlow
@@ -139,7 +139,7 @@ func (k *keeper) try(ctx context.Context, t *task, do action, led places) error 
 	return k.write(ctx, t, func(s *object.CertificateStatus) { succeeded(s, t, do, signed) })
 }
 
-// succeeded records the result of a try.
+// succeeded records a successful attempt in s.
 func succeeded(s *object.CertificateStatus, t *task, do action, signed *Signed) {
 	s.Rehearsed = t.Spec.Hosts
 	s.Answers = nil
@@ -156,7 +156,7 @@ func succeeded(s *object.CertificateStatus, t *task, do action, signed *Signed) 
 	}
 }
 
-// failed records why a try has failed, and when the next one may be.
+// failed records why an attempt failed, and when to retry.
 func (k *keeper) failed(ctx context.Context, t *task, do action, led places, r *refusal) error {
 	now := time.Now()
 	k.Log.Warn("a certificate is refused", "certificate", state.KeyOf(t.Certificate).String(), "why", r.message)
@@ -164,7 +164,7 @@ func (k *keeper) failed(ctx context.Context, t *task, do action, led places, r *
 		s.Answers = nil
 		s.Message = r.message
 		switch {
-		case r.authority: // soon after it is back, there is a certificate
+		case r.authority: // cap the backoff, so that the certificate is issued soon after an outage ends
 			s.RetryAt = after(now, min(t.retryAfter(s.Failures), outageMax))
 		case r.hosts:
 			s.Rehearsed = nil
@@ -178,12 +178,12 @@ func (k *keeper) failed(ctx context.Context, t *task, do action, led places, r *
 	}
 	pause := *r
 	if r.limited {
-		pause.after = 0 // a limit may be for these hosts alone
+		pause.after = 0 // the rate limit may apply only to these hosts
 	}
 	return k.trouble(ctx, t.accountFor(do), &pause)
 }
 
-// publish returns a function that has all routers answer an authority.
+// publish returns a function that makes all routers serve the challenge responses for t.
 func (k *keeper) publish(t *task) Publish {
 	return func(ctx context.Context, answers map[string]string) error {
 		err := k.write(ctx, t, func(s *object.CertificateStatus) { s.Answers = maps.Clone(answers) })

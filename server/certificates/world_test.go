@@ -30,12 +30,12 @@ type world struct {
 	mu      sync.Mutex
 	asked   []ask
 	refuse  func(Order) error         // nil: authorities sign everything
-	leads   map[string]string         // the address of each host; all others lead here
-	working func(ctx context.Context) // what an authority does before it answers; may be nil
-	resolve func(host string) error   // DNS fails with that; may be nil
+	leads   map[string]string         // DNS overrides by host; other hosts point to the cluster
+	working func(ctx context.Context) // runs before an authority answers; may be nil
+	resolve func(host string) error   // injects DNS errors; may be nil
 }
 
-// ask is a certificate that an authority was asked for.
+// ask records one certificate request to an authority.
 type ask struct {
 	at        time.Time
 	directory string
@@ -90,7 +90,7 @@ func (w *world) set(change func()) {
 	change()
 }
 
-// asks returns what authorities were asked since a time, as directory host.
+// asks returns the requests made since a time, each as "directory host".
 func (w *world) asks(since time.Time) (all []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -20,8 +20,8 @@ func goldenClock() time.Time { return goldenTime }
 
 const golden = "testdata/authority"
 
-// Each directory in testdata was written by a version that stored the CA in that form: "apart" in two files, "rotating"
-// during a rotation. Every later version must read them.
+// Each directory in testdata holds the CA in a format that some version wrote: "apart" in two files, "rotating" during
+// a rotation. Every later version must read them.
 func TestOlderFormsOfTheAuthorityAreRead(t *testing.T) {
 	if *record {
 		recordAuthorities(t)
@@ -54,7 +54,7 @@ func TestOlderFormsOfTheAuthorityAreRead(t *testing.T) {
 	}
 }
 
-// sameFile checks that a file is still written in the form in which it was read. Old forms have no counterpart.
+// sameFile checks that a file is written back in the format in which it was read. Obsolete formats have no twin.
 func sameFile(t *testing.T, path, twin string) {
 	t.Helper()
 	want, err := os.ReadFile(twin)

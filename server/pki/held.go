@@ -38,7 +38,7 @@ const (
 type Held struct {
 	credentials
 	dir  string
-	told chan struct{} // capacity 1: wakes Renew
+	wake chan struct{} // capacity 1: wakes Renew
 
 	mu      sync.Mutex
 	current *tls.Certificate    // guarded by mu
@@ -46,8 +46,8 @@ type Held struct {
 	roots   []*x509.Certificate // caPEM, parsed; guarded by mu
 
 	// A mark identifies the CA's certificates; see markOf.
-	wanted  string // the mark that a server named last; guarded by mu
-	settled string // the mark that was confirmed last; guarded by mu
+	wanted  string // the mark that a server last announced; guarded by mu
+	settled string // the mark that this node last confirmed; guarded by mu
 }
 
 // Request makes a key and a request to sign a certificate for it. The CA chooses the subject.
@@ -98,7 +98,7 @@ func OpenHeld(dir string) (*Held, error) {
 }
 
 func newHeld(dir string) *Held {
-	h := &Held{dir: dir, told: make(chan struct{}, 1)}
+	h := &Held{dir: dir, wake: make(chan struct{}, 1)}
 	h.credentials = credentials{trusted: h.authorities, present: h.Certificate}
 	return h
 }
@@ -174,8 +174,8 @@ func (h *Held) Mark() string {
 	return markOf(h.caPEM)
 }
 
-// Told notes the mark of the servers' current CA. It may be called with the same mark again. "" means that the server
-// did not name one.
+// Told records the mark of the servers' current CA. Repeating a mark is harmless. "" means that the server announced
+// none.
 func (h *Held) Told(mark string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -183,7 +183,7 @@ func (h *Held) Told(mark string) {
 		return
 	}
 	select {
-	case h.told <- struct{}{}:
+	case h.wake <- struct{}{}:
 	default:
 	}
 }
@@ -214,7 +214,7 @@ const (
 	renewLatest  = time.Hour
 )
 
-// Issuer asks servers over the network.
+// Issuer holds the calls to the servers that renewal needs.
 type Issuer struct {
 	// Sign returns the certificate for a request, and the CA's certificates to trust from now on. An empty caPEM means
 	// that they stay the same.
@@ -223,8 +223,8 @@ type Issuer struct {
 	Confirm func(ctx context.Context, mark string) error
 }
 
-// Renew renews the certificate halfway through its life, and whenever the CA has changed, until ctx ends. While that
-// fails it keeps the old one. Once that has expired, it logs what to do.
+// Renew renews the certificate halfway through its lifetime, and whenever the CA changes, until ctx ends. While renewal
+// fails, it keeps the old certificate. Once that has expired, it logs instructions for the operator.
 func (h *Held) Renew(ctx context.Context, issuer Issuer, log *slog.Logger) error {
 	for {
 		next, err := h.step(ctx, issuer, log)
@@ -237,14 +237,14 @@ func (h *Held) Renew(ctx context.Context, issuer Issuer, log *slog.Logger) error
 		}
 		select {
 		case <-time.After(next):
-		case <-h.told:
+		case <-h.wake:
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// step does what is due, and returns how long to wait for the next step.
+// step renews and confirms the certificate if necessary, and returns the time until the next renewal.
 func (h *Held) step(ctx context.Context, issuer Issuer, log *slog.Logger) (time.Duration, error) {
 	wanted, settled := h.due()
 	if wanted != settled && wanted != h.Mark() || time.Until(HalfLife(h.leaf())) <= 0 {
@@ -253,7 +253,7 @@ func (h *Held) step(ctx context.Context, issuer Issuer, log *slog.Logger) (time.
 		}
 		log.Info("certificate renewed", "expires", h.Expires(), "authority", h.authorities()[0].Subject.CommonName)
 	}
-	if mark := h.Mark(); wanted != settled && wanted == mark { // else the signing server lags behind
+	if mark := h.Mark(); wanted != settled && wanted == mark { // otherwise the signing server lags behind
 		if err := issuer.Confirm(ctx, mark); err != nil {
 			return 0, err
 		}
@@ -264,8 +264,8 @@ func (h *Held) step(ctx context.Context, issuer Issuer, log *slog.Logger) (time.
 	return time.Until(HalfLife(h.leaf())), nil
 }
 
-// due returns the mark that servers named last, and the mark that they know this node to have. If they named none, both
-// are the same, so there is nothing to do.
+// due returns the mark that the servers last announced, and the mark that this node last confirmed. If none was
+// announced, it returns the confirmed mark twice, so that there is nothing to do.
 func (h *Held) due() (wanted, settled string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -293,7 +293,7 @@ func (h *Held) complain(log *slog.Logger, err error, again time.Duration) {
 	log.Error(Expired, "err", err, "expired", h.Expires())
 }
 
-// Expired tells what to do if a node's certificate was not renewed in time.
+// Expired is the message for a node whose certificate was not renewed in time.
 const Expired = "this node's certificate has expired, so no server listens to it; its containers keep running. " +
 	"Make a token on a server (mainstay token create --role agent) and start the agent with --token"
 

@@ -39,8 +39,8 @@ func hold(t *testing.T, a *pki.Authority, dir string) *pki.Held {
 
 var node = pki.Identity{Name: "n1", Group: pki.GroupNodes, Hosts: []string{pki.NodeHost("n1")}}
 
-// A certificate that lives for ten minutes is renewed after five. If no server signs, the log says so, and after it has
-// expired, what to do.
+// A certificate that is valid for ten minutes is renewed after five. If no server signs it, the log says so; once it
+// has expired, the log says what to do.
 func TestHeldCertificateRenewsAtHalfOfItsLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

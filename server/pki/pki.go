@@ -27,9 +27,9 @@ import (
 
 // The group in a certificate, its Organization, defines what the owner may do.
 const (
-	GroupViewers = "mainstay:viewers" // read everything except the values of Secrets
-	GroupNodes   = "mainstay:nodes"   // the node endpoints, for the node named by the CommonName
-	GroupServers = "mainstay:servers" // what servers ask of agents
+	GroupViewers = "mainstay:viewers" // may read everything except the values of Secrets
+	GroupNodes   = "mainstay:nodes"   // may use the node endpoints, as the node in the CommonName
+	GroupServers = "mainstay:servers" // may send servers' requests to agents
 )
 
 const (
@@ -46,7 +46,7 @@ type Authority struct {
 	// Life is how long the certificates that it signs are valid; 0 is 90 days. Set it before first use.
 	Life time.Duration
 
-	adopting sync.Mutex // makes the file and now agree
+	adopting sync.Mutex // keeps the file and the field now consistent
 	now      atomic.Pointer[material]
 	marked   atomic.Pointer[marked] // cached, because every agent's poll needs it; nil at first
 }
@@ -203,11 +203,10 @@ type Renewing struct {
 	mu      sync.Mutex
 	id      Identity         // guarded by mu
 	current *tls.Certificate // guarded by mu
-	by      *material        // what signed current; guarded by mu
+	by      *material        // the CA generation that signed current; guarded by mu
 }
 
-// Certificate returns the current certificate, followed by the CA's: a machine that joins knows that only by its
-// digest.
+// Certificate returns the current certificate, followed by the CA's, because a joining machine has only the CA's pin.
 func (r *Renewing) Certificate() (*tls.Certificate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -230,7 +229,7 @@ func (r *Renewing) Certificate() (*tls.Certificate, error) {
 	return r.current, nil
 }
 
-// Also adds names and addresses to the certificate, from the next handshake on.
+// Also adds names and addresses to the certificate, starting with the next handshake.
 func (r *Renewing) Also(hosts ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -79,8 +79,8 @@ func exported(m *material) (certPEM, keyPEM []byte, err error) {
 	return m.certPEM(), key, err
 }
 
-// Adopt replaces this CA by what Next, Last or First returned, perhaps on another server, and writes it to disk. It
-// ignores a generation that is not newer, because replaying the log brings up old ones.
+// Adopt replaces this CA with a result of Next, Last or First, possibly from another server, and writes it to disk. It
+// ignores a generation that is not newer, because log replay delivers old ones.
 func (a *Authority) Adopt(certPEM, keyPEM []byte) (adopted bool, err error) {
 	next, err := parse(certPEM, keyPEM)
 	if err != nil {
@@ -111,7 +111,7 @@ func (a *Authority) Knows(pin string) bool {
 	return pin == a.Pin() || pin == a.Former() || slices.Contains(a.now.Load().past, pin)
 }
 
-// Signed reports whether this CA signed a certificate itself, and not the former one.
+// Signed reports whether leaf was signed by the current CA rather than the former one.
 func (a *Authority) Signed(leaf *x509.Certificate) bool {
 	return leaf.CheckSignatureFrom(a.now.Load().cert) == nil
 }

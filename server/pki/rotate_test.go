@@ -179,8 +179,8 @@ func TestTokensForBothCAsAreValidDuringARotation(t *testing.T) {
 	}
 }
 
-// A node renews its certificate as soon as a server names a new CA, weeks before it would otherwise. Then it confirms
-// that.
+// A node renews its certificate as soon as a server announces a new CA, weeks ahead of schedule, and then confirms the
+// new CA.
 func TestHeldCertificateFollowsARotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

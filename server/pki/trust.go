@@ -32,7 +32,7 @@ var pinEncoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPad
 // Pin returns the digest of the CA's public key. Machines that join recognise the cluster by it.
 func (a *Authority) Pin() string { return pinOf(a.now.Load().cert) }
 
-// Short returns the beginning of a pin, which is enough for people.
+// Short returns a prefix of a pin, for display.
 func Short(pin string) string { return pin[:min(len(pin), 8)] }
 
 // markOf returns the mark of a bundle of certificates.
@@ -67,13 +67,13 @@ func poolOf(certs []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// Worth tells whether a connection may stay open, judged by the certificate that it was made with.
+// Worth says whether a connection may stay open, based on the certificate presented in its handshake.
 type Worth int
 
 const (
-	// WorthAll means that a new connection would be no better.
+	// WorthAll means that the certificate is current, so there is no reason to reconnect.
 	WorthAll Worth = iota
-	// WorthRenewing means that the other side should have a newer certificate by now. It shows that on a new
+	// WorthRenewing means that the peer should have a newer certificate by now, which it would present on a new
 	// connection.
 	WorthRenewing
 	// WorthNothing means that the certificate is no longer valid.
@@ -98,8 +98,8 @@ func (c credentials) Worth(chain []*x509.Certificate, now time.Time) Worth {
 // that have one.
 func (c credentials) ServerTLS() *tls.Config { return c.serving(&tls.Config{}) }
 
-// ServerTLSWith is like ServerTLS, but supports more protocols: open for everybody, and the reserved ones for servers
-// only, if admit returns nil for the server's name. Otherwise the handshake fails.
+// ServerTLSWith is like ServerTLS, but supports more protocols. Any client may use the protocol open. Only a server
+// whose name admit accepts may use the reserved ones; for other clients, the handshake fails.
 func (c credentials) ServerTLSWith(open string, admit func(name string) error, reserved ...string) *tls.Config {
 	verify := func(state tls.ConnectionState) error {
 		switch {
@@ -142,8 +142,8 @@ func (c credentials) serving(config *tls.Config) *tls.Config {
 	return following
 }
 
-// ClientTLS returns the configuration of a client. It trusts the CAs of this moment, so a client that lives on needs a
-// new one for each connection.
+// ClientTLS returns a client configuration. It trusts the CAs that are current at the time of the call, so a long-lived
+// client needs a new configuration for each connection.
 func (c credentials) ClientTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
@@ -180,7 +180,7 @@ func DialPinned(pin string) func(ctx context.Context, network, address string) (
 			MinVersion:         tls.VersionTLS13,
 			ServerName:         host,
 			NextProtos:         []string{"http/1.1"},
-			InsecureSkipVerify: true, // verify does it with the pin: there are no roots yet
+			InsecureSkipVerify: true, // there are no roots yet; verify checks the chain against the pin
 			VerifyConnection:   verify,
 		}}
 		return dialer.DialContext(ctx, network, address)
