@@ -32,14 +32,14 @@ type Config struct {
 	DataDir    string
 	DockerHost string     // "" is Docker's own default
 	NodeName   string     // "" is the host's name
-	NodeIP     netip.Addr // where others reach the node; zero is the address from which this host reaches the servers
-	Version    string     // of Mainstay
+	NodeIP     netip.Addr // where others reach the node; zero means the source address towards the servers
+	Version    string     // Mainstay's version
 	Log        *slog.Logger
 	// RegistryConfig is a file with logins to registries, in addition to those of this process's user.
 	RegistryConfig string
-	// DeleteVolumes has Cleanup delete the volumes that outlive Pods, too.
+	// DeleteVolumes makes Cleanup delete persistent volumes, too.
 	DeleteVolumes bool
-	// Open opens the engine and the network of the machine; nil is Docker on this one.
+	// Open opens the machine's container engine and network. If it is nil, the local Docker Engine is used.
 	Open OpenHost
 }
 
@@ -67,7 +67,7 @@ type Node struct {
 // joins with cfg.Token first. Containers keep running when Run returns.
 func Run(ctx context.Context, cfg Config) error {
 	if err := docker.CheckHost(cfg.DockerHost); err != nil {
-		return err // before the token is used up
+		return err // fail before the token is used up
 	}
 	cfg.Servers = join.WithPorts(cfg.Servers)
 	memory.Limit()

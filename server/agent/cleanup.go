@@ -17,18 +17,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 )
 
-// Leftovers names what a cluster made on this machine.
+// Leftovers identifies the resources that a cluster created on this machine.
 type Leftovers struct {
-	Cluster    string // its id
+	Cluster    string // the cluster's id
 	DataDir    string
 	DockerHost string // as in Config
 	Log        *slog.Logger
-	// DeleteVolumes deletes the volumes that outlive Pods, too.
+	// DeleteVolumes makes Remove delete persistent volumes, too.
 	DeleteVolumes bool
 }
 
-// Remove removes the cluster's containers, networks and firewall rules from this machine, and nothing else. It names
-// the volumes with data, which stay unless DeleteVolumes is set. The caller holds the lock of the data directory.
+// Remove removes the cluster's containers, networks and firewall rules from this machine, and nothing else. It logs the
+// persistent volumes, and keeps them unless DeleteVolumes is set. The caller must hold the data directory's lock.
 func (l Leftovers) Remove(ctx context.Context) error {
 	rt, err := docker.New(docker.Config{
 		Cluster: l.Cluster,
@@ -65,26 +65,26 @@ func (l Leftovers) volumes(ctx context.Context, rt *docker.Runtime) error {
 		if ref := v.Spec.ClaimRef; ref != nil {
 			claim = ref.Namespace + "/" + ref.Name
 		}
-		told := []any{"claim", claim, "capacity", v.Spec.Capacity.Storage().String(), "volume", v.Name}
+		attrs := []any{"claim", claim, "capacity", v.Spec.Capacity.Storage().String(), "volume", v.Name}
 		if !l.DeleteVolumes {
-			l.Log.Warn("a volume stays, with its data", told...)
+			l.Log.Warn("a volume stays, with its data", attrs...)
 		} else if err := rt.EraseVolume(ctx, v.Name); err != nil {
 			errs = append(errs, err)
 		} else {
-			l.Log.Info("deleted a volume and its data", told...)
+			l.Log.Info("deleted a volume and its data", attrs...)
 		}
 	}
 	if len(volumes) > 0 && !l.DeleteVolumes {
 		l.Log.Warn("the cluster takes these volumes in again when this machine joins it with the same data directory; "+
 			"if you need none of them, delete the directory", "directory", rt.VolumesDir())
 	}
-	_ = os.Remove(rt.VolumesDir()) // both fail if a volume is left, and should
+	_ = os.Remove(rt.VolumesDir()) // both calls fail, as intended, if a volume remains
 	_ = os.Remove(filepath.Dir(rt.VolumesDir()))
 	return errors.Join(errs...)
 }
 
-// Cleanup removes from this machine what its cluster made there, and the node's identity. The machine may then join any
-// cluster, under any name. Volumes with data stay unless cfg.DeleteVolumes is set.
+// Cleanup removes the cluster's resources and the node's identity from this machine. The machine may then join any
+// cluster, under any name. Persistent volumes are kept unless cfg.DeleteVolumes is set.
 func Cleanup(ctx context.Context, cfg Config) error {
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityDir)); err != nil {
 		return fmt.Errorf("no agent has joined a cluster with the data directory %s: "+
@@ -114,17 +114,17 @@ func Cleanup(ctx context.Context, cfg Config) error {
 	if err := removeExcept(filepath.Join(cfg.DataDir, "node"), docker.VolumesDir); err != nil {
 		return fmt.Errorf("remove what the agent kept: %w", err)
 	}
-	// The identity goes last: without it, a second attempt would be refused.
+	// Remove the identity last: an interrupted cleanup cannot be retried without it.
 	for _, name := range []string{nodeFile, serversFile, clusterFile, "lock", identityDir} {
 		if err := os.RemoveAll(filepath.Join(cfg.DataDir, name)); err != nil {
 			return fmt.Errorf("remove what the agent kept: %w", err)
 		}
 	}
-	_ = os.Remove(cfg.DataDir) // fails if there is anything else in it, and should
+	_ = os.Remove(cfg.DataDir) // fails, as intended, if the directory is not empty
 	return nil
 }
 
-// removeExcept removes all that is in a directory except one entry, and the directory itself if it is empty then.
+// removeExcept removes every entry of dir except kept, and then dir itself if it is empty.
 func removeExcept(dir, kept string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -141,6 +141,6 @@ func removeExcept(dir, kept string) error {
 			return err
 		}
 	}
-	_ = os.Remove(dir) // fails if something was kept, and should
+	_ = os.Remove(dir) // fails, as intended, if something was kept
 	return nil
 }

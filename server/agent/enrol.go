@@ -21,7 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/pki"
 )
 
-// enrol returns the node that this machine is. A machine that is not a node yet joins the cluster.
+// enrol returns this machine's node. If the machine is not a node yet, it joins the cluster first.
 func enrol(ctx context.Context, cfg Config) (*Node, error) {
 	held, err := pki.OpenHeld(filepath.Join(cfg.DataDir, identityDir))
 	switch {
@@ -46,7 +46,7 @@ func enrol(ctx context.Context, cfg Config) (*Node, error) {
 	if !cfg.NodeIP.IsValid() {
 		cfg.NodeIP = addressTowards(cfg.Servers)
 	}
-	learned, _ := os.ReadFile(filepath.Join(cfg.DataDir, serversFile)) // the configured servers are enough
+	learned, _ := os.ReadFile(filepath.Join(cfg.DataDir, serversFile)) // optional: the configured servers are enough
 	return &Node{
 		Config:   cfg,
 		Name:     held.Name(),
@@ -57,9 +57,9 @@ func enrol(ctx context.Context, cfg Config) (*Node, error) {
 	}, nil
 }
 
-// rejoin decides what to do with a token if the machine is a node already. It joins again if the certificate has
-// expired, or if the CA was rotated while the machine was away. Otherwise the token is ignored: it usually stands in
-// the command line since the machine first joined.
+// rejoin handles a token given to a machine that is already a node. The machine joins again if its certificate has
+// expired, or if the CA was rotated while it was away. Otherwise the token is ignored: it is usually left over on the
+// command line from the first join.
 func rejoin(ctx context.Context, cfg Config, held *pki.Held) (*pki.Held, error) {
 	token, err := join.Parse(cfg.Token)
 	if err != nil {
@@ -121,7 +121,7 @@ type applicant struct {
 }
 
 func newApplicant(cfg Config, token join.Token) (*applicant, error) {
-	name, err := chosenName(cfg.DataDir, cfg.NodeName) // kept only once a server has accepted it
+	name, err := chosenName(cfg.DataDir, cfg.NodeName) // saved only after a server has accepted it
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func newApplicant(cfg Config, token join.Token) (*applicant, error) {
 	}, nil
 }
 
-// apply asks the servers once.
+// apply makes one attempt to join.
 func (a *applicant) apply(ctx context.Context) (*pki.Held, error) {
 	got, err := a.client.Join(ctx, a.request)
 	if err != nil {
@@ -155,7 +155,7 @@ func (a *applicant) apply(ctx context.Context) (*pki.Held, error) {
 	return a.keep(got)
 }
 
-// keep writes down what a server answered. The certificate comes last: a machine that has one is a node.
+// keep saves a server's answer. It writes the certificate last, because its presence marks the machine as a node.
 func (a *applicant) keep(got link.Membership) (*pki.Held, error) {
 	if got.Cluster == "" {
 		return nil, errors.New("the server's answer names no cluster: is it of the same version as this agent?")

@@ -16,7 +16,7 @@ import (
 const (
 	nodeFile    = "node-name"
 	clusterFile = "cluster"  // the cluster's id: cleaning up must work without a server
-	machineFile = "machine"  // tells apart the machines that had the same node name: see Machine
+	machineFile = "machine"  // distinguishes machines that had the same node name: see Machine
 	serversFile = "servers"  // addresses of the servers, one host:port a line
 	identityDir = "identity" // the node's key and certificate, and the CA's certificate
 )
@@ -38,8 +38,8 @@ func Name(dataDir, configured string) (string, error) {
 	return name, nil
 }
 
-// chosenName returns the name that the node had before, else the configured name, else the host's name in lower case.
-// It refuses to rename a node: Pods are bound to the name, so the node would stop all of its own.
+// chosenName returns the node's previous name, else the configured name, else the host name in lower case. It refuses
+// to rename a node: Pods are bound to the name, so a renamed node would stop all its Pods.
 func chosenName(dataDir, configured string) (string, error) {
 	known, err := os.ReadFile(filepath.Join(dataDir, nodeFile))
 	name := strings.TrimSpace(string(known))

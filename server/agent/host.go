@@ -26,23 +26,23 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/sockets"
 )
 
-// Host is what a node needs of its machine. Only Runtime and Close are required.
+// Host holds the facilities that a node needs from its machine. Only Runtime and Close are required.
 type Host struct {
 	Runtime runtime.Runtime
 	Routers []routing.Router
 	Ping    routing.Ping
-	Beside  []func(context.Context) error // runs as long as the agent does
-	// Secrets gets what the HTTP router needs of the cluster's Secrets; see node.Config.
+	Beside  []func(context.Context) error // background tasks that run as long as the agent does
+	// Secrets receives the Secrets that the HTTP router needs; see node.Config.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
-	Metrics prometheus.Gatherer // of what runs beside the agent; may be nil
+	Metrics prometheus.Gatherer // metrics of the background tasks; may be nil
 	Close   func()
 	// PortUsers is as in node.Config.
 	PortUsers func(at netip.Addr, ports map[string]bool) (map[string]string, error)
 	Networks  func() []string // as in node.Config
 }
 
-// OpenHost opens the runtime and the network for a cluster's Pods on a machine. What must survive a restart is kept in
-// dir.
+// OpenHost opens the runtime and the network for a cluster's Pods on a machine. State that must survive a restart is
+// kept in dir.
 type OpenHost func(cluster, dir string) (Host, error)
 
 // thisHost opens this machine's Docker Engine and network.
@@ -76,7 +76,7 @@ func (n *Node) thisHost(cluster, dir string) (Host, error) {
 	return host, nil
 }
 
-// network returns what connects the Pods of rt: the routers, and what has to run for them.
+// network returns a Host with the networking for rt's Pods: the routers and their background tasks.
 func (n *Node) network(cluster string, rt *docker.Runtime) Host {
 	barriers := firewall.New(firewall.Config{
 		Node: n.Name,
@@ -168,8 +168,9 @@ func podRouter(rt *docker.Runtime) applyFunc {
 // applyFunc is the type of routing.Router's Apply.
 type applyFunc func(ctx context.Context, n *link.Network, changed link.NetworkChange) error
 
-// madeFor returns a router whose configuration is part of the network. settingOf reads that part. construct makes the
-// real router from it, again whenever it changes. Nothing is routed while it has its zero value.
+// madeFor returns a router whose configuration comes from the network state. settingOf extracts the configuration.
+// construct builds the real router from it, and is called again whenever it changes. Nothing is routed while the
+// configuration is the zero value.
 func madeFor[K comparable](settingOf func(n *link.Network) (K, error), construct func(K) applyFunc) applyFunc {
 	var current K
 	var apply applyFunc

@@ -11,7 +11,8 @@ import (
 const lockPrefix = "@mainstay-agent-"
 
 // lockCluster keeps other agents on this host from running the same cluster's containers, even with other data
-// directories: each would take the other's containers for its own. A second lock carries the CA's pin, for servedHere.
+// directories: each would mistake the other's containers for its own. It also takes a lock named after the CA's pin,
+// which servedHere checks.
 func lockCluster(id, pin string) (release func(), err error) {
 	l, err := net.Listen("unix", lockPrefix+id)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -27,8 +28,8 @@ func lockCluster(id, pin string) (release func(), err error) {
 	return func() { byPin.Close(); l.Close() }, nil
 }
 
-// servedHere reports whether an agent on this host has locked the cluster whose CA has this pin. A token tells no more
-// of its cluster than the pin. An agent that started before the CA was rotated is not found: then lockCluster fails
+// servedHere reports whether an agent on this host has locked the cluster whose CA has this pin. The pin is all that a
+// token reveals about its cluster. An agent that started before a CA rotation is missed; in that case lockCluster fails
 // after the machine has joined.
 func servedHere(pin string) bool {
 	conn, err := net.Dial("unix", lockPrefix+pin)

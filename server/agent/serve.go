@@ -22,7 +22,7 @@ import (
 // port is where servers and monitoring find an agent, unless another process uses it.
 const port = 7444
 
-// listen listens on the agent's port, or on any free one if that is taken: the agent tells servers which.
+// listen listens on the agent's port, or on any free port if that one is taken. The agent reports its port to servers.
 func listen(ip netip.Addr) (net.Listener, error) {
 	for _, port := range []uint16{port, 0} {
 		l, err := net.Listen("tcp", netip.AddrPortFrom(ip, port).String())

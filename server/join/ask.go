@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/pki"
 )
 
-// The waits between attempts to join: the servers may not be up yet.
+// Backoff between attempts to join, since the servers may not be up yet.
 const (
 	firstRetry = time.Second
 	lastRetry  = 15 * time.Second
@@ -43,8 +43,8 @@ func (t Token) Client(servers []string) *link.Client {
 	return link.NewVia(pinned, servers...)
 }
 
-// Retry calls ask until a server takes the machine in. It gives up when ctx ends or a server refuses. who is "server"
-// or "agent", for the log.
+// Retry calls ask until a server admits the machine. It gives up when ctx ends or a server refuses. who is "server" or
+// "agent", for the log.
 func Retry(ctx context.Context, log *slog.Logger, who string, ask func(context.Context) error) error {
 	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
 		err := ask(ctx)

@@ -8,16 +8,16 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// A cluster sees few attempts to join, and each costs a signature. Guessing a token is hopeless, so these limits only
-// protect the processor and the log. If a whole rack starts at once, clients try again and get through within seconds.
-// Each address has its own limit, so that a stranger's attempts do not use up those of others.
+// Rate limits for join attempts. Attempts are rare, and each costs a signature. Guessing a token is hopeless, so the
+// limits only protect the CPU and the log. If a whole rack starts at once, clients retry and get through within
+// seconds. Each address has its own limit, so that an attacker cannot use up other clients' attempts.
 const (
 	attemptsPerSecond = 10 // from one address
 	attemptsAtOnce    = 30
-	attemptsOfAll     = 10 // times as many from all addresses together
+	attemptsOfAll     = 10 // the overall limits are this multiple of the limits per address
 	// addressesKnown bounds the memory: an address takes about 100 bytes.
 	addressesKnown = 4096
-	// hostBits6 is the length of an IPv6 prefix within which a stranger can choose any address.
+	// hostBits6 is the prefix length by which IPv6 clients are grouped: a client can choose any address within it.
 	hostBits6 = 64
 )
 
@@ -55,7 +55,7 @@ func (a *attempts) allow(from netip.Addr, now time.Time) bool {
 	return own.AllowN(now, 1) && a.all.AllowN(now, 1)
 }
 
-// forget makes room: it removes addresses that have not tried for some time, or all if there are none.
+// forget makes room by removing idle addresses. If none is idle, it removes all addresses.
 func (a *attempts) forget(now time.Time) {
 	for at, own := range a.from {
 		if own.TokensAt(now) >= attemptsAtOnce {

@@ -17,9 +17,8 @@ import (
 // lookUpTime bounds the DNS look-up of a server's name.
 const lookUpTime = 2 * time.Second
 
-// certify signs a node's certificate. The certificate contains the node's name and the address that the request came
-// from, never what the request claims. A loopback address is left out: processes on this machine reach the server by
-// it.
+// certify signs a node's certificate. The certificate contains the node's name and the request's source address, never
+// values that the request claims. A loopback address is omitted, because local processes reach the server there.
 func (g *Gate) certify(ctx context.Context, id pki.Identity, request string, from netip.Addr) ([]byte, error) {
 	id.Group = pki.GroupNodes
 	id.Hosts = []string{pki.NodeHost(id.Name)}

@@ -117,8 +117,8 @@ func (g *Gate) join(ctx context.Context, req link.JoinRequest, from netip.Addr) 
 	return g.membership(cluster.Name, certificate), nil
 }
 
-// admit counts a use of the token. If two machines use a one-time token at the same moment, the second write finds the
-// token changed, checks again, and is refused. A machine that had the node's name before loses it.
+// admit records a use of the token. If two machines use a one-time token at once, the second transaction conflicts, is
+// retried, and is refused. If another machine had the node's name, the new machine takes it over.
 func (g *Gate) admit(tx *state.Txn, token Token, node, machine string) error {
 	stored, err := g.vet(tx, token, node)
 	if err != nil {
@@ -149,7 +149,7 @@ func (g *Gate) vet(r state.Reader, token Token, node string) (*object.JoinToken,
 	return stored, nil
 }
 
-// good returns the stored token if it admits machines to the role.
+// good returns the stored token if it is valid for the role.
 func (g *Gate) good(r state.Reader, token Token, role string) (*object.JoinToken, error) {
 	stored, _ := state.Get[*object.JoinToken](r, state.Key{Name: token.ID})
 	err := check(token, stored, role, g.Clock())
@@ -162,7 +162,7 @@ func (g *Gate) good(r state.Reader, token Token, role string) (*object.JoinToken
 	return nil, refuse(http.StatusForbidden, err)
 }
 
-// Renew signs a new certificate for a machine that is a node already, or notes which CA the node uses.
+// Renew signs a new certificate for an existing node, or records which CA the node uses.
 func (g *Gate) Renew(
 	ctx context.Context, node, machine string, req link.RenewRequest, from netip.Addr,
 ) (link.Membership, error) {

@@ -62,7 +62,7 @@ func (g *gate) token(t *testing.T, wanted join.Wanted) join.Token {
 	return token
 }
 
-// from is the address of no server.
+// from is an address that belongs to no server.
 var from = netip.MustParseAddr("192.0.2.7")
 
 func (g *gate) enter(t *testing.T, token, node string) (*x509.Certificate, error) {
@@ -139,7 +139,7 @@ func TestNoNodesCertificateIsGoodWhereAServersNameLeads(t *testing.T) {
 // refusal is an attempt to join that must fail.
 type refusal struct {
 	wanted join.Wanted
-	spoil  func(t *testing.T, g *gate, token join.Token) string // returns the token as it is presented; nil: as it is
+	spoil  func(t *testing.T, g *gate, token join.Token) string // returns the token to present; nil leaves it intact
 	node   string                                               // "" is n1
 	code   int32
 	says   string

@@ -8,10 +8,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Holder is who uses the cluster's own repository.
+// Holder identifies a user of the cluster's own repository.
 type Holder struct {
 	Token   string // the public part of the token
-	Name    string // for whom the token was made; may be ""
+	Name    string // who the token was created for; may be ""
 	MayPush bool
 }
 
@@ -19,7 +19,7 @@ type Holder struct {
 var errNoPassword = errors.New("the password here is a token, which looks like mainstay1.….….…: " +
 	"on a server, `mainstay token create --role push` makes one, or `--role pull` for reading alone")
 
-// Holder returns who brings a token to the cluster's own repository. Its error is for the person who runs git.
+// Holder authenticates a Git password as a token, and returns its holder. Errors are worded for the Git user.
 func (g *Gate) Holder(password string) (Holder, error) {
 	token, err := Parse(password)
 	if err != nil {
@@ -27,7 +27,7 @@ func (g *Gate) Holder(password string) (Holder, error) {
 	}
 	stored, _ := state.Get[*object.JoinToken](g.Store.View(), state.Key{Name: token.ID})
 	role := object.RolePush
-	if token.fits(stored) { // nobody else learns its role, or that it exists
+	if token.fits(stored) { // without the secret, a caller learns neither the role nor that the token exists
 		role = stored.Spec.Role
 	}
 	if err := check(token, stored, role, g.Clock()); err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// joinServer admits a machine as a server. The machine gets the CA's key, so all others trust it. It is not a member of
-// the log yet, but may now ask to become one.
+// joinServer admits a machine as a server. The machine gets the CA's key, so all others trust it. It is not a Raft
+// member yet, but may now ask to become one.
 func (g *Gate) joinServer(ctx context.Context, token Token, wanted *link.JoiningServer) (link.Membership, error) {
 	if err := checkServer(wanted); err != nil {
 		return link.Membership{}, refuse(http.StatusBadRequest, err)

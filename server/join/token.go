@@ -1,5 +1,5 @@
-// Package join admits machines to the cluster. On the server's side, Gate makes, checks, lists and revokes tokens, and
-// signs the certificates of machines that bring one. On the joining side, Retry asks the servers. Start at Gate.Join;
+// Package join admits machines to the cluster. On the server, Gate creates, checks, lists and revokes tokens, and signs
+// certificates for machines that present one. On the joining machine, Retry asks the servers. Start at Gate.Join;
 // token.go describes the token.
 package join
 
@@ -20,8 +20,8 @@ import (
 const version = "mainstay1"
 
 const (
-	idBytes      = 5  // no two tokens of a cluster get the same
-	machineBytes = 10 // no two machines of one name get the same
+	idBytes      = 5  // enough to be unique within a cluster
+	machineBytes = 10 // enough to be unique among machines with the same node name
 	secretBytes  = 20 // 160 bits cannot be guessed
 )
 
@@ -29,7 +29,7 @@ var encoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPaddin
 
 // Token admits a machine to a cluster. Its text is mainstay1.<pin>.<id>.<secret>.
 type Token struct {
-	Pin    string // of the cluster's CA
+	Pin    string // the pin of the cluster's CA
 	ID     string // names the JoinToken
 	secret string
 }
@@ -70,7 +70,7 @@ func newToken(pin string) Token {
 	}
 }
 
-// NewMachine returns a random name that tells a machine from others that had the same node name.
+// NewMachine returns a random id that distinguishes a machine from others that had the same node name.
 func NewMachine() string {
 	random := make([]byte, machineBytes)
 	_, _ = rand.Read(random) // never fails
@@ -81,7 +81,7 @@ func NewMachine() string {
 var errUnknown = errors.New("the token is not known here: " +
 	"perhaps it was not copied whole, was removed after its time, or is of another cluster")
 
-// fits reports whether a token is the stored one, which may be nil.
+// fits reports whether t matches the stored token, which may be nil.
 func (t Token) fits(stored *object.JoinToken) bool {
 	return stored != nil && hmac.Equal(t.hash(), stored.Spec.Hash)
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// LongestTTL bounds the life of a token by which machines join.
+	// LongestTTL is the maximum lifetime of a join token.
 	LongestTTL = 30 * 24 * time.Hour
-	// LongestGitTTL bounds the life of a token for git, and GitTTL is the usual one.
+	// LongestGitTTL is the maximum lifetime of a Git token, and GitTTL the default.
 	LongestGitTTL = 366 * 24 * time.Hour
 	GitTTL        = 90 * 24 * time.Hour
 )
@@ -26,7 +26,7 @@ type Wanted struct {
 	Role string        `json:"role"` // one of object's roles
 	TTL  time.Duration `json:"ttl"`  // nanoseconds
 	Once bool          `json:"once"`
-	For  string        `json:"for,omitempty"` // who or what gets it
+	For  string        `json:"for,omitempty"` // the person or system that gets the token
 }
 
 // Check returns an error if no such token can be made.
@@ -65,7 +65,7 @@ func (l Listed) ForGit() bool { return forGit(l.Role) }
 // StateGood is the state of a token that admits machines.
 const StateGood = "good"
 
-// CreateToken makes a token. Nobody can see its secret again later.
+// CreateToken creates a token. Its secret cannot be retrieved later.
 func (g *Gate) CreateToken(ctx context.Context, w Wanted) (Token, error) {
 	if err := w.Check(); err != nil {
 		return Token{}, err
