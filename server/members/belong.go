@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// reassure is how often a member checks that it still is one. Nobody tells a server that was removed while it was
-	// away.
+	// reassure is how often a server checks that it is still a member. A server that is removed while offline is not
+	// notified.
 	reassure = 30 * time.Second
 	// firstAsk and lastAsk are the first and the longest pause between attempts to become a member.
 	firstAsk = 200 * time.Millisecond
 	lastAsk  = 10 * time.Second
-	// catchUpLook is how often a new server compares its log with the leader's, and catchUpTold how often it logs that.
-	catchUpLook = 20 * time.Millisecond
-	catchUpTold = 2 * time.Second
+	// catchUpPoll is how often a new server compares its log with the leader's, and catchUpReport how often it logs its
+	// progress.
+	catchUpPoll   = 20 * time.Millisecond
+	catchUpReport = 2 * time.Second
 )
 
 // announcement is what a server tells the leader about itself.
@@ -44,8 +45,8 @@ func (m *Members) announcement() announcement {
 	}
 }
 
-// recorded reports whether the store describes this server as it is. A voter stays one until it is removed, even if it
-// is started as a non-voter.
+// recorded reports whether this server's record in the store is up to date. A voter remains a voter until it is
+// removed, even if it is restarted as a non-voter.
 func (m *Members) recorded(r state.Reader) bool {
 	stored, ok := state.Get[*object.Server](r, state.Key{Name: m.ID})
 	if !ok {
@@ -60,7 +61,7 @@ func (m *Members) recorded(r state.Reader) bool {
 		(a.NonVoter || !spec.NonVoter)
 }
 
-// Belong keeps this server a member of the log, and its record in the store correct, until ctx ends. It returns
+// Belong keeps this server a Raft member, and its record in the store up to date, until ctx ends. It returns
 // peers.ErrRemoved if the server was removed, and peers.ErrOlder if it is too old for the cluster.
 func (m *Members) Belong(ctx context.Context) error {
 	wait := firstAsk
@@ -90,8 +91,8 @@ func (m *Members) Belong(ctx context.Context) error {
 	}
 }
 
-// mustAsk reports whether this server has to ask the leader to be a member. That is so if the store does not describe
-// it as it is, and also if no leader has been heard of since it last asked: it may have been removed.
+// mustAsk reports whether this server must ask the leader for membership. It must if its record in the store is out of
+// date. It also must if it has no leader and has not asked recently, because it may have been removed.
 func (m *Members) mustAsk(ctx context.Context, recorded bool, asked time.Time) bool {
 	leader, _ := m.Raft.Leader()
 	if leader == m.ID || len(m.Others(ctx)) == 0 {
@@ -143,12 +144,12 @@ func (m *Members) askToBelong(ctx context.Context) error {
 	}
 }
 
-// catchUp returns once this server has the log up to index, but after reassure at the latest: by then the leader may
-// give another answer.
+// catchUp waits until this server's log reaches index. It gives up after reassure, because the leader's answer may have
+// changed by then.
 func (m *Members) catchUp(ctx context.Context, index uint64) error {
-	look := time.NewTicker(catchUpLook)
+	look := time.NewTicker(catchUpPoll)
 	defer look.Stop()
-	tell := time.NewTicker(catchUpTold)
+	tell := time.NewTicker(catchUpReport)
 	defer tell.Stop()
 	for start := time.Now(); m.Raft.Index() < index && time.Since(start) < reassure; {
 		select {

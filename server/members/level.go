@@ -10,8 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// commonLevel returns the newest format level that all servers read, including those that a token let in. It is 0 until
-// all of them have announced theirs.
+// commonLevel returns the newest format level that all servers can read, including pending ones. It is 0 until every
+// server has announced its level.
 func commonLevel(r state.Reader) int {
 	lowest := 0
 	for member := range state.List[*object.Server](r, "") {
@@ -25,8 +25,8 @@ func commonLevel(r state.Reader) int {
 	return lowest
 }
 
-// RaiseLevel raises the cluster's format level whenever all servers read a newer one, until ctx ends. An older server
-// that a token lets in at the same moment is refused when it asks to be a member.
+// RaiseLevel raises the cluster's format level whenever all servers can read a newer one, until ctx ends. If a token
+// admits an older server at the same moment, that server is refused when it asks for membership.
 func (m *Members) RaiseLevel(ctx context.Context) error {
 	buf := make([]state.Change[*object.Server], 16)
 	for {

@@ -13,33 +13,33 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
-// answerTime is how long the other servers may take to answer a reader of the API.
+// answerTime bounds how long a listing waits for the other servers.
 const answerTime = time.Second
 
 // Roles of a Member.
 const (
 	Voter    = "Voter"
 	NonVoter = "NonVoter"
-	Pending  = "Pending" // let in by a token, but not a member of the log yet
+	Pending  = "Pending" // admitted by a token, but not a Raft member yet
 )
 
-// Member describes a server as another one, or itself, knows it.
+// Member describes a server, as seen by the server that lists it.
 type Member struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	Role    string `json:"role"`
 	Leader  bool   `json:"leader"`
 	Reached bool   `json:"reached"`           // whether it answered just now
-	Lag     uint64 `json:"lag"`               // log entries that it lacks; only valid if it was reached
-	Version string `json:"version"`           // of Mainstay; "" if not known yet
+	Lag     uint64 `json:"lag"`               // log entries behind; only valid if Reached
+	Version string `json:"version"`           // Mainstay's version; "" if not known yet
 	Level   int    `json:"level,omitempty"`   // the newest format level that it reads; 0 if not known yet
 	Trouble string `json:"trouble,omitempty"` // why it cannot write, and what to do
-	// Repository says why a new cluster cannot begin with its repository. It is nil if it can, and for other servers
-	// than the one that answers.
+	// Repository says why a new cluster cannot start from its repository. It is nil if there is no such problem, and
+	// for every server except the one that answers.
 	Repository *object.ClusterStatus `json:"repository,omitempty"`
 }
 
-// List lists the servers that this one knows, by name. It asks each how much of the log it has.
+// List returns the known servers, sorted by name. It asks each how far its log goes.
 func (m *Members) List(ctx context.Context) ([]Member, error) {
 	servers, err := m.Raft.Servers(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func (m *Members) List(ctx context.Context) ([]Member, error) {
 	}
 	for name, spec := range recorded {
 		if !spec.Pending {
-			continue // It is being removed: the log has forgotten it already.
+			continue // being removed: Raft has already dropped it
 		}
 		all = append(all, Member{
 			Name:    name,
@@ -95,7 +95,7 @@ func (m *Members) describe(s raftlog.Server, spec object.ServerSpec, newest uint
 		Trouble: s.Trouble,
 	}
 	if s.ID == m.ID {
-		member.Address = cmp.Or(m.Advertise, s.Address) // the log's may be out of date until the next server joins
+		member.Address = cmp.Or(m.Advertise, s.Address) // Raft's address may be stale until another server joins
 		member.Repository = m.Unread.Load()
 	}
 	return member
@@ -108,8 +108,8 @@ func (m *Members) ListSoon(ctx context.Context) (any, error) {
 	return m.List(ctx)
 }
 
-// ListUnlessRemoved is like List, but returns peers.ErrRemoved if this server was removed from the cluster. The others
-// have to say so: to a removed server, it looks as if a majority were lost.
+// ListUnlessRemoved is like List, but returns peers.ErrRemoved if this server was removed from the cluster. It has to
+// ask the others, because a removed server cannot tell its removal from a lost majority.
 func (m *Members) ListUnlessRemoved(ctx context.Context) ([]Member, error) {
 	if leader, _ := m.Raft.Leader(); leader == "" && m.wasRemoved(ctx) {
 		return nil, peers.ErrRemoved

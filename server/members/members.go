@@ -1,6 +1,6 @@
-// Package members keeps the list of the cluster's servers: in the log, which counts votes, and in the store, where
-// everybody reads it. The leader admits and removes others; every other server sees to it that it is on the list. Start
-// at Members.Belong for a server, at enlist for the leader.
+// Package members maintains the list of the cluster's servers in two places: in Raft's configuration, which decides
+// votes, and in the store, where everything else reads it. The leader admits and removes servers; each follower keeps
+// its own entry up to date. Start at Members.Belong for a follower, at enlist for the leader.
 package members
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// nearby is how many entries a new server may lack when it gets its vote. The leader waits until it has them.
+// nearby is how many entries a new server may lag behind when it becomes a voter. The leader waits until it has them.
 const nearby = 4096
 
 // Requests to the leader.
@@ -34,7 +34,7 @@ type Members struct {
 	*peers.Peers
 	Config
 
-	// Unread says why a new cluster cannot begin with its repository; nil if it can.
+	// Unread says why a new cluster cannot start from its repository. It is nil if there is no such problem.
 	Unread atomic.Pointer[object.ClusterStatus]
 
 	endpoint atomic.Pointer[string] // host:port at which Pods reach this server; "" if they cannot
@@ -42,13 +42,13 @@ type Members struct {
 
 // Config is what a server tells the others about itself.
 type Config struct {
-	Version  string // of Mainstay
+	Version  string // Mainstay's version
 	Level    int    // the newest format level that this server reads
 	NonVoter bool
 	Endpoint string // host:port at which Pods reach this server; "" if they cannot, until ServePodsAt
 }
 
-// New returns the members as this server knows them, and answers other servers that ask to belong to them.
+// New returns this server's Members, and registers the handlers for other servers' membership requests.
 func New(p *peers.Peers, cfg Config) *Members {
 	m := &Members{Peers: p, Config: cfg}
 	m.endpoint.Store(&cfg.Endpoint)
@@ -62,16 +62,16 @@ func New(p *peers.Peers, cfg Config) *Members {
 	return m
 }
 
-// belonging answers a server that asked to be a member.
+// belonging is the leader's answer to a membership request.
 type belonging struct {
 	Member  bool          `json:"member"`
 	Voter   bool          `json:"voter"`
-	Version state.Version `json:"version"` // of the store that shows it
-	Index   uint64        `json:"index"`   // if not a member yet: the part of the log it needs before it asks again
+	Version state.Version `json:"version"` // the store version that records the membership
+	Index   uint64        `json:"index"`   // if not a member yet: the log index to reach before asking again
 }
 
-// enlist makes a server a member of the log, and updates its record in the store. A token must have admitted the server
-// before.
+// enlist makes a server a Raft member, and updates its record in the store. A token must have admitted the server
+// first.
 func (m *Members) enlist(ctx context.Context, a announcement) (belonging, error) {
 	if err := m.Store.Leading(ctx); err != nil {
 		return belonging{}, err
@@ -105,8 +105,8 @@ func (m *Members) enlist(ctx context.Context, a announcement) (belonging, error)
 	return belonging{Member: true, Voter: voter, Version: version}, err
 }
 
-// admit takes the next step towards the role that a server asks for: first it gets the log, then a vote. If lacks is
-// not 0, the server must ask again once it has the log up to that index.
+// admit moves a server one step towards the role it asks for: it first replicates the log, and then becomes a voter. If
+// lacks is not 0, the server must ask again once its log has reached that index.
 func (m *Members) admit(ctx context.Context, a announcement) (voter bool, lacks uint64, err error) {
 	servers, err := m.Raft.Servers(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func (m *Members) admit(ctx context.Context, a announcement) (voter bool, lacks 
 	for _, other := range servers {
 		newest = max(newest, other.Index)
 	}
-	var now raftlog.Server // as the log knows the server
+	var now raftlog.Server // the server's current entry in Raft's configuration
 	i := slices.IndexFunc(servers, func(o raftlog.Server) bool { return o.ID == a.Name })
 	if i >= 0 {
 		now = servers[i]
@@ -137,7 +137,7 @@ func (m *Members) admit(ctx context.Context, a announcement) (voter bool, lacks 
 	return false, newest, nil
 }
 
-// Announce records the address and version of this server, which leads.
+// Announce records this server's address and version. Only the leader can call it.
 func (m *Members) Announce(ctx context.Context) error {
 	self := &object.Server{
 		ObjectMeta: metav1.ObjectMeta{Name: m.ID},
@@ -198,8 +198,8 @@ func (m *Members) remove(ctx context.Context, name string) error {
 	return nil
 }
 
-// Tally makes the store's list of servers agree with the log's members. An earlier leader may have been interrupted
-// between changing the two.
+// Tally reconciles the store's list of servers with Raft's configuration. An earlier leader may have been interrupted
+// after changing only one of them.
 func (m *Members) Tally(ctx context.Context) error {
 	inLog, err := m.Raft.Members(ctx)
 	if err != nil {

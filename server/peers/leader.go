@@ -10,13 +10,13 @@ import (
 const (
 	// leaderWait is how long a request waits for a leader. Most elections take less.
 	leaderWait = time.Second
-	// leaderless is how long this server may hear from no leader before it considers its state out of date. No
-	// successful election takes as long.
+	// leaderless is how long this server may go without hearing from a leader before it considers its state stale. A
+	// successful election takes less.
 	leaderless = 5 * time.Second
 	// learnFirst and learnLast are the first and the longest pause between attempts of LearnAll.
 	learnFirst = 200 * time.Millisecond
 	learnLast  = 2 * time.Second
-	// readAgain is the pause before a read asks again a leader that does not know yet that it leads.
+	// readAgain is the delay before a read retries a new leader that does not know yet that it has been elected.
 	readAgain = 50 * time.Millisecond
 )
 
@@ -38,7 +38,7 @@ func (p *Peers) Leader(ctx context.Context) (address string, err error) {
 		case p.Store.Leads():
 			return "", nil
 		case id == p.ID:
-			if p.begins(ctx, news) {
+			if p.awaitWritable(ctx, news) {
 				return "", nil
 			}
 		case id != "":
@@ -66,8 +66,8 @@ func (p *Peers) leads() error {
 	}
 }
 
-// begins waits until this server, which has been elected, accepts writes. It reports false if the leader changes first.
-func (p *Peers) begins(ctx context.Context, news <-chan struct{}) bool {
+// awaitWritable waits until this newly elected server accepts writes. It reports false if the leader changes first.
+func (p *Peers) awaitWritable(ctx context.Context, news <-chan struct{}) bool {
 	ctx, cancel := withNews(ctx, news)
 	defer cancel()
 	return p.Store.Leading(ctx) == nil
@@ -127,7 +127,7 @@ func (p *Peers) CheckLeader() error {
 	return nil
 }
 
-// LearnAll returns once this server holds every write that was acknowledged before it started. It then is Complete.
+// LearnAll waits until this server holds every write that was acknowledged before it started, and then sets Complete.
 func (p *Peers) LearnAll(ctx context.Context) error {
 	for wait := learnFirst; ; wait = min(2*wait, learnLast) {
 		bounded, cancel := context.WithTimeout(ctx, askTimeout)

@@ -1,5 +1,5 @@
-// Package peers lets the servers of a cluster talk to each other: it finds the others and the one that leads, sends
-// them requests, and answers theirs. Start at AtLeader and Handle, the two ends of a request.
+// Package peers lets the servers of a cluster talk to each other: it finds the other servers and the leader, sends them
+// requests, and answers theirs. Start at AtLeader and Handle, the two ends of a request.
 package peers
 
 import (
@@ -28,21 +28,21 @@ const (
 	pong = 2 * time.Second
 )
 
-// Peers is this server among the others. All parts that talk to other servers share it.
+// Peers is this server's connection to the other servers. All parts that talk to them share it.
 type Peers struct {
-	ID        string // of this server
+	ID        string // this server's name
 	Advertise string // host:port at which the others reach this server
 	Store     *state.Store
 	Raft      *raftlog.Log  // nil until the log is open
 	Self      *pki.Renewing // this server's certificate
-	Dial      Dial          // nil connects by TCP
-	Known     []string      // addresses of servers from before the store knows them
+	Dial      Dial          // nil means plain TCP
+	Known     []string      // server addresses to use until the store lists them
 	Log       *slog.Logger
 
 	Complete atomic.Bool // whether the log has been replayed to its end
 
-	requests http.ServeMux      // of other servers
-	census   singleflight.Group // shares one look at which servers answer
+	requests http.ServeMux      // routes requests from other servers
+	census   singleflight.Group // deduplicates concurrent probes of the other servers
 }
 
 // Dial is the type of net.Dialer's DialContext.
@@ -75,8 +75,8 @@ func (p *Peers) DialTLS(ctx context.Context, protocol, address string) (net.Conn
 	return secure, nil
 }
 
-// Others lists addresses at which other servers may be, the leader's first. This server's own former addresses are not
-// among them.
+// Others lists candidate addresses of the other servers, starting with the leader's. It omits this server's own
+// addresses, including former ones.
 func (p *Peers) Others(ctx context.Context) (addresses []string) {
 	var found []string
 	if id, leader := p.Raft.Leader(); id != p.ID {
@@ -106,7 +106,7 @@ func (p *Peers) Others(ctx context.Context) (addresses []string) {
 type transport struct {
 	*http.Transport
 	authority func() string          // the mark of the current CA
-	made      atomic.Pointer[string] // the mark of the CA at the last request; nil before the first
+	lastMark  atomic.Pointer[string] // the mark of the CA at the last request; nil before the first
 }
 
 // Transport returns an HTTP transport to the other servers. authority returns the mark of the current CA.
@@ -127,7 +127,7 @@ func (p *Peers) Transport(authority func() string) http.RoundTripper {
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	now := t.authority()
-	if before := t.made.Swap(&now); before != nil && *before != now {
+	if before := t.lastMark.Swap(&now); before != nil && *before != now {
 		t.CloseIdleConnections()
 	}
 	return t.Transport.RoundTrip(r)

@@ -28,7 +28,7 @@ func (p *Peers) noQuorum(ctx context.Context, err error) error {
 	return err
 }
 
-// lackOf names the voters that do not answer if the others are no majority. Otherwise it returns "".
+// lackOf names the unreachable voters if the remaining ones are not a majority. Otherwise it returns "".
 func lackOf(members []raftlog.Server) string {
 	voters := 0
 	missing := []string{}

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// askTimeout bounds one request to one server. A change of the log's members may take as long.
+	// askTimeout bounds one request to one server. A Raft membership change may take that long.
 	askTimeout = 15 * time.Second
-	// maxBody bounds the body of a request from another server, and maxAnswer that of an answer.
+	// maxBody and maxAnswer bound the size of request and response bodies between servers.
 	maxBody   = 64 << 10
 	maxAnswer = 1 << 20
 )
 
-// Answers that end a server, or a request, wherever it is sent.
+// Permanent errors: asking another server would not help.
 var (
-	// ErrNotAdmitted refuses a server that no token let in, or that was removed. That server gets ErrRemoved.
+	// ErrNotAdmitted refuses a server that never joined with a token, or was removed. That server sees ErrRemoved.
 	ErrNotAdmitted = errors.New("no such server was let in, or it was removed")
 	// ErrRemoved ends a server that was removed from the cluster.
 	ErrRemoved = errors.New("this server was removed from the cluster: its data directory is of no more use. " +
@@ -37,11 +37,11 @@ var (
 		"upgrade it, and start it again")
 )
 
-// errElsewhere is the error if no server that was asked leads.
+// errElsewhere means that none of the servers asked is the leader.
 var errElsewhere = errors.New("no server that leads was found")
 
-// AtLeader runs do if this server leads; otherwise it sends the named request to the leader, which runs what it gave to
-// Handle. During an election it waits a moment for the new leader.
+// AtLeader runs do if this server is the leader. Otherwise it sends the named request to the leader, which runs the
+// function registered with Handle. During an election it waits briefly for the new leader.
 func AtLeader[Q, A any](
 	ctx context.Context, p *Peers, request string, q Q, do func(context.Context, Q) (A, error),
 ) (answer A, err error) {
@@ -69,12 +69,13 @@ func (p *Peers) HandleName(request string, do func(ctx context.Context, name str
 	Handle(p, request, answering(do))
 }
 
-// answering makes do answer true, which is what older servers expect.
+// answering wraps do so that it answers true, which older servers expect.
 func answering(do func(context.Context, string) error) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, name string) (bool, error) { return true, do(ctx, name) }
 }
 
-// Handle answers the named request of other servers by do, if this server leads. Call it before the API is served.
+// Handle registers do for the named request from other servers. It runs only while this server is the leader. Call
+// Handle before the API is served.
 func Handle[Q, A any](p *Peers, request string, do func(context.Context, Q) (A, error)) {
 	HandleFrom(p, request, func(ctx context.Context, _ string, q Q) (A, error) { return do(ctx, q) })
 }
@@ -101,7 +102,7 @@ func HandleFrom[Q, A any](p *Peers, request string, do func(ctx context.Context,
 	})
 }
 
-// Requests serves the requests of other servers.
+// Requests returns the handler for requests from other servers.
 func (p *Peers) Requests() http.Handler { return &p.requests }
 
 // statusOf returns the HTTP status for an error. See decodeAnswer for the other side.
