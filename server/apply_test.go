@@ -114,7 +114,7 @@ func importedAs(file *ast.File) map[string]string {
 func readFunction(f *ast.FuncDecl, imported map[string]string) (read function) {
 	ast.Inspect(f.Body, func(n ast.Node) bool {
 		switch n := n.(type) {
-		case *ast.Ident: // also a function that is passed on
+		case *ast.Ident: // includes functions passed as values
 			read.calls = append(read.calls, n.Name)
 		case *ast.SelectorExpr:
 			if n.Sel.Name == "clock" {

@@ -15,7 +15,7 @@ import (
 func TestANewClusterWaitsForManifests(t *testing.T) {
 	config := "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
 	for name, tc := range map[string]struct {
-		files        map[string]string // of the first commit; nil: there is none
+		files        map[string]string // files of the first commit; nil means no commit
 		branch, path string
 		want         string
 	}{

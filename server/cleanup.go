@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 )
 
-// Cleanup removes from this machine what the cluster in cfg.DataDir made there, and nothing else.
+// Cleanup removes everything that the cluster in cfg.DataDir created on this machine, and nothing else.
 func Cleanup(ctx context.Context, cfg Config) error {
 	if _, err := os.Stat(cfg.DataDir); err == nil {
 		release, err := datadir.Lock(cfg.DataDir)

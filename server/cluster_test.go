@@ -22,14 +22,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// machine is a host for a node: what remains when its agent ends.
+// machine is a node's host. It outlives the node's agent.
 type machine struct {
 	name, data string
 	host       *runtimetest.Fake
 
-	told  chan struct{} // has room for one: the agent was told of nodes
+	told  chan struct{} // capacity 1: signals a node list
 	mu    sync.Mutex
-	peers []int // how many nodes its agent was told of, each time; guarded by mu
+	peers []int // length of each node list received; guarded by mu
 }
 
 // Apply implements routing.Router.
@@ -44,7 +44,7 @@ func (m *machine) Apply(_ context.Context, n *link.Network, _ link.NetworkChange
 	return nil
 }
 
-// toldOf returns the numbers of nodes that the agent heard of, one for each change.
+// toldOf returns the length of each node list that the agent has received.
 func (m *machine) toldOf() []int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,7 +94,7 @@ func (m *machine) agentLogging(t *testing.T, s *server, token string, log io.Wri
 		<-ended
 		return err
 	}
-	t.Cleanup(func() { _ = stop() }) // what it returned is the test's to judge
+	t.Cleanup(func() { _ = stop() }) // the test checks the result itself if it cares
 	return stop
 }
 

@@ -93,8 +93,8 @@ func fleet(t *testing.T, s *server, n int, through *cable) []*linktest.Agent {
 	return agents
 }
 
-// turns counts how often each Pod became Ready, by uid, and names those that ceased to be. It watches the store of a
-// follower.
+// turns watches a follower's store. It counts how often each Pod became Ready, by uid, and lists the Pods that stopped
+// being Ready.
 type turns struct {
 	mu    sync.Mutex
 	ready map[types.UID]int
@@ -191,7 +191,7 @@ func TestNoTwoNodesShareARange(t *testing.T) {
 	}
 }
 
-// Whatever changes while no agent reaches the server is caught up with afterwards.
+// Agents catch up on every change that happened while they could not reach the server.
 func TestAgentsThatWereCutOffMissNothing(t *testing.T) {
 	var line cable
 	s, running, agents := newFleet(t, &line)

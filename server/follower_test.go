@@ -63,7 +63,7 @@ func (c *trio) create(t *testing.T, leader int, name string) {
 	}
 }
 
-// eventually waits for a condition that no store shows.
+// eventually polls a condition that cannot be observed in a store.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(hung); !holds(); time.Sleep(20 * time.Millisecond) {
@@ -164,7 +164,7 @@ func TestAServerWithoutAQuorumSaysSo(t *testing.T) {
 		t.Fatalf("%d %s", code, body)
 	}
 	c.isolate(lone)
-	for range 2 { // the second time it is clear by now, and said at once
+	for range 2 { // the second request fails at once, since the lost quorum is known by then
 		code, body := c.get(t, lone, configMaps+"/known")
 		if code != http.StatusServiceUnavailable ||
 			!strings.Contains(body, "no quorum: 1 of 3 servers answer, and 2 are needed") {

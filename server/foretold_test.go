@@ -96,7 +96,7 @@ func TestP11NobodyGuessesASecretByPlanning(t *testing.T) {
 			for _, guess := range []string{"stringData: {password: mail43}", "stringData: {password: m}",
 				"data: {password: bWFpbDQy, more: ''}", ""} {
 				got := s.plan(t, running, map[string]string{"login.yaml": declare(guess), "a.yaml": config})
-				got.Version = answer.Version // which other things move
+				got.Version = answer.Version // ignore the version, which unrelated writes change
 				if diff := cmp.Diff(answer, got); diff != "" {
 					t.Errorf("the answer to %q differs from the one to the right guess (-right +wrong):\n%s",
 						guess, diff)

@@ -15,8 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// servePods serves the API to this node's Pods at the address of their gateway, if the API listens on the loopback
-// interface only. Nobody else is let in there.
+// servePods serves the API to this node's Pods at their gateway address, if the API listens only on loopback.
+// Connections from anywhere else are dropped.
 func (l localNode) servePods(ctx context.Context, node string) error {
 	if l.forPods != "" {
 		return nil
@@ -48,7 +48,7 @@ func (l localNode) podRange(ctx context.Context, node string) (netip.Prefix, err
 	var pods netip.Prefix
 	err := l.store.Await(ctx, func(r state.Reader) bool {
 		if n, ok := state.Get[*corev1.Node](r, state.Key{Name: node}); ok {
-			pods, _ = netip.ParsePrefix(n.Spec.PodCIDR) // invalid as long as it has none
+			pods, _ = netip.ParsePrefix(n.Spec.PodCIDR) // invalid until the node has a range
 		}
 		return pods.IsValid()
 	})

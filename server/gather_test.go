@@ -47,7 +47,7 @@ func awaits(node string) func(state.Reader) bool {
 	}
 }
 
-// untilTold waits until a machine's agent was told of so many nodes.
+// untilTold waits until a machine's agent has received a list with the given number of nodes.
 func untilTold(t *testing.T, m *machine, nodes int) {
 	t.Helper()
 	deadline := time.After(hung)
@@ -113,8 +113,8 @@ func (s *site) rebuild(t *testing.T, stops ...func() error) {
 	}
 }
 
-// The first node that reports says nothing about the others, especially if it is idle. A server that restarts in the
-// meantime goes on waiting (P5, P6).
+// The first node to report reveals nothing about the others, especially if it is idle. A server that restarts in the
+// meantime keeps waiting (P5, P6).
 func TestARebuiltServerWaitsForUndeclaredNodes(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web})
 	running, stop := s.control(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// The other servers time out only after minutes here, so a new leader before that must have been handed the leadership.
+// The election timeout is at least a minute here, so an earlier change of leader must be a handover.
 func TestALeaderThatIsToldToEndHandsOverFirst(t *testing.T) {
 	c := newTrioOf(t, map[string]string{"web.yaml": web}, time.Minute)
 	old := c.leader(t)

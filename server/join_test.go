@@ -135,7 +135,7 @@ func TestASecondAgentOfAHostIsRefusedBeforeItJoins(t *testing.T) {
 	}
 }
 
-// Without it, they would try port 443 for ever.
+// Without a default port, agents would try port 443 forever.
 func TestServerAddressesHaveADefaultPort(t *testing.T) {
 	want := []string{"s1:7443", "s2:443", "10.0.0.1:7443", "[fe80::1]:7443", "[::1]:7443", "[::1]:9"}
 	if diff := cmp.Diff(want, join.WithPorts([]string{"s1", "s2:443", "10.0.0.1", "fe80::1", "[::1]",

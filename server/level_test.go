@@ -22,7 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// widget is of a kind that only the next version knows.
+// widget is an object of a kind that only the next version knows.
 type widget struct{ corev1.ConfigMap }
 
 func (w *widget) DeepCopyObject() runtime.Object { return &widget{*w.DeepCopy()} }
@@ -63,8 +63,8 @@ func (c *trio) upgrade(t *testing.T, i int) {
 	})
 }
 
-// handTo makes one of the servers lead. The former leader may not notice at once, and a busy machine may elect yet
-// another one, so it tries again.
+// handTo makes server i the leader. It retries, because the former leader may not notice at once, and on a busy machine
+// a different server may win the election.
 func (c *trio) handTo(t *testing.T, i int) {
 	t.Helper()
 	var err error

@@ -7,17 +7,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/peers"
 )
 
-// lookRequest names the request with which a follower passes a webhook of the forge on to the leader.
+// lookRequest names the request that a follower uses to forward the forge's webhook to the leader.
 const lookRequest = "look"
 
-// askToLook makes the leader look at the repository now.
+// askToLook makes the leader poll the repository now.
 func (s *server) askToLook(ctx context.Context) error {
 	_, err := peers.AtLeader(ctx, s.peers, lookRequest, struct{}{}, s.lookNow)
 	return err
 }
 
-// lookNow makes this server look at the repository and its pull requests. It only leaves tokens, however often it is
-// called.
+// lookNow triggers a poll of the repository and its pull requests. It never blocks, and repeated calls coalesce.
 func (s *server) lookNow(context.Context, struct{}) (bool, error) {
 	for _, look := range []chan struct{}{s.look, s.pulls} {
 		select {
@@ -28,7 +27,7 @@ func (s *server) lookNow(context.Context, struct{}) (bool, error) {
 	return true, nil
 }
 
-// readWebhooks returns none without a file.
+// readWebhooks reads the webhooks in file. It returns none if file is "".
 func readWebhooks(file string) ([]*announce.Webhook, error) {
 	if file == "" {
 		return nil, nil

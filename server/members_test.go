@@ -80,8 +80,8 @@ func TestAClusterGrowsFromOneToFive(t *testing.T) {
 	}
 }
 
-// untilRemoved waits until a server says that it was removed from the cluster. It may end by itself meanwhile, so this
-// does not ask by its socket.
+// untilRemoved waits until a server reports that it was removed from the cluster. It avoids the admin socket, because
+// the server may exit in the meantime.
 func untilRemoved(t *testing.T, s *server) {
 	t.Helper()
 	eventually(t, "it does not say that it was removed", func() bool {
@@ -95,7 +95,7 @@ func TestARemovedServerEndsAndItsPlaceMayBeTaken(t *testing.T) {
 	leader, others := c.followers(t)
 	gone := others[0]
 	c.stop(t, gone)
-	admin := c.sites[others[1]].admin() // a follower, which passes it on
+	admin := c.sites[others[1]].admin() // a follower, which forwards the request
 	if err := admin.RemoveServer(t.Context(), c.sites[gone].name); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestARemovedServerEndsAndItsPlaceMayBeTaken(t *testing.T) {
 	}
 	removed, stop := c.sites[gone].control(t)
 	untilRemoved(t, removed)
-	_ = stop() // it may have ended by itself meanwhile, and has told why
+	_ = stop() // it may already have exited with the removal error
 	if after, err := os.ReadFile(c.sites[gone].kubeconfig(t)); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the removed server wrote a kubeconfig without the others: %v", err)
 	}
@@ -117,7 +117,7 @@ func TestARemovedServerEndsAndItsPlaceMayBeTaken(t *testing.T) {
 	until(t, c.servers[leader], "another has its name and its address", voters("s1", "s2", "s3"))
 }
 
-// It must not say that a majority is lost, and that the cluster should be recovered from here.
+// A removed server must not report a lost majority, or advise recovering the cluster from its data.
 func TestARemovedServerSaysThatItWasRemoved(t *testing.T) {
 	c := newTrio(t, map[string]string{"web.yaml": web})
 	leader, others := c.followers(t)
@@ -126,7 +126,7 @@ func TestARemovedServerSaysThatItWasRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	untilRemoved(t, c.servers[gone])
-	_ = c.stops[gone]() // it may have ended by itself meanwhile, and has told why
+	_ = c.stops[gone]() // it may already have exited with the removal error
 	if survey, err := recovery.TakeSurvey(t.Context(), c.sites[gone].data); err == nil ||
 		!strings.Contains(err.Error(), "was removed from the cluster") {
 		t.Errorf("its data says %+v, %v", survey, err)
@@ -311,7 +311,7 @@ func TestAServerThatWasInterruptedJoinsByTheSameCommand(t *testing.T) {
 	if _, err := s.config().entry(s.at).Enter(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s.repo = "" // it follows what the others do
+	s.repo = "" // it follows the cluster's repository
 	joined, _ := s.control(t)
 	until(t, c.servers[0], "it has a vote", voters("s1", "s2", "s3", "s4"))
 	if joined.cfg.Git.Repo != c.sites[0].repo {

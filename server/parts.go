@@ -34,7 +34,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// server is one process: what its parts share, and the parts.
+// server holds the parts of one server process and the state that they share.
 type server struct {
 	cfg       Config
 	log       *slog.Logger
@@ -54,22 +54,22 @@ type server struct {
 	admin      *admin.Server
 	kubeconfig *kubeconfig.File
 	api        *api.API
-	repository *githost.Host // the cluster's own
+	repository *githost.Host // the repository that the cluster hosts itself
 
-	look     chan struct{}       // capacity 1: asks for a look at the repository
+	look     chan struct{}       // capacity 1: triggers a poll of the repository
 	pulls    chan struct{}       // the same for pull requests
 	webhooks []*announce.Webhook // from the file in cfg.Webhooks
 
 	listening netip.Addr     // the address that the API listens on
 	reachable string         // host:port at which this machine reaches the API
-	forPods   string         // host:port at which Pods reach it; "" if they cannot, unless servePods helps
+	forPods   string         // host:port at which Pods reach the API; "" if only through servePods
 	open      agent.OpenHost // as in agent.Config
 }
 
-// wires replace, in tests, how a server reaches the others and which version it seems to be.
+// wires lets tests override how a server reaches the others and which version it appears to be.
 type wires struct {
 	patience time.Duration // see raftlog.Config
-	dial     peers.Dial    // reaches other servers; nil is by TCP
+	dial     peers.Dial    // connects to other servers; nil means TCP
 	schema   *state.Schema // what the server stores; nil is this version's schema
 }
 
@@ -80,7 +80,7 @@ func (w wires) stored() *state.Schema {
 	return tables.Schema()
 }
 
-// entry returns what decides which server this process is.
+// entry returns the configuration that establishes this server's identity.
 func (cfg Config) entry(advertise string) entry.Config {
 	return entry.Config{
 		Git:       cfg.Git,
@@ -95,8 +95,8 @@ func (cfg Config) entry(advertise string) entry.Config {
 	}
 }
 
-// newServer finds out which server this is, which may mean to join a cluster, and makes its parts. Only the log runs
-// yet.
+// newServer establishes this server's identity, joining a cluster if necessary, and creates its parts. Only the Raft
+// log is running when it returns.
 func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server, error) {
 	advertise, err := advertised(cfg.Advertise, listener)
 	if err != nil {
@@ -150,7 +150,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	return s, err
 }
 
-// addParts makes the parts, each from those before it.
+// addParts creates the parts in dependency order.
 func (s *server) addParts(entered *entry.Server, advertise string) {
 	s.peers = &peers.Peers{
 		ID:        entered.Name,
@@ -198,7 +198,7 @@ func (s *server) addParts(entered *entry.Server, advertise string) {
 	peers.Handle(s.peers, lookRequest, s.lookNow)
 }
 
-// addMembership makes the parts that know who belongs to the cluster.
+// addMembership creates the parts that manage membership: the server list, join tokens and the CA.
 func (s *server) addMembership() {
 	s.members = members.New(s.peers, members.Config{
 		Version:  s.cfg.Version,

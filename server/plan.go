@@ -25,8 +25,8 @@ func (s *server) plan(ctx context.Context, req api.PlanRequest) (any, error) {
 	if dir == "" {
 		dir = s.cfg.Git.Path
 	}
-	// Each request has a Loader of its own. A shared one remembers the repository's files, so it would answer faster
-	// for a correct guess of a Secret's value.
+	// Each request gets its own Loader. A shared one caches the repository's files, so its timing would reveal a
+	// correct guess of a Secret's value.
 	loader := load.Loader{Program: s.cfg.Program}
 	set, problems, err := loader.Load(ctx, uploaded(req, dir))
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *server) plan(ctx context.Context, req api.PlanRequest) (any, error) {
 	return simulate.Run(ctx, s.store.View(), duties.Simulated(), desired, commit)
 }
 
-// uploaded returns the tree of a request. prefix is how problems name it.
+// uploaded returns the file tree of a request. Paths in reported problems start with prefix.
 func uploaded(req api.PlanRequest, prefix string) load.Tree {
 	if len(req.Sources) == 0 {
 		return load.Files(req.Files, prefix)

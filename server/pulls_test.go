@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// A pull request gets the plan of the cluster that would carry it out, and changes nothing there.
+// A pull request gets a plan from the cluster that would apply it. The cluster itself does not change.
 func TestAPullRequestShowsWhatItWouldDo(t *testing.T) {
 	gitea := forgetest.NewSite(t, forge.Gitea)
 	s := newSite(t, map[string]string{"web.yaml": web, "mainstay.yaml": "apiVersion: mainstay.dev/v1alpha1\n" +

@@ -22,7 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// newOwnSite returns a site whose cluster keeps its repository itself. The site's own one is a person's clone.
+// newOwnSite returns a site whose cluster hosts its own repository. The site's local repository acts as a user's clone.
 func newOwnSite(t *testing.T, files map[string]string) *site {
 	t.Helper()
 	s := newSite(t, files)
@@ -37,7 +37,7 @@ type person struct {
 	env     []string
 }
 
-// person returns one who works in dir, with a token of that role.
+// person returns a user who works in dir, with a token of the given role.
 func (s *site) person(t *testing.T, running *server, dir, role string) *person {
 	t.Helper()
 	s.kubeconfig(t)
@@ -154,7 +154,7 @@ func TestPushesOfEveryForm(t *testing.T) {
 	ada.must(t, words("push -q CLUSTER main"))
 	until(t, running, "3 Pods run", converged(3))
 
-	// Other branches and tags are not looked at.
+	// Other branches and tags are not validated.
 	ada.must(t, words("checkout -q -b draft"))
 	ada.write(t, "broken.yaml", "kind: Nonsense\n")
 	ada.must(t, words("tag -a v1 -m first"))
@@ -164,7 +164,7 @@ func TestPushesOfEveryForm(t *testing.T) {
 	ada.refused(t, words("push --atomic CLUSTER draft:main draft:second"), "--atomic wants all or none")
 	ada.refused(t, words("push CLUSTER draft:main draft:second"), "draft -> second", "broken.yaml:1")
 	ada.refused(t, words("push CLUSTER draft:refs/heads/draft/below"), "Git cannot have both")
-	if refs := ada.remote(t); strings.Count(refs, "\n") != 6 { // HEAD, three branches, the tag and what it is about
+	if refs := ada.remote(t); strings.Count(refs, "\n") != 6 { // HEAD, three branches, the tag and its target
 		t.Errorf("references:\n%s", refs)
 	}
 	ada.must(t, words("push CLUSTER :second :v1"), "[deleted]")
@@ -195,7 +195,7 @@ func TestPushesOfEveryForm(t *testing.T) {
 	ada.refused(t, words("push CLUSTER main"), "non-fast-forward")
 	ada.must(t, words("push --force CLUSTER main"), "forced update")
 
-	// Of many who change a branch at once, one wins. Other branches do not get in their way.
+	// Of several concurrent pushes to one branch, one wins. Pushes to other branches do not conflict.
 	results := make(chan error)
 	for i := range 6 {
 		go func() {
@@ -204,7 +204,7 @@ func TestPushesOfEveryForm(t *testing.T) {
 		}()
 	}
 	for range 6 {
-		<-results // git ends with an error where the shared branch was taken already
+		<-results // git fails if another push won the shared branch
 	}
 	if refs := ada.remote(t); strings.Count(refs, "side-") != 6 || strings.Count(refs, "shared") != 1 {
 		t.Errorf("references:\n%s", refs)
@@ -258,7 +258,7 @@ func TestAClusterTakesOverItsRepository(t *testing.T) {
 	}
 }
 
-// What runs may be newer than the snapshot, and so are people's clones.
+// The running workloads and the users' clones may be newer than the snapshot.
 func TestARestoredRepositoryWaitsForTheNewestPush(t *testing.T) {
 	s := newOwnSite(t, map[string]string{"web.yaml": web})
 	running, stop := s.start(t)
@@ -318,7 +318,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// Any server takes pushes and has all that was pushed, also after the one that took it is gone.
+// Every server accepts pushes and has all pushed commits, even after the server that received them is gone.
 func TestAPushSurvivesTheServerThatTookIt(t *testing.T) {
 	first := newOwnSite(t, map[string]string{"web.yaml": web})
 	c := emptyTrio(patient)

@@ -73,8 +73,8 @@ func TestARecoveryIsRefusedWhileAMajorityExists(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "of 3 voters 2 are there") {
 		t.Errorf("%v: %+v", err, survey)
 	}
-	// A restored server takes over its log under a new name. It must not if the log has other members, as it may after
-	// the server ran with a version that kept the old name.
+	// A restored server adopts its log under a new name. It must refuse if the log has other members, which can happen
+	// after the server ran with a version that kept the old name.
 	several := raftlog.Config{
 		Dir:   filepath.Join(c.sites[others[0]].data, "raft"),
 		ID:    "s4",

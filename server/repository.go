@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/githost"
 )
 
-// keepRepository lets the cluster keep its repository itself if ServeGit asks for that.
+// keepRepository configures the cluster to host its own repository if ServeGit is set.
 func (cfg *Config) keepRepository() error {
 	if !cfg.ServeGit {
 		return nil
@@ -23,7 +23,7 @@ func (cfg *Config) keepRepository() error {
 	return nil
 }
 
-// gitHost returns what offers the cluster's own repository.
+// gitHost returns the handler that serves the cluster's own repository.
 func (s *server) gitHost(toPeers http.RoundTripper) *githost.Host {
 	return githost.New(githost.Config{
 		Origin:   s.cfg.Git.Origin,

@@ -51,7 +51,7 @@ func inForce(commit string, n int) func(state.Reader) bool {
 	}
 }
 
-// The snapshot is older than what runs. Pods that changed since, new ones and unchanged ones all keep running.
+// The snapshot is older than the running workloads. Changed, new and unchanged Pods all keep running.
 func TestRestoreOfAnOlderSnapshotTouchesNothingThatGitWants(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web, "stay.yaml": strings.ReplaceAll(web, "web", "stay"),
 		"old.yaml": strings.ReplaceAll(web, "web", "old")})
@@ -121,7 +121,7 @@ func (s *site) watch(t *testing.T, running *server, after state.Version) string 
 	return string(body)
 }
 
-// Until the repository can be read, nobody knows what is wanted: the snapshot may be out of date (P3).
+// Until the repository can be read, the desired state is unknown, because the snapshot may be out of date (P3).
 func TestRestoreWithoutTheRepositoryStopsNothing(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web})
 	running, stop := s.start(t)
@@ -176,7 +176,7 @@ func TestVersionsGoOnlyForward(t *testing.T) {
 	}
 }
 
-// A restored directory belongs to the first server that starts on it, with the name and address that this one is given.
+// A restored directory takes the name and address of the first server that starts on it.
 func TestARestoredDirectoryTakesAnyName(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web})
 	s.name = "s1"
@@ -188,7 +188,7 @@ func TestARestoredDirectoryTakesAnyName(t *testing.T) {
 	}
 	s.restore(t, file)
 	s.name, s.at = "s2", freeAddress(t)
-	for range 2 { // and again, as any other
+	for range 2 { // the second start is an ordinary restart
 		running, stop = s.control(t)
 		until(t, running, "it is known by its name", voters("s2"))
 		list, err := s.admin().Servers(t.Context())

@@ -42,8 +42,7 @@ func TestARemovedServersCertificateIsAcceptedNoMore(t *testing.T) {
 	}
 }
 
-// Three servers adopt a new CA while they work, after a request to a follower. Raft replaces its connections from
-// before.
+// Three servers adopt a new CA while they run, after a request to a follower. Raft replaces its old connections.
 func TestThreeServersRotateTheirAuthority(t *testing.T) {
 	c := newTrio(t, map[string]string{"web.yaml": web})
 	leader, others := c.followers(t)
@@ -78,7 +77,7 @@ func TestThreeServersRotateTheirAuthority(t *testing.T) {
 	}
 }
 
-// agreeOn waits until every server has the same CA, and not the one with the mark before.
+// agreeOn waits until all servers have the same CA, with a mark other than before.
 func (c *trio) agreeOn(t *testing.T, before string) (mark string) {
 	t.Helper()
 	for deadline := time.Now().Add(hung); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {

@@ -174,7 +174,7 @@ func TestAuthorityIsRotatedWithoutAnOutage(t *testing.T) {
 	}
 }
 
-// A node that was away during a whole rotation is cut off only if it is named. It learns what to do.
+// A node that is offline during a whole rotation is cut off only if it is named. It then logs what to do.
 func TestNodeAwayDuringARotationIsToldWhatToDo(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web})
 	running, _ := s.control(t)

@@ -1,5 +1,5 @@
-// Package server runs one process of the control plane: it makes the parts, starts them, and stops them. What a part
-// does is in the part's own package. Start at run.
+// Package server runs one process of the control plane: it creates the parts, starts them, and stops them. Each part's
+// logic lives in its own package. Start at run.
 package server
 
 import (
@@ -24,26 +24,26 @@ import (
 // Config configures a server. Only Git.Repo, or ServeGit instead, and Log are required.
 type Config struct {
 	Git       gitsync.Config
-	ServeGit  bool // the cluster keeps the repository itself, and lets git push to it
+	ServeGit  bool // the cluster hosts the repository itself and accepts pushes
 	DataDir   string
 	Listen    string // host:port of the API
-	Advertise string // host:port at which others reach it; "" is that of Listen, or this host's address
-	Version   string // of Mainstay
+	Advertise string // host:port at which others reach the API; "" means Listen, or this host's address
+	Version   string // Mainstay's version
 	Program   string // see load.Loader.Program; tests have none
 	Log       *slog.Logger
 
-	Name     string   // of the server; "" is the host's name with a random suffix
-	Join     []string // host:port of servers to join at the first start; none begins a new cluster
-	Token    string   // lets the server join
+	Name     string   // the server's name; "" means the host name with a random suffix
+	Join     []string // host:port of servers to join at the first start; if empty, a new cluster is started
+	Token    string   // the join token
 	NonVoter bool     // the server gets the whole log but has no vote; not for the first server
 
-	// Files for dealing with the forge; "" for none. Start at docs/pull-requests.md.
-	ForgeToken      string // its token
-	ForgeHookSecret string // what its webhooks prove themselves by
-	Webhooks        string // those to call at the end of each commit, as announce.ReadWebhooks wants them
-	ForgeURL        string // no file: see forge.Access.Trusted
+	// Settings for the forge, all optional. See docs/pull-requests.md.
+	ForgeToken      string // file with the forge's API token
+	ForgeHookSecret string // file with the secret that authenticates the forge's webhooks
+	Webhooks        string // file of webhooks to call when a commit's rollout ends; see announce.ReadWebhooks
+	ForgeURL        string // see forge.Access.Trusted
 
-	// For Up, as in agent.Config:
+	// Only Up uses these; see agent.Config.
 	DockerHost     string
 	NodeName       string
 	RegistryConfig string
@@ -52,7 +52,7 @@ type Config struct {
 	wires wires // for tests
 }
 
-// part is something that runs until ctx ends.
+// part is a component of the process. It runs until ctx ends.
 type part func(ctx context.Context) error
 
 // Run runs a server without a node until ctx ends.
@@ -60,9 +60,9 @@ func Run(ctx context.Context, cfg Config) error {
 	return run(ctx, cfg, func(*server) []part { return nil })
 }
 
-// run takes what only one process can have, the data directory and the port, and runs a server on them. beside returns
-// the parts that the process has beside those of every server.
-func run(ctx context.Context, cfg Config, beside func(*server) []part) error {
+// run acquires the data directory and the port, and runs a server on them. extra returns the parts that this process
+// runs in addition to those of every server.
+func run(ctx context.Context, cfg Config, extra func(*server) []part) error {
 	cfg.Join = join.WithPorts(cfg.Join)
 	if err := cfg.keepRepository(); err != nil {
 		return err
@@ -86,12 +86,12 @@ func run(ctx context.Context, cfg Config, beside func(*server) []part) error {
 		return err
 	}
 	defer s.raft.Close()
-	return s.run(ctx, listener, beside(s)...)
+	return s.run(ctx, listener, extra(s)...)
 }
 
-// run starts every part, and returns once all have ended: when a part fails, or when asked ends. In that case, a leader
-// first hands over to another server, while all parts still work.
-func (s *server) run(asked context.Context, listener net.Listener, beside ...part) error {
+// run starts every part, and returns once all have stopped. They stop when one fails or when asked ends. In the latter
+// case, a leader first transfers leadership, while all parts are still running.
+func (s *server) run(asked context.Context, listener net.Listener, extra ...part) error {
 	socket, err := s.admin.Listen() // first, so that commands work as soon as the API answers
 	if err != nil {
 		return err
@@ -105,17 +105,17 @@ func (s *server) run(asked context.Context, listener net.Listener, beside ...par
 	parts := []part{
 		serve,            // the API, the agents' requests and the other servers' on one port
 		administer,       // the admin socket, for commands on this machine
-		s.members.Belong, // keeps this server on the list of servers
+		s.members.Belong, // keeps this server a member of the cluster
 		s.trust.Run,      // follows the cluster's CA
-		s.beats.Run,      // passes nodes' heartbeats on to the leader
-		s.catchUp,        // learns all that the cluster knows, then writes the kubeconfig
+		s.beats.Run,      // forwards nodes' heartbeats to the leader
+		s.catchUp,        // catches up with the leader, then maintains the kubeconfig
 		s.certifyService, // lets Pods verify this server as default/kubernetes
 		s.forgetOld,      // drops old changes from the store's feeds
-		memory.Adapt,     // keeps garbage in proportion
+		memory.Adapt,     // tunes the garbage collector
 		lead,             // repository, scheduler and controllers, while this server leads
-		s.duties.Warm,    // keeps the copy of the repository ready, while another one does
+		s.duties.Warm,    // keeps the repository's copy current, while this server follows
 	}
-	for _, p := range slices.Concat(parts, beside) {
+	for _, p := range slices.Concat(parts, extra) {
 		g.Go(func() error { return p(ctx) })
 	}
 	g.Go(func() error {
@@ -137,8 +137,8 @@ func (s *server) run(asked context.Context, listener net.Listener, beside ...par
 	return err
 }
 
-// catchUp waits until this server knows everything that the cluster does, and keeps the kubeconfig from then on.
-// Written earlier, the file would lack other servers, or name removed ones.
+// catchUp waits until this server has caught up with the cluster, and then maintains the kubeconfig. If the file were
+// written earlier, it could omit servers or list removed ones.
 func (s *server) catchUp(ctx context.Context) error {
 	if err := s.peers.LearnAll(ctx); err != nil {
 		return err
@@ -165,10 +165,10 @@ func (s *server) forgetOld(ctx context.Context) error {
 	}
 }
 
-// handOverTimeout bounds how long a leader that ends waits for a successor. After that, the others elect one.
+// handOverTimeout bounds how long a stopping leader waits for a successor. After that, the others elect one.
 const handOverTimeout = 2 * time.Second
 
-// handOver makes another server lead, if this one leads and another one can.
+// handOver transfers leadership, if this server is the leader and another one can take over.
 func (s *server) handOver(ctx context.Context) {
 	late := fmt.Errorf("no server took over within %s", handOverTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, handOverTimeout, late)

@@ -223,7 +223,7 @@ func TestAMissingRepositoryIsReportedBeforeAnythingIsMade(t *testing.T) {
 	}
 }
 
-// With the data of another cluster, a server can join no other. The error must say so, and not ask for a repository.
+// A server with another cluster's data cannot join. The error must say so, rather than ask for a repository.
 func TestJoiningWithAnotherServersDataNamesThatServer(t *testing.T) {
 	data := t.TempDir()
 	if err := (datadir.Server{Name: "s1"}).Save(data); err != nil {

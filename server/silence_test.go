@@ -32,7 +32,7 @@ func silent(name string) func(state.Reader) bool {
 func (s *server) unheard(t *testing.T, name string) {
 	t.Helper()
 	s.beats.Term().Seen(name, time.Now().Add(-time.Minute))
-	if _, err := s.store.Update(t.Context(), func(tx *state.Txn) error { // so that it looks
+	if _, err := s.store.Update(t.Context(), func(tx *state.Txn) error { // triggers a check of the node
 		node, _ := state.Get[*corev1.Node](tx, state.Key{Name: name})
 		node = node.DeepCopy()
 		node.Labels["looked"] = "at"
@@ -55,7 +55,7 @@ func TestASilentMachineKeepsItsPods(t *testing.T) {
 	}
 	stop := m.agent(t, running, token)
 	until(t, running, "three nodes are Ready", nodesReady("n1", "n2", "n3"))
-	s.commit(t, map[string]string{"web.yaml": web}) // by now there are three to spread over
+	s.commit(t, map[string]string{"web.yaml": web}) // by now there are three nodes to spread over
 	until(t, running, "3 Pods run", converged(3))
 	before, calls := uids(running.store.View()), len(m.touched())
 	if calls == 0 {

@@ -23,7 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// hung is how long to wait for what must happen. Only a hang takes that long, however busy the machine is.
+// hung is the timeout for things that must happen. Only a hang takes that long, however busy the machine is.
 const hung = 2 * time.Minute
 
 const web = `apiVersion: apps/v1
@@ -38,20 +38,20 @@ spec:
       containers: [{name: app, image: "hello:1.0"}]
 `
 
-// site is what remains when a process ends: a repository, a data directory, and a host with its containers.
+// site holds the state that outlives a process: a repository, a data directory, and a host with its containers.
 type site struct {
 	repo, data string
 	host       *runtimetest.Fake
 	quiet      time.Duration // as in server
 	at         string        // where its server listens; "" is any port
-	name       string        // of its server
+	name       string        // its server's name
 	join       []string      // the servers to join
-	secret     string        // the token to join by
+	secret     string        // the join token
 	nonVoter   bool
 	branch     string
-	path       string // of the manifests within the repository
+	path       string // the manifests' directory in the repository
 	wires      wires
-	change     func(*Config) // nil changes nothing
+	change     func(*Config) // adjusts the Config; may be nil
 }
 
 func newSite(t *testing.T, files map[string]string) *site {
@@ -160,7 +160,7 @@ func (s *site) run(t *testing.T, beside func(*server) []part) (running *server, 
 	return running, stop
 }
 
-// admin returns what `mainstay server` and the like talk to on this machine.
+// admin returns the client that commands such as `mainstay server list` use.
 func (s *site) admin() admin.Client { return admin.Client{DataDir: s.data} }
 
 // until waits until the store is as wanted.

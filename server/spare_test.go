@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// spares reports whether a rebuilt server stops nothing because of the commit in force.
+// spares reports whether a rebuilt server is refusing to stop workloads for the active commit.
 func spares(r state.Reader) bool {
 	cluster := tables.Cluster(r)
 	if cluster == nil {
@@ -25,8 +25,8 @@ func spares(r state.Reader) bool {
 	return c != nil && strings.Contains(c.Message, "would stop 12 of 13 workloads")
 }
 
-// The branch's head is held when the data directory is lost. The rebuilt server does not know that, but it sees what
-// runs (P3).
+// The branch's head is on hold when the data directory is lost. The rebuilt server does not know about the hold, but it
+// sees the running workloads (P3).
 func TestARebuildAtAHeldCommitStopsNothing(t *testing.T) {
 	const others = 12
 	for name, then := range map[string]func(s *site) (left int){
@@ -63,7 +63,7 @@ func TestARebuildAtAHeldCommitStopsNothing(t *testing.T) {
 			calls := len(s.touched())
 			running, stop = s.start(t)
 			until(t, running, "the rebuilt server asks", spares)
-			if err := stop(); err != nil { // it still asks after a restart
+			if err := stop(); err != nil { // it still wants confirmation after a restart
 				t.Fatal(err)
 			}
 			running, _ = s.start(t)

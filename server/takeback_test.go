@@ -21,7 +21,7 @@ func revisionOf(r state.Reader, commit string) *object.Revision {
 	return &object.Revision{}
 }
 
-// The image of a commit does not exist, and the repository is away by the time that this counts as a failure.
+// A commit's image does not exist, and the repository is unreachable by the time the rollout fails.
 func TestAServerTakesBackAFailedCommitWithoutItsRepository(t *testing.T) {
 	s := newSite(t, map[string]string{
 		"web.yaml": web,

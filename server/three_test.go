@@ -23,7 +23,7 @@ const patient = time.Second
 // trio is a cluster of three servers in this process, over TCP on loopback.
 type trio struct {
 	sites    []*site
-	servers  []*server // as they run now
+	servers  []*server // the current process of each site
 	stops    []func() error
 	network  *network
 	patience time.Duration
@@ -101,7 +101,7 @@ func (c *trio) start(t *testing.T, i int) {
 	c.servers[i], c.stops[i] = c.sites[i].control(t)
 }
 
-// stop ends a server like a signal.
+// stop stops a server as a signal would.
 func (c *trio) stop(t *testing.T, i int) {
 	t.Helper()
 	if err := c.stops[i](); err != nil {
@@ -150,8 +150,8 @@ func (c *trio) followers(t *testing.T) (leader int, others []int) {
 // network connects the servers. It can be cut around some of them.
 type network struct {
 	mu    sync.Mutex
-	cut   map[string]bool        // addresses that reach nobody and that nobody reaches; guarded by mu
-	conns map[net.Conn][2]string // from where to where; guarded by mu
+	cut   map[string]bool        // isolated addresses; guarded by mu
+	conns map[net.Conn][2]string // source and destination; guarded by mu
 }
 
 var errCut = errors.New("the network is cut")

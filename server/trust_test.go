@@ -160,7 +160,7 @@ func TestRenewalGivesANodeItsOwnNameAlone(t *testing.T) {
 	}
 }
 
-// A machine that another one has replaced under its name is refused, although its certificate is valid for months.
+// A machine whose node name another machine has taken over is refused, although its certificate is valid for months.
 func TestAReplacedMachineIsRefused(t *testing.T) {
 	s := newSite(t, map[string]string{"web.yaml": web})
 	running, _ := s.control(t)
@@ -222,7 +222,7 @@ func TestEachEndpointAcceptsOnlyItsCertificates(t *testing.T) {
 	for _, tc := range []struct {
 		who, method, at, body string
 		tls                   *tls.Config
-		want                  int // 0: not even a connection
+		want                  int // 0 means that the connection fails
 	}{
 		{"nobody", "POST", running.reachable + link.PathPods, "{}", nobody, 401},
 		{"nobody", "POST", running.reachable + link.PathRenew, "{}", nobody, 401},

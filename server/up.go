@@ -29,8 +29,8 @@ func (s *server) onlyNode() []part {
 	return []part{localNode{s}.run}
 }
 
-// localNode is the node of the server's own process. Like any agent, it talks to the API over the network, but the
-// server signs its certificate without being asked.
+// localNode is the node that runs in the server's own process. Like any agent, it talks to the API over the network,
+// but it gets its certificate directly from the server's CA.
 type localNode struct{ *server }
 
 func (l localNode) run(ctx context.Context) error {
@@ -56,7 +56,7 @@ func (l localNode) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// node returns this machine's node. machine is its agent.Machine.
+// node returns this machine's node. machine is the result of agent.Machine.
 func (l localNode) node(cluster, name, machine string) *agent.Node {
 	return &agent.Node{
 		Config: agent.Config{
@@ -82,8 +82,8 @@ func (l localNode) node(cluster, name, machine string) *agent.Node {
 	}
 }
 
-// cluster returns the cluster's id, from an earlier start if there was one: the id never changes. The node does not
-// wait for the store then. On a full disk the store may stay empty, and the node must still look after its containers.
+// cluster returns the cluster's id. The id never changes, so it prefers the one saved by an earlier start, and does not
+// wait for the store. On a full disk the store may stay empty, and the node must still manage its containers.
 func (l localNode) cluster(ctx context.Context) (string, error) {
 	if id := agent.Cluster(l.cfg.DataDir); id != "" {
 		return id, nil

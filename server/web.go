@@ -76,9 +76,9 @@ func (s *server) agents() http.RoundTripper {
 	}}
 }
 
-// ready returns nil if this server knows the cluster's current state, and otherwise why it does not. While the log is
-// replayed, the Cluster appears long before all Pods do, so a reader would believe that the others are gone. Agents
-// leave a server that is not ready: one without a leader could not tell them what the others know.
+// ready returns nil if this server has the cluster's current state, or an error that says why not. During log replay,
+// the Cluster appears long before all Pods do, so a reader would conclude that the missing Pods were deleted. Agents
+// switch away from a server that is not ready, because without a leader its state may be stale.
 func (s *server) ready() error {
 	unread := s.members.Unread.Load()
 	switch {
@@ -103,8 +103,8 @@ func (s *server) letIn(ctx context.Context, req link.JoinRequest, from netip.Add
 	return m, err
 }
 
-// certifyService adds the names and the address of the Service default/kubernetes to this server's certificate: Pods
-// reach the API by them.
+// certifyService adds the names and the address of the Service default/kubernetes to this server's certificate, because
+// Pods use them to reach the API.
 func (s *server) certifyService(ctx context.Context) error {
 	known := func(r state.Reader) bool { return tables.Cluster(r) != nil }
 	if err := s.store.Await(ctx, known); err != nil {

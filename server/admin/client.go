@@ -54,8 +54,8 @@ func (c Client) RemoveServer(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "/servers/"+url.PathEscape(name), nil, &done)
 }
 
-// TransferLeadership makes the named server lead, or the one with the newest log if name is "". It reports false if
-// that server leads already.
+// TransferLeadership makes the named server the leader, or the server with the newest log if name is "". It reports
+// false if that server is already the leader.
 func (c Client) TransferLeadership(ctx context.Context, name string) (done bool, err error) {
 	return done, c.call(ctx, http.MethodPost, "/transfer?to="+url.QueryEscape(name), nil, &done)
 }
@@ -65,12 +65,12 @@ func (c Client) Authority(ctx context.Context) (status trust.Status, err error) 
 	return status, c.call(ctx, http.MethodGet, "/ca", nil, &status)
 }
 
-// RotateAuthority makes a new CA that signs from now on. The former one stays trusted until FinishRotation.
+// RotateAuthority creates a new CA, which signs from now on. The old CA stays trusted until FinishRotation.
 func (c Client) RotateAuthority(ctx context.Context) (status trust.Status, err error) {
 	return status, c.call(ctx, http.MethodPost, "/ca/rotate", nil, &status)
 }
 
-// FinishRotation ends the trust in the former CA. It fails while a machine depends on it that is not in leaveBehind.
+// FinishRotation stops trusting the old CA. It fails if a machine not listed in leaveBehind still depends on that CA.
 func (c Client) FinishRotation(ctx context.Context, leaveBehind []string) (status trust.Status, err error) {
 	return status, c.call(ctx, http.MethodPost, "/ca/finish", finishing{LeaveBehind: leaveBehind}, &status)
 }
@@ -108,7 +108,7 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (io.
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
-		why, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a part of it is better than nothing
+		why, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a partial message is better than none
 		return nil, errors.New(strings.TrimSpace(string(why)))
 	}
 	return resp.Body, nil

@@ -1,5 +1,5 @@
 // Package admin administers a server from its own machine, over a Unix socket that only root and the server's own user
-// may use. Server is the server's side, Client that of the commands.
+// may use. Server serves the socket; the commands reach it through Client.
 package admin
 
 import (
@@ -30,22 +30,22 @@ const (
 	requestRevoke   = "revoke"
 )
 
-// Server serves the admin socket: what a Client asks for on the server's machine.
+// Server answers a Client's requests on the admin socket.
 type Server struct {
 	*peers.Peers
 	Parts
 }
 
-// Parts are what a Server acts on.
+// Parts holds the components that a Server acts on.
 type Parts struct {
 	DataDir string
-	Version string // of Mainstay
+	Version string // Mainstay's version
 	Members *members.Members
 	Trust   *trust.Trust
 	Gate    *join.Gate
 }
 
-// New returns the Server of this process. If this server leads, it also answers the admin servers of the others.
+// New returns this process's Server. On the leader, it also handles admin requests that other servers forward.
 func New(p *peers.Peers, parts Parts) *Server {
 	s := &Server{Peers: p, Parts: parts}
 	p.HandleName(requestTransfer, s.transferLeadership)
@@ -57,7 +57,7 @@ func New(p *peers.Peers, parts Parts) *Server {
 // Listen opens the admin socket.
 func (s *Server) Listen() (net.Listener, error) {
 	path := filepath.Join(s.DataDir, socketFile)
-	// The data directory is locked, so an existing socket is an earlier process's.
+	// The data directory is locked, so an existing socket was left by an earlier process.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("serve the admin socket: %w", err)
 	}
@@ -108,7 +108,7 @@ func (s *Server) handler() http.Handler {
 	})
 }
 
-// answer answers with v as JSON, or with err.
+// answer writes v as JSON, or err if it is not nil.
 func answer(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -162,7 +162,7 @@ func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
 	answer(w, true, s.ByLeader(r.Context(), requestTransfer, name, s.transferLeadership))
 }
 
-// transferLeadership makes the named server lead. Only the leader can do it.
+// transferLeadership makes the named server the leader. Only the current leader can do it.
 func (s *Server) transferLeadership(ctx context.Context, name string) error {
 	return s.Raft.TransferLeadership(ctx, name)
 }
@@ -191,7 +191,7 @@ func (s *Server) answerTrust(w http.ResponseWriter, r *http.Request, err error) 
 }
 
 // sendBackup sends a backup of everything that was acknowledged before the request. If it fails halfway, it can only
-// cut the answer short; the client notices that by the digest at the end.
+// abort the response; the client detects that because the trailing digest is missing.
 func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 	late := errors.New("the store is not complete, or no majority answers")
 	bounded, cancel := context.WithTimeoutCause(r.Context(), timeout, late)

@@ -29,8 +29,8 @@ func withPeer(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, peerKey{}, peer.Uid)
 }
 
-// mayAdminister reports whether the request comes from root or from the server's own user. The socket's mode allows
-// only them, too, but it can be changed.
+// mayAdminister reports whether the request comes from root or from the server's own user. The socket's file mode
+// enforces the same rule, but somebody could change the mode.
 func mayAdminister(ctx context.Context) bool {
 	uid, ok := ctx.Value(peerKey{}).(uint32)
 	return ok && (uid == 0 || int(uid) == os.Geteuid())

@@ -18,13 +18,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// A file is
+// A backup file has this layout:
 //
-//	magic · format · header · CA's certificate · its key · the store's snapshot
-//	then the length of all before, 8 bytes little endian, then SHA-256 of all before
+//	magic · format · header · CA's certificate · CA's key · store's snapshot · length · digest
 //
-// with the format as an unsigned varint, the header as JSON, and header, certificate and key preceded by their length.
-// A newer format may change what is between the format's number and the length.
+// The format is an unsigned varint, and the header is JSON. The header, certificate and key are each prefixed with
+// their size. The length counts all bytes before it (8 bytes, little endian); the digest is the SHA-256 of all bytes
+// before it. A newer format may change anything between the format number and the length.
 const (
 	magic  = "mainstay-backup\n"
 	format = 1
@@ -36,17 +36,17 @@ const (
 
 // Header describes a backup: its cluster, and when it was made.
 type Header struct {
-	Mainstay string        `json:"mainstay"` // the version that wrote it
+	Mainstay string        `json:"mainstay"` // the version of Mainstay that wrote the backup
 	Created  time.Time     `json:"created"`
 	Cluster  string        `json:"cluster"`
-	Store    string        `json:"store"`   // the id of the store that counted the versions
-	Version  state.Version `json:"version"` // of the newest change in it
-	Index    uint64        `json:"index"`   // of the newest entry of the log in it
+	Store    string        `json:"store"`   // the id of the store that Version refers to
+	Version  state.Version `json:"version"` // the newest change included
+	Index    uint64        `json:"index"`   // the newest log entry included
 	Repo     string        `json:"repo"`    // without credentials
 	Branch   string        `json:"branch"`
 	Path     string        `json:"path,omitempty"`
-	Revision string        `json:"revision,omitempty"` // that is active; "" if there is none yet
-	Commit   string        `json:"commit,omitempty"`   // of that revision, the full hash
+	Revision string        `json:"revision,omitempty"` // the active revision; "" if there is none yet
+	Commit   string        `json:"commit,omitempty"`   // the full hash of that revision's commit
 }
 
 // Authority is the cluster's CA, as PEM.

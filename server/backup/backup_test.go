@@ -20,7 +20,7 @@ import (
 
 var authority = Authority{Cert: []byte("a certificate"), Key: []byte("a key")}
 
-// small is a store of a cluster with one revision and one Secret.
+// small returns the snapshot of a cluster with one revision and one Secret.
 func small(t *testing.T) *state.Snapshot {
 	t.Helper()
 	cluster := &object.Cluster{
@@ -51,7 +51,7 @@ func written(t *testing.T) []byte {
 
 func read(file []byte) (*Backup, error) { return Read(bytes.NewReader(file), int64(len(file))) }
 
-// sealed gives a body the length and the digest that it should have.
+// sealed appends the correct length and digest to body.
 func sealed(body []byte) []byte {
 	body = binary.LittleEndian.AppendUint64(bytes.Clone(body), uint64(len(body)))
 	sum := sha256.Sum256(body)

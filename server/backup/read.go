@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Errors of Read about the file's content.
+// Errors that Read returns for invalid content.
 var (
 	ErrForeign = errors.New("this is not a backup of Mainstay")
 	ErrNewer   = errors.New("this backup was written by a newer Mainstay than this one: " +
@@ -33,8 +33,8 @@ type Backup struct {
 	Size      int64 // of the file, in bytes
 }
 
-// Read reads a backup of size bytes, after it has checked the digest. The errors are, or wrap, those above, unless
-// reading r fails.
+// Read verifies the digest of a backup of size bytes, and then reads it. Unless reading r fails, an error is or wraps
+// one of the errors above.
 func Read(r io.ReaderAt, size int64) (*Backup, error) {
 	body, err := checked(r, size)
 	if err != nil {
@@ -58,7 +58,7 @@ func Read(r io.ReaderAt, size int64) (*Backup, error) {
 	return b, nil
 }
 
-// checked verifies the digest at the end, and returns what follows the format's number.
+// checked verifies the trailing digest, and returns a reader for the content after the format number.
 func checked(r io.ReaderAt, size int64) (*bufio.Reader, error) {
 	start := make([]byte, min(size, int64(len(magic))))
 	if _, err := r.ReadAt(start, 0); err != nil && !errors.Is(err, io.EOF) {

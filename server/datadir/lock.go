@@ -35,15 +35,15 @@ func Lock(dir string) (release func(), err error) {
 		}
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
-	// Written first and cut afterwards, this works on a full disk: the file has room for a number already.
+	// Write first and truncate afterwards. That works on a full disk, because the file already has room for a PID.
 	if n, err := f.WriteAt(fmt.Appendln(nil, os.Getpid()), 0); err == nil {
-		_ = f.Truncate(int64(n)) // cuts what is left of a longer number
+		_ = f.Truncate(int64(n)) // drops the rest of a longer PID
 	}
 	return func() { f.Close() }, nil
 }
 
-// lastBreath bounds how long the lock of a killed process may remain. A child that it was just starting holds its files
-// until the child's own program runs.
+// lastBreath bounds how long a killed process's lock may linger. A child that it had just forked keeps its files open
+// until the child calls exec.
 const lastBreath = 2 * time.Second
 
 // take locks f. If the holder is dead, it waits until the lock is free.
@@ -56,8 +56,8 @@ func take(f *os.File) error {
 	}
 }
 
-// holderLives reports whether the process in the lock file is alive. If the number cannot be read, it is just being
-// written.
+// holderLives reports whether the process named in the lock file is alive. An unreadable PID counts as alive: the
+// holder is still writing it.
 func holderLives(path string) bool {
 	holder, err := os.ReadFile(path)
 	if err != nil {

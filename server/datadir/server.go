@@ -18,16 +18,18 @@ const (
 	UnnamedServer = "server"
 )
 
-// Server is what a data directory says about the server that it belongs to.
+// Server identifies the server that a data directory belongs to.
 type Server struct {
 	Name string `json:"name"`
-	// Joined: it joined by a token, so it never begins a cluster of its own.
+	// Joined is true if the server joined with a token. Such a server never starts a cluster of its own.
 	Joined bool `json:"joined,omitempty"`
-	// Restored: the data is from a snapshot, and no server has started on it yet. The first one may choose its name.
+	// Restored is true if the data comes from a snapshot and no server has started on it yet. The first server to do so
+	// may choose its name.
 	Restored bool `json:"restored,omitempty"`
-	// Servers are the addresses of the others when it joined. They serve until its own store has them.
+	// Servers lists the other servers' addresses at the time of joining. They are used until the store has its own
+	// list.
 	Servers []string `json:"servers,omitempty"`
-	// Repo, Branch and Path are what the cluster followed then, for a server that is started without --repo.
+	// Repo, Branch and Path are the cluster's settings at the time of joining. They apply if --repo is not given.
 	Repo   string `json:"repo,omitempty"`
 	Branch string `json:"branch,omitempty"`
 	Path   string `json:"path,omitempty"`

@@ -1,5 +1,5 @@
-// Package entry finds out which server this process is: the one that its data directory belongs to, one that joins a
-// cluster, or the first one of a new cluster. Start at Config.Enter.
+// Package entry establishes this process's identity as a server. It resumes the server in the data directory, joins a
+// cluster, or starts a new one. Start at Config.Enter.
 package entry
 
 import (
@@ -20,32 +20,32 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
-// Config is what a server is started with.
+// Config holds a server's startup settings.
 type Config struct {
 	Git       gitsync.Config // its Repo may be "" if the cluster follows one already
 	DataDir   string
 	Advertise string        // host:port at which others reach this server
-	Version   string        // of Mainstay
-	Schema    *state.Schema // what this server can store
+	Version   string        // Mainstay's version
+	Schema    *state.Schema // the kinds that this server can store
 	Log       *slog.Logger
 
-	Name  string   // "" is the host's name with a random suffix
-	Join  []string // host:port of servers to join at the first start; none begins a new cluster
-	Token string   // lets the server join
+	Name  string   // "" means the host name with a random suffix
+	Join  []string // host:port of servers to join at the first start; if empty, a new cluster is started
+	Token string   // the join token
 }
 
 func (cfg Config) pki() string { return filepath.Join(cfg.DataDir, "pki") }
 
-// Server is the server that this process is.
+// Server is this process's identity in the cluster.
 type Server struct {
 	datadir.Server
 	Authority *pki.Authority // the cluster's CA
-	Git       gitsync.Config // for the repository that the cluster follows
+	Git       gitsync.Config // the repository that the cluster follows
 	HadNodes  bool           // nodes may have joined the cluster before this process started
 }
 
-// Check refuses a --repo that can only be a mistake, before anything is made. An existing cluster may start
-// without its repository, but a new one may not.
+// Check rejects an obviously wrong --repo before anything is created. An existing cluster may start while its
+// repository is missing, but a new one may not.
 func (cfg Config) Check() error {
 	self, err := datadir.ReadServer(cfg.DataDir)
 	if cfg.Git.Repo == "" && errors.Is(err, fs.ErrNotExist) && len(cfg.Join) > 0 {
@@ -68,8 +68,8 @@ func (cfg Config) Check() error {
 	return nil
 }
 
-// Enter finds out which server this process is. With a new data directory, the server joins a cluster, as soon as one
-// of its servers answers, or begins one.
+// Enter establishes this process's identity. With a new data directory, it either starts a new cluster or joins one,
+// waiting until one of its servers answers.
 func (cfg Config) Enter(ctx context.Context) (*Server, error) {
 	if err := cfg.checkBeginning(); err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (cfg Config) Enter(ctx context.Context) (*Server, error) {
 	}, nil
 }
 
-// followed returns the repository to follow: the configured one, or else the one from when the server joined.
+// followed returns the repository to follow: the configured one, or else the one recorded when the server joined.
 func (cfg Config) followed(self datadir.Server) gitsync.Config {
 	git := cfg.Git
 	if git.Repo == "" {
@@ -146,7 +146,7 @@ func (cfg Config) enter(ctx context.Context) (datadir.Server, *pki.Authority, er
 	return self, authority, cfg.checkJoin(self, authority)
 }
 
-// first makes the first server of a new cluster.
+// first sets up the first server of a new cluster.
 func (cfg Config) first() (datadir.Server, *pki.Authority, error) {
 	name, err := newName(cfg.Name)
 	if err != nil {

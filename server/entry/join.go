@@ -12,8 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/pki"
 )
 
-// checkJoin checks the --join and --token of a server that has already joined: the command that first started it may
-// start it again, but not with another cluster's token.
+// checkJoin checks --join and --token on a server that has already joined. Restarting with the original command line is
+// fine, but another cluster's token is an error.
 func (cfg Config) checkJoin(self datadir.Server, authority *pki.Authority) error {
 	if len(cfg.Join) == 0 {
 		return nil
@@ -33,8 +33,8 @@ func (cfg Config) checkJoin(self datadir.Server, authority *pki.Authority) error
 	return nil
 }
 
-// joinServers joins a cluster as another server. It waits until a server answers, and gives up if one refuses. name is
-// that of an interrupted attempt, or "".
+// joinServers joins a cluster as an additional server. It waits until a server answers, and gives up if one refuses.
+// name is the name chosen by an interrupted attempt, or "".
 func (cfg Config) joinServers(
 	ctx context.Context, name string,
 ) (self datadir.Server, authority *pki.Authority, err error) {
@@ -68,7 +68,7 @@ func (cfg Config) joinServers(
 	if err := self.Save(cfg.DataDir); err != nil {
 		return self, nil, err
 	}
-	// The CA comes last: a machine that has it is a server.
+	// Install the CA last: its presence marks the join as complete.
 	authority, err = pki.Install(cfg.pki(), []byte(got.Authority), []byte(got.AuthorityKey), time.Now)
 	return self, authority, err
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 )
 
-// suffixBytes is how many random bytes the name of a server gets. A server that has lost its disk must get another
-// name: under the old one it could vote twice in the same election.
+// suffixBytes is the number of random bytes in a server's name. A server that has lost its disk must get a new name:
+// under the old one it could vote twice in the same election.
 const suffixBytes = 3
 
 // newName returns the name for a new server: the wanted one, or else the host's name with a random suffix.

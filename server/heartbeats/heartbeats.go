@@ -1,5 +1,5 @@
-// Package heartbeats brings the nodes' heartbeats to the leader. Agents send them to any server, and followers pass
-// them on.
+// Package heartbeats delivers the nodes' heartbeats to the leader. Agents send them to any server, and followers
+// forward them.
 package heartbeats
 
 import (
@@ -19,32 +19,32 @@ import (
 )
 
 const (
-	// tellEvery is how long a follower collects heartbeats before it sends them to the leader. A node may be silent for
-	// much longer.
+	// tellEvery is how long a follower batches heartbeats before it forwards them to the leader. It is much shorter
+	// than the time for which a node may be silent.
 	tellEvery = time.Second
 	// tellTime bounds one attempt to send them.
 	tellTime = 3 * time.Second
-	// beatLife is the age from which a heartbeat is not worth sending: it is too old to keep a node alive.
+	// beatLife is the age at which a heartbeat is dropped, because it is too old to keep a node alive.
 	beatLife = 20 * time.Second
-	// beatsAtOnce keeps a request far below the limit of peers, 64 KiB.
+	// beatsAtOnce is the batch size. It keeps a request well below package peers' limit of 64 KiB.
 	beatsAtOnce = 500
 )
 
-// ages are how long ago nodes were heard from, by name.
+// ages maps a node's name to the time since its last heartbeat.
 type ages map[string]time.Duration
 
 // request names the request with which a follower sends heartbeats to the leader.
 const request = "seen"
 
-// Heartbeats are the nodes' heartbeats that this server gets. It is safe for concurrent use.
+// Heartbeats collects the heartbeats that this server receives from nodes. It is safe for concurrent use.
 type Heartbeats struct {
 	*peers.Peers
 	toPeers http.RoundTripper                   // reaches the other servers
-	term    atomic.Pointer[nodelife.Heartbeats] // of this server's last term as leader; nil before the first
+	term    atomic.Pointer[nodelife.Heartbeats] // from this server's last term as leader; nil before the first
 
 	wake   chan struct{} // capacity 1: a token, not a queue
 	mu     sync.Mutex
-	untold map[string]time.Time // newest heartbeats that the leader does not know, by node; guarded by mu
+	unsent map[string]time.Time // newest heartbeat not yet forwarded, by node; guarded by mu
 }
 
 // New returns the Heartbeats of this server. toPeers reaches the other servers.
@@ -53,7 +53,7 @@ func New(p *peers.Peers, toPeers http.RoundTripper) *Heartbeats {
 		Peers:   p,
 		toPeers: toPeers,
 		wake:    make(chan struct{}, 1),
-		untold:  map[string]time.Time{},
+		unsent:  map[string]time.Time{},
 	}
 	peers.Handle(p, request, h.hear)
 	return h
@@ -81,11 +81,11 @@ func (h *Heartbeats) Seen(node string) {
 	}
 }
 
-// note keeps a heartbeat for the leader.
+// note queues a heartbeat for the leader.
 func (h *Heartbeats) note(node string, at time.Time) {
 	h.mu.Lock()
-	if at.After(h.untold[node]) {
-		h.untold[node] = at
+	if at.After(h.unsent[node]) {
+		h.unsent[node] = at
 	}
 	h.mu.Unlock()
 	select {
@@ -98,14 +98,14 @@ func (h *Heartbeats) note(node string, at time.Time) {
 func (h *Heartbeats) take() map[string]time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	taken := h.untold
-	h.untold = map[string]time.Time{}
+	taken := h.unsent
+	h.unsent = map[string]time.Time{}
 	return taken
 }
 
-// putBack keeps heartbeats that could not be sent, unless they are too old to matter.
-func (h *Heartbeats) putBack(untold map[string]time.Time) {
-	for node, at := range untold {
+// putBack requeues heartbeats that could not be sent, unless they are too old to matter.
+func (h *Heartbeats) putBack(unsent map[string]time.Time) {
+	for node, at := range unsent {
 		if time.Since(at) < beatLife {
 			h.note(node, at)
 		}
@@ -130,27 +130,27 @@ func (h *Heartbeats) Run(ctx context.Context) error {
 }
 
 // tellLeader sends heartbeats to the leader. It puts back those that it could not send.
-func (h *Heartbeats) tellLeader(ctx context.Context, untold map[string]time.Time) {
+func (h *Heartbeats) tellLeader(ctx context.Context, unsent map[string]time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, tellTime)
 	defer cancel()
-	if err := h.sendAll(ctx, untold); err != nil {
-		h.Log.Debug("the leader does not hear of nodes yet: trying again", "nodes", len(untold), "err", err)
-		h.putBack(untold)
+	if err := h.sendAll(ctx, unsent); err != nil {
+		h.Log.Debug("the leader does not hear of nodes yet: trying again", "nodes", len(unsent), "err", err)
+		h.putBack(unsent)
 	}
 }
 
-// sendAll sends heartbeats in several requests, and removes from untold those that the leader has got.
-func (h *Heartbeats) sendAll(ctx context.Context, untold map[string]time.Time) error {
+// sendAll sends heartbeats in batches, and removes the delivered ones from unsent.
+func (h *Heartbeats) sendAll(ctx context.Context, unsent map[string]time.Time) error {
 	leader, err := h.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	for names := range slices.Chunk(slices.Collect(maps.Keys(untold)), beatsAtOnce) {
+	for names := range slices.Chunk(slices.Collect(maps.Keys(unsent)), beatsAtOnce) {
 		part := ages{}
 		for _, name := range names {
-			part[name] = time.Since(untold[name])
+			part[name] = time.Since(unsent[name])
 		}
-		if leader == "" { // it is this server by now
+		if leader == "" { // this server has become the leader
 			_, err = h.hear(ctx, part)
 		} else {
 			err = h.send(ctx, leader, part)
@@ -159,7 +159,7 @@ func (h *Heartbeats) sendAll(ctx context.Context, untold map[string]time.Time) e
 			return err
 		}
 		for _, name := range names {
-			delete(untold, name)
+			delete(unsent, name)
 		}
 	}
 	return nil

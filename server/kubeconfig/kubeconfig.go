@@ -1,4 +1,5 @@
-// Package kubeconfig keeps the file by which people on a server's machine reach the API. Start at File.Keep.
+// Package kubeconfig maintains the kubeconfig that users on a server's machine use to reach the API. Start at
+// File.Keep.
 package kubeconfig
 
 import (
@@ -27,8 +28,8 @@ const (
 	retryAfter = 10 * time.Second
 )
 
-// AuthorityFile is beside the kubeconfig and holds the certificates of the cluster's CA, for programs that take no
-// kubeconfig, such as git.
+// AuthorityFile is the file next to the kubeconfig that holds the cluster's CA certificates. It is for programs that
+// cannot read a kubeconfig, such as git.
 const AuthorityFile = "ca.crt"
 
 // File is the kubeconfig in a server's data directory.
@@ -42,21 +43,21 @@ type File struct {
 
 func (f *File) path() string { return filepath.Join(f.DataDir, "kubeconfig") }
 
-// AuthorityPath returns where the AuthorityFile is.
+// AuthorityPath returns the path of AuthorityFile.
 func (f *File) AuthorityPath() string { return filepath.Join(f.DataDir, AuthorityFile) }
 
 // Keep writes the file now, whenever servers come or go, and every day, until ctx ends. If it cannot be written,
 // because the disk is full for example, the server runs without it.
 func (f *File) Keep(ctx context.Context) error {
-	for told := false; ctx.Err() == nil; {
+	for logged := false; ctx.Err() == nil; {
 		known := tables.ServerAddresses(f.Store.View())
 		next := renewEvery
 		if err := f.Write(); err != nil {
 			next = retryAfter
 			f.Log.Warn("the kubeconfig is not up to date: trying again", "err", err, "in", next)
-		} else if !told {
+		} else if !logged {
 			f.Log.Info("the API answers", "address", f.API, "kubeconfig", f.path())
-			told = true
+			logged = true
 		}
 		others := func(r state.Reader) bool { return !slices.Equal(tables.ServerAddresses(r), known) }
 		if err := f.Store.AwaitFor(ctx, next, others); err != nil {

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// object is like those of a store: small and full of pointers.
+// object resembles the objects in a store: small and full of pointers.
 type object struct {
 	next, other *object
 	_           [6]uintptr
 }
 
-// chain returns a list of objects of so many bytes together.
+// chain returns a linked list of objects with the given total size.
 func chain(bytes int) (last *object) {
 	for range bytes / 64 {
 		last = &object{next: last, other: last}
@@ -25,9 +25,9 @@ func chain(bytes int) (last *object) {
 	return last
 }
 
-// BenchmarkBurst compares Adapt with fixed percentages under a limit. With a heap of 400 MiB alive, 6 GiB of garbage
-// are made within seconds, as when thousands of Pods start; then little happens. cpu-s is what the process used during
-// the burst, rest-MiB what it keeps of the machine's memory afterwards.
+// BenchmarkBurst compares Adapt with fixed percentages under a memory limit. With a live heap of 400 MiB, it allocates
+// 6 GiB of garbage within seconds, as when thousands of Pods start, and then idles. cpu-s is the CPU time used during
+// the burst; rest-MiB is the memory that the process holds afterwards.
 func BenchmarkBurst(b *testing.B) {
 	adapt := func(ctx context.Context) { Limit(); _ = Adapt(ctx) }
 	fixed := func(percent int) func(context.Context) {
@@ -69,7 +69,7 @@ func processor() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// resident returns how many bytes the runtime holds of the machine's memory.
+// resident returns how many bytes of the machine's memory the runtime holds.
 func resident() uint64 {
 	samples := []runtimemetrics.Sample{
 		{Name: "/memory/classes/total:bytes"},

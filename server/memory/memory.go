@@ -32,9 +32,9 @@ const (
 	gcPercentBusy = 200
 	heapBusy      = 1150 << 20
 	largeHeap     = 128 << 20
-	// busy is the rate of allocation, in bytes a second over busyFor, from which a heap counts as busy. 2 000 nodes of
-	// which 200 Pods change each second allocate half as much, even during a snapshot. When thousands of Pods start, it
-	// is twice as much, even on a slow machine.
+	// busy is the allocation rate, in bytes per second averaged over busyFor, above which a heap counts as busy. A
+	// cluster of 2 000 nodes with 200 Pod changes a second allocates half that, even during a snapshot. Starting
+	// thousands of Pods allocates twice that, even on a slow machine.
 	busy      = 45 << 20
 	busyFor   = 5 * lookEvery
 	calmAfter = 5 * time.Second
@@ -69,7 +69,7 @@ func readHeap() heap {
 type allowance struct {
 	seen    []heap    // readings of the last busyFor, the newest last
 	busyAt  time.Time // when the heap was last busy
-	percent int       // of the live heap
+	percent int       // allowed garbage, as a percentage of the live heap
 }
 
 // see adds a reading, and reports whether the percentage has changed.

@@ -8,7 +8,7 @@ import (
 func TestGarbageIsKeptSmallWhereThatIsCheap(t *testing.T) {
 	const mib = 1 << 20
 	for name, tc := range map[string]struct {
-		live, allocated uint64 // allocated in each second, all the time
+		live, allocated uint64 // allocated is a constant rate per second
 		want            int
 	}{
 		"small and calm":                  {live: 100 * mib, allocated: 0, want: gcPercent},

@@ -28,7 +28,7 @@ spec:
     required: {nodeSelectorTerms: [{matchFields: [{key: metadata.name, operator: In, values: [n1]}]}]}`, name)
 }
 
-// P13: the claim had the second of two equal volumes. A cluster that chose anew would give it the first.
+// P13: the claim was bound to the second of two identical volumes. Binding it afresh would pick the first.
 func TestARebuiltClusterGivesDeclaredVolumesToTheSameClaims(t *testing.T) {
 	declared := []string{
 		shop,

@@ -36,13 +36,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// estate is a cluster with all its controllers, its scheduler and nodes that keep data, on a clock of its own.
+// estate is a cluster on a fake clock, with all controllers, the scheduler, and nodes that store data.
 type estate struct {
 	t     *testing.T
 	store *state.Store
 	now   time.Time
-	away  map[string]bool                    // nodes that say nothing
-	disks map[string]corev1.PersistentVolume // what lies on the nodes, by name
+	away  map[string]bool                    // nodes that do not report
+	disks map[string]corev1.PersistentVolume // the volumes stored on the nodes, by name
 }
 
 func newEstate(t *testing.T, nodes ...string) *estate {
@@ -116,7 +116,7 @@ func (e *estate) settle() {
 	}
 }
 
-// runNodes starts and stops Pods, keeps the data of their volumes, and deletes what the nodes are told to.
+// runNodes simulates the nodes: it starts and stops Pods, stores their volumes, and deletes volumes on request.
 func (e *estate) runNodes(tx *state.Txn) {
 	for _, pod := range slices.Collect(state.List[*corev1.Pod](tx, "")) {
 		switch {
@@ -177,7 +177,7 @@ func (e *estate) volumeOf(claim string) *corev1.PersistentVolume {
 	return volumes.Bound(view, c)
 }
 
-// data lists what lies on the nodes.
+// data lists the volumes stored on the nodes.
 func (e *estate) data() []string { return slices.Sorted(maps.Keys(e.disks)) }
 
 const (
@@ -217,7 +217,8 @@ spec:
 
 const day = 24 * time.Hour
 
-// P13: whatever a commit removes, the data stays as long as the repository says, and a revert brings it back.
+// P13: whatever a commit removes, the data is kept for as long as the repository specifies, and a revert brings it
+// back.
 func TestDataOutlivesWhatDeclaredIt(t *testing.T) {
 	for name, tc := range map[string]struct {
 		claim          string
@@ -310,7 +311,7 @@ func TestDataInUseIsNotDeleted(t *testing.T) {
 	if volume == nil || volume.Annotations[object.EraseAnnotation] != "" {
 		t.Fatalf("the volume in use is %+v", volume)
 	}
-	statetest.Update(t, e.store, func(tx *state.Txn) { // whatever may have deleted the claim
+	statetest.Update(t, e.store, func(tx *state.Txn) { // it does not matter what deletes the claim
 		left, _ := state.Get[*corev1.PersistentVolumeClaim](tx, state.KeyOf(got))
 		tx.Delete(left)
 	})
@@ -355,7 +356,7 @@ func TestAStatefulSetStartsAnewAfterItsDataIsDeleted(t *testing.T) {
 	}
 }
 
-// The claim goes only when its Pod has stopped, and comes back at once.
+// The claim is deleted only after its Pod has stopped, and the revert recreates it at once.
 func TestARevertFindsDataThatIsHardlyKept(t *testing.T) {
 	settings := `{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}, spec: {keepVolumes: 0s}}`
 	for name, tc := range map[string]struct {
@@ -402,7 +403,7 @@ func TestARebuiltClusterFindsItsData(t *testing.T) {
 	})
 	e.register(other)
 	e.activate(declared...)
-	statetest.Update(t, e.store, func(tx *state.Txn) { // it has lost patience
+	statetest.Update(t, e.store, func(tx *state.Txn) { // as if the wait for nodes had timed out
 		cluster := tables.Cluster(tx).DeepCopy()
 		cluster.Status.Conditions[0].Status = metav1.ConditionFalse
 		cluster.Status.Conditions[0].LastTransitionTime = metav1.NewTime(time.Now().Add(time.Second))
@@ -429,7 +430,7 @@ func pendingReason(store *state.Store) string {
 	return "there is no Pod"
 }
 
-// When a snapshot was made, the data was released. Its time is over, but the claim may have come back since.
+// The snapshot shows the data as released. Its retention has expired, but the claim may have come back since.
 func TestARestoredSnapshotDeletesNoData(t *testing.T) {
 	e := newEstate(t, "n1")
 	settings := `{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}, spec: {keepVolumes: 0s}}`
@@ -458,7 +459,7 @@ const job = `{apiVersion: v1, kind: Pod, metadata: {name: job, namespace: shop},
   containers: [{name: main, image: 'job:1'}], volumes: [{name: tmp, ephemeral: {volumeClaimTemplate: {spec: {
   accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]}}`
 
-// P13: an ephemeral volume neither gets nor deletes what an earlier claim of the same name has left.
+// P13: an ephemeral volume neither reuses nor deletes the data of an earlier claim with the same name.
 func TestAnEphemeralVolumeLeavesReleasedDataAlone(t *testing.T) {
 	const lasting = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: job-tmp, namespace: shop},
   spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
@@ -473,7 +474,7 @@ func TestAnEphemeralVolumeLeavesReleasedDataAlone(t *testing.T) {
 	}
 }
 
-// The data of an ephemeral volume goes with its Pod, and only with it.
+// The data of an ephemeral volume is deleted with its Pod, and never earlier.
 func TestEphemeralDataGoesWithItsPod(t *testing.T) {
 	e := newEstate(t, "n1")
 	e.commit(anchor, shop, job)

@@ -1,4 +1,4 @@
-// Package recovery changes the data directory of a stopped server: it gives up a lost majority, or starts again from a
+// Package recovery repairs the data directory of a stopped server: it recovers from a lost majority, or restores a
 // snapshot. Start at Recover and Restore.
 package recovery
 

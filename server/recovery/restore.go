@@ -32,7 +32,7 @@ import (
 const (
 	// unfinished is the subdirectory in which a restored data directory is prepared.
 	unfinished = "restoring"
-	// versionGap is by how much the versions of a restored store are ahead of the snapshot's. No cluster makes as many
+	// versionGap is the minimum jump from a snapshot's version to the restored store's. No cluster makes that many
 	// changes between two snapshots.
 	versionGap = 1_000_000_000
 )
@@ -76,7 +76,7 @@ func checkEmpty(dir string) error {
 	if len(found) == 0 {
 		return nil
 	}
-	// If a server is running on this directory, the error of Lock says so, and that matters more.
+	// If a server is running on this directory, prefer Lock's error, which says so.
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "lock" }) {
 		release, err := datadir.Lock(dir)
 		if err != nil {
@@ -88,7 +88,7 @@ func checkEmpty(dir string) error {
 		"move it away, or give another --data-dir", dir, strings.Join(found, ", "))
 }
 
-// restoreInto prepares everything in a subdirectory, so that no server starts on half of it.
+// restoreInto prepares everything in a subdirectory first, so that no server can start on a partial restore.
 func restoreInto(ctx context.Context, saved *backup.Backup, dataDir string) error {
 	dir := filepath.Join(dataDir, unfinished)
 	_, err := pki.Install(filepath.Join(dir, "pki"), saved.Authority.Cert, saved.Authority.Key, time.Now)
@@ -106,7 +106,7 @@ func restoreInto(ctx context.Context, saved *backup.Backup, dataDir string) erro
 			return err
 		}
 	}
-	// The store comes last: it makes this a server's directory.
+	// Move the store last: its presence marks this as a server's directory.
 	for _, name := range []string{"pki", datadir.ServerFile, "raft"} {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(dataDir, name)); err != nil {
 			return fmt.Errorf("put %s in its place: %w", name, err)
@@ -118,7 +118,7 @@ func restoreInto(ctx context.Context, saved *backup.Backup, dataDir string) erro
 	return durable.SyncDir(dataDir)
 }
 
-// restoreStore makes in dir the log of a single server that begins with snap.
+// restoreStore creates, in dir, a single-server log that starts from snap.
 func restoreStore(ctx context.Context, snap *state.Snapshot, dir string) error {
 	store := state.New(tables.Schema(), time.Now)
 	raft, err := raftlog.Open(raftlog.Config{
@@ -137,7 +137,7 @@ func restoreStore(ctx context.Context, snap *state.Snapshot, dir string) error {
 	return nil
 }
 
-// begin writes snap to the log, changed to the beginning of another store.
+// begin writes snap to the log, and turns it into the initial state of a new store.
 func begin(ctx context.Context, raft *raftlog.Log, store *state.Store, snap *state.Snapshot) error {
 	now := time.Now()
 	if err := raft.Restore(ctx, snap.Advanced(firstVersion(snap.Version, now))); err != nil {
@@ -154,8 +154,8 @@ func firstVersion(saved state.Version, now time.Time) state.Version {
 	return max(saved+versionGap, state.Version(max(0, now.UnixMicro())))
 }
 
-// forget removes from a snapshot what the nodes and the repository know better. It keeps what Git declared, because
-// plans compare with that. It deletes what controllers derived from it: they create that again, and adopt the Pods that
+// forget removes the parts of a snapshot that the nodes and the repository know better. It keeps declared objects,
+// because plans are compared with them. It deletes derived objects: controllers recreate them, and adopt the Pods that
 // nodes report.
 func forget(tx *state.Txn, now time.Time) error {
 	for _, kind := range object.Stored() {
@@ -205,8 +205,8 @@ func renewGeneration(tx *state.Txn, obj object.Object) {
 	tx.Create(renewed)
 }
 
-// derived reports whether an object is made from others, or from what nodes run. Claims and the earlier templates of a
-// StatefulSet are not: nobody else knows them.
+// derived reports whether an object can be recreated from other objects or from nodes' reports. Claims and a
+// StatefulSet's earlier templates cannot: they exist only in the store.
 func derived(obj object.Object) bool {
 	switch obj.(type) {
 	case *corev1.Pod, *discoveryv1.EndpointSlice, *object.Server:
@@ -217,7 +217,7 @@ func derived(obj object.Object) bool {
 	return metav1.GetControllerOf(obj) != nil
 }
 
-// renew makes the Cluster that of a new store, which has yet to read the repository and to hear from its nodes.
+// renew recreates the Cluster as if the store were new and had yet to read the repository and hear from its nodes.
 func renew(tx *state.Txn, now time.Time) error {
 	old := tables.Cluster(tx)
 	if old == nil {
@@ -226,7 +226,7 @@ func renew(tx *state.Txn, now time.Time) error {
 	cluster := old.DeepCopy()
 	cluster.UID = ""
 	cluster.CreationTimestamp = metav1.Time{}
-	cluster.ResourceVersion = "" // as if new, so that nodes may bring their Pods
+	cluster.ResourceVersion = "" // as if new, so that the nodes' Pods can be adopted
 	cluster.Status.Store = string(uuid.NewUUID())
 	cluster.Status.Revision = ""
 	cluster.Status.Conditions = []metav1.Condition{{

@@ -23,8 +23,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Whichever two controllers look at a restored cluster first, in either order, every Pod that the nodes bring keeps
-// running, and no scaling is reported.
+// Whichever two controllers run first on a restored cluster, in either order, every adopted Pod keeps running, and no
+// scaling is reported.
 func TestARestoredClusterKeepsItsPodsWhateverControllerComesFirst(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	saved := statetest.New(t, restorable()...)
@@ -158,7 +158,7 @@ func bringBack(t *testing.T, restored, saved *state.Store) {
 	})
 }
 
-// keptOf lists the uids of what only a snapshot knows of StatefulSets.
+// keptOf lists the uids of the StatefulSets' objects that can only be recovered from a snapshot.
 func keptOf(store *state.Store) []types.UID {
 	var kept []types.UID
 	for claim := range state.List[*corev1.PersistentVolumeClaim](store.View(), "") {

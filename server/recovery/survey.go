@@ -19,9 +19,9 @@ import (
 
 // Survey is what the data directory of a stopped server says about the cluster's servers.
 type Survey struct {
-	Server  string           `json:"server"` // whose data directory it is
+	Server  string           `json:"server"` // the server that owns the data directory
 	Members []members.Member `json:"members"`
-	Index   uint64           `json:"index"` // of the newest entry in its log; recover the server with the highest
+	Index   uint64           `json:"index"` // last log index; recover the server with the highest
 }
 
 // voters counts the voters and how many of them answer. The stopped server counts as answering.
@@ -61,7 +61,7 @@ func (s Survey) Lost() (names []string) {
 	return names
 }
 
-// TakeSurvey reads the data directory of a stopped server, and asks the other servers whether they answer.
+// TakeSurvey reads the data directory of a stopped server, and checks which other servers answer.
 func TakeSurvey(ctx context.Context, dataDir string) (Survey, error) {
 	release, err := datadir.Lock(dataDir)
 	if err != nil {
@@ -72,8 +72,7 @@ func TakeSurvey(ctx context.Context, dataDir string) (Survey, error) {
 	return survey, err
 }
 
-// look opens the server's log for a moment, without listening on a port, and asks the other servers how much of it they
-// have.
+// look briefly opens the server's log, without listening on a port, and asks the other servers how far their logs go.
 func look(ctx context.Context, dataDir string) (Survey, []raftlog.Server, error) {
 	self, err := datadir.ReadServer(dataDir)
 	if err != nil {

@@ -36,7 +36,7 @@ func TestConnectionIsWorthItsCertificate(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		group string
-		age   time.Duration // of 90 days
+		age   time.Duration // the certificate is valid for 90 days
 		code  int
 		close string
 	}{
@@ -68,7 +68,7 @@ func TestConnectionIsWorthItsCertificate(t *testing.T) {
 // each answer.
 func TestNodesDueForRenewalConnectAnew(t *testing.T) {
 	for name, tc := range map[string]struct {
-		issued time.Duration // ago
+		issued time.Duration // how long ago
 		reused bool
 	}{"young": {0, true}, "due": {46 * 24 * time.Hour, false}} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestNodesDueForRenewalConnectAnew(t *testing.T) {
 	}
 }
 
-// nodeSince returns a CA and a node's certificate that it signed at then.
+// nodeSince returns a CA, and a node's certificate that it signed at the given time.
 func nodeSince(t *testing.T, then time.Time) (*pki.Authority, *tls.Config) {
 	t.Helper()
 	dir := t.TempDir()

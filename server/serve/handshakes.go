@@ -8,24 +8,24 @@ import (
 )
 
 const (
-	// handshakesAtOnce is how many clients may be in a handshake. A handshake mostly costs processor time. If thousands
-	// of clients come back at once, working on all of them would make every one time out. This many finish long before
-	// their clients give up, even on a third of a core.
+	// handshakesAtOnce limits concurrent handshakes, which are mostly CPU-bound. If thousands of clients reconnect at
+	// once, serving them all together would make every one time out. At this limit, handshakes finish long before their
+	// clients give up, even on a third of a core.
 	handshakesAtOnce = 128
-	// handshakeTurn bounds how long a client occupies one of these places, so that slow or silent clients delay nobody.
+	// handshakeTurn bounds how long a client holds a slot, so that slow or silent clients cannot block others.
 	handshakeTurn = 250 * time.Millisecond
 )
 
-// handshakes limits the number of handshakes at a time. The newest client goes first: one that has waited for long has
-// given up by then, and tries again.
+// handshakes limits the number of concurrent handshakes. The newest client goes first, because one that has waited long
+// has probably given up and will retry.
 type handshakes struct {
 	mu      sync.Mutex
-	present int             // guarded by mu
+	present int             // slots in use; guarded by mu
 	waiting []chan struct{} // one channel per client, the newest last; closed to let it in; guarded by mu
 }
 
-// enter waits for a place. The place is free again when leave is called, or after handshakeTurn. leave may be called
-// more than once.
+// enter waits for a slot. The slot is released when leave is called, or after handshakeTurn. leave may be called more
+// than once.
 func (h *handshakes) enter(ctx context.Context) (leave func(), err error) {
 	if turn := h.ask(); turn != nil {
 		select {
@@ -43,7 +43,7 @@ func (h *handshakes) enter(ctx context.Context) (leave func(), err error) {
 	}, nil
 }
 
-// ask takes a place and returns nil, or returns a channel that is closed when there is one.
+// ask takes a free slot and returns nil. If none is free, it returns a channel that is closed when the caller gets one.
 func (h *handshakes) ask() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,7 +56,7 @@ func (h *handshakes) ask() <-chan struct{} {
 	return turn
 }
 
-// withdraw stops waiting. If a place came in the meantime, it is passed on.
+// withdraw stops waiting. If a slot was granted in the meantime, it goes to the next client.
 func (h *handshakes) withdraw(turn <-chan struct{}) {
 	h.mu.Lock()
 	i := slices.IndexFunc(h.waiting, func(other chan struct{}) bool { return other == turn })
@@ -69,7 +69,7 @@ func (h *handshakes) withdraw(turn <-chan struct{}) {
 	}
 }
 
-// next passes a place on to the newest client.
+// next hands a slot to the newest waiting client, or frees it.
 func (h *handshakes) next() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

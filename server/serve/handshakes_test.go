@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// full takes every place, and returns a function that frees one.
+// full takes every slot, and returns a function that frees one.
 func full(t *testing.T, h *handshakes) (leave func()) {
 	t.Helper()
 	for range handshakesAtOnce {
@@ -19,7 +19,7 @@ func full(t *testing.T, h *handshakes) (leave func()) {
 	return leave
 }
 
-// waitForTurn waits for a place, and sends name when it has one.
+// waitForTurn waits for a slot, and sends name when it has one.
 func waitForTurn(ctx context.Context, h *handshakes, name string, came chan<- string) {
 	go func() {
 		if _, err := h.enter(ctx); err == nil {
@@ -42,7 +42,7 @@ func TestNewestClientGetsTheNextHandshake(t *testing.T) {
 		leaves()
 		synctest.Wait()
 		leave()
-		leave() // again: it frees only one place
+		leave() // a second call must not free another slot
 		synctest.Wait()
 		if len(came) != 1 || <-came != "second" {
 			t.Errorf("the free place did not go to the newest waiting client only")
@@ -60,7 +60,7 @@ func counted(h *handshakes) (taken, waiting int) {
 	return h.present, len(h.waiting)
 }
 
-// A place that becomes free just as its client leaves is not lost.
+// A slot that is granted just as its client gives up is not lost.
 func TestHandshakesCountEveryTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h handshakes
@@ -71,7 +71,7 @@ func TestHandshakesCountEveryTurn(t *testing.T) {
 		if taken, _ := counted(&h); taken != handshakesAtOnce-1 {
 			t.Errorf("%d turns are taken, want %d", taken, handshakesAtOnce-1)
 		}
-		time.Sleep(2 * handshakeTurn) // virtual: all end by themselves
+		time.Sleep(2 * handshakeTurn) // virtual time: all slots expire
 		synctest.Wait()
 		if taken, waiting := counted(&h); taken != 0 || waiting != 0 {
 			t.Errorf("%d turns are taken and %d wait at the end, want none", taken, waiting)

@@ -61,8 +61,8 @@ type arrival struct{ leave func() }
 
 type arrivalKey struct{}
 
-// takeTurn waits for a place among the handshakes. TLS calls it when it has read the client's first message, before the
-// costly part. Servers need not wait behind agents.
+// takeTurn waits for a handshake slot. TLS calls it after reading the ClientHello, before the expensive work. Raft
+// connections skip the queue, so that servers do not wait behind agents.
 func (p *Port) takeTurn(hello *tls.ClientHelloInfo) error {
 	forRaft := func(protocol string) bool { return slices.Contains(raftlog.Protocols(), protocol) }
 	if slices.ContainsFunc(hello.SupportedProtos, forRaft) {
@@ -87,17 +87,17 @@ func (p *Port) Run(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			p.pass(accepted{err: err}) // the HTTP server decides whether to go on, and waits
+			p.pass(accepted{err: err}) // the HTTP server decides whether to retry, and backs off
 			continue
 		}
-		clients.Go(func() { p.welcome(ctx, tls.Server(conn, p.config)) })
+		clients.Go(func() { p.dispatch(ctx, tls.Server(conn, p.config)) })
 	}
 }
 
-// welcome passes a connection on by its protocol. HTTP also gets failed handshakes: it sees the same error, and can
-// answer it.
-func (p *Port) welcome(ctx context.Context, conn *tls.Conn) {
-	err := p.greet(ctx, conn)
+// dispatch routes a connection by its protocol. Failed handshakes go to the HTTP server, which sees the same error and
+// can answer it.
+func (p *Port) dispatch(ctx context.Context, conn *tls.Conn) {
+	err := p.handshake(ctx, conn)
 	switch protocol := conn.ConnectionState().NegotiatedProtocol; {
 	case err == nil && protocol == calls.Protocol:
 		p.agents(ctx, conn)
@@ -108,8 +108,8 @@ func (p *Port) welcome(ctx context.Context, conn *tls.Conn) {
 	}
 }
 
-// greet does the handshake.
-func (p *Port) greet(ctx context.Context, conn *tls.Conn) error {
+// handshake performs the TLS handshake.
+func (p *Port) handshake(ctx context.Context, conn *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	client := &arrival{leave: func() {}}

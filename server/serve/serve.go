@@ -20,9 +20,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/pki"
 )
 
-// drain is how long answers may take to end once the process stops. Every request is told to at once, so this is for
-// its last bytes; longer would be for connections alone: an HTTP/2 one may stay for a second after its last request,
-// one that has not brought a request yet for five.
+// drain is how long responses may take to finish when the process stops. All requests are cancelled at once, so this
+// covers only their last bytes. A longer time would be spent on idle connections: an HTTP/2 connection may linger for a
+// second after its last request, and one that has sent no request yet for five.
 const drain = 300 * time.Millisecond
 
 // headTimeout bounds how long a client may take for the header of a request.
@@ -36,7 +36,7 @@ func TLS(ctx context.Context, web *http.Server, listener net.Listener, log *slog
 // On serves web on a listener of TLS connections until ctx ends.
 func On(ctx context.Context, web *http.Server, listener net.Listener, log *slog.Logger) error {
 	web.ReadHeaderTimeout = headTimeout
-	web.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // handshakes that fail are the client's affair
+	web.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // failed handshakes are the client's problem
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := web.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -73,13 +73,13 @@ func Only(next http.Handler, groups ...string) http.Handler {
 	})
 }
 
-// Judge returns what a connection is still worth, by the chain that was verified when it was made.
+// Judge decides whether a connection may stay open, based on the chain verified in its handshake.
 type Judge func(chain []*x509.Certificate, now time.Time) pki.Worth
 
-// Current ends connections whose certificate is due for renewal: TLS checks a certificate only during the handshake.
-// Nodes and servers renew theirs halfway through its life, and when the CA is rotated. From then on each answer asks
-// them to reconnect, and the next connection shows the new certificate. With an invalid certificate, a request is
-// refused.
+// Current closes connections whose certificate is due for renewal, since TLS checks a certificate only during the
+// handshake. Nodes and servers renew theirs halfway through its lifetime, and when the CA is rotated. From then on,
+// each response asks them to reconnect, so that they present the new certificate. Requests with an invalid certificate
+// are refused.
 func Current(next http.Handler, worth Judge) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {

@@ -66,9 +66,9 @@ func (t *Trust) keepSifting(ctx context.Context) error {
 	}
 }
 
-// SiftPeers closes raft's connections with removed servers, and one of those whose certificates are due for renewal:
-// raft then opens a new one with today's certificates. Closing all at once could silence a leader for long enough to
-// lose its term.
+// SiftPeers closes Raft's connections to removed servers. It also closes at most one connection whose certificate is
+// due for renewal, which Raft reopens with current certificates. Closing all of those at once could silence a leader
+// long enough to cost it the leadership.
 func (t *Trust) SiftPeers() {
 	now := time.Now()
 	replaced := false

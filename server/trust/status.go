@@ -19,17 +19,17 @@ import (
 
 // Status describes the cluster's CA and how far its rotation has come.
 type Status struct {
-	Authority string     `json:"authority"` // the beginning of its digest
+	Authority string     `json:"authority"` // a prefix of the CA's pin
 	Expires   time.Time  `json:"expires"`
 	Former    string     `json:"former,omitempty"` // like Authority; "" unless a rotation is under way
 	Since     *time.Time `json:"since,omitempty"`  // when the rotation began
 	Servers   int        `json:"servers"`
 	Nodes     int        `json:"nodes"`
-	Waiting   []Waiting  `json:"waiting"` // machines that the end of the rotation would cut off
-	Tokens    int        `json:"tokens"`  // join tokens that it would make useless
+	Waiting   []Waiting  `json:"waiting"` // machines that finishing the rotation would cut off
+	Tokens    int        `json:"tokens"`  // join tokens that finishing it would invalidate
 }
 
-// Waiting is a machine that still depends on the former CA, or may.
+// Waiting is a machine that may still depend on the former CA.
 type Waiting struct {
 	Role string `json:"role"` // object.RoleServer or object.RoleAgent
 	Name string `json:"name"`

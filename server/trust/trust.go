@@ -32,7 +32,7 @@ const (
 	requestFinish = "finish"
 )
 
-// Trust is the cluster's CA as this server uses it.
+// Trust manages this server's copy of the cluster's CA.
 type Trust struct {
 	*peers.Peers
 	Parts
@@ -41,7 +41,7 @@ type Trust struct {
 	OwnNode atomic.Pointer[string]
 }
 
-// Parts are what Trust acts on.
+// Parts holds the components that Trust acts on.
 type Parts struct {
 	Authority *pki.Authority
 	Gate      *join.Gate
@@ -49,7 +49,7 @@ type Parts struct {
 	Changed   func() error // called when the CA has changed
 }
 
-// New returns the Trust of this server, and answers other servers that ask to rotate the CA.
+// New returns this server's Trust, and registers the handlers for other servers' rotation requests.
 func New(p *peers.Peers, parts Parts) *Trust {
 	t := &Trust{Peers: p, Parts: parts}
 	p.HandleName(requestRotate, t.rotate)
@@ -86,8 +86,7 @@ func (t *Trust) Record(ctx context.Context) error {
 	return nil
 }
 
-// Run takes over every change of the CA from the store, and closes connections that the CA no longer allows, until ctx
-// ends.
+// Run applies every change of the CA in the store, and closes connections that the CA no longer allows, until ctx ends.
 func (t *Trust) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.follow(ctx) })
@@ -115,7 +114,8 @@ func (t *Trust) follow(ctx context.Context) error {
 	}
 }
 
-// adopt makes the store's CA this server's. From the next handshake on, the server shows a certificate signed by it.
+// adopt switches this server to the store's CA. From the next handshake on, the server presents a certificate signed by
+// it.
 func (t *Trust) adopt(stored *object.Authority) error {
 	before := t.Authority.Mark()
 	adopted, err := t.Authority.Adopt(stored.Spec.Certificates, stored.Spec.Key)
@@ -145,7 +145,7 @@ func (t *Trust) rotate(ctx context.Context, _ string) error {
 	return nil
 }
 
-// Finish ends the trust in the former CA. It refuses to while a machine depends on it that is not in leaveBehind.
+// Finish stops trusting the former CA. It fails if a machine not listed in leaveBehind still depends on that CA.
 func (t *Trust) Finish(ctx context.Context, leaveBehind []string) error {
 	return t.ByLeader(ctx, requestFinish, strings.Join(leaveBehind, ","), t.finish)
 }
