@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 )
 
-// ReplaceFile replaces the content of path, or makes the file. Only its owner can read it. After a crash it has the old
-// content or the new one, and after ReplaceFile has returned, the new one. If the content is the same already, nothing
-// is written, so that a full disk does no harm. The directory must exist. There must be only one call for a path at a
-// time.
+// ReplaceFile atomically replaces or creates the file at path, readable only by its owner. After a crash the file has
+// either the old or the new content; once ReplaceFile has returned, it has the new content. If the content is
+// unchanged, nothing is written, so the call succeeds on a full disk. The directory must exist. Calls for the same path
+// must not run concurrently.
 func ReplaceFile(path string, content []byte) error {
 	if same, err := holds(path, content); same {
 		return err
@@ -34,8 +34,8 @@ func ReplaceFile(path string, content []byte) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// holds reports whether a file has this content. If so, it also syncs the file: its writer may have been killed before
-// it could.
+// holds reports whether a file has this content. If so, it also syncs the file, because its writer may have been killed
+// before syncing.
 func holds(path string, content []byte) (same bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -19,7 +19,7 @@ trap 'rm -rf "$dir"' EXIT
 root=$dir/root
 mkdir -p "$root"/{bin,sbin,dev,proc,sys,tmp,ext4,xfs}
 
-# The package linux-image-amd64 only names the one with the kernel.
+# linux-image-amd64 is a metapackage that depends on the real kernel package.
 kernel=$(apt-cache depends linux-image-amd64 | awk '/Depends: linux-image/ {print $2; exit}')
 (cd "$dir" && apt-get -qq -o APT::Sandbox::User=root download "$kernel" && dpkg-deb -x "$kernel"_*.deb kernel)
 (
@@ -58,7 +58,7 @@ mkfs.ext4 -q "$dir"/ext4
 tune2fs -O project,quota -Q prjquota "$dir"/ext4 >"$dir"/log # as in docs/nodes.md
 mkfs.xfs -q "$dir"/xfs
 
-# The kernel hands what follows -- to init.
+# The kernel passes the arguments after -- to init.
 qemu-system-x86_64 -accel kvm -accel tcg -m 1G -nographic -no-reboot -nic none \
 	-kernel "$dir"/kernel/boot/vmlinuz-* -initrd "$dir"/initramfs \
 	-append "console=ttyS0 quiet panic=-1 -- $*" \

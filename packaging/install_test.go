@@ -1,4 +1,4 @@
-// Package packaging_test really installs, upgrades and removes Mainstay, below temporary directories.
+// Package packaging_test installs, upgrades and removes Mainstay for real, under temporary directories.
 package packaging_test
 
 import (
@@ -54,7 +54,8 @@ func files(t *testing.T, dir string) (list []string) {
 }
 
 func TestInstallUpgradeAndRemove(t *testing.T) {
-	// Go caches the result until a file changes that this process has read. These are read by other programs.
+	// Go caches the test result until a file that this process has read changes. Only subprocesses use these files, so
+	// read them here, too.
 	for _, file := range append(files(t, "."), "../Makefile", "../docs/installing.md") {
 		read(t, file)
 	}
@@ -96,8 +97,8 @@ func installed(t *testing.T, root string) {
 	}
 }
 
-// debianPackage installs, upgrades, removes and purges the package on a small system of its own. Its systemctl records
-// what it is asked to do, and fails as if a unit was masked.
+// debianPackage installs, upgrades, removes and purges the package in a minimal root directory. A fake systemctl there
+// records its arguments, and fails as if a unit were masked.
 func debianPackage(t *testing.T, first string) {
 	root := t.TempDir()
 	for _, dir := range []string{"bin", "run/systemd/system", "var/lib/dpkg/info", "var/lib/dpkg/updates"} {

@@ -42,8 +42,8 @@ func Dial(ctx context.Context, path string) (*net.UnixConn, error) {
 	return conn.(*net.UnixConn), nil
 }
 
-// short returns a path that is short enough. If path itself is not, it goes through an open descriptor of the
-// directory, and is valid until done is called.
+// short returns an equivalent of path that fits in maxPath. A long path is rewritten to go through an open descriptor
+// of its directory; the result is then valid only until done is called.
 func short(path string) (near string, done func(), err error) {
 	if len(path) <= maxPath {
 		return path, func() {}, nil

@@ -62,7 +62,7 @@ servers, and when the agent is stopped.`,
 	return cmd
 }
 
-// addDeleteVolumes adds a flag of every process that can clean up.
+// addDeleteVolumes adds --delete-volumes, for commands that have --cleanup.
 func addDeleteVolumes(f *pflag.FlagSet, value *bool) {
 	f.BoolVar(value, "delete-volumes", false,
 		"with --cleanup: delete the volumes of PersistentVolumeClaims, too, and all data in them")
@@ -80,7 +80,7 @@ func parseNodeIP(text string) (netip.Addr, error) {
 	return address, nil
 }
 
-// addRegistryConfig adds a flag of every process that pulls images.
+// addRegistryConfig adds --registry-config, for commands that pull images.
 func addRegistryConfig(f *pflag.FlagSet, path *string) {
 	f.StringVar(path, "registry-config", "", "file with logins to image registries, like Docker's config.json; "+
 		"read again at each use, before that of this process's user")

@@ -7,10 +7,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 )
 
-// self is this program, even after another version has replaced its file.
+// self is the path of this running program. It stays valid even after an upgrade has replaced the program's file.
 const self = "/proc/self/exe"
 
-// buildCommand builds a large kustomization for a server, which starts it.
+// buildCommand builds a large kustomization. Servers run it as a subprocess.
 func buildCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    kustomize.Command,

@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli"
 )
 
-// refused are commands that cannot work.
+// refused lists command lines that must fail.
 var refused = []struct {
 	name string
 	args []string
@@ -55,7 +55,7 @@ var refused = []struct {
 	{"tokens in a form that is none", []string{"token", "list", "-o", "wide"}, "the formats are json, yaml"},
 }
 
-// A command that cannot work is refused before it makes anything, with exit code 2 and advice.
+// An invalid command fails before it creates anything, with exit code 2 and advice.
 func TestMachinesCommandsSayWhatIsWrong(t *testing.T) {
 	for _, tc := range refused {
 		t.Run(tc.name, func(t *testing.T) {

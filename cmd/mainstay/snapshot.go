@@ -21,7 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 )
 
-// What a snapshot holds and what it does not, for inspect.
+// The lists that inspect prints of what a snapshot does and does not contain.
 var (
 	snapshotHolds = []string{
 		"the store: what Git declares with Secrets' values, history, join tokens (hashed), Events",

@@ -100,7 +100,7 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 	return cmd
 }
 
-// joinsBy is the command that takes a token of a role.
+// joinsBy maps a role to the command that joins with a token of that role.
 var joinsBy = map[string]string{"agent": "agent --server", "server": "server --join"}
 
 // howToJoin returns the command to run with a token of that role.
@@ -116,7 +116,7 @@ func howToJoin(role string, servers []members.Member) string {
 	return text
 }
 
-// leaderOf returns the address of the server that leads, and whether only its own machine reaches it.
+// leaderOf returns the leader's address, and whether that address is unreachable from other machines.
 func leaderOf(servers []members.Member) (address string, unreachable bool) {
 	address = "HOST:7443"
 	for _, s := range servers {
@@ -128,7 +128,7 @@ func leaderOf(servers []members.Member) (address string, unreachable bool) {
 	return address, err == nil && at.Addr().IsLoopback()
 }
 
-// howToClone returns the command for a person with a token for git.
+// howToClone returns the instructions for cloning the repository with a Git token.
 func howToClone(dataDir string, servers []members.Member) string {
 	address, unreachable := leaderOf(servers)
 	authority := filepath.Join(dataDir, kubeconfig.AuthorityFile)

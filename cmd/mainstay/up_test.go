@@ -46,7 +46,7 @@ func TestRunningPodsNeedsRoot(t *testing.T) {
 }
 
 func TestVersionFlag(t *testing.T) {
-	t.Setenv("MAINSTAY_VERSION", "v1.2.3") // as a pipeline may set it: it is no flag's value
+	t.Setenv("MAINSTAY_VERSION", "v1.2.3") // a CI pipeline may set this; it must not be read as a flag
 	for _, args := range [][]string{{"--version"}, {}} {
 		var out bytes.Buffer
 		cmd := root()

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// envFault is the number of the fault that is on; 0 for none.
+	// envFault names the variable with the number of the active fault; 0 means none.
 	envFault = "MUTATE_FAULT"
-	// envReached names a file that collects the numbers of the faults whose place is reached.
+	// envReached names the variable with the path of a file that collects the numbers of the faults that tests reach.
 	envReached = "MUTATE_REACHED"
 	// seed makes a sample the same each time.
 	seed = 1
@@ -105,7 +105,8 @@ func list(patterns []string) ([]goPackage, error) {
 	return all, nil
 }
 
-// judge plants the faults of some packages, runs the tests of the judges on each, and prints what all of them missed.
+// judge plants faults in packages, runs the judges' tests against each fault, and prints the faults that no test
+// caught.
 func (o options) judge(name string, packages, judges []goPackage) error {
 	dir, err := os.MkdirTemp("", "mutate")
 	if err != nil {
@@ -152,7 +153,7 @@ func (o options) judge(name string, packages, judges []goPackage) error {
 	return nil
 }
 
-// report lists faults by their places.
+// report prints the missed faults in source order.
 func report(missed []fault, reached map[int]bool) error {
 	here, err := os.Getwd()
 	if err != nil {

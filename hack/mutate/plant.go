@@ -17,7 +17,7 @@ import (
 // overlayFile tells the compiler which files to read in place of the real ones.
 const overlayFile = "overlay.json"
 
-// ignored matches calls that are never left out: panics, and writes to the log, which is not what tests are for.
+// ignored matches calls that are never removed: panics, and logging, which tests are not meant to check.
 var ignored = regexp.MustCompile(`^panic$|\blog\.(Debug|Info|Warn|Error)$`)
 
 // fault is one change that tests should notice.
@@ -115,7 +115,7 @@ type planting struct {
 
 type insert struct {
 	at    int
-	close bool // ends a fault, and so goes before the beginning of another at the same place
+	close bool // closes a fault; sorts before an opening insert at the same offset
 	text  string
 }
 
@@ -178,7 +178,7 @@ func (p *planting) negate(cond ast.Expr) {
 	p.wrap(cond, "((", fmt.Sprintf(") != planted(%d))", p.add(cond, "if not "+p.text(cond))))
 }
 
-// statements leaves out one statement of a list.
+// statements plants faults that each skip one statement of list.
 func (p *planting) statements(list []ast.Stmt) {
 	for _, s := range list {
 		switch s := s.(type) {
@@ -227,8 +227,8 @@ func (p *planting) text(n ast.Node) string {
 	return string(p.src[p.files.Position(n.Pos()).Offset:p.files.Position(n.End()).Offset])
 }
 
-// source returns the file with all its faults. Outer faults were planted first. So where several begin at one place,
-// they are in the order of planting, and where several end, in the reverse order.
+// source returns the file with all its faults. Outer faults were planted first, so faults that start at the same offset
+// open in planting order, and faults that end at the same offset close in reverse order.
 func (p *planting) source() []byte {
 	var out bytes.Buffer
 	at := 0

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// noFiles keeps the tests of properties from writing down how they failed.
+// noFiles keeps property-based tests from writing failure files.
 const noFiles = "-rapid.nofailfile"
 
-// trial runs one test program on one fault after the other.
+// trial runs one test binary against each fault in turn.
 type trial struct {
 	program  string
 	dir      string // where its tests expect to run
@@ -26,7 +26,7 @@ type trial struct {
 	reaching map[int][]reachingTest // by the number of the fault
 }
 
-// reachingTest is a test that comes to the place of a fault.
+// reachingTest is a test that executes the code in which a fault is planted.
 type reachingTest struct {
 	name string
 	took time.Duration // without a fault
@@ -96,9 +96,8 @@ func (t *trial) names(run string) ([]string, error) {
 	return slices.DeleteFunc(strings.Fields(string(out)), benchmark), nil
 }
 
-// missed returns the faults with which all tests pass, and how many faults it has tried. It begins with no further one
-// after the time within, unless that is 0. Tests that take far longer than without a fault have hung, so they have
-// noticed it.
+// missed returns the faults that no test catches, and how many faults it tried. If within is not 0, it starts no new
+// fault after that time. Tests that run far longer than without a fault count as hung, and so as having caught it.
 func (t *trial) missed(faults []fault, parallel int, within time.Duration) (missed []fault, begun int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup

@@ -116,7 +116,7 @@ var (
 	entry   = regexp.MustCompile(`^  ([a-z][a-z-]*) {2,}\S`)
 )
 
-// own are the sections that do not list subcommands.
+// own lists the headings of sections that contain no subcommands.
 var own = []string{"Usage:", "Aliases:", "Examples:", "Flags:", "Global Flags:"}
 
 func helpOf(run ask, path []string) (help, error) {
@@ -133,7 +133,7 @@ func parse(text string) (h help) {
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(intro), "\n\n") {
 		h.text = append(h.text, paragraph)
 	}
-	at := section{name: "Usage:"} // added at the next heading, so the text gets one at its end
+	at := section{name: "Usage:"} // a section is added at the next heading, hence the extra "End:"
 	for line := range strings.Lines(rest + "\nEnd:\n") {
 		line = strings.TrimRight(line, "\n")
 		if !heading.MatchString(line) {
