@@ -11,20 +11,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
-// Access is a server's way to the forge. Its Client remembers the forge's rate limits, so keep it.
+// Access holds a server's credentials and client for the forge. Reuse it: its Client tracks the forge's rate limits.
 type Access struct {
 	TokenFile string // holds TOKEN or USER:TOKEN; it is read again for each call, so the token can be rotated
-	// Trusted is the address of a forge, such as https://code.example.com, that may get the token besides the one that
-	// the repository's location names. It may be "".
+	// Trusted is the address of a forge, such as https://code.example.com, that may receive the token in addition to
+	// the repository's own host. It may be "".
 	Trusted string
 	Client  rest.Client
 }
 
-// errNoToken says what to do about an empty file.
+// errNoToken is the error for an empty token file.
 var errNoToken = errors.New("it is empty: write the token there")
 
-// Open returns the forge at an address, without calling it. mark must be secret and always the same for a cluster,
-// which recognises its own comments by it.
+// Open returns the forge at an address, without calling it. The cluster recognises its own comments by mark, which must
+// be secret and must never change.
 func (a *Access) Open(at Address, mark string) (Forge, error) {
 	build, ok := drivers[at.Kind]
 	if !ok {
@@ -41,14 +41,14 @@ func (a *Access) Open(at Address, mark string) (Forge, error) {
 	return &site{driver: d, at: at, mark: mark}, nil
 }
 
-// errForeign says what to do about an address that only the repository names.
+// errForeign is the error for a forge address that only mainstay.yaml vouches for.
 var errForeign = errors.New("spec.forge.url in mainstay.yaml names another host than the repository's location, " +
 	"and whoever may push could get the token this way: " +
 	"if it is the right one, start the servers with --forge-url and this address")
 
-// trusts reports whether the token may be sent to an address. Whoever may push to the branch can choose it, and can run
-// a Pod that listens on any port of a node. So it must be where the repository is, or where a certificate proves that
-// it is the same host.
+// trusts reports whether the token may be sent to an address. Anyone who can push to the branch can choose the address,
+// and can run a Pod that listens on any port of a node. So the address must have the origin of the repository or of
+// Trusted, or use HTTPS on the repository's host, where a certificate proves the host's identity.
 func (a *Access) trusts(at Address) bool {
 	to := originOf(at.URL)
 	if to.Host == "" {
@@ -58,38 +58,38 @@ func (a *Access) trusts(at Address) bool {
 		to.Scheme == "https" && hostOf(to) == hostOf(originOf(at.home))
 }
 
-// driver is what differs between forges.
+// driver implements the API of one kind of forge.
 type driver interface {
 	traits() traits
 	// comments returns one page of a pull request's comments, and whether there are more. Pages count from 1. Oldest
 	// comments come first, unless traits say otherwise.
 	comments(ctx context.Context, pull, page int) (found []comment, more bool, err error)
-	create(ctx context.Context, pull int, text string) (comment, error) // without its text
+	create(ctx context.Context, pull int, text string) (comment, error) // the result has no text
 	edit(ctx context.Context, pull int, old comment, text string) error
 	status(ctx context.Context, commit string, s Status) error
 }
 
-// puller is a driver of a forge that keeps no references for pull requests.
+// puller is implemented by the drivers of forges that keep no Git references for pull requests.
 type puller interface {
 	// pulls returns one page of the open pull requests into a branch, and whether there are more. Pages count from 1.
 	pulls(ctx context.Context, into string, page int) (found []Pull, more bool, err error)
 }
 
-// traits are what callers must know of a forge.
+// traits describes the limits and conventions of a forge.
 type traits struct {
-	comment     int    // how many characters a comment may have
-	title       int    // how many a check's title may have
+	comment     int    // maximum length of a comment, in characters
+	title       int    // maximum length of a check's title, in characters
 	folds       bool   // comments may have <details>
-	newestFirst bool   // the order of comments
+	newestFirst bool   // comments are listed newest first
 	page        string // the URL of the repository in a browser
-	link        string // what follows for a comment, with the numbers of its pull request and its own
+	link        string // format of a comment's URL after page; takes the pull request's number and the comment's ID
 }
 
-// comment is one that a forge has.
+// comment is an existing comment on a pull request.
 type comment struct {
 	id      int64
-	thread  int64 // of Azure DevOps
-	version int   // of Bitbucket Data Center, which refuses to change any but the newest
+	thread  int64 // Azure DevOps only
+	version int   // Bitbucket Data Center only: an edit must name the current version
 	text    string
 }
 
@@ -102,13 +102,13 @@ var drivers = map[string]func(caller, Address) (driver, error){
 	Azure:           newAzure,
 }
 
-// caller makes the calls of a driver.
+// caller sends a driver's requests with the token.
 type caller struct {
 	access *Access
-	basic  bool // a token alone is sent as a password
+	basic  bool // send a token without a user name as a basic-auth password
 }
 
-// call sends body as JSON and decodes the answer. It returns the header of the answer.
+// call sends body as JSON, decodes the response into answer, and returns the response header.
 func (c caller) call(ctx context.Context, method, url string, body, answer any) (http.Header, error) {
 	authorization, err := c.authorization()
 	if err != nil {

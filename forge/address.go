@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// The kinds of forges. Forgejo speaks Gitea's language.
+// The kinds of forges. Forgejo uses Gitea's API.
 const (
 	GitHub          = "github"
 	GitLab          = "gitlab"
 	Gitea           = "gitea"
 	Bitbucket       = "bitbucket"
-	BitbucketServer = "bitbucket-server" // called Data Center, too
+	BitbucketServer = "bitbucket-server" // also called Bitbucket Data Center
 	Azure           = "azure"
 )
 
-// Address is where a repository is on a forge.
+// Address locates a repository on a forge.
 type Address struct {
 	Kind string // "" if it is not known
-	URL  string // of the repository in a browser, such as https://github.com/ops/deploy; "" if it has none
-	home string // the URL that the repository's location tells; "" if it tells none
+	URL  string // the repository's web URL, such as https://github.com/ops/deploy; "" if it has none
+	home string // the web URL derived from the repository's location; "" if none can be derived
 }
 
-// String names the repository for people.
+// String returns the repository's name for use in messages.
 func (a Address) String() string { return cmp.Or(a.URL, "the repository") }
 
-// Find returns the forge of a repository. repo is its location without credentials; kind and page, the URL in a
-// browser, take precedence over what it tells. The result has no URL for a repository on a disk.
+// Find returns the forge address of a repository. repo is the repository's location without credentials. If set, kind
+// and page (the web URL) override the values derived from repo. A repository on a local disk has no URL.
 func Find(repo, kind, page string) Address {
 	home := pageOf(repo)
 	page = cmp.Or(page, home)
@@ -40,10 +40,10 @@ func Find(repo, kind, page string) Address {
 	return Address{Kind: kind, URL: page, home: home}
 }
 
-// origin is what a URL has before its path.
+// origin is the scheme and host of a URL.
 type origin struct{ Scheme, Host string }
 
-// originOf returns the zero value for what is no URL.
+// originOf returns the origin of a URL, or the zero value if the URL is invalid.
 func originOf(page string) origin {
 	u, err := url.Parse(strings.ToLower(page))
 	if err != nil {
@@ -62,7 +62,7 @@ func hostOf(o origin) string {
 	return name
 }
 
-// pageOf returns the URL by which a browser would reach a repository, "" if there is none.
+// pageOf returns the web URL of a repository, or "" if it has none.
 func pageOf(repo string) string {
 	switch {
 	case strings.HasPrefix(repo, "https://"), strings.HasPrefix(repo, "http://"):
@@ -81,7 +81,7 @@ func pageOf(repo string) string {
 	return pageByHost(host, path)
 }
 
-// sshHosts are the names by which forges can be reached by SSH alone.
+// sshHosts maps the SSH-only host names of forges to their web hosts.
 var sshHosts = map[string]string{
 	"ssh.github.com":          "github.com",
 	"altssh.gitlab.com":       "gitlab.com",
@@ -90,7 +90,7 @@ var sshHosts = map[string]string{
 	"vs-ssh.visualstudio.com": "dev.azure.com",
 }
 
-// pageByHost returns the URL in a browser of a repository that is reached by SSH.
+// pageByHost returns the web URL of a repository, given its SSH host and path.
 func pageByHost(host, path string) string {
 	host = cmp.Or(sshHosts[host], host)
 	path = strings.TrimPrefix(path, "/")
@@ -101,7 +101,7 @@ func pageByHost(host, path string) string {
 	return "https://" + host + "/" + path
 }
 
-// kindOf guesses the kind of a forge by its host's name, such as gitlab.example.com. "" if it tells nothing.
+// kindOf guesses the kind of a forge from its host name, such as gitlab.example.com. It returns "" if it cannot tell.
 func kindOf(host string) string {
 	switch {
 	case host == "bitbucket.org":
@@ -140,7 +140,7 @@ func (a Address) split() (host string, parts []string, err error) {
 	return u.Scheme + "://" + u.Host, parts, nil
 }
 
-// join escapes each part of a path, and puts slashes before them.
+// join escapes the parts and joins them into a path with a leading slash.
 func join(parts ...string) string {
 	var path strings.Builder
 	for _, part := range parts {

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
-// caught answers every call with an empty object, and keeps the last one.
+// caught answers every call with an empty object, and records the last call.
 type caught struct{ url, body string }
 
 func (c *caught) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -53,7 +53,7 @@ func TestEachAddressLeadsToItsAPI(t *testing.T) {
 			"", "https://dev.azure.com/acme/_git/deploy",
 			"https://dev.azure.com/acme/deploy/_apis/git/repositories/deploy/commits/abc/statuses?api-version=6.0",
 		},
-		{ // on one's own server, in the collection main
+		{ // a self-hosted server, with the collection "main"
 			forge.Azure, "https://azure.lan/main/_git/deploy",
 			"https://azure.lan/main/deploy/_apis/git/repositories/deploy/commits/abc/statuses?api-version=6.0",
 		},

@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// azureVersion is the oldest version of the API that has all calls: that of Azure DevOps Server 2020.
+// azureVersion is the oldest API version that has every call used here. It shipped with Azure DevOps Server 2020.
 const azureVersion = "api-version=6.0"
 
-// azure speaks with Azure DevOps, whose comments are in threads.
+// azure is the driver for Azure DevOps, which groups comments into threads.
 type azure struct {
 	caller
 	repo string // the URL of the repository in the API
@@ -33,7 +33,7 @@ func newAzure(c caller, at Address) (driver, error) {
 		return nil, errors.New("want an address such as https://dev.azure.com/acme/ops/_git/deploy")
 	}
 	name, above := parts[i+1], slices.Clone(parts[:i])
-	withoutProject := 1 // the organisation or, on a server of one's own, the collection
+	withoutProject := 1 // the organisation or, on a self-hosted server, the collection
 	if strings.HasSuffix(host, ".visualstudio.com") {
 		withoutProject = 0 // the host names the organisation
 	}
@@ -57,11 +57,11 @@ func (a *azure) traits() traits {
 	}
 }
 
-// azurePage is how many pull requests are asked for at once.
+// azurePage is the page size for listing pull requests.
 const azurePage = 100
 
-// pulls implements puller. Azure DevOps has references for the results of merges alone. A branch of a fork is not in
-// this repository.
+// pulls implements puller, because Azure DevOps keeps references only for merge results. It skips pull requests from
+// forks, whose branches are not in this repository.
 func (a *azure) pulls(ctx context.Context, into string, page int) (found []Pull, more bool, err error) {
 	var answer struct {
 		Value []struct {
@@ -111,16 +111,16 @@ func (a *azure) comments(ctx context.Context, pull, _ int) (found []comment, mor
 	return found, false, err
 }
 
-// create begins a thread without a status: an active one would have to be resolved before the merge.
+// create starts a thread without a status, because an active thread would have to be resolved before the merge.
 func (a *azure) create(ctx context.Context, pull int, text string) (comment, error) {
-	var made struct{ ID int64 }
+	var created struct{ ID int64 }
 	body := map[string]any{"comments": []map[string]any{{
 		"parentCommentId": 0,
 		"commentType":     "text",
 		"content":         text,
 	}}}
-	_, err := a.call(ctx, http.MethodPost, a.threads(pull)+"?"+azureVersion, body, &made)
-	return comment{thread: made.ID}, err
+	_, err := a.call(ctx, http.MethodPost, a.threads(pull)+"?"+azureVersion, body, &created)
+	return comment{thread: created.ID}, err
 }
 
 func (a *azure) edit(ctx context.Context, pull int, old comment, text string) error {

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// bitbucketTraits are those of both Bitbuckets. They show HTML as text, so nothing can be folded.
+// bitbucketTraits apply to both Bitbucket Cloud and Data Center. Both show HTML as text, so nothing can be folded.
 var bitbucketTraits = traits{comment: 32767, title: 255}
 
 var bitbucketStates = map[State]string{
@@ -21,8 +21,8 @@ var bitbucketStates = map[State]string{
 	Stopped: "STOPPED",
 }
 
-// build returns a check as both Bitbuckets want it. They insist on a link, which is the commit's own page if there is
-// no better one.
+// build returns a check as a Bitbucket build status. Both Bitbuckets require a link, so it defaults to the commit's
+// page.
 func build(s Status, page string) map[string]string {
 	if s.Link != "" {
 		page = s.Link
@@ -36,7 +36,7 @@ func build(s Status, page string) map[string]string {
 	}
 }
 
-// buildKey returns a name for a check of at most 40 characters, which is what Bitbucket Cloud takes.
+// buildKey returns the key of a check. Bitbucket Cloud accepts at most 40 characters.
 func buildKey(context string) string {
 	const most = 40
 	if len(context) <= most {
@@ -45,17 +45,17 @@ func buildKey(context string) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(context)))[:most]
 }
 
-// bitbucket speaks with Bitbucket Cloud.
+// bitbucket is the driver for Bitbucket Cloud.
 type bitbucket struct {
 	caller
 	repo string // the URL of the repository in the API
 	page string // its URL in a browser
-	name string // with its workspace
+	name string // workspace/repository
 }
 
 func newBitbucket(c caller, at Address) (driver, error) {
 	host, parts, err := at.split()
-	if err == nil && host != "https://bitbucket.org" { // the token would go there all the same
+	if err == nil && host != "https://bitbucket.org" { // otherwise another host's token would be sent to bitbucket.org
 		err = errors.New("is not on bitbucket.org: a Bitbucket of one's own is of the kind bitbucket-server")
 	}
 	return &bitbucket{
@@ -72,8 +72,8 @@ func (b *bitbucket) traits() traits {
 	return t
 }
 
-// pulls implements puller. Bitbucket refuses longer pages of pull requests. A branch of a fork is not in this
-// repository.
+// pulls implements puller. It uses the largest page size that Bitbucket allows, and skips pull requests from forks,
+// whose branches are not in this repository.
 func (b *bitbucket) pulls(ctx context.Context, into string, page int) (found []Pull, more bool, err error) {
 	var answer struct {
 		Next   string
@@ -117,10 +117,10 @@ func (b *bitbucket) comments(ctx context.Context, pull, page int) (found []comme
 func bitbucketText(text string) any { return map[string]any{"content": map[string]string{"raw": text}} }
 
 func (b *bitbucket) create(ctx context.Context, pull int, text string) (comment, error) {
-	var made struct{ ID int64 }
+	var created struct{ ID int64 }
 	url := fmt.Sprintf("%s/pullrequests/%d/comments", b.repo, pull)
-	_, err := b.call(ctx, http.MethodPost, url, bitbucketText(text), &made)
-	return comment{id: made.ID}, err
+	_, err := b.call(ctx, http.MethodPost, url, bitbucketText(text), &created)
+	return comment{id: created.ID}, err
 }
 
 func (b *bitbucket) edit(ctx context.Context, pull int, old comment, text string) error {

@@ -7,15 +7,15 @@ import (
 	"slices"
 )
 
-// bitbucketServer speaks with Bitbucket Data Center, which shares little but the name with Bitbucket Cloud.
+// bitbucketServer is the driver for Bitbucket Data Center, which shares little but its name with Bitbucket Cloud.
 type bitbucketServer struct {
 	caller
 	repo string // the URL of the repository in the API
 	page string // its URL in a browser
 }
 
-// newBitbucketServer finds the repository in its address in a browser, …/projects/OPS/repos/deploy, or in the one to
-// clone it from, …/scm/ops/deploy, which is without "scm" for SSH.
+// newBitbucketServer accepts a repository's web URL, …/projects/OPS/repos/deploy, or its clone URL, …/scm/ops/deploy. A
+// clone URL for SSH has no "scm".
 func newBitbucketServer(c caller, at Address) (driver, error) {
 	host, parts, err := at.split()
 	if err != nil {
@@ -46,7 +46,7 @@ func (b *bitbucketServer) pull(pull int) string {
 	return fmt.Sprintf("%s/pull-requests/%d", b.repo, pull)
 }
 
-// comments reads the activities of a pull request, newest first: comments have no list of their own.
+// comments reads the activities of a pull request, newest first, because the API has no separate list of comments.
 func (b *bitbucketServer) comments(ctx context.Context, pull, page int) (found []comment, more bool, err error) {
 	var answer struct {
 		IsLastPage bool
@@ -72,9 +72,9 @@ func (b *bitbucketServer) comments(ctx context.Context, pull, page int) (found [
 }
 
 func (b *bitbucketServer) create(ctx context.Context, pull int, text string) (comment, error) {
-	var made struct{ ID int64 }
-	_, err := b.call(ctx, http.MethodPost, b.pull(pull)+"/comments", map[string]string{"text": text}, &made)
-	return comment{id: made.ID}, err
+	var created struct{ ID int64 }
+	_, err := b.call(ctx, http.MethodPost, b.pull(pull)+"/comments", map[string]string{"text": text}, &created)
+	return comment{id: created.ID}, err
 }
 
 func (b *bitbucketServer) edit(ctx context.Context, pull int, old comment, text string) error {

@@ -1,20 +1,20 @@
-// Package forge speaks with the host of the repository: GitHub, GitLab, Gitea, Forgejo, Bitbucket or Azure DevOps. It
-// comments on pull requests and sets the checks of commits. What is said is decided elsewhere. Start at Forge.
+// Package forge talks to the repository's host: GitHub, GitLab, Gitea, Forgejo, Bitbucket or Azure DevOps. It comments
+// on pull requests and sets checks on commits. Other packages decide on their content. Start at Forge.
 package forge
 
 import "context"
 
-// Forge is where the repository is hosted. Its methods may be called again with the same arguments after any error.
+// Forge is the service that hosts the repository. Its methods are safe to retry after any error.
 type Forge interface {
-	// Comment makes the cluster's one comment on a pull request say text, in Markdown. It edits the comment if there is
-	// one. link leads a browser to it.
+	// Comment creates or updates the cluster's single comment on a pull request. text is Markdown, and link is the
+	// comment's web URL.
 	Comment(ctx context.Context, pull int, text string) (link string, err error)
-	// Pulls returns the open pull requests into a branch if the forge keeps no references for them, else none: then
-	// their references tell more.
+	// Pulls returns the open pull requests into a branch. It returns none if the forge keeps Git references for pull
+	// requests, because those references are the better source.
 	Pulls(ctx context.Context, into string) ([]Pull, error)
 	// SetStatus sets the cluster's check of a commit.
 	SetStatus(ctx context.Context, commit string, s Status) error
-	// Longest is how many characters a comment may have.
+	// Longest returns the maximum length of a comment, in characters.
 	Longest() int
 	// Folds reports whether comments may hide parts in <details>. Bitbucket shows HTML as text.
 	Folds() bool
@@ -23,18 +23,18 @@ type Forge interface {
 // Pull is an open pull request.
 type Pull struct {
 	Number int
-	Branch string // where its commits are, in the same repository
+	Branch string // the source branch, in the same repository
 }
 
-// Status is what a check says.
+// Status is the content of a check.
 type Status struct {
 	State   State
-	Title   string // short: what it waits for, or why it failed
-	Context string // which check it is: "mainstay/<cluster>" for commits, "mainstay/<cluster>/plan" for pull requests
+	Title   string // a short text: what the check is waiting for, or why it failed
+	Context string // the check's name: "mainstay/<cluster>", or "mainstay/<cluster>/plan" for pull requests
 	Link    string // "" for none
 }
 
-// State is how far a check has come.
+// State is the progress or outcome of a check.
 type State string
 
 // The states of a check.
@@ -42,5 +42,5 @@ const (
 	Pending State = "pending"
 	Success State = "success"
 	Failure State = "failure"
-	Stopped State = "stopped" // given up before its end, such as for a newer commit
+	Stopped State = "stopped" // abandoned before it finished, for example for a newer commit
 )

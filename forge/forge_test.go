@@ -68,7 +68,7 @@ func TestTheClustersCommentIsEditedInPlace(t *testing.T) {
 		if want := fmt.Sprint(first[0].ID); !strings.HasPrefix(link, "https://") || !strings.HasSuffix(link, want) {
 			t.Errorf("the link to comment %s is %s", want, link)
 		}
-		copied := site.Add(pull, first[0].Text) // somebody wants the next plan in a comment of theirs
+		copied := site.Add(pull, first[0].Text) // somebody copies the mark to capture the next plan
 		for range 120 {
 			site.Add(pull, "more remarks")
 		}
@@ -201,7 +201,7 @@ func TestNoTokenGoesToAnotherHost(t *testing.T) {
 	})
 }
 
-// GitHub and the others keep references for them, which tell more.
+// The other forges keep Git references for pull requests, which are the better source.
 func TestOpenPullRequestsAreListedWhereNoReferencesAre(t *testing.T) {
 	onEach(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
 		var want []forge.Pull

@@ -6,16 +6,16 @@ import (
 	"net/http"
 )
 
-// github speaks with GitHub, and with Gitea and Forgejo, whose API is modelled on it.
+// github is the driver for GitHub, and for Gitea and Forgejo, whose APIs are modelled on GitHub's.
 type github struct {
 	caller
 	repo string // the URL of the repository in the API
 	own  traits
-	// stopped is the state of a check that was given up.
+	// stopped is this forge's name for the state Stopped.
 	stopped string
 }
 
-// githubTraits hold the longest texts that GitHub takes.
+// githubTraits holds GitHub's length limits.
 var githubTraits = traits{comment: 65536, title: 140, folds: true}
 
 func newGitHub(c caller, at Address) (driver, error) {
@@ -63,10 +63,10 @@ func (g *github) comments(ctx context.Context, pull, page int) (found []comment,
 }
 
 func (g *github) create(ctx context.Context, pull int, text string) (comment, error) {
-	var made struct{ ID int64 }
+	var created struct{ ID int64 }
 	url := fmt.Sprintf("%s/issues/%d/comments", g.repo, pull)
-	_, err := g.call(ctx, http.MethodPost, url, map[string]string{"body": text}, &made)
-	return comment{id: made.ID}, err
+	_, err := g.call(ctx, http.MethodPost, url, map[string]string{"body": text}, &created)
+	return comment{id: created.ID}, err
 }
 
 func (g *github) edit(ctx context.Context, _ int, old comment, text string) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
-// gitlab speaks with GitLab.
+// gitlab is the driver for GitLab.
 type gitlab struct {
 	caller
 	project string // the URL of the project in the API
@@ -52,9 +52,9 @@ func (g *gitlab) comments(ctx context.Context, pull, page int) (found []comment,
 }
 
 func (g *gitlab) create(ctx context.Context, pull int, text string) (comment, error) {
-	var made struct{ ID int64 }
-	_, err := g.call(ctx, http.MethodPost, g.notes(pull), map[string]string{"body": text}, &made)
-	return comment{id: made.ID}, err
+	var created struct{ ID int64 }
+	_, err := g.call(ctx, http.MethodPost, g.notes(pull), map[string]string{"body": text}, &created)
+	return comment{id: created.ID}, err
 }
 
 func (g *gitlab) edit(ctx context.Context, pull int, old comment, text string) error {
@@ -70,7 +70,7 @@ var gitlabStates = map[State]string{
 	Stopped: "canceled",
 }
 
-// status sets a check. GitLab refuses to set a pending check to pending again. That is no error here: the check only
+// status sets a check. GitLab refuses to set a pending check to pending again. That error is ignored, and the check
 // keeps its first title.
 func (g *gitlab) status(ctx context.Context, commit string, s Status) error {
 	body := map[string]string{

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// maxHook is the size of a webhook's body: GitHub sends no more than 25 MB. None of it is kept.
+	// maxHook limits the size of a webhook's body. GitHub sends at most 25 MB. The body is never stored.
 	maxHook = 25 << 20
 	// maxHooks is how many webhooks are read at the same time.
 	maxHooks = 4
 	hookTime = 10 * time.Second
 )
 
-// Hook answers the forge's webhooks. Whatever one says, it only makes the cluster look at the repository now.
+// Hook handles the forge's webhooks. It ignores their payload and only triggers an immediate poll of the repository.
 type Hook struct {
 	SecretFile string // read again for each call
 	Look       func(context.Context) error
@@ -45,7 +45,8 @@ func (h *Hook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this server cannot read its --forge-hook-secret", http.StatusInternalServerError)
 		return
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(hookTime)) // tests' writers have none
+	// Writers in tests do not support deadlines..
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(hookTime))
 	r.Body = http.MaxBytesReader(w, r.Body, maxHook)
 	if !isGenuine(r, secret) {
 		http.Error(w, "the webhook does not have this cluster's secret", http.StatusForbidden)
@@ -58,8 +59,8 @@ func (h *Hook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusAccepted)
 }
 
-// isGenuine reports whether the sender knows the secret. GitLab sends it as it is, Azure DevOps as a password; the
-// others sign the body.
+// isGenuine reports whether the sender knows the secret. GitLab sends the secret in a header, Azure DevOps sends it as
+// a password, and the other forges sign the body with it.
 func isGenuine(r *http.Request, secret string) bool {
 	if token := r.Header.Get("X-Gitlab-Token"); token != "" {
 		return same(token, secret)
@@ -70,7 +71,7 @@ func isGenuine(r *http.Request, secret string) bool {
 	signature := cmp.Or(
 		r.Header.Get("X-Hub-Signature-256"), // GitHub, Gitea, Forgejo
 		r.Header.Get("X-Gitea-Signature"),
-		r.Header.Get("X-Hub-Signature"), // Bitbucket; GitHub's has SHA-1, but the one above comes first
+		r.Header.Get("X-Hub-Signature"), // Bitbucket; GitHub puts SHA-1 here, but its header above takes precedence
 	)
 	want, err := hex.DecodeString(strings.TrimPrefix(signature, "sha256="))
 	if err != nil || len(want) != sha256.Size {

@@ -62,7 +62,7 @@ func TestOnlyGenuineWebhooksMakeTheClusterLook(t *testing.T) {
 	}
 }
 
-// stuck is the body of a request that hangs. It tells reading when the server has begun to read it.
+// stuck is a request body that hangs. It signals on reading when the server starts to read it.
 type stuck struct {
 	io.Reader
 	reading chan struct{}

@@ -13,10 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
-// maxPages bounds what is read of a list: five thousand comments, or half as many pull requests.
+// maxPages limits how many pages of a list are read: five thousand comments, or half as many pull requests.
 const maxPages = 50
 
-// site is a Forge.
+// site implements Forge on top of a driver.
 type site struct {
 	driver
 	at   Address
@@ -96,16 +96,16 @@ func (s *site) own(ctx context.Context, pull int) (oldest *comment, err error) {
 	return nil, errors.New("it has too many comments to find the cluster's own")
 }
 
-// sign puts the cluster's mark before a comment: a definition of a link that nothing refers to, which every forge
-// leaves out when it shows the text. Nobody else can foretell the mark, and it differs between pull requests. Whoever
-// copies it comes later, and the first comment counts.
+// sign prepends the cluster's mark to a comment. The mark is an unused Markdown link definition, which no forge
+// displays. Nobody else can predict it, and it differs between pull requests. A copy can only appear in a later
+// comment, and only the oldest comment with the mark counts.
 func (s *site) sign(pull int, text string) string {
 	code := hmac.New(sha256.New, []byte(s.mark))
 	fmt.Fprintf(code, "%s %d", s.at.URL, pull)
 	return fmt.Sprintf("[//]: # (mainstay %.16x)\n\n", code.Sum(nil)) + text
 }
 
-// explain adds to an error what was being done, and what helps.
+// explain wraps an error with the operation that failed and, for permission errors, a hint.
 func (s *site) explain(doing string, err error) error {
 	if err == nil {
 		return nil
@@ -121,6 +121,6 @@ func (s *site) explain(doing string, err error) error {
 	return fmt.Errorf("%s: %s: %w", s.at, doing, err)
 }
 
-// hasNext reports whether a Link header names a further page. Only the number of the page is taken from it: a token is
-// never sent to an address that an answer names.
+// hasNext reports whether a Link header announces another page. The header's URL is never followed, so that a response
+// cannot choose where the token is sent.
 func hasNext(h http.Header) bool { return strings.Contains(h.Get("Link"), `rel="next"`) }

@@ -1,5 +1,6 @@
-// Package announce tells others how each commit fares: the forge by a check, and webhooks at its end. Each Revision
-// remembers who was told what, so that another leader says nothing twice and leaves nothing out. Start at Run.
+// Package announce reports the progress of each commit: to the forge as a check, and to webhooks once the commit has an
+// outcome. Each Revision records what each listener was told, so a new leader neither repeats nor skips a notification.
+// Start at Run.
 package announce
 
 import (
@@ -14,31 +15,31 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Listener is somebody who wants to know how commits fare.
+// Listener receives notifications about the progress of commits.
 type Listener struct {
-	Name    string // identifies it in Revisions, so it must stay the same
-	Pending bool   // it also wants to know what a commit waits for, not only its end
-	OneEnd  bool   // once it knows how the rollout of a commit ended, it hears of no other outcome
-	// Tell tells it the news. After an error it is told again, and perhaps after a success.
+	Name    string // identifies the listener in Revisions, so it must be stable
+	Pending bool   // also notify it while a commit is in progress, not only of the outcome
+	OneEnd  bool   // after it has been told a rollout's outcome, notify it of no other outcome of that commit
+	// Tell delivers one notification. It is retried after an error, and may be repeated even after a success.
 	Tell func(context.Context, News) error
 }
 
-// Run tells a listener how commits fare until ctx ends. Only the leader runs it.
+// Run notifies a listener of the progress of commits until ctx ends. Only the leader runs it.
 func Run(ctx context.Context, s *state.Store, l Listener, log *slog.Logger) error {
-	t := &teller{
+	t := &notifier{
 		Listener: l,
 		store:    s,
 		log:      log.With("listener", l.Name),
 		past:     map[string]attempts{},
 	}
 	for {
-		// Changes after this version start another round, whenever they happen.
+		// Open the feed first, so that a change during this round triggers the next one.
 		changes := state.Changes[*object.Revision](s, s.View().Version)
 		wait, err := t.round(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if pause := t.judge(ctx, err); pause > 0 {
+		if pause := t.backoff(ctx, err); pause > 0 {
 			sleep(ctx, pause)
 			continue
 		}
@@ -60,23 +61,23 @@ func awaitChange(ctx context.Context, changes *state.Feed[*object.Revision], d t
 		defer cancel()
 		ctx = limited
 	}
-	// An error ends the wait, too: the next round looks at everything.
+	// An error also ends the wait. That is safe, because each round checks every Revision.
 	_, _ = changes.Next(ctx, make([]state.Change[*object.Revision], 1))
 }
 
-// teller tells one listener.
-type teller struct {
+// notifier sends notifications to one listener.
+type notifier struct {
 	Listener
-	store    *state.Store
-	log      *slog.Logger
-	past     map[string]attempts // by Revision
-	failures int                 // rounds in a row that failed
-	trouble  string              // the error that was last reported; "" after an outage
+	store     *state.Store
+	log       *slog.Logger
+	past      map[string]attempts // keyed by Revision name
+	failures  int                 // number of consecutive failed rounds
+	lastError string              // the last error reported; reset to "" when an outage ends
 }
 
-// round tells all news that are due, oldest commit first. It returns after how long more will be due, 0 if only a
-// change can bring more. An error ends the round, unless it is about one commit alone.
-func (t *teller) round(ctx context.Context) (next time.Duration, err error) {
+// round sends every notification that is due, oldest commit first. It returns the time until the next one is due, or 0
+// if none is waiting. An error ends the round, unless it concerns only one commit.
+func (t *notifier) round(ctx context.Context) (next time.Duration, err error) {
 	if err := t.begin(ctx); err != nil {
 		return 0, err
 	}
@@ -101,7 +102,7 @@ func (t *teller) round(ctx context.Context) (next time.Duration, err error) {
 			continue
 		}
 		err := t.Tell(ctx, news)
-		if isAboutOne(err) {
+		if concernsOneCommit(err) {
 			t.past[rev.Name] = past.refused(time.Now())
 			next = sooner(next, time.Until(t.past[rev.Name].retry))
 			t.report(ctx, err)
@@ -126,7 +127,7 @@ func sooner(a, b time.Duration) time.Duration {
 }
 
 // remember records in a Revision what the listener was told.
-func (t *teller) remember(ctx context.Context, revision, news string) error {
+func (t *notifier) remember(ctx context.Context, revision, news string) error {
 	_, err := t.store.Update(ctx, func(tx *state.Txn) error {
 		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: revision}); ok {
 			t.mark(tx, rev, news)
@@ -136,14 +137,14 @@ func (t *teller) remember(ctx context.Context, revision, news string) error {
 	return err
 }
 
-func (t *teller) mark(tx *state.Txn, rev *object.Revision, news string) {
+func (t *notifier) mark(tx *state.Txn, rev *object.Revision, news string) {
 	marked := rev.DeepCopy()
 	marked.SetTold(t.Name, news)
 	tx.Update(marked)
 }
 
-// begin lets a new listener start with the present: commits that ended earlier are news to nobody.
-func (t *teller) begin(ctx context.Context) error {
+// begin initialises a new listener. It marks past commits as already reported, so the listener gets no backlog.
+func (t *notifier) begin(ctx context.Context) error {
 	if t.isKnown(t.store.View()) {
 		return nil
 	}
@@ -157,7 +158,7 @@ func (t *teller) begin(ctx context.Context) error {
 			current = cluster.Status.Revision
 		}
 		for i, rev := range all {
-			news := "" // the active commit and the newest one are still to be told
+			news := "" // the active commit and the newest one must still be reported
 			if rev.Name != current && i < len(all)-1 {
 				news = newsOf(tx, rev, all).key()
 			}
@@ -168,8 +169,8 @@ func (t *teller) begin(ctx context.Context) error {
 	return err
 }
 
-// isKnown reports whether a Revision mentions the listener, or there is none yet.
-func (t *teller) isKnown(r state.Reader) bool {
+// isKnown reports whether any Revision mentions the listener. It is also true if there are no Revisions yet.
+func (t *notifier) isKnown(r state.Reader) bool {
 	none := true
 	for rev := range state.List[*object.Revision](r, "") {
 		if _, known := rev.Told(t.Name); known {

@@ -32,7 +32,7 @@ type bench struct {
 	stop  func()
 }
 
-// onBench runs a test in a bubble, with a leader that tells the forge.
+// onBench runs a test in a synctest bubble, with a leader that notifies the forge.
 func onBench(t *testing.T, test func(b *bench), revisions ...object.Object) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "prod"}}
@@ -43,7 +43,7 @@ func onBench(t *testing.T, test func(b *bench), revisions ...object.Object) {
 	})
 }
 
-// lead starts a leader's term, after which stop ends it.
+// lead starts a leader's term. stop ends it.
 func (b *bench) lead() {
 	b.run(announce.Checks(func() (forge.Forge, error) { return &b.forge, nil }))
 }
@@ -70,7 +70,7 @@ func revision(sequence int64, phase, message string) *object.Revision {
 	return rev
 }
 
-// becomes changes a commit, or makes it known.
+// becomes sets the phase of a commit's Revision, and creates the Revision if necessary.
 func (b *bench) becomes(sequence int64, phase, message string, problems ...object.Problem) {
 	b.Helper()
 	rev := revision(sequence, phase, message)
@@ -105,7 +105,7 @@ func (b *bench) said() (all []string) {
 	return all
 }
 
-// events returns what `mainstay status` shows of it.
+// events returns the Events that `mainstay status` would show.
 func (b *bench) events() []*corev1.Event {
 	return slices.Collect(state.List[*corev1.Event](b.store.View(), ""))
 }
@@ -279,7 +279,7 @@ func TestABusyForgeIsLeftAlone(t *testing.T) {
 	})
 }
 
-// GitHub takes a thousand states of one check.
+// GitHub accepts at most a thousand updates of one check.
 func TestACommitThatNeverSettlesIsToldEverMoreRarely(t *testing.T) {
 	onBench(t, func(b *bench) {
 		rev := revision(1, object.RevisionActive, "")

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// A commit that is under way is reported again after minPause, or after a quarter of its age if that is longer.
-	// That makes about fifty reports in a month. GitHub accepts a thousand for each commit.
+	// A commit in progress is reported again after minPause, or after a quarter of its age if that is longer. That
+	// makes about fifty reports in a month; GitHub accepts a thousand per commit.
 	minPause   = 10 * time.Second
 	ageByPause = 4
 
 	firstRetry = time.Second
 	lastRetry  = time.Minute
-	// A commit that the listener refuses may be gone from the forge, after a forced push.
+	// Backoff for a commit that the listener refuses. A force push may have removed it from the forge.
 	firstRefused = time.Minute
 	lastRefused  = 6 * time.Hour
 )
 
-// attempts records how often and when this leader has told the listener about one commit.
+// attempts tracks this leader's notifications to the listener about one commit.
 type attempts struct {
-	told     time.Time // when the listener last heard of it; zero if never
-	retry    time.Time // when it may be tried again after a refusal
+	told     time.Time // time of the last successful notification; zero if there was none
+	retry    time.Time // earliest time to retry after a refusal
 	refusals int
 }
 
-// due returns from when the listener may be told the news.
+// due returns the earliest time at which n may be sent.
 func (a attempts) due(n News) time.Time {
 	if n.State != forge.Pending || a.told.IsZero() {
 		return a.retry
@@ -53,8 +53,8 @@ func (a attempts) refused(now time.Time) attempts {
 	return a
 }
 
-// isAboutOne reports whether an error concerns a single commit: the listener refuses this call, and may take others.
-func isAboutOne(err error) bool {
+// concernsOneCommit reports whether err means that the listener refused this call but may accept others.
+func concernsOneCommit(err error) bool {
 	var refused *rest.RefusedError
 	if !errors.As(err, &refused) {
 		return false
@@ -62,13 +62,14 @@ func isAboutOne(err error) bool {
 	return refused.Status != http.StatusUnauthorized && refused.Status != http.StatusForbidden
 }
 
-// judge returns how long to leave the listener alone after a round, 0 if the round succeeded. It reports an error that
-// is still there after the first retry.
-func (t *teller) judge(ctx context.Context, err error) time.Duration {
+// backoff returns how long to pause after a round, or 0 if the round succeeded. It reports an error that persists after
+// the first retry.
+func (t *notifier) backoff(ctx context.Context, err error) time.Duration {
 	if err == nil {
-		// A round also succeeds if only single commits were refused. That must not be reported again each time.
+		// A round in which only single commits were refused also counts as a success. Keep lastError in that case, so
+		// that the refusal is not reported again in every round.
 		if t.failures > 0 {
-			t.trouble = ""
+			t.lastError = ""
 		}
 		t.failures = 0
 		return 0
@@ -85,14 +86,13 @@ func (t *teller) judge(ctx context.Context, err error) time.Duration {
 	return min(firstRetry<<min(t.failures-1, 16), lastRetry)
 }
 
-// report logs an error, and writes an Event that `mainstay status` shows. It does nothing if the last report was the
-// same.
-func (t *teller) report(ctx context.Context, err error) {
+// report logs an error and writes an Event for `mainstay status` to show. It skips an error that repeats the last one.
+func (t *notifier) report(ctx context.Context, err error) {
 	text := err.Error()
-	if ctx.Err() != nil || text == t.trouble || errors.Is(err, state.ErrNotLeader) {
+	if ctx.Err() != nil || text == t.lastError || errors.Is(err, state.ErrNotLeader) {
 		return
 	}
-	t.trouble = text
+	t.lastError = text
 	t.log.Warn("cannot tell how commits fare: trying again", "err", text)
 	_, err = t.store.Update(ctx, func(tx *state.Txn) error {
 		if cluster := tables.Cluster(tx); cluster != nil {

@@ -25,8 +25,8 @@ func Checks(open func() (forge.Forge, error)) Listener {
 		status.State = forge.Stopped
 		status.Title = "superseded by " + n.Revision.Name + ", which was pushed with it"
 		for _, commit := range n.Passed {
-			// A forge may refuse to set a check again that has ended.
-			if err := f.SetStatus(ctx, commit, status); err != nil && !isAboutOne(err) {
+			// A forge may refuse to update a check that has already finished.
+			if err := f.SetStatus(ctx, commit, status); err != nil && !concernsOneCommit(err) {
 				return err
 			}
 		}

@@ -13,17 +13,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// News is how a commit fares.
+// News describes the current state of a commit.
 type News struct {
 	Cluster  string
 	Repo     string           // without credentials
-	Revision *object.Revision // shared: never change it
+	Revision *object.Revision // shared; must not be modified
 	State    forge.State
-	Text     string   // what it waits for, or how it ended
-	Passed   []string // commits that came with this one, if the listener has not heard of them yet
+	Text     string   // what the commit is waiting for, or how it ended
+	Passed   []string // earlier commits of the same push; set only in the first notification
 }
 
-// newsOf tells how a commit fares. all are the Revisions of the store.
+// newsOf returns the current state of a commit. all lists every Revision in the store.
 func newsOf(r state.Reader, rev *object.Revision, all []*object.Revision) News {
 	n := News{Revision: rev}
 	if cluster := tables.Cluster(r); cluster != nil {
@@ -45,7 +45,7 @@ func newsOf(r state.Reader, rev *object.Revision, all []*object.Revision) News {
 		n.Text = "rejected: " + firstProblem(rev.Status)
 	case object.RevisionHeld:
 		n.State = forge.Failure
-		// The line comes first: hosts cut long texts.
+		// The confirmation line comes first, because forges truncate long texts.
 		n.Text = fmt.Sprintf("held until a message has the line %s: %s", rev.Status.Confirm, rev.Status.Message)
 	case object.RevisionSuperseded:
 		n.State = forge.Stopped
@@ -57,7 +57,8 @@ func newsOf(r state.Reader, rev *object.Revision, all []*object.Revision) News {
 	return n
 }
 
-// key identifies the news about a Revision: the words, as long as the commit is under way, and then its end.
+// key identifies a notification about a Revision: by its text while the commit is in progress, and by its phase and end
+// time afterwards.
 func (n News) key() string {
 	if n.State == forge.Pending {
 		return n.Text
@@ -69,8 +70,8 @@ func (n News) key() string {
 	return n.Revision.Status.Phase + " " + ended
 }
 
-// reopens reports whether the news would undo or repeat the end of a rollout. told is the key of the last news. That a
-// failed commit was taken back only adds to its reason.
+// reopens reports whether n would undo or repeat a rollout outcome that was already reported. told is the key of the
+// last notification. Taking back a failed commit does not count: it only adds detail to the failure.
 func (n News) reopens(told string) bool {
 	phase, _, _ := strings.Cut(told, " ")
 	return phase == object.RevisionConverged || phase == object.RevisionFailed && !n.Revision.Status.TakenBack

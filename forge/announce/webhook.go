@@ -19,22 +19,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// The forms in which a webhook gets its news.
+// The payload formats of a webhook.
 const (
 	formJSON  = "json"
 	formSlack = "slack"
 )
 
-// Webhook is called at the end of each commit.
+// Webhook is called when a commit reaches its outcome.
 type Webhook struct {
 	Form   string // formJSON or formSlack
-	URL    string // secret, too: whoever has a Slack webhook's URL can post
-	Secret string // signs JSON; "" for no signature
+	URL    string // secret, because anyone who knows a Slack webhook's URL can post to it
+	Secret string // key for signing JSON payloads; "" for no signature
 	Client rest.Client
 }
 
-// ReadWebhooks reads a file with one webhook in each line: "json URL SECRET" or "slack URL". Lines that begin with #
-// are ignored. No error repeats a URL.
+// ReadWebhooks reads a file with one webhook per line: "json URL SECRET" or "slack URL". Lines that begin with # are
+// ignored. Errors never contain a URL.
 func ReadWebhooks(file string) (hooks []*Webhook, err error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
@@ -72,7 +72,7 @@ func parseWebhook(words []string) (*Webhook, bool) {
 
 // Listener returns the listener that calls the webhook.
 func (h *Webhook) Listener() Listener {
-	// The name is public, so it must not tell the URL.
+	// The name is public, so it must not reveal the URL.
 	name := fmt.Sprintf("webhook-%.4x", sha256.Sum256([]byte(h.Form+" "+h.URL)))
 	return Listener{Name: name, Tell: h.tell}
 }
@@ -108,9 +108,9 @@ func sign(secret string, content []byte) string {
 	return hex.EncodeToString(code.Sum(nil))
 }
 
-// Report is what a webhook gets as JSON.
+// Report is the payload of a JSON webhook.
 type Report struct {
-	ID         string           `json:"id"` // the same if the report is repeated
+	ID         string           `json:"id"` // unchanged when a report is sent again
 	Cluster    string           `json:"cluster"`
 	Repository string           `json:"repository"`
 	Branch     string           `json:"branch"`
@@ -142,7 +142,7 @@ func report(n News) Report {
 	}
 }
 
-// slackText escapes what Slack would take for links and mentions.
+// slackText escapes the characters that Slack interprets as links and mentions.
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 var slackSigns = map[forge.State]string{
@@ -153,7 +153,7 @@ var slackSigns = map[forge.State]string{
 
 // slack returns the news as a message for Slack, without formatting and link previews.
 func slack(n News) any {
-	const most = 1000 // longer ones are folded
+	const most = 1000 // Slack collapses longer messages
 	author, _, _ := strings.Cut(n.Revision.Spec.Author, " <")
 	text := fmt.Sprintf("%s %s: %s “%s” by %s: %s",
 		slackSigns[n.State], n.Cluster, n.Revision.Name, n.Revision.Spec.Subject, author, n.Text)

@@ -1,4 +1,4 @@
-// Package forgetest is a forge in memory, for tests of what speaks with one.
+// Package forgetest provides fake forges for tests: Fake in memory, and Site over HTTP on loopback.
 package forgetest
 
 import (
@@ -24,10 +24,10 @@ type Fake struct {
 	attempts int
 }
 
-// Said is everything that a forge was told.
+// Said records every comment and status that a Fake has received.
 type Said struct {
 	Comments map[int]string // the newest text on each pull request
-	Edits    map[int]int    // how often each was written
+	Edits    map[int]int    // how often each comment was written
 	Statuses []Status       // in the order in which they were set
 }
 
@@ -37,7 +37,7 @@ type Status struct {
 	forge.Status
 }
 
-// Open makes these the only open pull requests, of a forge that keeps no references for them.
+// Open sets the list of open pull requests, as on a forge that keeps no Git references for them.
 func (f *Fake) Open(pulls ...forge.Pull) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -77,21 +77,21 @@ func (f *Fake) Longest() int {
 // Folds implements forge.Forge.
 func (f *Fake) Folds() bool { return !f.Flat }
 
-// Fail makes each call fail with err from now on, and change nothing. nil ends that.
+// Fail makes every later call return err without changing anything. Fail(nil) restores normal operation.
 func (f *Fake) Fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = err
 }
 
-// Attempts returns how many calls there were, with those that failed.
+// Attempts returns the number of calls so far, including failed ones.
 func (f *Fake) Attempts() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.attempts
 }
 
-// Said returns a copy of everything that was said so far.
+// Said returns a copy of everything received so far.
 func (f *Fake) Said() Said {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +102,7 @@ func (f *Fake) Said() Said {
 	}
 }
 
-// Await returns once enough is true of what was said, or with an error when ctx ends.
+// Await blocks until enough(f.Said()) is true. It returns an error if ctx ends first.
 func (f *Fake) Await(ctx context.Context, enough func(Said) bool) error {
 	for {
 		next := f.next()

@@ -12,13 +12,13 @@ func Outage(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 	http.Error(w, "<html>upstream is down</html>", http.StatusBadGateway)
 }
 
-// Lost does what is asked, and loses the answer.
+// Lost handles the request but drops the response.
 func Lost(_ http.ResponseWriter, r *http.Request, serve http.Handler) {
 	serve.ServeHTTP(httptest.NewRecorder(), r)
 	panic(http.ErrAbortHandler)
 }
 
-// RetryAfter refuses a call and names a pause in seconds, as all forges do.
+// RetryAfter refuses a call with a Retry-After header in seconds, as all forges do.
 func RetryAfter(seconds int) Fault {
 	return func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		w.Header().Set("Retry-After", strconv.Itoa(seconds))
@@ -26,7 +26,7 @@ func RetryAfter(seconds int) Fault {
 	}
 }
 
-// UsedUp refuses a call as GitHub does once an hour's calls are used up.
+// UsedUp refuses a call as GitHub does when the hourly rate limit is exhausted.
 func UsedUp(until time.Time) Fault {
 	return func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		w.Header().Set("X-RateLimit-Remaining", "0")
@@ -35,7 +35,7 @@ func UsedUp(until time.Time) Fault {
 	}
 }
 
-// Slowed does what is asked and asks for a pause, as Azure DevOps does.
+// Slowed handles the request but also asks for a pause, as Azure DevOps does.
 func Slowed(seconds int) Fault {
 	return func(w http.ResponseWriter, r *http.Request, serve http.Handler) {
 		w.Header().Set("Retry-After", strconv.Itoa(seconds))
@@ -43,7 +43,7 @@ func Slowed(seconds int) Fault {
 	}
 }
 
-// Moved answers that the repository is elsewhere.
+// Moved redirects the call, as if the repository had moved.
 func Moved(to string) Fault {
 	return func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		http.Redirect(w, r, to, http.StatusTemporaryRedirect)

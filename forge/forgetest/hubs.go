@@ -40,12 +40,12 @@ func hubNotes(notes []Note) []hubNote {
 	return all
 }
 
-// github has the limits of GitHub.
+// github registers GitHub's routes, with its limits.
 func (s *Site) github(mux *http.ServeMux) {
 	s.hub(mux, "/repos/ops/deploy", 140, "pending", "success", "error", "failure")
 }
 
-// gitea takes longer descriptions of a check than GitHub, and one more state.
+// gitea registers Gitea's routes. Gitea accepts longer check descriptions than GitHub, and one more state.
 func (s *Site) gitea(mux *http.ServeMux) {
 	s.hub(mux, "/api/v1/repos/ops/deploy", 1<<20, "pending", "success", "error", "failure", "warning")
 }

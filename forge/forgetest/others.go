@@ -12,7 +12,7 @@ type object = map[string]any
 
 type build struct{ Key, State, URL, Name, Description string }
 
-// build sets a check as both Bitbuckets do: they want a short key and a link.
+// build sets a check as both Bitbuckets do. They require a short key and a link.
 func (s *Site) build(w http.ResponseWriter, r *http.Request, states ...string) {
 	b := read[build](r)
 	if b.Key == "" || len(b.Key) > 40 || b.URL == "" || !slices.Contains(states, b.State) || len(b.Description) > 260 {
@@ -117,7 +117,7 @@ func (s *Site) bitbucketServer(mux *http.ServeMux) {
 	})
 }
 
-// azure has a thread for each comment.
+// azure registers the routes of Azure DevOps. Each comment has its own thread.
 func (s *Site) azure(mux *http.ServeMux) {
 	type thread struct{ Comments []struct{ Content string } }
 	type check struct {

@@ -22,7 +22,7 @@ import (
 // says, with its limits.
 type Site struct {
 	Repository forge.Address
-	Access     *forge.Access // leads every call here, whatever host it is for
+	Access     *forge.Access // sends every call to this Site, whichever host it names
 
 	t      testing.TB
 	server *httptest.Server
@@ -32,7 +32,7 @@ type Site struct {
 	pulls  []Pull
 	checks []Check
 	calls  []string
-	token  string // the Authorization that it wants
+	token  string // the expected Authorization header
 }
 
 // Note is a comment on a pull request.
@@ -49,16 +49,16 @@ type Pull struct {
 	Closed       bool
 }
 
-// Check is one state that a commit's check was set to, in the forge's own words.
+// Check records one update of a commit's check, with the forge's own name for the state.
 type Check struct{ Commit, Name, State, Title, Link string }
 
-// Fault is how a Site answers one call, instead of by serve.
+// Fault handles one call in place of the Site's normal handler, serve.
 type Fault func(w http.ResponseWriter, r *http.Request, serve http.Handler)
 
-// dialects are the forges that a Site can be.
+// dialects describes the forges that a Site can imitate.
 var dialects = map[string]struct {
-	page   string // of the repository
-	token  string // as the file holds it
+	page   string // the repository's web URL
+	token  string // the content of the token file
 	routes func(*Site, *http.ServeMux)
 }{
 	forge.GitHub:    {"https://github.com/ops/deploy", "t0ken", (*Site).github},
@@ -71,7 +71,7 @@ var dialects = map[string]struct {
 	forge.Azure: {"https://dev.azure.com/acme/ops/_git/deploy", "t0ken", (*Site).azure},
 }
 
-// Kinds lists the forges that a Site can be.
+// Kinds lists the forges that a Site can imitate.
 func Kinds() (kinds []string) {
 	for kind := range dialects {
 		kinds = append(kinds, kind)
@@ -95,10 +95,10 @@ func NewSite(t testing.TB, kind string) *Site {
 	return s
 }
 
-// URL returns where the Site listens, for those that do not use its Access.
+// URL returns the Site's address, for clients that do not use its Access.
 func (s *Site) URL() string { return s.server.URL }
 
-// SetToken replaces the only token that the forge accepts, on both sides.
+// SetToken replaces the token, both in the token file and as the only one that the Site accepts.
 func (s *Site) SetToken(token string) {
 	if err := os.WriteFile(s.Access.TokenFile, []byte(token+"\n"), 0o600); err != nil {
 		s.t.Fatal(err)
@@ -116,7 +116,7 @@ func (s *Site) SetToken(token string) {
 	}
 }
 
-// RoundTrip implements http.RoundTripper: it leads a request to the Site.
+// RoundTrip implements http.RoundTripper. It sends every request to the Site.
 func (s *Site) RoundTrip(r *http.Request) (*http.Response, error) {
 	here, err := url.Parse(s.server.URL)
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *Site) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(led)
 }
 
-// Next makes faults answer the next calls, one each.
+// Next queues faults. Each one handles one of the next calls.
 func (s *Site) Next(faults ...Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +236,7 @@ func (s *Site) handler(routes func(*Site, *http.ServeMux)) http.Handler {
 // read decodes the JSON of a request.
 func read[T any](r *http.Request) (body T) {
 	content, _ := io.ReadAll(r.Body)
-	_ = json.Unmarshal(content, &body) // a wrong one leaves fields empty, which the routes refuse
+	_ = json.Unmarshal(content, &body) // invalid JSON leaves fields empty, which the routes refuse
 	return body
 }
 

@@ -1,5 +1,5 @@
-// Package rest sends JSON to services on the web, and leaves them alone for as long as they ask for. It repeats
-// nothing: callers do, at the time that BusyError names. Start at Client.Do.
+// Package rest sends JSON to web services and respects their rate limits. It never retries: callers do that, at the
+// time given in BusyError. Start at Client.Do.
 package rest
 
 import (
@@ -21,19 +21,19 @@ import (
 const (
 	// timeout bounds a call. Forges end their own requests earlier.
 	timeout = 30 * time.Second
-	// maxAnswer bounds what is read of an answer: a page of a hundred long comments.
+	// maxAnswer limits how much of a response is read. It fits a page of a hundred long comments.
 	maxAnswer = 16 << 20
-	// maxQuoted is how many characters of a refusal are repeated in an error.
-	maxQuoted = 200
-	maxMoves  = 3
+	// maxQuoted limits how many characters of an error response are quoted in an error.
+	maxQuoted    = 200
+	maxRedirects = 3
 )
 
 // Client calls one service. The zero value is ready, and it is safe for concurrent use.
 type Client struct {
-	Transport http.RoundTripper // nil is Go's own
+	Transport http.RoundTripper // nil means http.DefaultTransport
 
 	mu    sync.Mutex
-	until time.Time // when the service wants to be called again; guarded by mu
+	until time.Time // when the pause that the service asked for ends; guarded by mu
 }
 
 // Request is one call.
@@ -41,15 +41,14 @@ type Request struct {
 	Method string
 	URL    string
 	Header http.Header
-	Body   any // is sent as JSON, or as it is if it is a []byte; nil for none
-	Answer any // gets the answer's JSON; nil if it does not matter
+	Body   any // sent as JSON, or unchanged if it is a []byte; nil for no body
+	Answer any // receives the decoded JSON response; nil to discard it
 }
 
-// RefusedError means that the service understood a call, and refuses it. Sent again as it is, it would mostly be
-// refused again.
+// RefusedError means that the service understood a call and refused it. Retrying the same call will usually fail too.
 type RefusedError struct {
-	Status int    // of HTTP
-	Text   string // what the service says
+	Status int    // the HTTP status code
+	Text   string // the start of the response body
 }
 
 func (e *RefusedError) Error() string {
@@ -63,8 +62,8 @@ func (e *BusyError) Error() string {
 	return "it takes no more calls before " + e.Until.UTC().Format(time.RFC3339)
 }
 
-// Do makes a call and returns the header of the answer. The error is a BusyError without any call if the service has
-// asked for a pause that is not over.
+// Do makes a call and returns the response header. During a pause that the service has asked for, it returns a
+// BusyError without sending anything.
 func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
 	if until := c.busyUntil(); time.Now().Before(until) {
 		return nil, &BusyError{until}
@@ -85,7 +84,7 @@ func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
-	return resp.Header, c.judge(resp, content, r.Answer)
+	return resp.Header, c.handleResponse(resp, content, r.Answer)
 }
 
 func (r Request) encode(ctx context.Context) (*http.Request, error) {
@@ -110,8 +109,8 @@ func (r Request) encode(ctx context.Context) (*http.Request, error) {
 	return req, nil
 }
 
-// judge notes a pause that the service asks for, and decodes its answer.
-func (c *Client) judge(resp *http.Response, content []byte, answer any) error {
+// handleResponse records any pause that the service asks for, and decodes the response or turns it into an error.
+func (c *Client) handleResponse(resp *http.Response, content []byte, answer any) error {
 	until := pause(resp, time.Now())
 	if !until.IsZero() {
 		c.mu.Lock()
@@ -140,12 +139,12 @@ func (c *Client) busyUntil() time.Time {
 	return c.until
 }
 
-// sameServiceOnly follows a service that has moved a repository, but sends no credentials to another one, and never
-// turns a write into a read, as browsers do.
+// sameServiceOnly is the redirect policy. It follows a repository that has moved within a service, but never sends
+// credentials to another service. Unlike a browser, it never turns a write into a GET.
 func sameServiceOnly(next *http.Request, before []*http.Request) error {
 	first := before[0]
 	same := next.URL.Host == first.URL.Host && next.URL.Scheme == first.URL.Scheme && next.Method == first.Method
-	if !same || len(before) > maxMoves {
+	if !same || len(before) > maxRedirects {
 		return http.ErrUseLastResponse
 	}
 	return nil
@@ -160,7 +159,7 @@ func withoutURL(err error) error {
 	return err
 }
 
-// quote returns the beginning of a text in one line, without what a terminal would obey.
+// quote returns the start of a text as one line, without control characters.
 func quote(content []byte) string {
 	printable := func(r rune) rune {
 		if unicode.IsPrint(r) && r != utf8.RuneError {
@@ -171,7 +170,7 @@ func quote(content []byte) string {
 	return Shorten(strings.Join(strings.Fields(strings.Map(printable, string(content))), " "), maxQuoted)
 }
 
-// Shorten cuts a text to a number of characters. The last one then is an ellipsis.
+// Shorten truncates a text to at most the given number of characters. A truncated text ends in an ellipsis.
 func Shorten(text string, most int) string {
 	runes := []rune(text)
 	if len(runes) <= most {

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// usualPause is for a service that says "too many requests" and not for how long. GitHub asks for a minute.
+	// usualPause applies when a service answers "too many requests" without a duration. GitHub asks for a minute.
 	usualPause = time.Minute
-	// maxPause bounds what a service may ask for. The longest rate limits are counted by the hour.
+	// maxPause caps the pause that a service can ask for. The longest rate limits are hourly.
 	maxPause = 2 * time.Hour
 )
 
-// pause returns when the service wants to be called again, zero if at any time. Azure DevOps asks for pauses in answers
-// to calls that it took, too.
+// pause returns the earliest time at which the service may be called again, or zero if there is no limit. Azure DevOps
+// asks for pauses even in successful responses.
 func pause(resp *http.Response, now time.Time) time.Time {
 	until := retryAfter(resp.Header.Get("Retry-After"), now)
 	if until.IsZero() && remaining(resp.Header) == "0" {
@@ -33,7 +33,7 @@ func pause(resp *http.Response, now time.Time) time.Time {
 	return until
 }
 
-// retryAfter reads the header of this name: seconds, or a date.
+// retryAfter parses a Retry-After header, which holds seconds or a date.
 func retryAfter(text string, now time.Time) time.Time {
 	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 && seconds < maxPause.Seconds() {
 		return now.Add(time.Duration(seconds * float64(time.Second)))
@@ -47,12 +47,12 @@ func retryAfter(text string, now time.Time) time.Time {
 	return date
 }
 
-// remaining returns how many calls are left. GitLab's headers have no X.
+// remaining returns how many calls are left. GitLab's headers have no "X-" prefix.
 func remaining(h http.Header) string {
 	return cmp.Or(h.Get("X-RateLimit-Remaining"), h.Get("RateLimit-Remaining"))
 }
 
-// reset returns when calls are counted anew, in seconds since 1970.
+// reset returns when the rate limit resets. The header holds Unix seconds.
 func reset(h http.Header) time.Time {
 	seconds, err := strconv.ParseInt(cmp.Or(h.Get("X-RateLimit-Reset"), h.Get("RateLimit-Reset")), 10, 64)
 	if err != nil {
