@@ -17,9 +17,9 @@ import (
 type Commit struct {
 	Hash   string // full
 	Author string // name <email>
-	// LastChange returns the commit that last changed what an object is made of; ok is false if the repository's
-	// history does not tell. Then, or if LastChange is nil, the Sources of created and changed objects name the plan's
-	// own commit.
+	// LastChange returns the commit that last changed an object's declaration; ok is false if the repository's history
+	// does not show it. In that case, or if LastChange is nil, the Sources of created and changed objects name the
+	// plan's own commit.
 	LastChange func(source *object.Source) (hash, author string, ok bool)
 }
 

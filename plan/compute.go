@@ -58,12 +58,12 @@ type computation struct {
 	rules    Rules
 	r        state.Reader
 	desired  []Desired
-	declared map[identity]bool // for declares, which builds it
+	declared map[identity]bool // index for declares, built on first use
 	known    int               // how many of the desired objects have a Source
 	plan     Plan
 	problems []object.Problem
-	// returning means that all of this was in force before. So it is valid, even where the way back is not: Kubernetes
-	// forbids to change an immutable ConfigMap, for example.
+	// returning is set when going back to declarations that were in force before. They are known to be valid, so
+	// updates are not validated: Kubernetes would refuse to change an immutable ConfigMap back, for example.
 	returning bool
 }
 
@@ -224,7 +224,7 @@ func (c *computation) ownNamespaces() {
 // prune deletes objects that are no longer declared.
 func (c *computation) prune() {
 	if c.known == state.Len[*object.Source](c.r) {
-		return // all that was declared before still is
+		return // every object that was declared before is still declared
 	}
 	for was := range state.List[*object.Source](c.r, "") {
 		kind, key, ok := Declares(was)

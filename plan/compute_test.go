@@ -370,7 +370,7 @@ func TestSourceNamesTheCommitThatChangedTheFile(t *testing.T) {
 	})
 	for name, want := range map[state.Key]string{
 		{Namespace: "shop", Name: "configmaps.c"}: commitA.Hash,
-		{Name: "namespaces.shop"}:                 commitB.Hash, // the history does not tell
+		{Name: "namespaces.shop"}:                 commitB.Hash, // unknown from the history
 	} {
 		if source, _ := state.Get[*object.Source](s.View(), name); source.Spec.Commit != want {
 			t.Errorf("%s: commit = %s, want %s", name, source.Spec.Commit, want)

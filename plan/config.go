@@ -8,26 +8,26 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// content is the data of a ConfigMap or Secret before and after a plan, by key. One that does not exist has none.
+// content is the data of a ConfigMap or Secret before and after a plan. A map is empty if the object does not exist.
 type content struct{ before, after map[string]string }
 
-// rollOnConfig changes the templates of Deployments that ask for it because the plan changes their configuration.
+// rollOnConfig triggers a rollout of each Deployment that has opted in and whose configuration the plan changes.
 func (c *computation) rollOnConfig() {
-	var asking []*Desired
+	var optedIn []*Desired
 	for i := range c.desired {
 		d, ok := c.desired[i].Object.(*appsv1.Deployment)
 		if ok && d.Annotations[object.RollOnConfigAnnotation] == "true" {
-			asking = append(asking, &c.desired[i])
+			optedIn = append(optedIn, &c.desired[i])
 		}
 	}
-	if len(asking) == 0 {
+	if len(optedIn) == 0 {
 		return
 	}
 	changed, places := c.changedConfig()
-	for _, d := range asking {
+	for _, d := range optedIn {
 		key := state.KeyOf(d.Object)
 		live, exists := state.Get[*appsv1.Deployment](c.r, key)
-		if !exists || !configured(live.Namespace, &live.Spec.Template.Spec, changed) {
+		if !exists || !usesChangedConfig(live.Namespace, &live.Spec.Template.Spec, changed) {
 			continue
 		}
 		at, planned := places[key]
@@ -46,8 +46,8 @@ func (c *computation) rollOnConfig() {
 	}
 }
 
-// changedConfig returns the ConfigMaps and Secrets that the plan changes, by kind/namespace/name, and where in the plan
-// each Deployment is.
+// changedConfig returns the ConfigMaps and Secrets that the plan changes, by kind/namespace/name, and the index of each
+// Deployment in the plan.
 func (c *computation) changedConfig() (changed map[string]content, deployments map[state.Key]int) {
 	changed = map[string]content{}
 	deployments = map[state.Key]int{}
@@ -66,7 +66,7 @@ func (c *computation) changedConfig() (changed map[string]content, deployments m
 	return changed, deployments
 }
 
-// roll gives a Deployment a template that differs from the present one only in the annotation.
+// roll triggers a rollout of a Deployment by incrementing an annotation of its Pod template.
 func (c *computation) roll(change *Change) {
 	if change.Action == Record {
 		change.Action = Update
@@ -78,15 +78,15 @@ func (c *computation) roll(change *Change) {
 		}
 	}
 	if change.Action != Update {
-		return // it is deleted
+		return // the Deployment is being deleted
 	}
 	after := change.After.DeepCopyObject().(*appsv1.Deployment)
 	object.SetConfigChanges(&after.Spec.Template, object.ConfigChanges(after.Spec.Template.Annotations)+1)
 	change.After = after
 }
 
-// configured reports whether changes affect what the containers of a Pod get as environment or files.
-func configured(namespace string, spec *corev1.PodSpec, changed map[string]content) bool {
+// usesChangedConfig reports whether the changes affect the environment or files of a Pod's containers.
+func usesChangedConfig(namespace string, spec *corev1.PodSpec, changed map[string]content) bool {
 	for ref := range object.References(spec) {
 		data, affected := changed[ref.In(namespace)]
 		if affected && !ref.Partly && data.differs(ref.Key) {
@@ -96,7 +96,7 @@ func configured(namespace string, spec *corev1.PodSpec, changed map[string]conte
 	return false
 }
 
-// differs compares one key, or all if key is "".
+// differs reports whether the value of key has changed, or any value if key is "".
 func (c content) differs(key string) bool {
 	if key != "" {
 		before, had := c.before[key]

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// secretName matches names of environment variables whose values should not be shown, even if they stand in the
-// repository in plain text.
+// secretName matches the names of environment variables whose values should not be shown, even if the repository has
+// them in plain text.
 var secretName = regexp.MustCompile(`(?i)(pass(word|wd|phrase)?|secret|token|credential|private|api_?key|access_?key)`)
 
 // Diff lists the fields in which two objects of one kind differ, ordered by path. It matches elements of lists by their
@@ -159,7 +159,7 @@ func (d *differ) list(at path, a, b reflect.Value, key string) bool {
 			d.element(at, id, reflect.Value{}, after[id])
 		}
 	}
-	if len(d.changes) == count { // only the order differs, which matters: init containers run in it
+	if len(d.changes) == count { // only the order differs; that matters, because init containers run in order
 		d.changes = append(d.changes, FieldChange{Path: at.text, Old: orderOf(a, key), New: orderOf(b, key)})
 	}
 	return true

@@ -13,13 +13,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// The lines of a commit's message that let it pass although it would be held.
+// Keys of the commit message lines that confirm a commit that would otherwise be held.
 const (
-	DeleteObjects  = "Delete-Objects"  // with how many objects it may delete
-	ReplaceHistory = "Replace-History" // with the revision in force, whose history it does not share
+	DeleteObjects  = "Delete-Objects"  // its value is how many objects the commit may delete
+	ReplaceHistory = "Replace-History" // its value is the revision in force, whose history the commit does not share
 )
 
-// A commit is held if it deletes more objects than both of these.
+// A commit is held if its deletions exceed both of these limits.
 const (
 	maxDeleted      = 10
 	maxDeletedShare = 30 // per cent of all declared objects
@@ -27,15 +27,15 @@ const (
 
 // Hold says why a commit waits until a person confirms it.
 type Hold struct {
-	Deleted    int      `json:"deleted"`              // objects it would delete
+	Deleted    int      `json:"deleted"`              // objects that the commit would delete
 	Declared   int      `json:"declared"`             // objects that are declared now
-	Namespaces []string `json:"namespaces,omitempty"` // that it would delete with what is in them
+	Namespaces []string `json:"namespaces,omitempty"` // Namespaces that it would delete with their contents
 	Unrelated  string   `json:"unrelated,omitempty"`  // the revision in force, if the histories have no common commit
-	Confirm    string   `json:"confirm"`              // the line of a commit's message that lets it pass
+	Confirm    string   `json:"confirm"`              // the commit message line that confirms it
 }
 
-// HoldOf returns why a plan waits until a person confirms it, nil if it need not. r is what the plan was computed from.
-// unrelated is the name of the revision in force if its history has nothing in common with the commit's, else "".
+// HoldOf returns why a plan needs a person's confirmation, or nil if it does not. r is the state that the plan was
+// computed from. unrelated names the revision in force if it shares no history with the commit, and is otherwise "".
 //
 // Nothing is held in a store without Sources: there is no last declaration to compare with.
 func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
@@ -57,10 +57,10 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	return h
 }
 
-// IsMuch reports whether so many of all things are too many to be deleted without a question.
+// IsMuch reports whether deleting this many out of all objects needs confirmation.
 func IsMuch(deleted, all int) bool { return deleted > maxDeleted && 100*deleted > maxDeletedShare*all }
 
-// isGuarded reports whether the cluster holds such commits, or asks for it in this one.
+// isGuarded reports whether holding deletions is enabled, either in the live Cluster or by this plan.
 func (p *Plan) isGuarded(r state.Reader) bool {
 	if cluster := tables.Cluster(r); cluster != nil && cluster.HoldsDeletions() {
 		return true
@@ -112,7 +112,7 @@ func (p *Plan) Deletions() (all []object.Problem) {
 	return all
 }
 
-// Reason says what the commit would do, as the end of a sentence.
+// Reason describes why the commit is held, as a clause that can end a sentence.
 func (h *Hold) Reason() string {
 	text := fmt.Sprintf("it would delete %d of %d objects", h.Deleted, h.Declared)
 	switch len(h.Namespaces) {
@@ -128,8 +128,8 @@ func (h *Hold) Reason() string {
 	return text
 }
 
-// ConfirmedBy reports whether a commit's message has the line that lets it pass. It may allow more deletions than there
-// are, but not fewer: then something else is missing than the author knows.
+// ConfirmedBy reports whether a commit message confirms the held commit. The message may allow more deletions than the
+// plan has, but not fewer: that would mean the commit deletes objects that its author does not know about.
 func (h *Hold) ConfirmedBy(message string) bool {
 	if h.Unrelated == "" {
 		return MayDelete(message) >= h.Deleted
@@ -137,7 +137,7 @@ func (h *Hold) ConfirmedBy(message string) bool {
 	return slices.Contains(valuesOf(ReplaceHistory, message), h.Unrelated)
 }
 
-// MayDelete returns how many objects a commit may delete by its message, 0 if that does not say.
+// MayDelete returns how many deletions a commit message allows, or 0 if it does not say.
 func MayDelete(message string) (most int) {
 	for _, value := range valuesOf(DeleteObjects, message) {
 		if n, err := strconv.ParseInt(value, 10, 32); err == nil {
@@ -147,7 +147,7 @@ func MayDelete(message string) (most int) {
 	return most
 }
 
-// valuesOf returns what follows a key in the lines of a commit's message.
+// valuesOf returns the value of each "key: value" line with the wanted key in a commit message.
 func valuesOf(wanted, message string) (values []string) {
 	for line := range strings.Lines(message) {
 		if key, value, _ := strings.Cut(line, ":"); strings.EqualFold(key, wanted) {

@@ -10,8 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Keep stores how the repository has declared what the plan changes, so that Return can go back to it. What is kept
-// already is older, and stays.
+// Keep saves the previous declaration of each object that the plan changes, so that Return can restore it. A
+// declaration that is already saved is older and is not overwritten.
 func (p *Plan) Keep(tx *state.Txn) {
 	for i := range p.Changes {
 		c := &p.Changes[i]
@@ -37,8 +37,8 @@ func Forget(tx *state.Txn) {
 	}
 }
 
-// Return makes everything declared again as it was before the first plan that Keep has stored. It needs only the store.
-// If there are problems, it writes nothing.
+// Return restores the declarations from before the first plan that Keep saved. It needs only the store, not the
+// repository. If there are problems, it writes nothing.
 func Return(tx *state.Txn, rules Rules, now time.Time) (Counts, []object.Problem) {
 	c := &computation{rules: rules, r: tx, returning: true}
 	c.declareFormer()
@@ -56,7 +56,7 @@ func Return(tx *state.Txn, rules Rules, now time.Time) (Counts, []object.Problem
 	return p.Counts, nil
 }
 
-// declareFormer fills desired from the Sources, with what is kept in the place of what has changed since.
+// declareFormer fills desired from the Sources, using the saved declaration for each object that has changed since.
 func (c *computation) declareFormer() {
 	for source := range state.List[*object.Source](c.r, "") {
 		if _, changed := state.Get[*object.LastGood](c.r, state.KeyOf(source)); !changed {
@@ -99,7 +99,7 @@ func (c *computation) declare(namespace string, spec *object.SourceSpec) {
 	})
 }
 
-// returnSources puts back the Sources that are kept, and forgets them.
+// returnSources restores the saved Sources and deletes the saved copies.
 func returnSources(tx *state.Txn) {
 	for _, kept := range slices.Collect(state.List[*object.LastGood](tx, "")) {
 		source, declared := state.Get[*object.Source](tx, state.KeyOf(kept))

@@ -52,7 +52,7 @@ func TestMergeKeepsFieldsThatGitNeverSet(t *testing.T) {
 	base := deployment(t, web, nil)
 	want := deployment(t, web, func(d *appsv1.Deployment) { d.Spec.Template.Spec.Containers[0].Image = "web:2" })
 	live := deployment(t, web, func(d *appsv1.Deployment) {
-		d.Spec.Replicas = new(int32(7)) // a scaler's
+		d.Spec.Replicas = new(int32(7)) // set by an autoscaler
 		d.Annotations = map[string]string{"deployment.kubernetes.io/revision": "3"}
 		d.ResourceVersion = "12"
 		d.UID = "u"

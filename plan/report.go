@@ -40,14 +40,14 @@ func describeChange(c *Change) ObjectChange {
 type Report struct {
 	Commit  string         `json:"commit,omitempty"`  // full hash; "" for files that are in no commit
 	Subject string         `json:"subject,omitempty"` // first line of the commit's message
-	Version uint64         `json:"version"`           // of the store the plan was made on
+	Version uint64         `json:"version"`           // the store version that the plan was computed from
 	Counts  Counts         `json:"counts"`
 	Objects []ObjectChange `json:"objects"` // ordered by kind, namespace and name; moved ones are only counted
 	Pods    PodReport      `json:"pods"`
-	Volumes []VolumeChange `json:"volumes,omitempty"` // that lose their claim
+	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
 	// Unpulled are the images of new Pods that no node has yet.
 	Unpulled []string `json:"unpulled,omitempty"`
-	// Blocked are the PodDisruptionBudgets, as namespace/name, that begin to let none of their Pods be evicted.
+	// Blocked lists, as namespace/name, the PodDisruptionBudgets that would newly block all evictions.
 	Blocked []string `json:"blocked,omitempty"`
 	// Oversized are the claims that would get a volume larger than its disk.
 	Oversized []Oversized `json:"oversized,omitempty"`
@@ -79,7 +79,7 @@ type ObjectChange struct {
 	Name       string        `json:"name"`
 	Path       string        `json:"path,omitempty"` // where it is declared, or was before it is deleted
 	Line       int           `json:"line,omitempty"`
-	Fields     []FieldChange `json:"fields,omitempty"` // of a changed or replaced object
+	Fields     []FieldChange `json:"fields,omitempty"` // only for a changed or replaced object
 }
 
 // FieldChange is one field before and after. Old and New are compact JSON, or "" if the field is absent. If a value may
@@ -95,14 +95,14 @@ const Concealed = "(hidden)"
 
 // PodReport describes what happens to the Pods until controllers and scheduler have nothing left to do.
 type PodReport struct {
-	Kept          int        `json:"kept"` // Pods that run on untouched
+	Kept          int        `json:"kept"` // Pods that keep running untouched
 	Replaced      int        `json:"replaced"`
 	Created       int        `json:"created"`
 	Deleted       int        `json:"deleted"`
 	Unschedulable int        `json:"unschedulable"`        // replaced and created Pods that fit on no node
 	Deserted      []string   `json:"deserted,omitempty"`   // Services, as namespace/name, that lose their last Pod
-	Unfinished    string     `json:"unfinished,omitempty"` // why the simulation came to no end; "" if it did
-	Workloads     []Workload `json:"workloads"`            // whose Pods change, ordered by namespace, kind and name
+	Unfinished    string     `json:"unfinished,omitempty"` // why the simulation did not finish; "" if it did
+	Workloads     []Workload `json:"workloads"`            // those whose Pods change, by namespace, kind and name
 }
 
 // Workload describes what happens to the Pods of one workload, or to one bare Pod.

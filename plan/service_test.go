@@ -48,7 +48,7 @@ func TestAServiceKeepsItsAllocationsWhileItsTypeAllowsThem(t *testing.T) {
 	}
 }
 
-// What Kubernetes' defaults add to a LoadBalancer must not keep it from becoming another type, and back.
+// The fields that Kubernetes defaults on a LoadBalancer must not block a change to another type and back.
 func TestALoadBalancerCanChangeItsTypeAndClass(t *testing.T) {
 	service := func(spec string) tree {
 		return tree{{"web.yaml", "{apiVersion: v1, kind: Service, metadata: {name: web, namespace: default}, " +

@@ -8,11 +8,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// DeleteVolume begins the line of a commit's message that has the data of a claim deleted at once:
-// "Delete-Volume: NAMESPACE/CLAIM".
+// DeleteVolume is the key of the commit message line that deletes a claim's data immediately: "Delete-Volume:
+// NAMESPACE/CLAIM".
 const DeleteVolume = "Delete-Volume"
 
-// DeletedVolumes returns the claims, as namespace/name, whose data a commit's message wants deleted.
+// DeletedVolumes returns the claims, as namespace/name, whose data a commit message asks to delete.
 func DeletedVolumes(message string) (claims []string) {
 	for line := range strings.Lines(message) {
 		key, value, _ := strings.Cut(line, ":")
@@ -33,11 +33,11 @@ type VolumeChange struct {
 	Claim     string `json:"claim"`
 	Volume    string `json:"volume"`
 	Size      string `json:"size"`
-	Node      string `json:"node,omitempty"`      // that holds its data; "" if it is shared
-	KeptUntil string `json:"keptUntil,omitempty"` // in RFC 3339; "" if it is kept without end
+	Node      string `json:"node,omitempty"`      // the node that holds the data; "" if the volume is shared
+	KeptUntil string `json:"keptUntil,omitempty"` // in RFC 3339; "" if it is kept indefinitely
 	Deleted   bool   `json:"deleted,omitempty"`   // its data is deleted at once
-	Made      bool   `json:"made,omitempty"`      // by Mainstay, which can delete its data
-	UsedBy    string `json:"usedBy,omitempty"`    // a Pod that runs on: deleted data goes once it has stopped
+	Made      bool   `json:"made,omitempty"`      // provisioned by Mainstay, which can delete its data
+	UsedBy    string `json:"usedBy,omitempty"`    // a Pod that still uses it; deletion waits until it stops
 }
 
 // Oversized is a claim whose volume is larger than the disk that holds it.
@@ -48,7 +48,7 @@ type Oversized struct {
 	Disk  string `json:"disk"` // the size of the node's disk
 }
 
-// String says so in one line.
+// String describes the problem in one line.
 func (o Oversized) String() string {
 	return fmt.Sprintf("%s asks for %s, and the disk of %s has %s", o.Claim, o.Size, o.Node, o.Disk)
 }

@@ -51,7 +51,7 @@ func BenchmarkNewHead(b *testing.B) {
 	s.git("pack-refs", "--all") // as hosts do
 	defer s.leadWith(gitsync.Config{Repo: s.dir, Poll: 50 * time.Millisecond})()
 	var took []time.Duration
-	var worked time.Duration // on a processor, as the machine may be busy with something else
+	var worked time.Duration // CPU time, because the machine may be busy with other work
 	push := func(i int) {
 		pull := i%benchPulls + 1
 		edits := s.forge.Said().Edits[pull]

@@ -8,14 +8,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// Room is what a forge's comments can hold.
+// Room describes the limits of a forge's comments.
 type Room struct {
 	Longest int  // in bytes
 	Folds   bool // <details> works
 }
 
-// Comment returns the review in Markdown, most important first. The same review always gives the same text. What comes
-// from the repository or the cluster stays text, whatever it holds.
+// Comment returns the review as Markdown, most important points first. The same review always gives the same text. Text
+// from the repository or the cluster is escaped, so it is never interpreted as markup.
 func (r *Review) Comment(room Room) string {
 	p := &page{folds: room.Folds}
 	good, why := r.Verdict()
@@ -57,7 +57,7 @@ func (r *Review) unplanned(p *page) {
 	p.list("Correct this", problems(r.Report.Problems))
 }
 
-// held says why the cluster would not apply the change yet, and what lets it pass.
+// held explains why the cluster would hold the change, and how to confirm it.
 func (r *Review) held(p *page) {
 	h := r.Report.Held
 	if h == nil {
@@ -113,7 +113,7 @@ func (r *Review) pods(p *page) {
 	}
 }
 
-// fate says what becomes of a workload's Pods.
+// fate describes what happens to a workload's Pods.
 func fate(w *plan.Workload) string {
 	var parts []string
 	for _, part := range []struct {

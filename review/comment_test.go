@@ -30,7 +30,7 @@ func reviewed(report plan.Report) *Review {
 	}
 }
 
-// newImage is the report of a change that most pull requests look like.
+// newImage returns the report of a typical pull request, which changes an image.
 func newImage() plan.Report {
 	return plan.Report{
 		Counts: plan.Counts{Changed: 1, Untouched: 41},
@@ -62,7 +62,7 @@ func inShop(action plan.Action, kind, name string, fields ...plan.FieldChange) p
 	}
 }
 
-// everything is a report that has something in each part.
+// everything returns a report in which every section is filled.
 func everything() plan.Report {
 	r := newImage()
 	r.Counts = plan.Counts{Changed: 2, Created: 1, Deleted: 3, Untouched: 38}

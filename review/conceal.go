@@ -13,15 +13,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Secrets also hold ports and names, such as 5432 and postgres. Those must not hide every field that mentions them.
+// Secrets also hold ports and names, such as 5432 and postgres. Such short values must not hide every field that
+// mentions them.
 const (
-	minWhole  = 6  // bytes from which a value is hidden where it is a whole text
-	minInside = 12 // bytes from which it is also hidden inside a text
-	maxSought = 64 // bytes of a value that are compared, which bounds the work
+	minWhole  = 6  // minimum bytes for a value to be hidden where it is the whole text
+	minInside = 12 // minimum bytes for it to be hidden as a substring too
+	maxSought = 64 // only this many bytes of a value are compared, which bounds the work
 )
 
-// conceal hides the parts of a report that repeat the value of a live or a declared Secret. Kustomize's replacements
-// copy such values into any field, and forges send comments on by mail.
+// conceal hides the parts of a report that contain the value of a live or declared Secret. Kustomize's replacements can
+// copy such values into any field, and forges forward comments by email.
 func conceal(report *plan.Report, live state.Reader, desired []plan.Desired) {
 	secrets := slices.Collect(state.List[*corev1.Secret](live, ""))
 	for i := range desired {
@@ -65,13 +66,13 @@ func finder(secrets []*corev1.Secret) func(text string) bool {
 				if len(sought) >= minInside+len(`""`) {
 					sought = sought[1 : len(sought)-1]
 				}
-				if len(sought) > minWhole { // little is left of binary data
+				if len(sought) > minWhole { // binary data may be too short once invalid UTF-8 is dropped
 					pairs = append(pairs, sought, "")
 				}
 			}
 		}
 	}
-	remover := strings.NewReplacer(pairs...) // looks for all in one pass
+	remover := strings.NewReplacer(pairs...) // searches for all values in one pass
 	return func(text string) bool {
 		quoted := `"` + text + `"`
 		return remover.Replace(quoted) != quoted

@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// hostile are texts that try to become markup, a mention, a link or a picture.
+// hostile lists texts that try to inject markup, a mention, a link or an image.
 var hostile = []string{
 	"@team please merge",
 	"[click](https://evil.example)",
@@ -35,7 +35,7 @@ var hostile = []string{
 	"\t",
 }
 
-// withoutCode removes what a line of Markdown shows as code: what lies between two runs of as many backticks.
+// withoutCode removes the code spans from a line of Markdown: text between two equally long runs of backticks.
 func withoutCode(line string) string {
 	var out strings.Builder
 	for {

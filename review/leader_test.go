@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Otherwise a pull request could end one leader after the other.
+// Otherwise one pull request could crash each leader in turn.
 func TestTheLeaderSurvivesAPanicOfAPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, map[string]string{"web.yaml": web("web:1")})
@@ -35,7 +35,7 @@ func TestTheLeaderSurvivesAPanicOfAPlan(t *testing.T) {
 	})
 }
 
-// Planning must leave the processor to others, also while the forge takes no answers.
+// Planning must leave CPU time for other work, even while the forge refuses the results.
 func TestThereIsARestAfterEachReview(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, map[string]string{"web.yaml": web("web:1")})

@@ -17,8 +17,8 @@ func messageOf(objects storer.EncodedObjectStorer, hash plumbing.Hash) string {
 	return commit.Message
 }
 
-// obey takes the message of the pull request's newest commit for that of the merge. It notes the lines for which that
-// makes a difference: most forges write another message.
+// obey treats the message of the pull request's newest commit as the merge commit's message. It records in Lines the
+// lines that affect the result, because most forges write a different message for the merge.
 func (r *Review) obey(message string) {
 	if held := r.Report.Held; held != nil && held.ConfirmedBy(message) {
 		r.Lines = append(r.Lines, held.Confirm)

@@ -11,21 +11,21 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 )
 
-// openPulls are the open pull requests of a forge that keeps no references for them.
+// openPulls caches the open pull requests of a forge that keeps no Git references for them.
 type openPulls struct {
-	list    []forge.Pull
-	next    time.Time // when they may be listed again
-	trouble string    // why they could not be listed the last time; "" if they could
+	list      []forge.Pull
+	next      time.Time // when they may be listed again
+	lastError string    // the error of the last attempt to list them; "" if it succeeded
 }
 
-// pullsAtOnce is how many pull requests one call lists. A longer list is asked for more rarely, so that there is one
-// call for each poll: Bitbucket allows a thousand an hour.
+// pullsAtOnce is how many pull requests one call lists. Longer lists are fetched less often, to average one call per
+// poll, because Bitbucket allows a thousand calls an hour.
 const pullsAtOnce = 50
 
 func isBranch(pull gitsync.Pull) bool { return strings.HasPrefix(pull.Ref, "refs/heads/") }
 
-// number gives branches the numbers of their pull requests, if the forge keeps no references for those. While the forge
-// does not answer, the last answer counts.
+// number sets each branch's pull request number, for forges that keep no Git references for pull requests. While the
+// forge is unreachable, it uses the cached list.
 func (r *reviewer) number(ctx context.Context, into string, pulls []gitsync.Pull) {
 	if !slices.ContainsFunc(pulls, isBranch) {
 		return
@@ -55,8 +55,8 @@ func (r *reviewer) list(ctx context.Context, into string) {
 		found, err = host.Pulls(ctx, into)
 	}
 	if err != nil {
-		if text := err.Error(); ctx.Err() == nil && text != r.open.trouble {
-			r.open.trouble = text
+		if text := err.Error(); ctx.Err() == nil && text != r.open.lastError {
+			r.open.lastError = text
 			r.Log.Warn("the open pull requests cannot be listed, so new ones get no comment", "err", err)
 		}
 		return

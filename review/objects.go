@@ -40,11 +40,11 @@ func where(c *plan.ObjectChange) string {
 	return " in " + code(fmt.Sprintf("%s:%d", c.Path, c.Line))
 }
 
-// hidden is all that is said about a value that may be secret.
+// hidden is shown in place of a change to a value that may be secret.
 const hidden = "changes (hidden)"
 
-// fields lists the changed fields of an object. Of a Secret it says nothing but that it changes: labels and annotations
-// may repeat its values.
+// fields lists the changed fields of an object. For a Secret it only says that it changes, because labels and
+// annotations may repeat its values.
 func fields(c *plan.ObjectChange) (items []string) {
 	if c.Kind == "Secret" && len(c.Fields) > 0 {
 		return []string{"  - " + hidden}
@@ -71,8 +71,8 @@ func fieldText(f plan.FieldChange) string {
 // lead is how many characters are shown before the first difference of long values: about a line of a file.
 const lead = 30
 
-// fromDifference drops the common beginning of two values that are too long to be shown whole. Otherwise a change far
-// down in a file would show the same text twice.
+// fromDifference drops the common prefix of two values that are too long to show in full. Otherwise a change far down
+// in a file would show the same text twice.
 func fromDifference(before, after string) (string, string) {
 	a, b := []rune(before), []rune(after)
 	common := 0

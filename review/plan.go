@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// maxTime is how long planning one pull request may take. A cluster of 50 000 Pods takes a third of it.
+	// maxTime limits the time to plan one pull request. A cluster of 50 000 Pods needs a third of it.
 	maxTime = 30 * time.Second
-	// maxNewPods is how many more Pods than the cluster has a pull request may ask for: each takes memory in the copy.
+	// maxNewPods limits how many Pods a pull request may add, because each one takes memory in the simulation.
 	maxNewPods = 10_000
 )
 
@@ -37,7 +37,7 @@ type target struct {
 	pull gitsync.Pull
 }
 
-// review plans a pull request. It returns an error only if another try may succeed.
+// review plans a pull request. It returns an error only if a retry may succeed.
 func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target) (*Review, error) {
 	out := &Review{
 		Cluster: cluster.Name,
@@ -66,7 +66,7 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 	return out, err
 }
 
-// refusal returns why a pull request is not planned, "" if the error is not its fault.
+// refusal returns why a pull request cannot be planned, or "" if the pull request did not cause err.
 func refusal(err error) string {
 	var limit *merge.LimitError
 	var large *gitsync.TooLargeError
@@ -85,15 +85,15 @@ func refusal(err error) string {
 	return ""
 }
 
-// plan does what the live path does with a commit, on a copy of the live state. Unlike `mainstay plan`, it compares
-// Secrets: who can push here can also read the branch that they are declared in.
+// plan processes a commit as the live path does, but on a copy of the live state. Unlike `mainstay plan`, it compares
+// Secrets, because anyone who can push here can also read the branch that declares them.
 //
-// A panic must not end the leader: the next one would review the same pull request.
+// A panic must not crash the leader, because the next leader would review the same pull request.
 func (r *reviewer) plan(
 	ctx context.Context, dir string, merged merge.Merged, message string,
 ) (report plan.Report, err error) {
 	defer func() {
-		if reason := recover(); reason != nil { // it may hold a secret
+		if reason := recover(); reason != nil { // reason may contain a secret, so log only its type
 			r.Log.Error("planning a pull request meets a bug in Mainstay: please report it",
 				"reason", fmt.Sprintf("%T", reason), "stack", string(debug.Stack()))
 			report, err = plan.Report{}, errBug

@@ -1,7 +1,7 @@
-// Package review follows pull requests. It plans each new head merged with the branch, by the functions of the live
-// path on a copy of the live state, and says the result where the repository is hosted. Whoever opens a pull request
-// chooses what is read here. So size and time are bounded, and nothing it names is fetched or run. Start at Run; the
-// text is written by Review.Comment.
+// Package review follows pull requests. It merges each new head with the branch, plans the result with the live path's
+// functions on a copy of the live state, and posts the outcome to the forge. The input is untrusted, since anyone who
+// opens a pull request controls it. So size and time are limited, and nothing that the input names is fetched or run.
+// Start at Run; Review.Comment writes the text.
 package review
 
 import (
@@ -23,14 +23,14 @@ import (
 
 // Config is what Run needs.
 type Config struct {
-	Git     gitsync.Config // the cluster's repository; CacheDir must be for pull requests alone
+	Git     gitsync.Config // the cluster's repository; CacheDir must be used only for pull requests
 	Cluster simulate.Cluster
-	Forge   func() (forge.Forge, error) // where the repository is hosted now
+	Forge   func() (forge.Forge, error) // returns the current forge
 	Log     *slog.Logger
 }
 
 const (
-	lookPause  = time.Second // the shortest time between two looks, however often somebody asks for one
+	lookPause  = time.Second // minimum time between two polls, however often one is requested
 	firstRetry = time.Minute
 	maxRetry   = time.Hour
 )
@@ -57,20 +57,20 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 		if err := r.look(ctx); err != nil && ctx.Err() == nil {
 			r.Log.Warn("pull requests cannot be read", "err", err)
 		}
-		if err := r.rest(ctx); err != nil {
+		if err := r.awaitPoll(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// follows reports whether the cluster has taken in a commit and follows pull requests.
+// follows reports whether the cluster has applied a commit and follows pull requests.
 func follows(r state.Reader) bool {
 	cluster := tables.Cluster(r)
 	return cluster != nil && cluster.Status.Revision != "" && len(cluster.Spec.PullRequests) > 0
 }
 
-// rest waits until the next look is due or somebody asks for it.
-func (r *reviewer) rest(ctx context.Context) error {
+// awaitPoll waits until the next poll is due or requested.
+func (r *reviewer) awaitPoll(ctx context.Context) error {
 	poll := cmp.Or(r.Git.Poll, gitsync.DefaultPoll)
 	pause := min(poll, lookPause)
 	if err := sleep(ctx, pause); err != nil {
@@ -105,16 +105,16 @@ type reviewer struct {
 	store  *state.Store
 	pulls  *gitsync.Pulls
 	loader *load.Loader
-	seen   heads          // at the last look
-	tries  map[string]try // reviews that could not be said yet, by reference
+	seen   heads          // the heads at the last poll
+	tries  map[string]try // failed reviews that await a retry, by reference
 	open   openPulls
-	asked  bool // somebody asked for the next look
+	asked  bool // the next poll was requested, not triggered by the timer
 }
 
-// try is a review that failed.
+// try holds the retry state of a failed review.
 type try struct {
 	commit string
-	wait   time.Duration // until the next
+	wait   time.Duration // current backoff
 	next   time.Time
 }
 
@@ -127,15 +127,16 @@ func (r *reviewer) look(ctx context.Context) error {
 	}
 	r.number(ctx, cluster.Status.Branch, pulls)
 	said, begun := recorded(r.store.View())
-	if !begun { // those that are open already are reviewed at their next push: nothing tells them from closed ones
+	if !begun { // first run: old pull requests may be closed, so each is reviewed only at its next push
 		r.seen = headsOf(pulls)
 		return r.record(ctx, r.seen.only(pulls))
 	}
 	due := said.news(r.seen, pulls)
 	r.seen = headsOf(pulls)
 	for _, pull := range due {
-		delete(r.seen, pull.Ref) // until it is said
-		// If only a newer one were recorded, another leader would take this one for closed.
+		delete(r.seen, pull.Ref) // added again once its review is posted
+		// Record a placeholder. If only a newer pull request were recorded, a new leader would assume that this one is
+		// closed.
 		said[pull.Ref] = cmp.Or(said[pull.Ref], plumbing.ZeroHash.String())
 	}
 	for _, pull := range due {
@@ -159,7 +160,7 @@ func (r *reviewer) look(ctx context.Context) error {
 				return err
 			}
 		}
-		// However many are pushed, planning takes half of one processor at most.
+		// Sleep as long as the review took, so that planning never uses more than half a processor.
 		if err := sleep(ctx, took); err != nil {
 			return err
 		}
@@ -167,7 +168,7 @@ func (r *reviewer) look(ctx context.Context) error {
 	return nil
 }
 
-// postpone lets a review be tried again later.
+// postpone schedules a retry of a failed review, with exponential backoff.
 func (r *reviewer) postpone(pull gitsync.Pull, err error) {
 	t := r.tries[pull.Ref]
 	if t.commit != pull.Commit.String() {
@@ -179,7 +180,7 @@ func (r *reviewer) postpone(pull gitsync.Pull, err error) {
 	r.Log.Warn("pull request not reviewed", "ref", pull.Ref, "commit", t.commit, "err", err, "retry", t.wait)
 }
 
-// answer reviews one pull request, and says the result.
+// answer reviews one pull request and posts the result.
 func (r *reviewer) answer(ctx context.Context, cluster *object.Cluster, t target) error {
 	host, err := r.Forge()
 	if err != nil {

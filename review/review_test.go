@@ -63,7 +63,7 @@ type site struct {
 	dir   string
 	store *state.Store
 	forge *forgetest.Fake
-	// What the leader reviews with.
+	// The configuration for the leader's reviews.
 	cluster   simulate.Cluster
 	openForge func() (forge.Forge, error)
 }
@@ -123,7 +123,7 @@ func (s *site) commit() string {
 	return s.git("rev-parse", "HEAD")
 }
 
-// activate takes in the branch's head.
+// activate activates the branch's head.
 func (s *site) activate() {
 	s.t.Helper()
 	repo, err := git.PlainOpen(s.dir)
@@ -162,7 +162,7 @@ func (s *site) open(ref, file, text string) string {
 	return commit
 }
 
-// lead reviews pull requests as the leader does, until the result is called.
+// lead reviews pull requests as the leader does, until the returned function is called.
 func (s *site) lead() (end func()) { return s.leadWith(gitsync.Config{Repo: s.dir}) }
 
 func (s *site) leadWith(repository gitsync.Config) (end func()) {
@@ -183,7 +183,7 @@ func (s *site) leadWith(repository gitsync.Config) (end func()) {
 	}
 }
 
-// follow begins to review, and returns once the first look is over: what was open before is not reviewed.
+// follow starts reviewing and returns after the first poll. Pull requests that were already open are not reviewed.
 func (s *site) follow() (end func()) {
 	end = s.lead()
 	s.pass()
@@ -202,7 +202,7 @@ func (s *site) awaitFirstLook() {
 	}
 }
 
-// pass lets a few looks happen.
+// pass waits for a few polls.
 func (s *site) pass() {
 	time.Sleep(3 * gitsync.DefaultPoll)
 	synctest.Wait()
@@ -224,7 +224,7 @@ func TestANewHeadGetsOneCommentAndACheck(t *testing.T) {
 		defer s.follow()()
 		commit := s.open("refs/pull/7/head", "web.yaml", web("web:2"))
 		s.write("other.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: other}\n")
-		s.commit() // the branch goes on, and the pull request does not take that back
+		s.commit() // the branch moves on; the pull request must not revert that
 		s.activate()
 		s.pass()
 		said := s.forge.Said()

@@ -15,20 +15,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// The ConfigMap that remembers which heads were reviewed, so that another leader says nothing twice.
+// The ConfigMap that records which heads were reviewed, so that a new leader does not repeat reviews.
 const (
 	recordName = "mainstay-pull-requests"
 	recordKey  = "reviewed"
-	// maxRecorded is how many pull requests it remembers: the newest ones. Hosts keep the references of closed ones for
-	// ever, and the largest repositories have tens of thousands.
+	// maxRecorded limits the record to the newest pull requests. Forges keep the references of closed ones forever, and
+	// the largest repositories have tens of thousands.
 	maxRecorded = 1000
 )
 
-// heads are the newest commits of pull requests by reference; see headOf.
+// heads maps the reference of each pull request to its newest commit, in the format of headOf.
 type heads map[string]string
 
-// headOf returns the commit of a pull request. That of a branch is followed by the number of its pull request, if one
-// is open: so the branch is reviewed again for its comment.
+// headOf returns the commit of a pull request. For a branch with an open pull request it appends the number, so that
+// opening a pull request triggers another review, which posts the comment.
 func headOf(pull gitsync.Pull) string {
 	if isBranch(pull) && pull.Number > 0 {
 		return fmt.Sprintf("%s %d", pull.Commit, pull.Number)
@@ -36,7 +36,7 @@ func headOf(pull gitsync.Pull) string {
 	return pull.Commit.String()
 }
 
-// differs reports whether a head is another one than the last. It is the same if its pull request was only closed.
+// differs reports whether a head has changed. Closing its pull request does not count as a change.
 func differs(last, now string) bool { return last != now && !strings.HasPrefix(last, now+" ") }
 
 func headsOf(pulls []gitsync.Pull) heads {
@@ -47,9 +47,9 @@ func headsOf(pulls []gitsync.Pull) heads {
 	return out
 }
 
-// news returns the pull requests whose head must be reviewed: those that have moved, and new ones. seen are the heads
-// of the last look. It is nil after a change of leaders: then an unknown pull request only counts as new if its number
-// is higher than all recorded ones, or if it is a branch.
+// news returns the pull requests that need a review because they are new or their head has moved. seen holds the heads
+// at the last poll, and is nil after a leader change. In that case an unknown pull request counts as new only if it is
+// a branch or its number is higher than every recorded one.
 func (said heads) news(seen heads, pulls []gitsync.Pull) (due []gitsync.Pull) {
 	newest := 0
 	for _, pull := range pulls {
@@ -70,7 +70,7 @@ func (said heads) news(seen heads, pulls []gitsync.Pull) (due []gitsync.Pull) {
 	return due
 }
 
-// only returns those of these heads whose references still exist: the newest ones, and at most maxRecorded.
+// only returns the heads whose references still exist, limited to the newest maxRecorded.
 func (said heads) only(pulls []gitsync.Pull) heads {
 	out := heads{}
 	for _, pull := range slices.SortedStableFunc(slices.Values(pulls), newestFirst) {
@@ -81,7 +81,7 @@ func (said heads) only(pulls []gitsync.Pull) heads {
 	return out
 }
 
-// newestFirst orders pull requests by their numbers, after branches without one.
+// newestFirst sorts branches without a number first, then pull requests by descending number.
 func newestFirst(a, b gitsync.Pull) int {
 	if a.Number == 0 || b.Number == 0 {
 		return cmp.Compare(a.Number, b.Number)

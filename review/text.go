@@ -10,14 +10,14 @@ import (
 const (
 	// maxValue is how many characters are shown of a name or a value: enough for an image with its digest.
 	maxValue = 120
-	// maxMessage is how many are shown of a message, which may name several nodes.
+	// maxMessage is how many characters are shown of a message, which may name several nodes.
 	maxMessage = 400
 	// shownItems is how many items of a list can be seen without unfolding it. More would fill a phone's screen.
 	shownItems = 10
 )
 
-// code shows text from a repository or a cluster as it is. Between backticks, forges look for neither markup nor HTML,
-// links or mentions.
+// code formats text from a repository or a cluster as a code span. Between backticks, forges do not interpret markup,
+// HTML, links or mentions.
 func code(text string) string { return codeUpTo(maxValue, text) }
 
 func codeUpTo(most int, text string) string {
@@ -46,7 +46,7 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// verb returns a verb for so many things: 1 restarts, 2 restart.
+// verb conjugates a verb for n subjects: 1 restarts, 2 restart.
 func verb(n int, many string) string {
 	if n == 1 {
 		return many + "s"
@@ -54,7 +54,7 @@ func verb(n int, many string) string {
 	return many
 }
 
-// page is a comment in the making. Its lines are in the order in which a reviewer needs them.
+// page is a comment under construction. Its lines are in the order in which a reviewer needs them.
 type page struct {
 	folds bool // the forge can fold text
 	lines []string
@@ -62,7 +62,7 @@ type page struct {
 
 func (p *page) line(text string) { p.lines = append(p.lines, text) }
 
-// list adds a list with a title, unless it is empty. What is beyond shownItems is folded.
+// list adds a titled list, unless it is empty. Items beyond shownItems are folded.
 func (p *page) list(title string, items []string) {
 	if len(items) == 0 {
 		return
@@ -82,7 +82,7 @@ const (
 	foldEnd   = "</details>"
 )
 
-// fold adds a list that can only be seen when it is unfolded. The title must not hold text from elsewhere.
+// fold adds a collapsed list. The title is not escaped, so it must not contain untrusted text.
 func (p *page) fold(title string, items []string) {
 	if len(items) == 0 {
 		return
@@ -101,7 +101,7 @@ func (p *page) fold(title string, items []string) {
 	}
 }
 
-// fit returns the page with its end. If it is longer than a comment may be, it is cut, and pointer stands there.
+// fit returns the page followed by end. If that exceeds longest, it truncates the page and adds pointer at the cut.
 func (p *page) fit(longest int, pointer, end string) string {
 	end = "\n\n" + end + "\n"
 	room := longest - len(end)

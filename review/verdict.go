@@ -9,22 +9,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// Review is what is known about a pull request.
+// Review is the result of reviewing a pull request.
 type Review struct {
-	Cluster string // its name
+	Cluster string // the cluster's name
 	Branch  string
 	Base    string // the commit of the branch that the pull request was merged with
 	Head    string // the newest commit of the pull request
 
 	Report    plan.Report
 	Conflicts []merge.Conflict // if there are any, nothing was planned
-	Refused   string           // why nothing was planned, in Mainstay's own words; "" if it was, or for other reasons
-	// Lines are those of the newest commit's message that the report obeys. The message of the merge must have them.
+	Refused   string           // why Mainstay refused to plan it, without untrusted text; "" if it did not refuse
+	// Lines are the lines of the newest commit's message that affect the report. The merge commit must repeat them.
 	Lines []string
 }
 
-// Verdict reports whether a pull request can be merged without harm, and the reason in a few words, which hold no text
-// from the repository or the cluster.
+// Verdict reports whether a pull request is safe to merge, with a short reason. The reason contains no text from the
+// repository or the cluster.
 func (r *Review) Verdict() (good bool, why string) {
 	harm := harms(&r.Report.Pods)
 	switch {
@@ -48,7 +48,7 @@ func (r *Review) Verdict() (good bool, why string) {
 	return true, strings.Join(parts, ", ")
 }
 
-// lostData says of how many volumes the commit's message deletes the data, if of any.
+// lostData describes how many volumes lose their data because of the commit message. It returns nil if none do.
 func lostData(report *plan.Report) []string {
 	n := 0
 	for i := range report.Volumes {
@@ -79,7 +79,7 @@ func harms(pods *plan.PodReport) (out []string) {
 	return out
 }
 
-// changes sums up what becomes of Pods, or of objects if no Pod changes.
+// changes summarises what happens to Pods, or to objects if no Pod changes.
 func changes(report *plan.Report) string {
 	pods := report.Pods
 	var parts []string

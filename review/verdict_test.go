@@ -6,7 +6,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// The verdict is all that a check and a push show.
+// A check and the output of a push show only the verdict.
 func TestTheVerdictSaysThatDataIsDeleted(t *testing.T) {
 	for want, report := range map[string]plan.Report{
 		"1 volume loses its data":                           {},
