@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// The keys of a Secret with a certificate, as Kubernetes has them.
+// The keys of a Kubernetes TLS Secret.
 const (
 	certificateKey = "tls.crt"
 	privateKeyKey  = "tls.key"
 )
 
-// ReadCertificate returns the certificate in a Secret's data, with Leaf set. Its errors say what is wrong and contain
-// nothing of the data.
+// ReadCertificate returns the certificate in a Secret's data, with Leaf set. Its errors describe the problem without
+// quoting the data.
 func ReadCertificate(data map[string][]byte) (*tls.Certificate, error) {
 	for _, key := range []string{certificateKey, privateKeyKey} {
 		if len(data[key]) == 0 {
@@ -29,8 +29,9 @@ func ReadCertificate(data map[string][]byte) (*tls.Certificate, error) {
 	return &certificate, nil
 }
 
-// CheckCertificate returns why clients refuse a certificate for a host, which may have a wildcard. It is nil if they do
-// not, as far as that can be known: whom clients trust is their own affair. now may be zero, to leave out the time.
+// CheckCertificate returns why clients would refuse a certificate for a host, which may be a wildcard, or nil if there
+// is no known reason. It does not check the issuer, because each client decides which CAs to trust. A zero now skips
+// the check of the validity period.
 func CheckCertificate(c *tls.Certificate, host string, now time.Time) error {
 	const day = "2 January 2006"
 	switch leaf := c.Leaf; {

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// Filters change a request on its way to a backend, and the answer on its way back.
+// Filters modify a request on its way to a backend, and the response on its way back.
 type Filters struct {
 	Request  Headers   `json:"request,omitzero"`
 	Response Headers   `json:"response,omitzero"`
-	Redirect *Redirect `json:"redirect,omitempty"` // the answer, instead of that of a backend
+	Redirect *Redirect `json:"redirect,omitempty"` // if set, the router responds instead of a backend
 	Rewrite  *Rewrite  `json:"rewrite,omitempty"`
 	Mirrors  []Mirror  `json:"mirrors,omitempty"`
-	CORS     *CORS     `json:"cors,omitempty"` // nil: that is left to the backends
+	CORS     *CORS     `json:"cors,omitempty"` // nil leaves CORS to the backends
 }
 
 // Headers changes headers: first Remove, then Set, then Add.
 type Headers struct {
 	Remove []string `json:"remove,omitempty"`
-	Set    []Header `json:"set,omitempty"` // in place of all of the same name
+	Set    []Header `json:"set,omitempty"` // replaces all headers of the same name
 	Add    []Header `json:"add,omitempty"`
 }
 
@@ -28,77 +28,78 @@ type Header struct {
 	Value string `json:"value"`
 }
 
-// Redirect answers with the address of another page. What is empty stays as it was in the request.
+// Redirect responds with an HTTP redirect. Empty fields keep their value from the request.
 type Redirect struct {
 	Status int    `json:"status"`
 	Scheme string `json:"scheme,omitempty"`
 	Host   string `json:"host,omitempty"`
-	// Port is left out of the address if it is the usual one of the scheme. 0 is the port of the request if the scheme
-	// stays, and the usual one if it changes.
+	// Port is omitted from the URL if it is the scheme's default. 0 means the request's port if the scheme is
+	// unchanged, and the default port otherwise.
 	Port int32       `json:"port,omitempty"`
-	Path *PathChange `json:"path,omitempty"` // the query stays in any case
+	Path *PathChange `json:"path,omitempty"` // the query is always preserved
 }
 
-// Rewrite changes what a backend sees of the request's address.
+// Rewrite changes the host and path that a backend sees.
 type Rewrite struct {
 	Host string      `json:"host,omitempty"`
 	Path *PathChange `json:"path,omitempty"`
 }
 
-// PathChange makes a new path.
+// PathChange replaces all or part of a request's path.
 type PathChange struct {
 	Type  ChangeType `json:"type"`
 	Value string     `json:"value"`
 }
 
-// ChangeType says what Value of a PathChange is put in place of.
+// ChangeType says which part of the path a PathChange replaces.
 type ChangeType string
 
 // Types of a PathChange.
 const (
 	ReplaceAll    ChangeType = "All"    // the whole path
-	ReplacePrefix ChangeType = "Prefix" // what the rule's Path matches, which is a Prefix
-	// ReplaceGroups is ReplaceAll, with ${1}, ${2} … in Value standing for the groups of the rule's Path, a Regex.
+	ReplacePrefix ChangeType = "Prefix" // the part matched by the rule's Path, which must be a Prefix
+	// ReplaceGroups is like ReplaceAll, but ${1}, ${2} … in Value expand to the groups of the rule's Regex Path.
 	ReplaceGroups ChangeType = "Groups"
 )
 
-// Mirror sends copies of requests to one more backend, whose answers nobody sees.
+// Mirror sends copies of requests to an additional backend and discards its responses.
 type Mirror struct {
 	Backend Backend `json:"backend"`
-	// Share is the part of the requests that is copied, of Of. Both are 0 if all are.
+	// Share/Of is the fraction of requests to copy. If both are 0, every request is copied.
 	Share int32 `json:"share,omitempty"`
 	Of    int32 `json:"of,omitempty"`
 }
 
-// CORS says which scripts of other sites may send requests and read the answers. "*" alone in a list is for all.
+// CORS configures which cross-origin requests browsers allow. A list that contains only "*" allows everything.
 type CORS struct {
-	Origins     []string `json:"origins,omitempty"` // such as https://*.example.com, for any number of labels
+	Origins     []string `json:"origins,omitempty"` // such as https://*.example.com; * matches any number of labels
 	Methods     []string `json:"methods,omitempty"`
-	Headers     []string `json:"headers,omitempty"` // of requests
-	Expose      []string `json:"expose,omitempty"`  // headers of answers
+	Headers     []string `json:"headers,omitempty"` // allowed request headers
+	Expose      []string `json:"expose,omitempty"`  // response headers that scripts may read
 	Credentials bool     `json:"credentials,omitempty"`
-	MaxAge      int32    `json:"maxAge,omitempty"` // seconds for which browsers may remember this
+	MaxAge      int32    `json:"maxAge,omitempty"` // seconds for which browsers may cache a preflight response
 }
 
 // Limits refuses requests before any backend sees them.
 type Limits struct {
-	Sources   []netip.Prefix `json:"sources,omitempty"`   // all other clients are refused, with 403; empty: none is
-	BasicAuth *BasicAuth     `json:"basicAuth,omitempty"` // without a name and password: 401
-	Body      int64          `json:"body,omitempty"`      // bytes of the request's body, refused with 413; 0: no limit
+	Sources   []netip.Prefix `json:"sources,omitempty"`   // allowed clients; others get 403; empty allows all
+	BasicAuth *BasicAuth     `json:"basicAuth,omitempty"` // requests without valid credentials get 401
+	Body      int64          `json:"body,omitempty"`      // maximum body bytes; larger ones get 413; 0 for no limit
 }
 
 // BasicAuth asks clients for a name and a password.
 type BasicAuth struct {
 	Realm string `json:"realm,omitempty"`
-	// Users is a Secret with a file of htpasswd in its key "auth", or, if Map is set, with a key for each user that
-	// holds the hash of the password. If it is missing, everybody is refused.
+	// Users names a Secret with an htpasswd file under the key "auth". If Map is set, the Secret instead has one key
+	// per user, which holds the password hash. If the Secret is missing, every request is refused.
 	Users Secret `json:"users"`
 	Map   bool   `json:"map,omitempty"`
 }
 
-// Timeouts bound how long a request may take, in nanoseconds. 0 is the router's own default, and less than 0 is none.
+// Timeouts limit how long a request may take, in nanoseconds. 0 selects the router's default, and a negative value
+// disables the timeout.
 type Timeouts struct {
-	Request time.Duration `json:"request,omitempty"` // from the request to the end of the answer, with all attempts
+	Request time.Duration `json:"request,omitempty"` // from the request to the end of the response, including retries
 	Backend time.Duration `json:"backend,omitempty"` // one attempt at a backend
 	Connect time.Duration `json:"connect,omitempty"` // until a backend has accepted the connection
 	Read    time.Duration `json:"read,omitempty"`    // between two reads from a backend

@@ -1,6 +1,6 @@
-// Package ingress holds what the routers on the nodes do with HTTP requests from outside the cluster. It is data alone:
-// package ingress/rules computes it on the servers from Ingresses and the like, and the network feed takes it to the
-// nodes. Start at Host.
+// Package ingress describes how the routers on the nodes handle HTTP requests from outside the cluster. It contains
+// only data: package ingress/rules computes it on the servers from Ingresses and similar objects, and the network feed
+// delivers it to the nodes. Start at Host.
 package ingress
 
 import (
@@ -11,32 +11,32 @@ import (
 	"strings"
 )
 
-// AnyHost is the name of a Host that serves every name that no other Host of its port does.
+// AnyHost is the name of the fallback Host, which serves the names that no other Host on its port matches.
 const AnyHost = "*"
 
-// Host is one host name on one port of the nodes. It owns all requests for that name there: if none of its rules
-// matches, the answer is 404, and no Host with a wildcard is asked unless Within says so.
+// Host is one host name on one port of the nodes. It handles every request for that name and port. If none of its rules
+// matches, the response is 404; wildcard Hosts are tried only if Within is set.
 type Host struct {
-	// Name is in lower case. "*.example.com" stands for names with exactly one label in place of the asterisk, as in an
-	// Ingress, and "**.example.com" for those with one or more, as in the Gateway API. Find has the order.
+	// Name is in lower case. In "*.example.com" the wildcard matches exactly one label, as in an Ingress. In
+	// "**.example.com" it matches one or more, as in the Gateway API. See Find for the order of precedence.
 	Name string `json:"name"`
 	Port int32  `json:"port"`
-	TLS  *TLS   `json:"tls,omitempty"` // nil: plain HTTP. All Hosts of one port are alike in this
-	// Within is the last of the Hosts whose rules are tried after those of this one, in the order of Wider. It is empty
-	// if there are none.
+	TLS  *TLS   `json:"tls,omitempty"` // nil for plain HTTP; a port's Hosts all use TLS, or none does
+	// Within names the widest Host to fall back to. If no rule of this Host matches, the Hosts from Wider are tried in
+	// order, up to and including that one. It is empty if there is no fallback.
 	Within string `json:"within,omitempty"`
-	// Rules are in order of precedence: the first that matches a request counts.
+	// Rules are in order of precedence: the first one that matches a request wins.
 	Rules []Rule `json:"rules,omitempty"`
 }
 
-// TLS says how a Host proves who it is.
+// TLS holds the certificates of a Host.
 type TLS struct {
-	// Certificates names Secrets with the keys tls.crt and tls.key. The first that is valid for the client's name
-	// counts. If there is none, or none that can be used, the router answers with a certificate that it signed itself.
+	// Certificates names Secrets with the keys tls.crt and tls.key. The router uses the first one that is valid for the
+	// name the client asked for. If none is usable, it uses a self-signed certificate.
 	Certificates []Secret `json:"certificates,omitempty"`
 }
 
-// Secret names a Secret that routers need. Only nodes that run one get it.
+// Secret names a Secret that routers need. Only nodes that run a router receive it.
 type Secret struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -49,14 +49,14 @@ type Origin struct {
 	Name      string `json:"name"`
 }
 
-// Rule says what happens to the requests that it matches: they are checked against Limits, changed as Filters say, and
-// passed on to one of the Backends.
+// Rule describes how matching requests are handled: they are checked against Limits, modified by Filters, and forwarded
+// to one of the Backends.
 type Rule struct {
 	Origin   Origin    `json:"origin"`
 	Match    Match     `json:"match"`
 	Limits   Limits    `json:"limits,omitzero"`
 	Filters  Filters   `json:"filters,omitzero"`
-	Backends []Backend `json:"backends,omitempty"` // empty: 503, unless Filters has a redirect
+	Backends []Backend `json:"backends,omitempty"` // if empty, requests get 503, unless Filters redirects them
 	Timeouts Timeouts  `json:"timeouts,omitzero"`
 }
 
@@ -66,10 +66,10 @@ type Backend struct {
 	Service   string `json:"service"`
 	Port      int32  `json:"port,omitempty"`     // the Service's port, not that of its Pods
 	PortName  string `json:"portName,omitempty"` // names the port if Port is 0
-	// Protocol is empty if the appProtocol of the Service's port decides, and else one of the constants below.
+	// Protocol is one of the constants below. If it is empty, the appProtocol of the Service's port decides.
 	Protocol string  `json:"protocol,omitempty"`
-	Weight   int32   `json:"weight"`           // the share, relative to that of the other backends; 0 gets nothing
-	Filters  Filters `json:"filters,omitzero"` // of this backend alone, after those of the rule
+	Weight   int32   `json:"weight"`           // relative share of the requests; 0 gets none
+	Filters  Filters `json:"filters,omitzero"` // for this backend only; applied after the rule's filters
 }
 
 // Protocols of a Backend.
@@ -108,8 +108,9 @@ func (h *Host) Secrets() []Secret {
 	return slices.Compact(all)
 }
 
-// Find returns what owner has for the Host that serves a name: the one of just that name, else "*." for its first
-// label, else "**." for the fewest labels, and AnyHost at last. name is in lower case and without a port.
+// Find returns the entry of owner for the Host that serves a name. It tries the exact name, then "*." in place of the
+// first label, then "**." wildcards from most to least specific, and finally AnyHost. name must be in lower case and
+// have no port.
 func Find[T any](owner map[string]T, name string) (found T, ok bool) {
 	if found, ok = owner[name]; ok {
 		return found, true
@@ -128,8 +129,8 @@ func Find[T any](owner map[string]T, name string) (found T, ok bool) {
 	return found, ok
 }
 
-// Wider yields the names of the Hosts that stand for every name that the Host with this name stands for, and for
-// others: "**." for the fewest labels first, and AnyHost at last.
+// Wider yields the wildcard Host names that match everything that name matches, and more: "**." wildcards from most to
+// least specific, and finally AnyHost.
 func Wider(name string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		_, parent, deeper := strings.Cut(name, ".")

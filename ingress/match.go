@@ -1,17 +1,17 @@
 package ingress
 
-// Match says which requests a Rule is for: those that meet all of it. The zero value matches every request.
+// Match selects the requests that meet all of its conditions. The zero value matches every request.
 type Match struct {
 	Path    Path    `json:"path,omitzero"`
 	Method  string  `json:"method,omitempty"`  // "" for every method
-	Headers []Value `json:"headers,omitempty"` // names are compared without regard to case
-	Query   []Value `json:"query,omitempty"`   // the first parameter of a name counts
+	Headers []Value `json:"headers,omitempty"` // names are case-insensitive
+	Query   []Value `json:"query,omitempty"`   // only the first parameter of each name is compared
 }
 
 // Path matches the path of a request's URL, without the query. The zero value matches every path.
 type Path struct {
 	Type PathType `json:"type,omitempty"`
-	// Value begins with a slash. That of a Prefix does not end with one, unless it is "/" alone.
+	// Value begins with a slash. For a Prefix it has no trailing slash, unless it is just "/".
 	Value string `json:"value,omitempty"`
 }
 
@@ -20,9 +20,9 @@ type PathType string
 
 // Types of a Path.
 const (
-	Exact  PathType = "Exact"  // the whole path, with regard to case
+	Exact  PathType = "Exact"  // the whole path, case-sensitive
 	Prefix PathType = "Prefix" // whole elements: /a matches /a, /a/ and /a/b, and not /ab
-	Regex  PathType = "Regex"  // Go's syntax; it matches anywhere unless it has anchors, which package rules writes
+	Regex  PathType = "Regex"  // Go's syntax; not anchored implicitly, so package rules adds the anchors
 )
 
 // Value matches a header or a parameter of the query.

@@ -2,12 +2,12 @@ package ingress
 
 import "time"
 
-// Name is a name by which the cluster is reached from outside, for people and for programs that keep DNS.
+// Name describes a host name under which the cluster is reachable from outside, for users and for DNS tools.
 type Name struct {
 	Name string `json:"name"` // may begin with "*."; AnyHost stands for all names without an entry of their own
-	// Addresses are where the name should lead: IP addresses, or another name. There are none while no node serves it.
+	// Addresses holds the targets for DNS: IP addresses, or another name. It is empty while no node serves the name.
 	Addresses []string `json:"addresses"`
-	TTL       int64    `json:"ttl"` // of its records in DNS, in seconds
+	TTL       int64    `json:"ttl"` // TTL of the DNS records, in seconds
 	Leads     []Lead   `json:"leads"`
 	// Certificate is nil for a name that is not served with TLS.
 	Certificate *CertificateState `json:"certificate,omitempty"`
@@ -15,7 +15,7 @@ type Name struct {
 
 // Lead says where some of the requests for a name go.
 type Lead struct {
-	Path     string   `json:"path,omitempty"`     // "" if it does not matter
+	Path     string   `json:"path,omitempty"`     // "" for every path
 	Services []string `json:"services,omitempty"` // namespace/name:port; empty for a redirect
 	From     Origin   `json:"from"`
 }

@@ -1,5 +1,5 @@
-// Package gateway says what the objects of the Gateway API mean: which listeners lead requests to a route, which Hosts
-// the routers serve for that, and which statuses all of them have. It is pure, and knows no store. Start at Parents.
+// Package gateway interprets Gateway API objects: it works out which listeners a route attaches to, which Hosts the
+// routers serve as a result, and the status of each object. It is pure and does not use the store. Start at Parents.
 package gateway
 
 import (
@@ -18,7 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Objects finds what Gateways and routes refer to. All but Grants return nil if there is no such object.
+// Objects looks up the objects that Gateways and routes refer to. Every method except Grants returns nil if the object
+// does not exist.
 type Objects interface {
 	Gateway(namespace, name string) *gatewayv1.Gateway
 	Namespace(name string) *corev1.Namespace
@@ -27,7 +28,7 @@ type Objects interface {
 	Grants(namespace string) iter.Seq[*gatewayv1.ReferenceGrant]
 }
 
-// Parent is what comes of one of a route's parentRefs.
+// Parent is the result of resolving one of a route's parentRefs.
 type Parent struct {
 	Ref       gatewayv1.ParentReference
 	Gateway   *gatewayv1.Gateway // nil if there is none
@@ -36,13 +37,13 @@ type Parent struct {
 	Message   string
 }
 
-// Attached is a listener that leads requests to a route.
+// Attached is a listener that a route is attached to.
 type Attached struct {
 	*gatewayv1.Listener
-	Names []string // of the Hosts for which it does
+	Names []string // the Host names for which the listener uses the route
 }
 
-// Parents returns what comes of each of a route's parentRefs.
+// Parents resolves each of a route's parentRefs.
 func Parents(objects Objects, route *object.Route) []Parent {
 	parents := make([]Parent, len(route.Parents))
 	for i, ref := range route.Parents {
@@ -64,7 +65,7 @@ func attach(objects Objects, route *object.Route, ref gatewayv1.ParentReference)
 		return refuse(gatewayv1.RouteReasonNoMatchingParent, "there is no Gateway "+at.Namespace+"/"+at.Name)
 	}
 	called := "Gateway " + at.Namespace + "/" + at.Name
-	listeners := chosen(p.Gateway, &ref)
+	listeners := selectedListeners(p.Gateway, &ref)
 	if len(listeners) == 0 {
 		return refuse(gatewayv1.RouteReasonNoMatchingParent, called+" has no listener with this sectionName and port")
 	}
@@ -76,7 +77,7 @@ func attach(objects Objects, route *object.Route, ref gatewayv1.ParentReference)
 			"allowedRoutes of "+called+" admit no "+kindOf(route)+" of namespace "+route.GetNamespace())
 	}
 	for _, l := range listeners {
-		if names := common(l, route.Hostnames); len(names) > 0 {
+		if names := commonNames(l, route.Hostnames); len(names) > 0 {
 			p.Listeners = append(p.Listeners, Attached{l, names})
 		}
 	}
@@ -106,8 +107,8 @@ func GatewaysOf(route *object.Route) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// chosen returns the listeners of a Gateway that a parentRef means.
-func chosen(gw *gatewayv1.Gateway, ref *gatewayv1.ParentReference) (listeners []*gatewayv1.Listener) {
+// selectedListeners returns the listeners of a Gateway that a parentRef selects.
+func selectedListeners(gw *gatewayv1.Gateway, ref *gatewayv1.ParentReference) (listeners []*gatewayv1.Listener) {
 	for i := range gw.Spec.Listeners {
 		l := &gw.Spec.Listeners[i]
 		if ptr.Deref(ref.SectionName, l.Name) == l.Name && ptr.Deref(ref.Port, l.Port) == l.Port {
@@ -117,7 +118,7 @@ func chosen(gw *gatewayv1.Gateway, ref *gatewayv1.ParentReference) (listeners []
 	return listeners
 }
 
-// admits reports whether a listener's allowedRoutes let it lead to a route.
+// admits reports whether a listener's allowedRoutes permit a route to attach.
 func admits(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, route *object.Route) bool {
 	kind := gatewayv1.Kind(kindOf(route))
 	if !slices.ContainsFunc(kindsOf(l), func(k gatewayv1.RouteGroupKind) bool { return k.Kind == kind }) {
@@ -134,7 +135,7 @@ func admits(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, route
 	return route.GetNamespace() == gw.Namespace
 }
 
-// labelsOf returns the labels of a namespace. Kubernetes gives each one with its name.
+// labelsOf returns the labels of a namespace, including the name label that Kubernetes adds to every namespace.
 func labelsOf(objects Objects, namespace string) labels.Set {
 	set := labels.Set{corev1.LabelMetadataName: namespace}
 	if ns := objects.Namespace(namespace); ns != nil {
@@ -143,7 +144,7 @@ func labelsOf(objects Objects, namespace string) labels.Set {
 	return set
 }
 
-// kindsOf returns the kinds of routes that a listener leads to.
+// kindsOf returns the kinds of routes that a listener accepts.
 func kindsOf(l *gatewayv1.Listener) []gatewayv1.RouteGroupKind {
 	group := new(gatewayv1.Group(gatewayv1.GroupName))
 	if l.AllowedRoutes == nil || len(l.AllowedRoutes.Kinds) == 0 {
@@ -156,7 +157,7 @@ func kindsOf(l *gatewayv1.Listener) []gatewayv1.RouteGroupKind {
 	return kinds
 }
 
-// hostName returns the name of the Host that a hostname stands for. "" is every name.
+// hostName converts a hostname to the name of a Host. "" becomes AnyHost.
 func hostName(hostname gatewayv1.Hostname) string {
 	name := strings.ToLower(string(hostname))
 	if strings.HasPrefix(name, "*.") {
@@ -167,7 +168,7 @@ func hostName(hostname gatewayv1.Hostname) string {
 
 func listenerName(l *gatewayv1.Listener) string { return hostName(ptr.Deref(l.Hostname, "")) }
 
-// HostsOf returns the names of the Hosts that a route has a part in if its listeners have no hostnames.
+// HostsOf returns the names of the Hosts that a route contributes to if its listeners have no hostnames.
 func HostsOf(route *object.Route) (names []string) {
 	for _, hostname := range route.Hostnames {
 		names = append(names, hostName(hostname))
@@ -179,8 +180,8 @@ func HostsOf(route *object.Route) (names []string) {
 	return slices.Compact(names)
 }
 
-// common returns the names that a listener has in common with a route.
-func common(l *gatewayv1.Listener, hostnames []gatewayv1.Hostname) (names []string) {
+// commonNames returns the intersection of a listener's hostname and a route's hostnames.
+func commonNames(l *gatewayv1.Listener, hostnames []gatewayv1.Hostname) (names []string) {
 	own := listenerName(l)
 	if len(hostnames) == 0 {
 		return []string{own}
@@ -198,14 +199,14 @@ func common(l *gatewayv1.Listener, hostnames []gatewayv1.Hostname) (names []stri
 	return slices.Compact(names)
 }
 
-// covers reports whether the name of a Host stands for all names that another one stands for.
+// covers reports whether the Host name matches every name that other matches.
 func covers(name, other string) bool {
 	parent, wildcard := strings.CutPrefix(name, "**")
 	below := wildcard && strings.HasSuffix(strings.TrimLeft(other, "*"), parent)
 	return name == other || name == ingress.AnyHost || below
 }
 
-// ownerOf returns the listener of a Gateway that gets the requests for a name on a port: the one with the closest
+// ownerOf returns the listener of a Gateway that gets the requests for a name on a port: the one with the most specific
 // hostname.
 func ownerOf(gw *gatewayv1.Gateway, port int32, name string) (owner *gatewayv1.Listener) {
 	for i := range gw.Spec.Listeners {
@@ -218,8 +219,8 @@ func ownerOf(gw *gatewayv1.Gateway, port int32, name string) (owner *gatewayv1.L
 	return owner
 }
 
-// Permitted reports whether an object may refer to another one in its own or in another namespace. Between namespaces,
-// it takes a ReferenceGrant.
+// Permitted reports whether an object may refer to another one. A reference across namespaces requires a
+// ReferenceGrant.
 func Permitted(objects Objects, from object.Object, kind, namespace, name string) bool {
 	if from.GetNamespace() == namespace {
 		return true

@@ -12,8 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Keys returns the keys of all Hosts that a route may have a part in. Some need not exist. find returns nil if there is
-// no Gateway of this name.
+// Keys returns the keys of all Hosts that a route may contribute to. Some of them may not exist. find must return nil
+// for a Gateway that does not exist.
 func Keys(route *object.Route, find func(namespace, name string) *gatewayv1.Gateway) (keys []string) {
 	for i := range route.Parents {
 		ref := &route.Parents[i]
@@ -22,8 +22,8 @@ func Keys(route *object.Route, find func(namespace, name string) *gatewayv1.Gate
 		if gw == nil {
 			continue
 		}
-		for _, l := range chosen(gw, ref) {
-			for _, name := range common(l, route.Hostnames) {
+		for _, l := range selectedListeners(gw, ref) {
+			for _, name := range commonNames(l, route.Hostnames) {
 				keys = append(keys, ingress.Key(name, l.Port))
 			}
 		}
@@ -41,8 +41,8 @@ func OwnKeys(gw *gatewayv1.Gateway) (keys []string) {
 	return keys
 }
 
-// Parts returns what Gateways and routes contribute to the Hosts of one name, on all ports. rules.Join puts them
-// together. Routes that do not serve the name do not matter.
+// Parts returns what Gateways and routes contribute to the Hosts of one name, on all ports. rules.Join merges the
+// parts. Routes that do not serve the name are ignored.
 func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes []*object.Route) (parts []ingress.Host) {
 	for _, gw := range gateways {
 		for i := range gw.Spec.Listeners {
@@ -53,7 +53,7 @@ func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes [
 	}
 	for _, route := range slices.SortedFunc(slices.Values(routes), byAge) {
 		var rules []ingress.Rule
-		served := map[int32]bool{} // ports that have the rules already, from another listener
+		served := map[int32]bool{} // ports that already got the rules through another listener
 		for _, parent := range Parents(objects, route) {
 			for _, l := range parent.Listeners {
 				if !slices.Contains(l.Names, name) || ownerOf(parent.Gateway, l.Port, name) != l.Listener {
@@ -74,13 +74,13 @@ func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes [
 	return parts
 }
 
-// byAge has the order in which routes count that want the same requests: the oldest first.
+// byAge sorts routes oldest first, which is their order of precedence when they match the same requests.
 func byAge(a, b *object.Route) int {
 	older := a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time)
 	return cmp.Or(older, strings.Compare(a.GetNamespace(), b.GetNamespace()), strings.Compare(a.GetName(), b.GetName()))
 }
 
-// hostOf returns the Host of a name that a listener serves, without rules.
+// hostOf returns the Host that a listener serves for a name, without rules.
 func hostOf(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, name string) ingress.Host {
 	host := ingress.Host{Name: name, Port: l.Port, Within: listenerName(l)}
 	if l.Protocol == gatewayv1.HTTPSProtocolType {
@@ -89,7 +89,7 @@ func hostOf(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, name 
 	return host
 }
 
-// Certificates returns the Secrets with the certificates of a listener, as far as it may refer to them.
+// Certificates returns the certificate Secrets of a listener, except those that it is not permitted to refer to.
 func Certificates(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener) (secrets []ingress.Secret) {
 	for _, secret := range CertificateRefs(gw, l) {
 		if Permitted(objects, gw, "Secret", secret.Namespace, secret.Name) {

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Rules returns what a route does with requests: a rule for each match, in the order in which they are written.
+// Rules converts a route to one rule per match, in the order in which the matches are written.
 func Rules(objects Objects, route *object.Route) (all []ingress.Rule) {
 	origin := ingress.Origin{
 		Kind:      kindOf(route),
@@ -24,7 +24,7 @@ func Rules(objects Objects, route *object.Route) (all []ingress.Rule) {
 	}
 	written := route.Rules
 	if len(written) == 0 {
-		written = make([]gatewayv1.HTTPRouteRule, 1) // as the API has it: for all requests, and without a backend
+		written = make([]gatewayv1.HTTPRouteRule, 1) // the API's default: match every request, with no backend
 	}
 	for i := range written {
 		from := &written[i]
@@ -49,28 +49,28 @@ func Rules(objects Objects, route *object.Route) (all []ingress.Rule) {
 }
 
 func match(m *gatewayv1.HTTPRouteMatch) ingress.Match {
-	made := ingress.Match{
+	out := ingress.Match{
 		Path:   ingress.Path{Type: ingress.Prefix, Value: "/"},
 		Method: string(ptr.Deref(m.Method, "")),
 	}
 	if m.Path != nil {
-		made.Path = path(m.Path)
+		out.Path = path(m.Path)
 	}
 	for _, h := range m.Headers {
-		made.Headers = append(made.Headers, ingress.Value{
+		out.Headers = append(out.Headers, ingress.Value{
 			Name:  string(h.Name),
 			Value: h.Value,
 			Regex: ptr.Deref(h.Type, "") == gatewayv1.HeaderMatchRegularExpression,
 		})
 	}
 	for _, q := range m.QueryParams {
-		made.Query = append(made.Query, ingress.Value{
+		out.Query = append(out.Query, ingress.Value{
 			Name:  string(q.Name),
 			Value: q.Value,
 			Regex: ptr.Deref(q.Type, "") == gatewayv1.QueryParamMatchRegularExpression,
 		})
 	}
-	return made
+	return out
 }
 
 func path(p *gatewayv1.HTTPPathMatch) ingress.Path {
@@ -88,37 +88,37 @@ func path(p *gatewayv1.HTTPPathMatch) ingress.Path {
 	return ingress.Path{Type: ingress.Prefix, Value: "/" + strings.Trim(value, "/")}
 }
 
-func filters(objects Objects, route *object.Route, all []gatewayv1.HTTPRouteFilter) (made ingress.Filters) {
+func filters(objects Objects, route *object.Route, all []gatewayv1.HTTPRouteFilter) (out ingress.Filters) {
 	for i := range all {
 		f := &all[i]
 		switch {
 		case f.RequestHeaderModifier != nil:
-			made.Request = headers(f.RequestHeaderModifier)
+			out.Request = headers(f.RequestHeaderModifier)
 		case f.ResponseHeaderModifier != nil:
-			made.Response = headers(f.ResponseHeaderModifier)
+			out.Response = headers(f.ResponseHeaderModifier)
 		case f.RequestRedirect != nil:
-			made.Redirect = redirect(f.RequestRedirect)
+			out.Redirect = redirect(f.RequestRedirect)
 		case f.URLRewrite != nil:
 			host := string(ptr.Deref(f.URLRewrite.Hostname, ""))
-			made.Rewrite = &ingress.Rewrite{Host: host, Path: change(f.URLRewrite.Path)}
+			out.Rewrite = &ingress.Rewrite{Host: host, Path: change(f.URLRewrite.Path)}
 		case f.RequestMirror != nil:
 			b := backend(route, &f.RequestMirror.BackendRef)
 			if Permitted(objects, route.Object, "Service", b.Namespace, b.Service) {
-				made.Mirrors = append(made.Mirrors, mirror(f.RequestMirror, b))
+				out.Mirrors = append(out.Mirrors, mirror(f.RequestMirror, b))
 			}
 		case f.CORS != nil:
-			made.CORS = cors(f.CORS)
+			out.CORS = cors(f.CORS)
 		}
 	}
-	return made
+	return out
 }
 
 func headers(f *gatewayv1.HTTPHeaderFilter) ingress.Headers {
-	list := func(all []gatewayv1.HTTPHeader) (made []ingress.Header) {
+	list := func(all []gatewayv1.HTTPHeader) (out []ingress.Header) {
 		for _, h := range all {
-			made = append(made, ingress.Header{Name: string(h.Name), Value: h.Value})
+			out = append(out, ingress.Header{Name: string(h.Name), Value: h.Value})
 		}
-		return made
+		return out
 	}
 	return ingress.Headers{Remove: f.Remove, Set: list(f.Set), Add: list(f.Add)}
 }
@@ -131,7 +131,7 @@ func redirect(f *gatewayv1.HTTPRequestRedirectFilter) *ingress.Redirect {
 		Port:   ptr.Deref(f.Port, 0),
 		Path:   change(f.Path),
 	}
-	if to.Port == 0 { // a scheme that is named means its usual port, also if the request came by it
+	if to.Port == 0 { // an explicit scheme implies its default port, even if the request used the same scheme
 		to.Port = map[string]int32{"http": 80, "https": 443}[to.Scheme]
 	}
 	return to
@@ -160,7 +160,7 @@ func mirror(f *gatewayv1.HTTPRequestMirrorFilter, to ingress.Backend) ingress.Mi
 	return m
 }
 
-// usualMaxAge is how many seconds browsers remember what CORS allows, if the route does not say it.
+// usualMaxAge is the default number of seconds for which browsers cache a CORS preflight response.
 const usualMaxAge = 5
 
 func cors(f *gatewayv1.HTTPCORSFilter) *ingress.CORS {
@@ -174,22 +174,22 @@ func cors(f *gatewayv1.HTTPCORSFilter) *ingress.CORS {
 	}
 }
 
-func texts[T ~string](all []T) (made []string) {
+func texts[T ~string](all []T) (out []string) {
 	for _, text := range all {
-		made = append(made, string(text))
+		out = append(out, string(text))
 	}
-	return made
+	return out
 }
 
-func timeouts(t *gatewayv1.HTTPRouteTimeouts) (made ingress.Timeouts) {
+func timeouts(t *gatewayv1.HTTPRouteTimeouts) (out ingress.Timeouts) {
 	if t != nil {
-		made.Request = duration(t.Request)
-		made.Backend = duration(t.BackendRequest)
+		out.Request = duration(t.Request)
+		out.Backend = duration(t.BackendRequest)
 	}
-	return made
+	return out
 }
 
-// duration returns a time limit as routers have it. For routes, "0s" is no limit.
+// duration converts a route's timeout to the routers' form. In a route, "0s" disables the timeout.
 func duration(text *gatewayv1.Duration) time.Duration {
 	d, err := time.ParseDuration(string(ptr.Deref(text, "")))
 	if err == nil && d == 0 {

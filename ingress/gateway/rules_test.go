@@ -60,7 +60,7 @@ func TestARouteBecomesRules(t *testing.T) {
 	}
 }
 
-// firstRule returns the first rule of a route with this rule, as JSON, without where it comes from and leads to.
+// firstRule returns, as JSON, the first rule converted from a route with this rule, without origin and backends.
 func firstRule(t *testing.T, obj object.Object, rules any, text string) string {
 	t.Helper()
 	if err := yaml.UnmarshalStrict([]byte("["+text+"]"), rules); err != nil {
@@ -70,10 +70,10 @@ func firstRule(t *testing.T, obj object.Object, rules any, text string) string {
 	route, _ := object.RouteOf(obj)
 	rule := Rules(nil, route)[0]
 	rule.Backends = nil
-	made, err := json.Marshal(rule)
+	out, err := json.Marshal(rule)
 	if err != nil {
 		t.Fatal(err)
 	}
 	kind := object.KindOf(obj).Kind
-	return strings.Replace(string(made), `"origin":{"kind":"`+kind+`","namespace":"shop","name":""},`, "", 1)
+	return strings.Replace(string(out), `"origin":{"kind":"`+kind+`","namespace":"shop","name":""},`, "", 1)
 }

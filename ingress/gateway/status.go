@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// features are what the routers can do, by the names that the Gateway API's conformance tests have for it, sorted.
+// features lists what the routers support, sorted, by the names used in the Gateway API's conformance tests.
 var features = []gatewayv1.FeatureName{
 	"GRPCRoute",
 	"GRPCRouteNamedRouteRule",
@@ -48,23 +48,23 @@ var features = []gatewayv1.FeatureName{
 	"ReferenceGrant",
 }
 
-// conditions sets conditions of one object. Those that stay as they are keep their time.
+// conditions sets the conditions of one object. A condition whose status is unchanged keeps its transition time.
 type conditions struct {
 	generation int64
 	now        time.Time
 }
 
-// set adds or changes a condition. why is its reason; wrong is why it is not True, "" if it is.
-func (c conditions) set(all *[]metav1.Condition, kind, why, wrong string) {
+// set adds or updates a condition. why is its reason. If problem is not "", the condition is False with that message.
+func (c conditions) set(all *[]metav1.Condition, kind, why, problem string) {
 	condition := metav1.Condition{
 		Type:               kind,
 		Status:             metav1.ConditionTrue,
 		Reason:             why,
-		Message:            wrong,
+		Message:            problem,
 		ObservedGeneration: c.generation,
 		LastTransitionTime: metav1.NewTime(c.now),
 	}
-	if wrong != "" {
+	if problem != "" {
 		condition.Status = metav1.ConditionFalse
 	}
 	apimeta.SetStatusCondition(all, condition)
@@ -84,7 +84,7 @@ func SetClassStatus(class *gatewayv1.GatewayClass, now time.Time) {
 // SetRouteStatus sets the status of a route. parents is what Parents returns for it.
 func SetRouteStatus(objects Objects, route *object.Route, parents []Parent, now time.Time) {
 	c := conditions{route.GetGeneration(), now}
-	reason, wrong := unresolved(objects, route)
+	reason, problem := unresolved(objects, route)
 	before := route.Status.Parents
 	route.Status.Parents = make([]gatewayv1.RouteParentStatus, len(parents))
 	for i, parent := range parents {
@@ -95,12 +95,12 @@ func SetRouteStatus(objects Objects, route *object.Route, parents []Parent, now 
 		status.ParentRef = parent.Ref
 		status.ControllerName = object.IngressRouter
 		c.set(&status.Conditions, string(gatewayv1.RouteConditionAccepted), string(parent.Reason), parent.Message)
-		c.set(&status.Conditions, string(gatewayv1.RouteConditionResolvedRefs), string(reason), wrong)
+		c.set(&status.Conditions, string(gatewayv1.RouteConditionResolvedRefs), string(reason), problem)
 	}
 }
 
-// unresolved returns the first thing that is wrong with the Services that a route names. wrong is "" if nothing is.
-func unresolved(objects Objects, route *object.Route) (reason gatewayv1.RouteConditionReason, wrong string) {
+// unresolved returns the first problem with the Services that a route names. problem is "" if there is none.
+func unresolved(objects Objects, route *object.Route) (reason gatewayv1.RouteConditionReason, problem string) {
 	for _, ref := range References(route) {
 		b := &ref.Backend
 		called := ref.Field + " names Service " + b.Namespace + "/" + b.Service + ", "
@@ -137,7 +137,7 @@ func SetStatus(
 		status.AttachedRoutes = attached[l.Name]
 		c.setListener(objects, gw, l, &status.Conditions)
 	}
-	const most = 16 // as the API allows
+	const most = 16 // the API's limit
 	gw.Status.Addresses = nil
 	for _, address := range addresses[:min(len(addresses), most)] {
 		gw.Status.Addresses = append(gw.Status.Addresses, gatewayv1.GatewayStatusAddress{
@@ -147,18 +147,18 @@ func SetStatus(
 	}
 	all := &gw.Status.Conditions
 	c.set(all, string(gatewayv1.GatewayConditionAccepted), string(gatewayv1.GatewayReasonAccepted), "")
-	reason, wrong := gatewayv1.GatewayReasonProgrammed, ""
+	reason, problem := gatewayv1.GatewayReasonProgrammed, ""
 	if len(addresses) == 0 {
-		reason, wrong = gatewayv1.GatewayReasonAddressNotAssigned, "no node runs a router"
+		reason, problem = gatewayv1.GatewayReasonAddressNotAssigned, "no node runs a router"
 	}
-	c.set(all, string(gatewayv1.GatewayConditionProgrammed), string(reason), wrong)
+	c.set(all, string(gatewayv1.GatewayConditionProgrammed), string(reason), problem)
 }
 
 func (c conditions) setListener(
 	objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, all *[]metav1.Condition,
 ) {
 	resolved, programmed := gatewayv1.ListenerReasonResolvedRefs, gatewayv1.ListenerReasonProgrammed
-	var wrong []string
+	var problems []string
 	for _, secret := range CertificateRefs(gw, l) {
 		reason, why := CertificateProblem(objects, gw, secret)
 		if why == "" {
@@ -166,9 +166,9 @@ func (c conditions) setListener(
 		}
 		resolved = reason
 		programmed = gatewayv1.ListenerReasonInvalid
-		wrong = append(wrong, "Secret "+secret.Namespace+"/"+secret.Name+" "+why)
+		problems = append(problems, "Secret "+secret.Namespace+"/"+secret.Name+" "+why)
 	}
-	text := strings.Join(wrong, "; ")
+	text := strings.Join(problems, "; ")
 	c.set(all, string(gatewayv1.ListenerConditionAccepted), string(gatewayv1.ListenerReasonAccepted), "")
 	c.set(all, string(gatewayv1.ListenerConditionResolvedRefs), string(resolved), text)
 	c.set(all, string(gatewayv1.ListenerConditionProgrammed), string(programmed), text)

@@ -1,5 +1,5 @@
-// Package rules says what Ingresses mean: it makes of them the Hosts that routers serve. It is pure, and knows no
-// store. Start at Parts.
+// Package rules translates Ingresses into the Hosts that routers serve. It is pure and does not use the store. Start at
+// Parts.
 package rules
 
 import (
@@ -22,7 +22,7 @@ const (
 	HTTPSPort = 443
 )
 
-// Hosts returns the names of all Hosts that an Ingress has a part in, sorted.
+// Hosts returns the names of all Hosts that an Ingress contributes to, sorted.
 func Hosts(ing *networkingv1.Ingress) []string {
 	var names []string
 	for i := range ing.Spec.Rules {
@@ -35,8 +35,8 @@ func Hosts(ing *networkingv1.Ingress) []string {
 	return slices.Compact(names)
 }
 
-// Keys returns the keys of all Hosts that an Ingress may have a part in. Some need not exist: a host is served with TLS
-// only if one of its Ingresses has a certificate.
+// Keys returns the keys of all Hosts that an Ingress may contribute to. Some of them may not exist, because a host is
+// served with TLS only if one of its Ingresses has a certificate.
 func Keys(ing *networkingv1.Ingress) (keys []string) {
 	for _, host := range Hosts(ing) {
 		keys = append(keys, ingress.Key(host, HTTPPort), ingress.Key(host, HTTPSPort))
@@ -61,8 +61,8 @@ func Secrets(ing *networkingv1.Ingress) (names []string) {
 func hostName(host string) string { return cmp.Or(host, ingress.AnyHost) }
 
 // Parts returns what Ingresses contribute to the Hosts of one name: at HTTPPort and, if one of them has a certificate
-// for the name, at HTTPSPort. All paths of a host are served on both, whichever Ingress has the certificate. Join puts
-// the parts of other kinds of objects beside them.
+// for the name, at HTTPSPort. All paths of a host are served on both ports, whichever Ingress has the certificate. Join
+// merges the result with the parts from other kinds of objects.
 func Parts(host string, all ...*networkingv1.Ingress) []ingress.Host {
 	plain := ingress.Host{Name: host, Port: HTTPPort}
 	secure := ingress.Host{Name: host, Port: HTTPSPort}
@@ -96,7 +96,7 @@ func Parts(host string, all ...*networkingv1.Ingress) []ingress.Host {
 	return []ingress.Host{plain, secure}
 }
 
-// toHTTPS returns rules that match the same requests and send them to the same address with https.
+// toHTTPS returns rules that match the same requests and redirect them to HTTPS.
 func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 	redirects := make([]ingress.Rule, len(rules))
 	for i, r := range rules {
@@ -106,8 +106,8 @@ func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 	return redirects
 }
 
-// tlsOf returns how an Ingress serves a host with TLS, nil if it does not. covered is false if its certificates are
-// only for some of the names that a wildcard stands for.
+// tlsOf returns an Ingress's TLS settings for a host, or nil if it has none. covered is false if the host is a wildcard
+// and the certificates cover only some of its names.
 func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered bool) {
 	for _, tls := range ing.Spec.TLS {
 		names := tls.Hosts
@@ -127,13 +127,13 @@ func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered 
 	return found, covered
 }
 
-// isFor reports whether a certificate is for any of the names that a host stands for.
+// isFor reports whether a TLS entry covers any of the names that host matches.
 func isFor(tls networkingv1.IngressTLS, host string) bool {
 	overlaps := func(name string) bool { return Covers(name, host) || Covers(host, name) }
 	return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, overlaps)
 }
 
-// Covers reports whether a host name, which may have a wildcard, stands for all names that another one stands for.
+// Covers reports whether name, which may be a wildcard, matches every name that other matches.
 func Covers(name, other string) bool {
 	if name == other || name == ingress.AnyHost {
 		return true
@@ -143,8 +143,8 @@ func Covers(name, other string) bool {
 	return wildcard && deeper && parent == rest
 }
 
-// Join puts the parts of one Host together. Its rules are in the order of precedence of Kubernetes' APIs: an exact path
-// comes first, then the longest, then the one with more conditions. Rules that are equal in all that keep their order.
+// Join merges the parts of one Host. It sorts the rules by Kubernetes' order of precedence: exact paths first, then
+// longer paths, then rules with more conditions. Rules that tie keep their order.
 func Join(parts ...ingress.Host) *ingress.Host {
 	host := parts[0]
 	host.Rules = slices.Clone(host.Rules)
@@ -163,7 +163,7 @@ func Join(parts ...ingress.Host) *ingress.Host {
 	return &host
 }
 
-// union returns the first list, followed by what only the second has.
+// union returns first, followed by the elements of second that are not in it.
 func union(first, second []ingress.Secret) []ingress.Secret {
 	all := slices.Clone(first)
 	for _, secret := range second {
@@ -174,15 +174,15 @@ func union(first, second []ingress.Secret) []ingress.Secret {
 	return all
 }
 
-// anyService begins the path of a GRPCRoute's match that names a method and no service.
+// anyService is the path prefix of a GRPCRoute match that names a method but no service.
 const anyService = "^(?:/[^/]+/"
 
-// precedence returns numbers that are greater for a rule that is to be tried first. The first that differs counts.
+// precedence returns a rule's sort key. Keys are compared element by element, and the greater one is tried first.
 func precedence(r *ingress.Rule) []int {
 	m := &r.Match
 	path, call := strings.TrimPrefix(m.Path.Value, anchored), ""
 	if method, ok := strings.CutPrefix(path, anyService); ok && r.Origin.Kind == "GRPCRoute" {
-		path, call = "/", method // the service counts first
+		path, call = "/", method // a service takes precedence over a method
 	}
 	count := func(condition bool) int {
 		if condition {
@@ -200,13 +200,13 @@ func precedence(r *ingress.Rule) []int {
 	}
 }
 
-// Route is what an Ingress says about one path of a host.
+// Route is the rule for one path of an Ingress's host.
 type Route struct {
 	Rule  ingress.Rule
 	Field string // the path's own field, such as spec.rules[0].http.paths[1]
 }
 
-// Rivals reports whether two routes want the same requests and do not do the same with them.
+// Rivals reports whether two routes match the same requests but handle them differently.
 func (r *Route) Rivals(other *Route) bool {
 	a, b := r.Rule, other.Rule
 	a.Origin, b.Origin = ingress.Origin{}, ingress.Origin{}
@@ -246,7 +246,7 @@ func (s *settings) routes(ing *networkingv1.Ingress, host string) (routes []Rout
 	return routes
 }
 
-// groups matches the groups of a regular expression in the target of a rewrite.
+// groups matches references to capture groups, such as $1, in a rewrite target.
 var groups = regexp.MustCompile(`\$(\d)`)
 
 // pathRule returns the rule for one path of an Ingress. base is what all its rules have in common.

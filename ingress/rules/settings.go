@@ -19,22 +19,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// nginxPrefix begins the annotations of ingress-nginx.
+// nginxPrefix is the prefix of ingress-nginx annotations.
 const nginxPrefix = "nginx.ingress.kubernetes.io/"
 
-// Problem is something in an Ingress that routers cannot carry out.
+// Problem describes a part of an Ingress that is invalid or that routers do not support.
 type Problem struct {
-	Field   string // its path in the Ingress
+	Field   string // the field's path in the Ingress
 	Message string
 }
 
-// settings are what the annotations of an Ingress ask for. They mean what they mean to ingress-nginx.
+// settings holds the parsed annotations of an Ingress. They have the same meaning as in ingress-nginx.
 type settings struct {
 	limits   ingress.Limits
 	timeouts ingress.Timeouts
 	protocol string
 
-	sslRedirect   *bool // nil: not said
+	sslRedirect   *bool // nil if not set
 	forceRedirect bool
 	useRegex      bool
 	rewriteTarget string
@@ -46,11 +46,11 @@ type settings struct {
 	authMap    bool
 }
 
-// reader reads the value of an annotation. It returns what is wrong with the value, "" if nothing is.
+// reader parses the value of an annotation into s. It returns a message if the value is invalid, and "" otherwise.
 type reader func(s *settings, value string) (wrong string)
 
-// carriedOut has the annotations that are carried out, without nginxPrefix.
-var carriedOut = map[string]reader{
+// annotationReaders maps each supported annotation, without nginxPrefix, to its reader.
+var annotationReaders = map[string]reader{
 	"ssl-redirect": func(s *settings, value string) string {
 		s.sslRedirect = new(false)
 		return readBool(s.sslRedirect, value)
@@ -74,13 +74,13 @@ var carriedOut = map[string]reader{
 	"auth-realm":       func(s *settings, value string) string { s.authRealm = value; return "" },
 	"auth-secret-type": readSecretType,
 
-	// Routers pass on what they get at once, over HTTP/1.1.
+	// Routers never buffer, and forward over HTTP/1.1.
 	"proxy-buffering":         oneOf(nil, "off"),
 	"proxy-request-buffering": oneOf(nil, "off"),
 	"proxy-http-version":      oneOf(nil, "1.1"),
 }
 
-// foreign begin the annotations by which other controllers are told how to route.
+// foreign lists the prefixes of other ingress controllers' routing annotations.
 var foreign = []string{
 	"alb.ingress.kubernetes.io/",
 	"appgw.ingress.kubernetes.io/",
@@ -102,7 +102,7 @@ var foreign = []string{
 	"traefik.",
 }
 
-// settingsOf reads the annotations of an Ingress. It returns a Problem for each that routers cannot carry out.
+// settingsOf parses the annotations of an Ingress. It returns a Problem for each invalid or unsupported one.
 func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 	s := &settings{}
 	var problems []Problem
@@ -111,7 +111,7 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(ing.Annotations)) {
 		name, nginx := strings.CutPrefix(key, nginxPrefix)
-		read := carriedOut[name]
+		read := annotationReaders[name]
 		switch {
 		case nginx && read != nil:
 			if wrong := read(s, strings.TrimSpace(ing.Annotations[key])); wrong != "" {
@@ -150,17 +150,17 @@ func pathField(rule, path int) string {
 	return fmt.Sprintf("spec.rules[%d].http.paths[%d]", rule, path)
 }
 
-// UsersOf returns the Secret in which an Ingress keeps the users that may pass, and the field that names it. It is ""
-// if everybody may.
+// UsersOf returns the name of an Ingress's basic-auth Secret and the field that names it. The name is "" if the Ingress
+// needs no authentication.
 func UsersOf(ing *networkingv1.Ingress) (secret, field string) {
 	secret = strings.TrimPrefix(strings.TrimSpace(ing.Annotations[nginxPrefix+"auth-secret"]), ing.Namespace+"/")
 	if strings.Contains(secret, "/") {
-		secret = "" // of another namespace, which Problems reports
+		secret = "" // it is in another namespace, which Problems reports
 	}
 	return secret, annotationField(nginxPrefix + "auth-secret")
 }
 
-// Problems returns what routers cannot carry out of an Ingress.
+// Problems returns the parts of an Ingress that are invalid or that routers do not support.
 func Problems(ing *networkingv1.Ingress) []Problem {
 	s, problems := settingsOf(ing)
 	for i := range ing.Spec.Rules {
@@ -188,7 +188,7 @@ func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 		Timeouts: s.timeouts,
 	}
 	if s.authType != "" {
-		rule.Filters.Request.Remove = []string{"Authorization"} // a backend would take it for a login of its own
+		rule.Filters.Request.Remove = []string{"Authorization"} // a backend would mistake it for its own login
 		rule.Limits.BasicAuth = &ingress.BasicAuth{
 			Realm: s.authRealm,
 			Users: ingress.Secret{Namespace: ing.Namespace, Name: s.authSecret},
@@ -198,8 +198,8 @@ func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 	return rule
 }
 
-// redirectsToHTTPS reports whether clients that come by HTTP are sent to HTTPS. An Ingress that was written for
-// ingress-nginx does that by default, and others do not.
+// redirectsToHTTPS reports whether HTTP requests are redirected to HTTPS. That is the default only for an Ingress
+// written for ingress-nginx.
 func (s *settings) redirectsToHTTPS(ing *networkingv1.Ingress) bool {
 	if s.sslRedirect != nil || s.forceRedirect {
 		return s.forceRedirect || *s.sslRedirect
@@ -210,7 +210,7 @@ func (s *settings) redirectsToHTTPS(ing *networkingv1.Ingress) bool {
 	})
 }
 
-// toAppRoot returns the rule that leads from the root of a host to that of its application.
+// toAppRoot returns the rule that redirects "/" to the application's root path.
 func (s *settings) toAppRoot(base ingress.Rule) ingress.Rule {
 	return ingress.Rule{
 		Origin: base.Origin,
@@ -222,12 +222,12 @@ func (s *settings) toAppRoot(base ingress.Rule) ingress.Rule {
 	}
 }
 
-// isRegex reports whether a path is a regular expression. It is one if the annotations say so, or change the path.
+// isRegex reports whether a path is a regular expression: either use-regex is set, or rewrite-target changes the path.
 func (s *settings) isRegex(path string) bool {
 	return s.useRegex || s.rewriteTarget != "" && s.rewriteTarget != path
 }
 
-// anchored begins the regular expressions of paths. As in ingress-nginx, they match at the beginning and in any case.
+// anchored is the prefix of path expressions. As in ingress-nginx, they match from the start and ignore case.
 const anchored = "(?i)^"
 
 func expression(path string, kind networkingv1.PathType) string {
@@ -246,7 +246,7 @@ func readBool(to *bool, value string) string {
 	return ""
 }
 
-// oneOf returns a reader for a choice of values. field is nil if the value is what routers do anyway.
+// oneOf returns a reader that accepts only the given values. field is nil if the value need not be stored.
 func oneOf(field func(*settings) *string, values ...string) reader {
 	return func(s *settings, value string) string {
 		if !slices.Contains(values, value) {
@@ -264,7 +264,7 @@ func readSecretType(s *settings, value string) string {
 	return oneOf(nil, "auth-file", "auth-map")(s, value)
 }
 
-// readAppRoot leaves out "/", which would lead to itself.
+// readAppRoot parses app-root. It ignores "/", which would redirect to itself.
 func readAppRoot(s *settings, value string) string {
 	if !strings.HasPrefix(value, "/") || strings.ContainsAny(value, "?#$ ") {
 		return "must be a path, such as /app"
@@ -301,7 +301,7 @@ func readProtocol(s *settings, value string) string {
 
 var size = regexp.MustCompile(`^(\d+)([kmg]?)$`)
 
-// readSize reads a number of bytes as nginx writes it.
+// readSize parses a size in nginx's notation.
 func readSize(to *int64, value string) string {
 	const wrong = "must be a number of bytes, such as 512k, 8m or 1g; 0 means no limit"
 	parts := size.FindStringSubmatch(strings.ToLower(value))
@@ -317,7 +317,7 @@ func readSize(to *int64, value string) string {
 	return ""
 }
 
-// maxSeconds is a year. Anything longer is taken for a typing error, and the number must fit into nanoseconds.
+// maxSeconds is a year. A longer timeout is probably a typo, and could overflow a time.Duration.
 const maxSeconds = 365 * 24 * 60 * 60
 
 func readSeconds(to *time.Duration, value string) string {
