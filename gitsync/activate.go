@@ -43,10 +43,10 @@ type loadedCommit struct {
 	notes    []object.Problem
 	fetched  time.Time
 	changed  map[string]lastChange  // by path, as far as the history was read
-	madeOf   map[state.Key][]string // the files of each object that kustomize made, by the key of its Source
+	madeOf   map[state.Key][]string // the source files of each object that kustomize built, by the key of its Source
 	// unrelated is the full hash of the commit in force if the histories of the two have no common commit, else "".
 	unrelated string
-	passed    []string // the full hashes of commits that came with this one
+	passed    []string // full hashes of the earlier commits of the same push
 }
 
 // take activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing has
@@ -75,8 +75,8 @@ func (f *follower) take(ctx context.Context, at head, since time.Time) (step str
 	return "", nil
 }
 
-// warmLoader loads the active commit, if that takes no fetch, so that the next commit costs only what it changes. It
-// ignores errors: it only saves time.
+// warmLoader loads the active commit into the loader's cache, unless that needs a fetch, so that the next commit
+// decodes only what it changes. It is only an optimisation, so it ignores errors.
 func (f *follower) warmLoader(ctx context.Context, at head) {
 	objects, err := f.repository.objects(ctx, at, withoutFetch)
 	if err != nil {
@@ -130,8 +130,8 @@ func (f *follower) history(ctx context.Context, t *loadedCommit) map[string]last
 	return lastChanges(ctx, t.commit, paths)
 }
 
-// outcome is the result of taking in a commit: it was rejected if there are problems, held if there is a hold, and else
-// activated.
+// outcome is the result of processing a commit. The commit was rejected if problems is set, held if hold is set, and
+// otherwise activated.
 type outcome struct {
 	counts   plan.Counts
 	problems []object.Problem
@@ -185,7 +185,7 @@ func (t *loadedCommit) provenance() plan.Commit {
 	return plan.Commit{Hash: t.hash.String(), Author: t.author, LastChange: t.lastChange}
 }
 
-// lastChange returns the newest change of the files that an object is made of.
+// lastChange returns the newest commit that changed any of an object's source files.
 func (t *loadedCommit) lastChange(source *object.Source) (hash, author string, ok bool) {
 	var last lastChange
 	for _, path := range t.filesOf(state.KeyOf(source), source.Spec.Path) {
@@ -196,7 +196,7 @@ func (t *loadedCommit) lastChange(source *object.Source) (hash, author string, o
 	return last.hash, last.author, ok
 }
 
-// filesOf returns the files that an object is made of: the one with its manifest, unless kustomize made it.
+// filesOf returns an object's source files: its manifest or, if kustomize built it, the files that it was built from.
 func (t *loadedCommit) filesOf(source state.Key, manifest string) []string {
 	if files := t.madeOf[source]; len(files) > 0 {
 		return files
@@ -204,7 +204,7 @@ func (t *loadedCommit) filesOf(source state.Key, manifest string) []string {
 	return []string{manifest}
 }
 
-// madeOf returns the files of each object that kustomize made.
+// madeOf returns the source files of each object that kustomize built.
 func madeOf(set load.Set) map[state.Key][]string {
 	all := map[state.Key][]string{}
 	for i := range set.Objects {

@@ -352,7 +352,7 @@ func TestTheClusterIsNamedByTheRepository(t *testing.T) {
 	}
 }
 
-// A new cluster reads mainstay.yaml alone. Whatever else stands there may refer to other files.
+// A new cluster reads only mainstay.yaml. Other objects in that file may refer to other files.
 func TestTheClusterIsNamedBesideObjectsThatReferToOtherFiles(t *testing.T) {
 	r := newRepo(t)
 	r.write("mainstay.yaml", `apiVersion: mainstay.dev/v1alpha1

@@ -69,7 +69,7 @@ func (s *remoteRepository) connectSSH(ctx context.Context) (connection, error) {
 	}, nil
 }
 
-// sshAuth returns the user's key, or the SSH agent's if there is no key file, with the check of the host's key.
+// sshAuth returns an auth method that verifies the host key. It uses the key file, or the SSH agent if there is none.
 func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
 	user := s.at.user
 	if user == "" {
@@ -103,13 +103,13 @@ func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
 	return keys, nil
 }
 
-// unnamed stands for the address of the connection, which is the relay's and must not be checked.
+// unnamed is a placeholder for the connection's remote address, which is the relay's and must not be checked.
 type unnamed struct{}
 
 func (unnamed) Network() string { return "tcp" }
 func (unnamed) String() string  { return "0.0.0.0:0" }
 
-// hostKeys reads the configured known_hosts file, else those that ssh itself reads.
+// hostKeys reads the configured known_hosts file or, if there is none, the files that ssh reads by default.
 func (s *remoteRepository) hostKeys() (*knownhosts.HostKeyDB, error) {
 	var files []string
 	if s.KnownHosts != "" {

@@ -75,7 +75,7 @@ func BenchmarkActivateAll(b *testing.B) {
 	b.ReportMetric(residentMiB(b), "peak-MiB")
 }
 
-// residentMiB returns the most resident memory that this process has had.
+// residentMiB returns the peak resident memory of this process.
 func residentMiB(b *testing.B) float64 {
 	text, err := os.ReadFile("/proc/self/status")
 	must(b, err)

@@ -34,10 +34,10 @@ type Config struct {
 	// Origin is the cluster's own repository. It is needed if Repo is Own.
 	Origin *origin.Origin
 
-	// Look makes Follow look at the repository now, but at most once in lookPause. It may be nil.
+	// Look triggers an immediate poll of the repository, at most once per lookPause. It may be nil.
 	Look <-chan struct{}
 
-	// Loader remembers decoded manifests by their content. Warm needs one. Without it, each Follow starts with none.
+	// Loader caches decoded manifests by content. Warm requires it. If it is nil, Follow starts with an empty cache.
 	Loader *load.Loader
 
 	Token     string // a password or an access token for http(s)
@@ -67,7 +67,7 @@ const (
 	inStore
 )
 
-// Own is the location of the repository that the cluster keeps itself. It is what people read, too.
+// Own is the location of the repository that the cluster hosts itself. The text is also shown to users.
 const Own = "the cluster's own repository"
 
 // location is a parsed Config.Repo.
@@ -164,7 +164,7 @@ func redact(text string) string { return userinfo.ReplaceAllString(text, "$1") }
 // escaper escapes the characters that would end the path of a URL.
 var escaper = strings.NewReplacer("%", "%25", "#", "%23", "?", "%3F")
 
-// String names the repository for people, without credentials.
+// String returns the location for display, without credentials.
 func (l location) String() string {
 	switch l.kind {
 	case web:
@@ -202,7 +202,7 @@ func (l location) canonical() string {
 	return l.host + "/" + strings.TrimSuffix(strings.Trim(l.path, "/"), ".git")
 }
 
-// Location names the repository for people, without credentials. It returns an error if Repo or Path is invalid.
+// Location returns the repository's location for display, without credentials. It fails if Repo or Path is invalid.
 func (c Config) Location() (string, error) {
 	at, err := parseLocation(c.Repo)
 	if err != nil {
@@ -237,7 +237,7 @@ func ClusterID(c Config, declared *object.Cluster) string {
 	return idOf(at.canonical(), dir)
 }
 
-// idOf derives a cluster's id from what stays the same when it is rebuilt.
+// idOf derives a cluster's id from values that survive a rebuild.
 func idOf(repository, dir string) string {
 	sum := sha256.Sum256([]byte(repository + "\n" + dir))
 	return "repo-" + hex.EncodeToString(sum[:])[:10]

@@ -8,9 +8,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// timeConvergence measures how long each revision that is activated after a version takes to converge. It runs until
-// ctx ends and returns its cause. The times in a Revision are whole seconds, so it takes the time when it sees each
-// change.
+// timeConvergence measures how long revisions take to converge, for those activated after the given store version. It
+// reads the clock at each change, because the times in a Revision are whole seconds. It runs until ctx ends and returns
+// the cause.
 func (f *follower) timeConvergence(ctx context.Context, after state.Version) error {
 	feed := state.Changes[*object.Revision](f.store, after)
 	buf := make([]state.Change[*object.Revision], 16)

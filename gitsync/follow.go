@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// localPoll is how often a local repository is polled although it is watched: network file systems send no events,
-	// and a poll only reads two small files.
+	// localPoll is how often a local repository is polled even while it is watched. Network file systems send no
+	// events, and a poll only reads two small files.
 	localPoll = 5 * time.Second
 	// localPollUnwatched is how often it is polled if it cannot be watched.
 	localPollUnwatched = time.Second
-	// An error is only reported if it is still there after the first retry: a reference may be moving at that moment.
+	// An error is reported only if it persists after the first retry, because a reference may have been in mid-update.
 	firstRetryLocal  = 100 * time.Millisecond
 	firstRetryRemote = time.Second
 	maxRetryLocal    = 5 * time.Second
 	maxRetryRemote   = time.Minute
-	// lookPause is the shortest time between two looks that others ask for.
+	// lookPause is the minimum time between two polls triggered by Config.Look.
 	lookPause = time.Second
 )
 
@@ -46,10 +46,10 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	if f.isHere() {
+	if f.isLocal() {
 		g.Go(func() error { return f.watch(ctx) })
 	}
-	g.Go(func() error { return f.obey(ctx) })
+	g.Go(func() error { return f.forwardLooks(ctx) })
 	before := store.View().Version
 	g.Go(func() error { return f.timeConvergence(ctx, before) })
 	g.Go(func() error { return f.run(ctx) })
@@ -60,7 +60,7 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 type follower struct {
 	Config
 	repository  repository
-	repo        string // for people, without credentials
+	repo        string // the location for display, without credentials
 	store       *state.Store
 	metrics     *Metrics
 	log         *slog.Logger
@@ -70,8 +70,8 @@ type follower struct {
 	watching    bool
 	pace        pace
 	done        plumbing.Hash // the last head that was activated or rejected
-	failures    int           // in a row
-	failing     time.Time     // when they began, if failures > 0
+	failures    int           // number of consecutive failures
+	failing     time.Time     // time of the first of them, if failures > 0
 	loggedError string        // "" if the last step succeeded
 }
 
@@ -100,17 +100,17 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 	}, nil
 }
 
-// isHere reports whether the repository can be watched and costs little to look at.
-func (f *follower) isHere() bool {
+// isLocal reports whether the repository is on this machine, so that it can be watched and is cheap to poll.
+func (f *follower) isLocal() bool {
 	_, remote := f.repository.(*remoteRepository)
 	return !remote
 }
 
-// watch watches the repository, and starts again when the watch fails. Polling finds every change without it, but
+// watch watches the repository, and restarts the watch when it fails. Meanwhile polling still finds every change, only
 // later.
 func (f *follower) watch(ctx context.Context) error {
 	for wait := firstRetryLocal; ; wait = min(2*wait, maxRetryRemote) {
-		// A second repository, because run uses the first one at the same time.
+		// Open a second handle, because run uses the first one concurrently.
 		src, err := open(f.Config)
 		if err != nil {
 			return err
@@ -133,8 +133,8 @@ func (f *follower) watch(ctx context.Context) error {
 	}
 }
 
-// obey looks at the repository when it is asked to.
-func (f *follower) obey(ctx context.Context) error {
+// forwardLooks turns requests on Config.Look into hints, at most one per lookPause.
+func (f *follower) forwardLooks(ctx context.Context) error {
 	for {
 		select {
 		case <-f.Look:
@@ -159,7 +159,7 @@ func put[T any](to chan T, newest T) {
 	to <- newest
 }
 
-// run looks at the branch's head whenever there is a hint or the poll is due.
+// run checks the branch's head whenever there is a hint or a poll is due.
 func (f *follower) run(ctx context.Context) error {
 	if err := f.removeQuotedValues(ctx); err != nil && ctx.Err() == nil {
 		f.log.Warn("older revisions still repeat values that may be secret", "err", err) // the next leader tries again
@@ -180,7 +180,7 @@ func (f *follower) run(ctx context.Context) error {
 	}
 }
 
-// step looks up the head, takes it in if it is new, and returns how long to wait for the next poll.
+// step looks up the head, processes it if it is new, and returns how long to wait for the next poll.
 func (f *follower) step(ctx context.Context) time.Duration {
 	at, err := f.repository.head(ctx, f.branch())
 	switch {
@@ -201,8 +201,8 @@ func (f *follower) step(ctx context.Context) time.Duration {
 	return f.succeeded(ctx, at)
 }
 
-// branch returns the configured branch, else the one that the cluster follows already: it does not switch branches when
-// the repository's HEAD does. "" if neither is known yet.
+// branch returns the configured branch or else the one that the cluster already follows, so a change of the
+// repository's HEAD does not switch branches. It returns "" if neither is known yet.
 func (f *follower) branch() string {
 	if f.Branch != "" {
 		return f.Branch
@@ -226,7 +226,7 @@ func (f *follower) succeeded(ctx context.Context, at head) time.Duration {
 		return firstRetryRemote
 	}
 	switch {
-	case !f.isHere():
+	case !f.isLocal():
 		return f.poll()
 	case f.watching:
 		return min(localPoll, f.poll())
@@ -234,7 +234,7 @@ func (f *follower) succeeded(ctx context.Context, at head) time.Duration {
 	return min(localPollUnwatched, f.poll())
 }
 
-// failed records the error, unless the next try may succeed at once, and returns how long to wait for that try.
+// failed returns how long to wait before a retry. It records the error once it persists after the first retry.
 func (f *follower) failed(ctx context.Context, step string, err error) time.Duration {
 	if ctx.Err() != nil || errors.Is(err, state.ErrNotLeader) {
 		return firstRetryRemote
@@ -244,7 +244,7 @@ func (f *follower) failed(ctx context.Context, step string, err error) time.Dura
 	}
 	f.metrics.errors.WithLabelValues(step).Inc()
 	first, most := firstRetryRemote, maxRetryRemote
-	if f.isHere() {
+	if f.isLocal() {
 		first, most = firstRetryLocal, maxRetryLocal
 	}
 	wait := min(first<<min(f.failures-1, 16), most)

@@ -9,8 +9,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// quoting matches messages in which older versions of Mainstay repeated a value that begins with * or ! and has no
-// quotes. Such a value is mostly a password, and Revisions keep the message.
+// quoting matches error messages in which older versions of Mainstay echoed an unquoted value that begins with * or !.
+// Such a value is usually a password, and Revisions store the message.
 var quoting = regexp.MustCompile(`^(alias \*.* (has no anchor|stands inside)|tag .* is not known)`)
 
 const withoutValue = "begins with * or !, which YAML takes for an alias or a tag: put text in quotes"

@@ -22,8 +22,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// patience is how long a test waits for an event before it fails. On a machine with ten times too much to do, reading
-// 2 000 files under the race detector took more than 20 s.
+// patience is how long a test waits for an event before it fails. On a machine overloaded tenfold, reading 2 000 files
+// under the race detector took more than 20 s.
 const patience = 2 * time.Minute
 
 // repo is a Git repository that a user works in.

@@ -20,17 +20,17 @@ func init() {
 	client.InstallProtocol("https", web)
 }
 
-// go-git unescapes the path of a URL and does not escape it again, so a name would end at its first # or ?. To get them
-// through go-git, disguise replaces these characters with private ones of Unicode, and undo restores them.
+// go-git unescapes the path of a URL and does not escape it again, so a name would end at its first # or ?. To get
+// these characters through go-git, disguise maps them to Unicode private-use characters, and undo restores them.
 var (
 	disguise = strings.NewReplacer("#", "\uE023", "%", "\uE025", "?", "\uE03F")
 	undo     = strings.NewReplacer("\uE023", "#", "\uE025", "%", "\uE03F", "?")
 )
 
-// agent begins like the name of git itself: some hosts send other clients a web page.
+// agent is the User-Agent. It starts like git's own, because some hosts send other clients a web page.
 const agent = "git/2.0 (mainstay)"
 
-// escaping sends a request with a disguised URL to the real one. The URL in its answer is disguised again.
+// escaping is a RoundTripper that restores a disguised URL before sending, and disguises the response's URL again.
 type escaping struct{}
 
 // RoundTrip implements http.RoundTripper.

@@ -13,7 +13,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
-// The walk through the history ends at these bounds: finding older authors is not worth a later activation.
+// Limits for the history walk. Finding older authors is not worth delaying the activation.
 const (
 	maxHistory     = 20_000
 	maxHistoryTime = 300 * time.Millisecond
@@ -22,7 +22,7 @@ const (
 // lastChange is the commit that last changed a file.
 type lastChange struct {
 	hash, author string
-	age          int // how many commits the walk met before it; times would not tell commits of one second apart
+	age          int // position in the walk; timestamps cannot order commits made in the same second
 }
 
 // lastChanges returns the commit that last changed each file. It walks back from a head as far as the repository has
@@ -62,11 +62,11 @@ type walk struct {
 	steps   int
 	found   map[string]lastChange
 	dirs    map[string]bool                   // directories above the wanted files
-	commits map[plumbing.Hash]*object.Commit  // the commits in waiting
+	commits map[plumbing.Hash]*object.Commit  // the commits that are keys of waiting
 	waiting map[plumbing.Hash]map[string]bool // by commit: files last changed in it or before it
 }
 
-// push makes the walk look for the last change of files in a commit and those before it.
+// push queues a commit, from which the walk searches backwards for the last change of paths.
 func (w *walk) push(hash plumbing.Hash, paths map[string]bool) error {
 	if _, ok := w.commits[hash]; !ok {
 		c, err := object.GetCommit(w.objects, hash)
@@ -82,8 +82,8 @@ func (w *walk) push(hash plumbing.Hash, paths map[string]bool) error {
 	return nil
 }
 
-// step takes the newest waiting commit. Files that are unchanged since one of its parents go on to that parent; it is
-// the last change of the others.
+// step processes the newest waiting commit. Files that are identical in one of its parents are queued for that parent.
+// For the remaining files, this commit is the last change.
 func (w *walk) step() error {
 	hash := w.newest()
 	w.steps++
@@ -133,7 +133,7 @@ func (w *walk) changed(tree, parent plumbing.Hash, paths map[string]bool) (map[s
 	return out, w.compare(tree, c.TreeHash, "", paths, out)
 }
 
-// compare adds to out the paths in directory a, at under, that differ from directory b.
+// compare adds to out the paths that differ between the trees a and b. under is the directory of both trees.
 func (w *walk) compare(a, b plumbing.Hash, under string, paths, out map[string]bool) error {
 	if a == b {
 		return nil
@@ -165,7 +165,7 @@ func (w *walk) compare(a, b plumbing.Hash, under string, paths, out map[string]b
 	return nil
 }
 
-// treeHash returns the hash of a directory, the zero hash if the entry is none.
+// treeHash returns the hash of a directory, or the zero hash if the entry is not a directory.
 func treeHash(e object.TreeEntry) plumbing.Hash {
 	if e.Mode != filemode.Dir {
 		return plumbing.ZeroHash

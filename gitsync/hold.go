@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// holdLevel is the format level that came with the phase Held.
+// holdLevel is the format level that introduced the phase Held.
 const holdLevel = 3
 
 // holdOf returns why a commit must wait until a person confirms it. It returns nil if it need not wait, or if its own
@@ -54,8 +54,8 @@ func (f *follower) hold(tx *state.Txn, t loadedCommit, p *plan.Plan, why *plan.H
 	})
 }
 
-// lastGood returns the name of the revision that the declared objects come from, "" if there is none. That is the
-// active one. While none is active, after a restore, it is the last one that was.
+// lastGood returns the name of the revision that the declared objects come from, or "" if there is none. That is the
+// active revision or, if none is active after a restore, the last one that was.
 func lastGood(r state.Reader) string {
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Status.Revision != "" {
 		return cluster.Status.Revision
@@ -69,8 +69,8 @@ func lastGood(r state.Reader) string {
 	return name
 }
 
-// recommendHolding adds a note to the first revision of a cluster that is older than the setting, and records that in
-// the Cluster's status.
+// recommendHolding recommends spec.holdDeletions to a cluster that predates the setting. It adds a note to one
+// revision, and records that in the Cluster's status so that the note is not repeated.
 func recommendHolding(cluster *object.Cluster, status *object.ClusterStatus, t *loadedCommit) {
 	if cluster.Status.Level < holdLevel {
 		return // the cluster is new, or has servers that do not know the setting yet

@@ -109,7 +109,7 @@ func TestACommitThatWouldDeleteEverythingDeletesNothing(t *testing.T) {
 	}
 }
 
-// The commit in force is held below another path: it is still in force, and going back needs no confirmation.
+// The commit in force is held under another --path. It stays in force, and going back needs no confirmation.
 func TestAMovedPathDeletesNothing(t *testing.T) {
 	r := newRepo(t)
 	r.writeMany(20)
@@ -210,8 +210,7 @@ func TestAnUnrelatedHistoryIsHeld(t *testing.T) {
 	}
 }
 
-// A cluster that is older than the setting deletes as it always has. Its first revision recommends the setting, and no
-// later one does.
+// A cluster that predates the setting deletes as it always has. Only its first revision recommends the setting.
 func TestAnOlderClusterHoldsNothingUntilItAsks(t *testing.T) {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
 	kube.Default(cluster)

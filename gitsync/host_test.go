@@ -26,8 +26,8 @@ import (
 // webHost serves a bare repository by http, as a Git host does.
 type webHost struct {
 	*httptest.Server
-	lookUps atomic.Int64 // of one reference
-	fetches atomic.Int64 // of commits
+	lookUps atomic.Int64 // requests for one reference
+	fetches atomic.Int64 // requests for commits
 	others  atomic.Int64 // other requests: greetings
 	sent    atomic.Int64 // bytes in all answers
 

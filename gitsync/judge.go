@@ -21,9 +21,9 @@ import (
 type Proposal struct {
 	Branch  string // without refs/heads/
 	Commit  plumbing.Hash
-	Objects storer.EncodedObjectStorer // hold the commit with its history, and the commit in force
-	// Begin returns the Cluster for a store that has none yet. id is the name that it gets if declared, which is the
-	// one in the commit, is nil.
+	Objects storer.EncodedObjectStorer // must hold the commit, its history, and the commit in force
+	// Begin returns the Cluster for a store that has none yet. declared is the Cluster in the commit. If that is nil,
+	// the new Cluster is named id.
 	Begin func(id string, declared *object.Cluster) *object.Cluster
 }
 
@@ -38,8 +38,8 @@ type Verdict struct {
 	Begins   *object.Cluster // the new Cluster, if the store has none
 }
 
-// errOnlyAsked ends a transaction that writes nothing.
-var errOnlyAsked = errors.New("nothing is written")
+// errDryRun aborts a transaction, so that it writes nothing.
+var errDryRun = errors.New("nothing is written")
 
 // Judge returns what Follow would do if the branch moved to the commit. It runs the same functions, and writes nothing.
 func (p Proposal) Judge(
@@ -67,15 +67,15 @@ func (p Proposal) Judge(
 		}
 		earlier, known := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
 		result := f.decide(tx, t, time.Now())
-		if !known || earlier.WasRefused() { // a message counts only once
+		if !known || earlier.WasRefused() { // a commit message takes effect only once
 			kept := func(claim string) bool { return slices.Contains(result.dataKept, claim) }
 			v.Deletes = slices.DeleteFunc(slices.Clone(t.deletes), kept)
 		}
 		v.Problems, v.Hold = result.problems, result.hold
 		v.Failed = result.passedOver
-		return errOnlyAsked
+		return errDryRun
 	})
-	if !errors.Is(err, errOnlyAsked) {
+	if !errors.Is(err, errDryRun) {
 		return Verdict{}, err
 	}
 	return v, nil
@@ -90,7 +90,7 @@ func declaredCluster(desired []plan.Desired) *object.Cluster {
 	return nil
 }
 
-// rootOf returns the first commit of a history, which stays the same however it goes on.
+// rootOf returns the root commit of a history, which does not change as commits are added.
 func rootOf(c commit) string {
 	root := c.hash
 	for parents := c.parents; len(parents) > 0; {

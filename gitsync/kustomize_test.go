@@ -7,7 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// An object that kustomize makes stands in its base, but whoever changes an overlay has changed it.
+// An object that kustomize builds is declared in its base, but a change to an overlay also counts as a change to it.
 func TestSourcesOfBuiltObjectsNameWhoChangedTheOverlay(t *testing.T) {
 	r := newRepo(t)
 	r.write("base/kustomization.yaml", "resources: [a.yaml, b.yaml]\n")

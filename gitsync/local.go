@@ -61,13 +61,13 @@ func gitDirs(dir string) (gitDir, commonDir string, err error) {
 	return gitDir, commonDir, err
 }
 
-// IsRepository returns an error if a directory is no Git repository. If it lies inside of one, the error says where.
+// IsRepository returns an error if dir is not a Git repository. If dir is inside one, the error names it.
 func IsRepository(dir string) error {
 	_, _, err := gitDirs(dir)
 	return err
 }
 
-// notARepository explains why dir has no HEAD, which err reports.
+// notARepository explains why dir has no HEAD. err is the error from looking for it.
 func notARepository(dir string, err error) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err

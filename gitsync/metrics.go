@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics are gitsync's metrics. Make them once per process.
+// Metrics holds gitsync's metrics. Create it once per process.
 type Metrics struct {
 	activation prometheus.Histogram
 	load       prometheus.Histogram
@@ -71,7 +71,7 @@ func (m *Metrics) lag() float64 {
 	return time.Since(m.behind).Seconds()
 }
 
-// startLag notes that the branch is at a commit that is neither active nor rejected. It returns since when that is so.
+// startLag records that the branch is at a commit that is neither active nor rejected. It returns when the lag began.
 func (m *Metrics) startLag(now time.Time) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

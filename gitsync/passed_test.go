@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// The cluster takes in only the last commit of a push. The others get a check, too, so it must know them.
+// The cluster activates only the last commit of a push. It must record the others, because they get a check too.
 func TestTheOtherCommitsOfAPushAreRemembered(t *testing.T) {
 	for name, remote := range map[string]bool{"a local repository": false, "a remote repository": true} {
 		t.Run(name, func(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 )
 
-// Pulls reads the pull requests of a repository: references that the host keeps for them, or branches. It has a copy of
-// the repository of its own, with its history. Only one goroutine at a time may use it.
+// Pulls reads the pull requests of a repository, which are either references that the host keeps for them or branches.
+// It keeps its own copy of the repository, with history. It is not safe for concurrent use.
 type Pulls struct {
 	source repository
 	remote *remoteRepository // nil if the repository is on this machine
@@ -32,7 +32,7 @@ type Pull struct {
 	Commit plumbing.Hash
 }
 
-// OpenPulls does not use the network yet. It must not share c.CacheDir with anything else.
+// OpenPulls returns a Pulls without using the network. c.CacheDir must not be shared with anything else.
 func OpenPulls(c Config) (*Pulls, error) {
 	source, err := open(c)
 	if err != nil {
@@ -143,12 +143,12 @@ func (p *Pulls) Objects(
 	var unreachable *unreachableError
 	var large *TooLargeError
 	if errors.As(err, &large) || ctx.Err() == nil && !errors.As(err, &unreachable) {
-		err = errors.Join(err, p.remote.discard()) // the copy is damaged, or full: the next pull request gets a new one
+		err = errors.Join(err, p.remote.discard()) // the copy is damaged or full; start afresh next time
 	}
 	return nil, err
 }
 
-// fetchPull fetches what the copy lacks of a pull request and its branch.
+// fetchPull fetches the commits of a pull request and its target branch, unless the cache already has them.
 func (s *remoteRepository) fetchPull(ctx context.Context, at head, pull Pull) error {
 	if err := s.openCache(); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// RevisionNameLen is how many characters of a commit's hash its Revision has as its name.
+	// RevisionNameLen is how many characters of a commit's hash form the name of its Revision.
 	RevisionNameLen = 12
 	// maxProblems is how many problems the Revision of a rejected commit keeps.
 	maxProblems = 50
@@ -79,7 +79,7 @@ func (f *follower) reject(tx *state.Txn, t loadedCommit, problems []object.Probl
 	})
 }
 
-// refuse records a commit that leaves another one in force. It leaves a Revision alone that already says the same.
+// refuse records a rejected or held commit; inForce stays in force. It does not rewrite an identical Revision.
 func (f *follower) refuse(tx *state.Txn, t loadedCommit, inForce string, verdict object.RevisionStatus) {
 	cluster := f.cluster(tx)
 	status := f.status(t.head)
@@ -130,7 +130,8 @@ func putRevision(tx *state.Txn, t loadedCommit, status object.RevisionStatus) {
 		Branch:     t.branch,
 		Sequence:   sequence(tx) + 1,
 	}, Status: status}
-	if cluster := tables.Cluster(tx); cluster != nil && cluster.HoldsDeletions() { // a field of the same format level
+	// MayDelete needs the same format level as HoldDeletions.
+	if cluster := tables.Cluster(tx); cluster != nil && cluster.HoldsDeletions() {
 		rev.Spec.MayDelete = int32(plan.MayDelete(t.message))
 	}
 	rev.Name = RevisionName(t.hash.String())
@@ -155,8 +156,8 @@ func sequence(r state.Reader) (highest int64) {
 	return highest
 }
 
-// supersede marks the Revisions that are still Active as Superseded by another one. One that had come back did run
-// before, and its commit's check must go on saying so.
+// supersede marks every other Active Revision as Superseded. A fallback that was put back in force becomes Converged
+// instead: it converged before, and its commit's check must keep saying so.
 func supersede(tx *state.Txn, by string, now time.Time) {
 	for _, rev := range slices.Collect(state.List[*object.Revision](tx, "")) {
 		if rev.Name == by || rev.Status.Phase != object.RevisionActive {
@@ -196,8 +197,8 @@ func (f *follower) cluster(tx *state.Txn) *object.Cluster {
 	return cluster
 }
 
-// requireCluster makes tx start over if the Cluster changes meanwhile: its status has several writers, and each writes
-// all of it. It must come before any write to the Cluster.
+// requireCluster makes tx retry if the Cluster changes concurrently. The status has several writers, and each writes
+// all of it. Call it before any write to the Cluster.
 func requireCluster(tx *state.Txn) {
 	if cluster := tables.Cluster(tx); cluster != nil {
 		tx.Require(cluster)

@@ -12,7 +12,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/format/pktline"
 )
 
-// references are those that a host has listed so far.
+// references holds the references that a host has listed so far.
 type references struct {
 	v2     bool                   // the host speaks version 2 of Git's protocol
 	target plumbing.ReferenceName // the branch that HEAD points to; "" if the host did not say
@@ -20,7 +20,7 @@ type references struct {
 	hashes map[plumbing.ReferenceName]plumbing.Hash
 }
 
-// has reports whether the reference is listed; for HEAD, whether the branch that it points to is.
+// has reports whether a reference is listed. For HEAD, it checks the branch that HEAD points to.
 func (r *references) has(name plumbing.ReferenceName) bool {
 	if name == plumbing.HEAD {
 		name = r.target
@@ -41,8 +41,8 @@ func (r *references) add(hash string, name plumbing.ReferenceName) {
 	r.hashes[name] = plumbing.NewHash(hash)
 }
 
-// guess returns the branch that HEAD most likely points to, for hosts that do not say: one at the same commit, if
-// possible master. It returns "" if there is none.
+// guess returns the branch that HEAD most likely points to, for hosts that do not say. It picks a branch at the same
+// commit, preferring master, and returns "" if there is none.
 func (r *references) guess() plumbing.ReferenceName {
 	if hash, ok := r.hashes[plumbing.Master]; ok && hash == r.head {
 		return plumbing.Master
@@ -93,7 +93,7 @@ func listCommand(prefix string) []byte {
 	return []byte(packet("command=ls-refs\n") + delimiter + arguments + end)
 }
 
-// packet returns a line as Git's protocol sends it: after its length in hexadecimal.
+// packet encodes a line as a Git pkt-line, prefixed with its length in hexadecimal.
 func packet(line string) string { return fmt.Sprintf("%04x%s", len(line)+4, line) }
 
 // list reads the answer to ls-refs.
@@ -118,8 +118,8 @@ func (r *references) list(answer io.Reader) error {
 	return errors.Join(lines.Err(), errors.New("the list of references has no end"))
 }
 
-// greet reads a host's greeting. If that is the list of all references of an older version, it stops at wanted: the
-// list also holds every pull request, perhaps 20 000 of them.
+// greet reads a host's greeting. In older protocol versions the greeting lists all references, so greet stops at
+// wanted: the list also holds every pull request, perhaps 20 000 of them.
 func (r *references) greet(greeting io.Reader, wanted plumbing.ReferenceName) error {
 	lines := pktline.NewScanner(greeting)
 	for lines.Scan() {
@@ -144,8 +144,8 @@ func (r *references) greet(greeting io.Reader, wanted plumbing.ReferenceName) er
 	return errors.Join(lines.Err(), errors.New("the host ended before it had greeted"))
 }
 
-// advertised reads a line from the list of an older version. The first line also has the host's capabilities, after a
-// zero byte.
+// advertised parses one line of the reference list in older protocol versions. The first line also has the host's
+// capabilities, after a zero byte.
 func (r *references) advertised(line string) error {
 	line, capabilities, _ := strings.Cut(line, "\x00")
 	for _, capability := range strings.Fields(capabilities) {
@@ -173,7 +173,7 @@ func (e *formatError) Error() string {
 	return fmt.Sprintf("the repository's object format is %s: Mainstay reads SHA-1 repositories only", e.format)
 }
 
-// checkObjectFormat returns a formatError if a host's capability is another object format than SHA-1.
+// checkObjectFormat returns a formatError if a host's capability names an object format other than SHA-1.
 func checkObjectFormat(capability string) error {
 	if format, ok := strings.CutPrefix(capability, "object-format="); ok && !strings.EqualFold(format, "sha1") {
 		return &formatError{format}

@@ -14,20 +14,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// lineage is how a commit continues an old one.
+// lineage describes how a commit is related to an older one.
 type lineage struct {
 	related bool // their histories have a commit in common
-	// passed are the commits that the branch passed on its way, newest first. Those of branches that were merged into
-	// it are not among them.
+	// passed lists the first-parent commits between the two, newest first. It omits the commits of merged branches.
 	passed []plumbing.Hash
 }
 
-// maxPassed is how many commits of a push get a check of their own, besides the last one.
+// maxPassed is how many earlier commits of a push get their own check, in addition to the last one.
 const maxPassed = 20
 
-// compare finds out how a commit continues the history in force. unrelated is the full hash of the commit in force if
-// the two histories have no common commit, else "". passed are the commits that came with this one and that no
-// Revision mentions. If the histories cannot be compared, they count as related.
+// compare relates a commit to the commit in force. unrelated is the full hash of the commit in force if the two share
+// no history and the cluster holds deletions, and otherwise "". passed lists the earlier commits of the same push that
+// no Revision mentions. If the histories cannot be compared, they count as related.
 func (f *follower) compare(ctx context.Context, c commit) (unrelated string, passed []string) {
 	snap := f.store.View()
 	revision, ok := state.Get[*own.Revision](snap, state.Key{Name: lastGood(snap)})
@@ -65,8 +64,8 @@ func (f *follower) compare(ctx context.Context, c commit) (unrelated string, pas
 	return "", passed
 }
 
-// firstParents returns the commits that a branch passed on its way to a head, newest first, until one that is missing
-// or that old has.
+// firstParents returns the first-parent ancestors of a commit, newest first. It stops before a commit that is missing
+// or in old.
 func firstParents(objects storer.EncodedObjectStorer, at plumbing.Hash, old map[plumbing.Hash]bool) []plumbing.Hash {
 	var passed []plumbing.Hash
 	for len(passed) < maxPassed {
@@ -82,7 +81,7 @@ func firstParents(objects storer.EncodedObjectStorer, at plumbing.Hash, old map[
 	return passed
 }
 
-// sides says from which of two commits another one can be reached.
+// sides records from which of two commits an ancestor is reachable.
 type sides int
 
 const (
@@ -91,9 +90,9 @@ const (
 	fromBoth = fromNew | fromOld
 )
 
-// haveCommonCommit walks back from two commits, always at the newest one that it has met, until both histories have met
-// or end. Histories that do not meet within maxHistory commits count as separate. old may be missing: then it is
-// certainly not in the history of the new one.
+// haveCommonCommit reports whether two commits share an ancestor. It walks both histories, newest commit first, until
+// they meet or end. Histories that do not meet within maxHistory commits count as unrelated. old may be missing from
+// objects, in which case it cannot be in the history of newer.
 func haveCommonCommit(objects storer.EncodedObjectStorer, newer, old plumbing.Hash) (bool, error) {
 	reached := map[plumbing.Hash]sides{newer: fromNew, old: fromOld}
 	first, err := object.GetCommit(objects, newer)
@@ -139,7 +138,7 @@ func newestOf(commits []*object.Commit) (newest int) {
 	return newest
 }
 
-// recentHistory is how many commits before the old one are compared with those of the new one.
+// recentHistory limits how many ancestors of the old commit are compared with those of the new one.
 const recentHistory = 1000
 
 // since implements repository.
@@ -147,7 +146,7 @@ func (s *localRepository) since(_ context.Context, c commit, old plumbing.Hash) 
 	return lineageOf(c, old)
 }
 
-// lineageOf is since for a repository whose whole history is at hand.
+// lineageOf implements since for a repository whose whole history is available locally.
 func lineageOf(c commit, old plumbing.Hash) (lineage, error) {
 	related, err := haveCommonCommit(c.objects, c.hash, old)
 	if err != nil || !related {
@@ -156,7 +155,7 @@ func lineageOf(c commit, old plumbing.Hash) (lineage, error) {
 	return lineage{related: true, passed: firstParents(c.objects, c.hash, historyOf(c.objects, old))}, nil
 }
 
-// historyOf returns a commit and the newest ones before it.
+// historyOf returns a commit and about recentHistory of its newest ancestors.
 func historyOf(objects storer.EncodedObjectStorer, at plumbing.Hash) map[plumbing.Hash]bool {
 	known := map[plumbing.Hash]bool{at: true}
 	var waiting []*object.Commit

@@ -19,8 +19,8 @@ import (
 // maxHistoryBytes is enough for 100 000 commits without their trees.
 const maxHistoryBytes = 32 << 20
 
-// since implements repository. The copy here has no history, so it asks the host for the commits that lead to c but not
-// to old. If the host leaves out a parent of one of them, that parent leads to old, too.
+// since implements repository. The cache has no history, so since asks the host for the commits that are reachable from
+// c but not from old. If the host omits a parent of one of them, that parent is a common ancestor.
 func (s *remoteRepository) since(ctx context.Context, c commit, old plumbing.Hash) (lineage, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookTimeout, fmt.Errorf("no answer within %s", lookTimeout))
 	defer cancel()
@@ -50,8 +50,8 @@ func (s *remoteRepository) since(ctx context.Context, c commit, old plumbing.Has
 	return lineage{}, nil
 }
 
-// fetchCommits stores the commits that lead to a wanted one but not to one that the host may assume here. A host that
-// cannot leave out trees and files sends them, too.
+// fetchCommits stores the commits that are reachable from want but not from have. A host that does not support filters
+// also sends their trees and files.
 func fetchCommits(ctx context.Context, conn connection, want, have plumbing.Hash, into *memory.Storage) error {
 	endpoint, err := transport.NewEndpoint(conn.url)
 	if err != nil {

@@ -29,10 +29,9 @@ const (
 	// attempt gets twice the time, up to maxFetchTimeout.
 	fetchTimeout    = 60 * time.Second
 	maxFetchTimeout = 10 * time.Minute
-	// maxPacks is how many packs a cache may hold. Each fetch adds one and nothing repacks them, so the cache is then
-	// replaced by a new one.
+	// maxPacks is how many packs a cache may hold before it is replaced. Each fetch adds one, and nothing repacks them.
 	maxPacks = 50
-	// maxCacheBytes is far more than 32 MiB of manifests take when compressed: a larger cache holds something else.
+	// maxCacheBytes is far more than 32 MiB of manifests need when compressed. A larger cache holds other data.
 	maxCacheBytes = 1 << 30
 )
 
@@ -42,7 +41,7 @@ type remoteRepository struct {
 	Config
 	at       location
 	cache    *filesystem.Storage // nil until it is needed
-	timeouts int                 // fetches in a row that timed out
+	timeouts int                 // number of consecutive fetches that timed out
 
 	uploadPack    string // the URL that answers version 2 of Git's protocol; "" if it is not known
 	lookUpWorks   bool   // lookUp has succeeded at least once
@@ -275,7 +274,7 @@ func (s *remoteRepository) openCache() error {
 		return s.openCache()
 	}
 	err := storage.Init()
-	if s.foreign() { // else leave the file alone: on a full disk, writing it again would empty it and lose the copy
+	if s.foreign() { // never rewrite the file: on a full disk that would empty it, and the copy would be lost
 		err = errors.Join(err, os.WriteFile(s.originFile(), []byte(s.at.String()), 0o600))
 	}
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 
 // repository is a Git repository that commits are read from. Only one goroutine at a time may use it.
 type repository interface {
-	// head returns the commit that a branch is at. For "" it takes the branch that the repository's HEAD names. It is
-	// cheap enough to poll.
+	// head returns the commit that a branch is at. If branch is "", it uses the branch that the repository's HEAD
+	// names. It is cheap enough to poll.
 	head(ctx context.Context, branch string) (head, error)
 	// objects returns a database that holds the commit and its tree.
 	objects(ctx context.Context, at head, fresh freshness) (storer.EncodedObjectStorer, error)
-	// since compares the history of a commit, which objects has returned, with that of an old one.
+	// since compares the history of c with that of old. objects must have been called for c.
 	since(ctx context.Context, c commit, old plumbing.Hash) (lineage, error)
 	// watch sends a hint whenever the head may have moved, until ctx ends. It returns errNoWatch if the repository can
 	// only be polled.
@@ -27,7 +27,7 @@ type repository interface {
 	io.Closer
 }
 
-// freshness says how repository.objects may use the copy that it has.
+// freshness says how repository.objects may use its cached copy.
 type freshness int
 
 const (

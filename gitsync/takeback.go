@@ -11,16 +11,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// TakeBack puts the fallback of the revision in force into force again, as the store has kept it. It writes the status
-// of that revision, which has failed, with a mark, so that decide never activates it again. If going back is
-// impossible, it records why.
+// TakeBack rolls back from the failed revision in force to its fallback, using the declarations saved in the store. It
+// marks the failed revision so that decide never activates it again. If a rollback is impossible, it records why.
 func TakeBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 	requireCluster(tx)
 	marked := failed.DeepCopy()
 	marked.Status.EndedAt = at(now)
 	good, ok := state.Get[*object.Revision](tx, state.Key{Name: failed.Status.Fallback})
 	if !ok {
-		marked.Status.Fallback = "" // an operator's doing, since controllers/revision keeps it
+		marked.Status.Fallback = "" // an operator must have removed it; controllers/revision never does
 		tx.SetStatus(marked)
 		return
 	}
@@ -56,27 +55,27 @@ func TakeBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 	tx.SetStatus(cluster)
 }
 
-// fallback returns the revision that comes into force again if the one after inForce fails, "" if none is known to run.
+// fallback returns the revision to roll back to if the successor of inForce fails, or "" if none is known to work.
 func fallback(inForce *object.Revision) string {
 	s := &inForce.Status
 	switch {
 	case s.Phase == object.RevisionConverged:
 		return inForce.Name
 	case s.Phase == object.RevisionFailed && s.Fallback == inForce.Name:
-		return "" // it ran once, and does not any more
+		return "" // it worked once, but has failed since
 	}
 	return s.Fallback
 }
 
-// keepFallback returns the fallback of a new revision, and has the store keep what the plan changes of it. tx must hold
-// the applied plan, which may change the setting, but not the new Revision.
+// keepFallback returns the fallback of a new revision, and saves the declarations that the plan replaces. tx must
+// already hold the applied plan, which may change spec.takeBackFailures, but not yet the new Revision.
 func keepFallback(tx *state.Txn, name string, p *plan.Plan) string {
 	back := ""
 	inForce, ok := state.Get[*object.Revision](tx, state.Key{Name: lastGood(tx)})
 	if cluster := tables.Cluster(tx); ok && cluster != nil && cluster.Spec.TakeBackFailures {
 		back = fallback(inForce)
 	}
-	if back == "" || back == name { // the branch went back to it by itself
+	if back == "" || back == name { // no fallback, or the branch itself has returned to it
 		plan.Forget(tx)
 		return back
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// settled has mainstay.yaml ask for taking back, and a first commit that runs.
+// settled returns a cluster that takes back failed commits, and whose first commit has converged.
 func settled(t *testing.T) (repo, *cluster, string) {
 	r := newRepo(t)
 	r.write("mainstay.yaml", "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\n"+
@@ -26,7 +26,7 @@ func settled(t *testing.T) (repo, *cluster, string) {
 	return r, c, good
 }
 
-// end gives a revision its last phase, as controllers/revision does.
+// end sets a revision's final phase, as controllers/revision does.
 func (c *cluster) end(commit, phase string) {
 	c.t.Helper()
 	statetest.Update(c.t, c.store, func(tx *state.Txn) {
@@ -94,7 +94,7 @@ func TestANewLeaderDoesNotTryAgainWhatWasTakenBack(t *testing.T) {
 	eventually(t, "the head to be read", func() bool { return measured(t, registry, step) > 0 })
 	c.expect("in a new term", good, "good")
 
-	// Nor is it tried when the branch has been elsewhere, as after a look at an outdated mirror.
+	// Nor is it retried after the branch has been elsewhere, such as after a poll of an outdated mirror.
 	r.git("reset", "-q", "--hard", good)
 	c.passed(good)
 	r.git("reset", "-q", "--hard", bad)
@@ -108,7 +108,7 @@ func TestANewLeaderDoesNotTryAgainWhatWasTakenBack(t *testing.T) {
 	c.expect("restored from a snapshot", good, "good")
 }
 
-// Of several bad commits, each is tried once. If the good one fails as well when it is back, it stays.
+// Each of several bad commits is tried once. If the good commit also fails after the rollback, it stays in force.
 func TestTakingBackEndsAtACommitThatRan(t *testing.T) {
 	r, c, good := settled(t)
 	first := r.put("a", "bad")
@@ -156,7 +156,7 @@ func TestDataThatAFailedCommitDeletesIsKept(t *testing.T) {
 	}
 }
 
-// Its settings go, too, and with them the reason to take back.
+// The rollback also reverts the commit's settings, including the one that enabled it.
 func TestACommitThatTurnsTakingBackOnIsTakenBack(t *testing.T) {
 	r := newRepo(t)
 	good := r.put("a", "good")

@@ -10,12 +10,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// deleteVolumes has the data deleted that a commit's message names. It returns the claims whose data is kept after all,
-// such as those that are still declared. tx must hold the commit's applied plan, but not its Revision.
+// deleteVolumes orders the deletion of the data that a commit message names. It returns the claims whose data is kept
+// anyway, such as claims that are still declared. tx must hold the commit's applied plan, but not its Revision.
 //
-// The message counts only once: when a cluster is rebuilt, or its branch goes back to an old commit, the same claims
-// may have new data. Old Revisions are forgotten, so the message of a commit that is older than the one in force never
-// counts.
+// A message takes effect only once, because the same claims may hold new data after the cluster is rebuilt or its
+// branch returns to an old commit. Old Revisions are pruned, so a commit older than the one in force never deletes
+// data.
 func deleteVolumes(tx *state.Txn, t loadedCommit, now time.Time) (refused []string) {
 	cluster := tables.Cluster(tx)
 	revision, known := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
@@ -23,7 +23,7 @@ func deleteVolumes(tx *state.Txn, t loadedCommit, now time.Time) (refused []stri
 		return nil
 	}
 	if known && cluster.Status.Revision == revision.Name {
-		return nil // in force already: it was refused later, below another --path
+		return nil // already in force; it was only refused later, under another --path
 	}
 	inForce, ok := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
 	if ok && t.when.Before(inForce.Spec.CommitTime.Time) {

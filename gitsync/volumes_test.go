@@ -16,7 +16,7 @@ import (
 
 const request = "remove the data\n\nDelete-Volume: default/data"
 
-// withReleasedData returns a store with the volume v1, which the claim default/data has left.
+// withReleasedData returns a store with the volume v1, released by the claim default/data.
 func withReleasedData(t *testing.T) *state.Store {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
 	return statetest.Run(t, state.New(statetest.Schema(), time.Now), cluster, releasedData())
@@ -53,7 +53,7 @@ func TestAMessageDeletesDataOnlyOnce(t *testing.T) {
 	}
 	r.write("a.yaml", configMap("a", "2"))
 	c.active(r.commit("go on"))
-	statetest.Update(t, store, func(tx *state.Txn) { // the claim has been there again meanwhile
+	statetest.Update(t, store, func(tx *state.Txn) { // the claim has been recreated in the meantime
 		volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "v1"})
 		volume = volume.DeepCopy()
 		volume.Annotations = nil
@@ -65,7 +65,7 @@ func TestAMessageDeletesDataOnlyOnce(t *testing.T) {
 	}
 }
 
-// The cluster forgets old Revisions, and so that it has obeyed their messages.
+// The cluster prunes old Revisions, and with them the record that their messages took effect.
 func TestGoingBackToAForgottenCommitDeletesNoData(t *testing.T) {
 	r := newRepo(t)
 	t.Setenv("GIT_COMMITTER_DATE", "2026-01-01T00:00:00Z")

@@ -14,10 +14,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Warm prepares a server that does not lead for a later Follow: it keeps a copy of the newest commit, and its decoded
-// manifests in c.Loader. It never writes to the store. It learns of new commits from the store, so each server reads
-// the repository once per commit and does not poll it. What it cannot read, it tries again. It runs until ctx ends and
-// returns the cause. It must not share c.CacheDir with a running Follow.
+// Warm prepares a non-leader server for a later Follow: it keeps a copy of the newest commit, and its decoded manifests
+// in c.Loader. It never writes to the store. It learns of new commits from the store, so each server reads the
+// repository once per commit and does not poll it. Failed reads are retried. It runs until ctx ends and returns the
+// cause. It must not share c.CacheDir with a running Follow.
 func Warm(ctx context.Context, c Config, store *state.Store) error {
 	src, err := open(c)
 	if err != nil {
@@ -38,7 +38,7 @@ func Warm(ctx context.Context, c Config, store *state.Store) error {
 	return g.Wait()
 }
 
-// hintAtChanges hints at each change of a kind, and at the start.
+// hintAtChanges sends a hint at the start, and whenever an object of type T changes.
 func hintAtChanges[T object.Object](ctx context.Context, store *state.Store, hints chan<- struct{}) error {
 	buf := make([]state.Change[T], 16)
 	for feed := state.Changes[T](store, store.View().Version); ; {

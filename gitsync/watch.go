@@ -17,9 +17,9 @@ import (
 // maxWatched is how many directories under refs/heads are watched. Polling finds the changes in the others.
 const maxWatched = 1000
 
-// watch watches the directories of HEAD and packed-refs, and refs/heads with all directories below it: every change of
-// a reference changes a file in one of them. Each event is only a hint to look again, whatever it says: packing
-// references, for example, looks like deleting them. An overflow of the event queue is a hint, too.
+// watch watches the directories of HEAD and packed-refs, and refs/heads with all directories below it. Every change of
+// a reference changes a file in one of them. Each event, and each overflow of the event queue, only triggers a poll.
+// The type of an event is unreliable: packing references, for example, looks like deleting them.
 func (s *localRepository) watch(ctx context.Context, hints chan<- struct{}) error {
 	gitDir, commonDir, err := gitDirs(s.dir)
 	if err != nil {
@@ -75,7 +75,7 @@ func hintAtEach(
 	}
 }
 
-// extend watches directories that an event has added: heads itself, or one below it, such as a for a new branch a/b.
+// extend starts watching newly created directories: heads itself, or one below it, such as "a" for a new branch a/b.
 func extend(watcher *fsnotify.Watcher, event fsnotify.Event, heads string) error {
 	if !event.Op.Has(fsnotify.Create) || !strings.HasPrefix(event.Name, filepath.Dir(heads)) {
 		return nil
