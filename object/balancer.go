@@ -11,11 +11,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// balancerAnnotation of a Service holds its Balancer as JSON. It is an annotation, not a field, because the status
-// names only nodes that answer now, while nodes must go on when no server has heard of them for a while.
+// balancerAnnotation of a Service holds its Balancer as JSON. The Service's status cannot serve instead: it lists only
+// nodes that are responding, but a node must keep serving when the servers have lost contact with it.
 const balancerAnnotation = "mainstay.dev/load-balancer"
 
-// Balancer is what the cluster has given a Service of type LoadBalancer: an address of its own, or ports on all nodes.
+// Balancer is the allocation of a Service of type LoadBalancer: its own address, or ports on all nodes.
 type Balancer struct {
 	Address string   `json:"address,omitempty"`
 	Ports   []string `json:"ports,omitempty"` // as in PortText
@@ -31,7 +31,7 @@ func BalancedByNodes(svc *corev1.Service, hasAddresses bool) bool {
 	return !hasAddresses || class != nil && *class == BalancerOnNodes
 }
 
-// PortText returns a Service's port as it is written everywhere, such as 80/TCP.
+// PortText formats a Service's port in the usual notation, such as 80/TCP.
 func PortText(p *corev1.ServicePort) string {
 	protocol := p.Protocol
 	if protocol == "" {
@@ -40,7 +40,7 @@ func PortText(p *corev1.ServicePort) string {
 	return strconv.Itoa(int(p.Port)) + "/" + string(protocol)
 }
 
-// BalancerOf returns what the cluster has given a Service; nothing if its type is not LoadBalancer any more.
+// BalancerOf returns a Service's allocation. It is empty if the Service's type is no longer LoadBalancer.
 func BalancerOf(svc *corev1.Service) Balancer {
 	var b Balancer
 	text := svc.Annotations[balancerAnnotation]
@@ -50,14 +50,14 @@ func BalancerOf(svc *corev1.Service) Balancer {
 	return b
 }
 
-// HasBalancerNote reports whether the cluster has ever given the Service something.
+// HasBalancerNote reports whether the Service has a recorded allocation, whatever its current type.
 func HasBalancerNote(svc *corev1.Service) bool { return svc.Annotations[balancerAnnotation] != "" }
 
-// SetBalancer records what the cluster gives a Service. It replaces the annotations and changes none that others share.
+// SetBalancer records a Service's allocation. It copies the annotations first, because the map may be shared.
 func SetBalancer(svc *corev1.Service, b Balancer) {
 	text, err := json.Marshal(b)
 	if err != nil {
-		panic(err) // impossible: it is all text
+		panic(err) // impossible: a Balancer holds only strings
 	}
 	svc.Annotations = maps.Clone(svc.Annotations)
 	delete(svc.Annotations, balancerAnnotation)
@@ -70,7 +70,7 @@ func SetBalancer(svc *corev1.Service, b Balancer) {
 	svc.Annotations[balancerAnnotation] = string(text)
 }
 
-// BalancerAnnotations returns the annotations by which BalancerOf works, nil if there are none.
+// BalancerAnnotations returns only the annotations that BalancerOf reads, or nil if there are none.
 func BalancerAnnotations(svc *corev1.Service) map[string]string {
 	if text := svc.Annotations[balancerAnnotation]; text != "" {
 		return map[string]string{balancerAnnotation: text}
@@ -78,8 +78,8 @@ func BalancerAnnotations(svc *corev1.Service) map[string]string {
 	return nil
 }
 
-// PortsInUse is True for a Node on which something else uses ports that Services of type LoadBalancer or HTTP routers
-// have on all nodes. The message lists them; see UsedPorts.
+// PortsInUse is True for a Node on which another program occupies ports that LoadBalancer Services or HTTP routers need
+// on every node. The message lists the ports; see UsedPorts.
 const PortsInUse corev1.NodeConditionType = "PortsInUse"
 
 // PortsInUseMessage returns the condition's message for ports and what uses them, such as "22/TCP (sshd)".
@@ -97,7 +97,7 @@ func PortsInUseMessage(used map[string]string) string {
 	return strings.Join(parts, ", ")
 }
 
-// UsedPorts returns the ports of Services that something else uses on a node, and what that is.
+// UsedPorts maps each port in a node's PortsInUse condition to the program that occupies it.
 func UsedPorts(node *corev1.Node) map[string]string {
 	used := map[string]string{}
 	condition := NodeCondition(node, PortsInUse)
@@ -112,18 +112,18 @@ func UsedPorts(node *corev1.Node) map[string]string {
 	return used
 }
 
-// notRivals are how UsedPorts names HTTP routers, and programs that an agent without root's rights cannot look at: they
-// may be routers.
+// notRivals lists the names in UsedPorts that may be the HTTP router: its own name, and the placeholders for programs
+// that an agent cannot identify without root privileges.
 var notRivals = []string{"mainstay router", "a program", "the kernel"}
 
-// IsRival reports whether something that uses a port, as UsedPorts names it, keeps the node's HTTP router from it.
+// IsRival reports whether a program, as named by UsedPorts, keeps the node's HTTP router from using a port.
 func IsRival(by string) bool { return by != "" && !slices.Contains(notRivals, by) }
 
-// NodeNetwork is the type of the addresses in a Node's status that are ranges: the networks that the node is connected
-// to, where it can answer for other addresses. Kubernetes has no such type.
+// NodeNetwork is an address type in a Node's status. Its values are the networks that the node is connected to, and on
+// which it can answer for other addresses. Kubernetes has no such type.
 const NodeNetwork corev1.NodeAddressType = "Network"
 
-// AddressRange is a range of addresses, with both ends.
+// AddressRange is an inclusive range of addresses.
 type AddressRange struct{ First, Last netip.Addr }
 
 // Contains reports whether the range has the address.

@@ -13,19 +13,19 @@ const (
 	letsEncryptStaging = "https://acme-staging-v02.api.letsencrypt.org/directory"
 )
 
-// CertificatesSpec says who signs certificates for hosts that have none in Git, by ACME (RFC 8555).
+// CertificatesSpec names the ACME (RFC 8555) CA that issues certificates for hosts that have none in Git.
 // +k8s:deepcopy-gen=true
 type CertificatesSpec struct {
-	Authority string `json:"authority"` // the address of its directory
-	// Staging is the directory of an authority whose certificates nobody trusts. It is asked first for each new host,
-	// so that mistakes do not count against the limits of Authority. That of Let's Encrypt is known.
+	Authority string `json:"authority"` // URL of the CA's ACME directory
+	// Staging is the directory of a test CA whose certificates are not trusted. Each new host is tried there first, so
+	// that mistakes do not count against the rate limits of Authority. For Let's Encrypt it has a default.
 	Staging string `json:"staging,omitempty"`
 	Contact string `json:"contact,omitempty"` // an e-mail address
-	// AcceptTerms says that the owner of the cluster accepts the terms of both.
+	// AcceptTerms says that the cluster's owner accepts the terms of service of both CAs.
 	AcceptTerms bool `json:"acceptTerms,omitempty"`
 }
 
-// Rehearsal returns the directory that is asked first for each new host, "" if there is none.
+// Rehearsal returns the staging directory, where each new host is tried first, or "" if there is none.
 func (s *CertificatesSpec) Rehearsal() string {
 	if s.Staging == "" && s.Authority == letsEncrypt {
 		return letsEncryptStaging
@@ -33,8 +33,9 @@ func (s *CertificatesSpec) Rehearsal() string {
 	return s.Staging
 }
 
-// Certificate is one that the cluster gets from an authority. It has the namespace and name of the Secret that it
-// becomes, and outlives it, so that a revert needs no new one. It never leaves the servers, because it holds a key.
+// Certificate is a certificate that the cluster obtains from a CA. It has the namespace and name of the Secret that is
+// made from it, and outlives that Secret so that a revert needs no new certificate. It never leaves the servers,
+// because it holds a private key.
 // +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Certificate struct {
@@ -45,41 +46,41 @@ type Certificate struct {
 	Status CertificateStatus `json:"status,omitempty"`
 }
 
-// CertificateSpec is what the cluster needs.
+// CertificateSpec describes the certificate that the cluster needs.
 // +k8s:deepcopy-gen=true
 type CertificateSpec struct {
-	Hosts     []string     `json:"hosts,omitempty"`     // sorted; empty: nothing needs the certificate
+	Hosts     []string     `json:"hosts,omitempty"`     // sorted; empty if the certificate is unused
 	Authority string       `json:"authority,omitempty"` // as in CertificatesSpec
-	Unused    *metav1.Time `json:"unused,omitempty"`    // since when Hosts is empty
+	Unused    *metav1.Time `json:"unused,omitempty"`    // when Hosts became empty
 }
 
-// CertificateStatus holds the certificate, and says how the last try to get one went.
+// CertificateStatus holds the certificate, and the result of the last attempt to obtain one.
 // +k8s:deepcopy-gen=true
 type CertificateStatus struct {
 	// The newest certificate, in the form of a Secret of type kubernetes.io/tls.
 	Chain     []byte       `json:"chain,omitempty"`
 	Key       []byte       `json:"key,omitempty"`
-	Authority string       `json:"authority,omitempty"` // who signed it
+	Authority string       `json:"authority,omitempty"` // the CA that issued it
 	For       []string     `json:"for,omitempty"`       // its hosts
 	From      *metav1.Time `json:"from,omitempty"`
 	Until     *metav1.Time `json:"until,omitempty"`
 
-	// Rehearsed are the hosts that an authority has found to lead here, and not found otherwise since.
+	// Rehearsed lists the hosts that a CA has validated, and that have not failed a validation since.
 	Rehearsed []string `json:"rehearsed,omitempty"`
 
-	// The last try. It is written down before an authority is asked, so that a server that dies meanwhile counts as a
-	// failure: the next one must not begin a loop.
+	// The last attempt. It is recorded before the CA is contacted, so that a crash of the server counts as a failure
+	// and the next leader does not retry in a tight loop.
 	Tried    *metav1.Time `json:"tried,omitempty"`
 	TriedFor []string     `json:"triedFor,omitempty"` // the hosts, and the authority
-	Places   []string     `json:"places,omitempty"`   // where DNS led them, if they did not lead here
-	Failures int32        `json:"failures,omitempty"` // in a row
-	RetryAt  *metav1.Time `json:"retryAt,omitempty"`  // no authority is asked before that, unless hosts lead elsewhere
+	Places   []string     `json:"places,omitempty"`   // DNS results for hosts that did not resolve to the cluster
+	Failures int32        `json:"failures,omitempty"` // consecutive failures
+	RetryAt  *metav1.Time `json:"retryAt,omitempty"`  // next retry, unless hosts, CA or DNS results change
 	Message  string       `json:"message,omitempty"`  // what is missing; "" if nothing is
-	// Answers are what routers say to authorities that check the hosts now, by token.
+	// Answers holds the routers' responses to pending ACME challenges, by token.
 	Answers map[string]string `json:"answers,omitempty"`
 }
 
-// CertificateAccount is the cluster's account at an authority. AccountName returns its name.
+// CertificateAccount is the cluster's account with a CA. AccountName returns its name.
 // +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type CertificateAccount struct {
@@ -90,24 +91,24 @@ type CertificateAccount struct {
 	Status CertificateAccountStatus `json:"status,omitempty"`
 }
 
-// CertificateAccountSpec is what the account was made with.
+// CertificateAccountSpec holds the details that the account was registered with.
 // +k8s:deepcopy-gen=true
 type CertificateAccountSpec struct {
 	Directory string `json:"directory"`
 	Contact   string `json:"contact,omitempty"`
-	Key       []byte `json:"key"` // private, as PKCS #8
+	Key       []byte `json:"key"` // the private key, as PKCS #8
 }
 
-// CertificateAccountStatus says whether the authority serves the account.
+// CertificateAccountStatus holds the account's registration and backoff state.
 // +k8s:deepcopy-gen=true
 type CertificateAccountStatus struct {
-	URL      string       `json:"url,omitempty"`      // of the account; "" until there is one with Spec's contact
-	Failures int32        `json:"failures,omitempty"` // in a row, whichever certificate was asked for
-	RetryAt  *metav1.Time `json:"retryAt,omitempty"`  // the authority is left alone until then
-	Message  string       `json:"message,omitempty"`  // why
+	URL      string       `json:"url,omitempty"`      // the account's URL; "" until registered with Spec's contact
+	Failures int32        `json:"failures,omitempty"` // consecutive failures, across all certificates
+	RetryAt  *metav1.Time `json:"retryAt,omitempty"`  // the CA is not contacted before then
+	Message  string       `json:"message,omitempty"`  // the reason for the backoff
 }
 
-// AccountName returns the name of the CertificateAccount at the authority with this directory.
+// AccountName returns the name of the CertificateAccount for the CA with this directory.
 func AccountName(directory string) string {
 	sum := sha256.Sum256([]byte(directory))
 	return hex.EncodeToString(sum[:8])

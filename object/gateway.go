@@ -16,18 +16,18 @@ func BuiltInGatewayClass() *gatewayv1.GatewayClass {
 	}
 }
 
-// Route is an HTTPRoute or a GRPCRoute. Rules has what a GRPCRoute says in the words of an HTTPRoute: a call of gRPC is
-// a POST to /SERVICE/METHOD. The field of each rule, match, filter and backend is the same in both.
+// Route is an HTTPRoute or a GRPCRoute. A GRPCRoute's rules are translated to HTTPRoute rules, since a gRPC call is a
+// POST to /SERVICE/METHOD. Each rule, match, filter and backend keeps its field path.
 type Route struct {
 	Object
 	GRPC      bool
 	Parents   []gatewayv1.ParentReference
 	Hostnames []gatewayv1.Hostname
 	Rules     []gatewayv1.HTTPRouteRule
-	Status    *gatewayv1.RouteStatus // that of Object
+	Status    *gatewayv1.RouteStatus // points into Object
 }
 
-// RouteOf returns an object as a Route. It returns false if it is none.
+// RouteOf returns an object as a Route, or false if it is not a route.
 func RouteOf(obj Object) (*Route, bool) {
 	switch o := obj.(type) {
 	case *gatewayv1.HTTPRoute:
@@ -48,17 +48,17 @@ func RouteOf(obj Object) (*Route, bool) {
 			Status:    &o.Status.RouteStatus,
 		}
 		for i := range o.Spec.Rules {
-			r.Rules[i] = ruleOfCalls(&o.Spec.Rules[i])
+			r.Rules[i] = ruleOfGRPC(&o.Spec.Rules[i])
 		}
 		return r, true
 	}
 	return nil, false
 }
 
-func ruleOfCalls(rule *gatewayv1.GRPCRouteRule) gatewayv1.HTTPRouteRule {
-	made := gatewayv1.HTTPRouteRule{Name: rule.Name, Filters: filtersOfCalls(rule.Filters)}
+func ruleOfGRPC(rule *gatewayv1.GRPCRouteRule) gatewayv1.HTTPRouteRule {
+	out := gatewayv1.HTTPRouteRule{Name: rule.Name, Filters: filtersOfGRPC(rule.Filters)}
 	for i := range rule.Matches {
-		match := gatewayv1.HTTPRouteMatch{Path: pathOfCalls(rule.Matches[i].Method)}
+		match := gatewayv1.HTTPRouteMatch{Path: pathOfGRPC(rule.Matches[i].Method)}
 		for _, h := range rule.Matches[i].Headers {
 			match.Headers = append(match.Headers, gatewayv1.HTTPHeaderMatch{
 				Type:  (*gatewayv1.HeaderMatchType)(h.Type),
@@ -66,20 +66,20 @@ func ruleOfCalls(rule *gatewayv1.GRPCRouteRule) gatewayv1.HTTPRouteRule {
 				Value: h.Value,
 			})
 		}
-		made.Matches = append(made.Matches, match)
+		out.Matches = append(out.Matches, match)
 	}
 	for _, b := range rule.BackendRefs {
-		made.BackendRefs = append(made.BackendRefs, gatewayv1.HTTPBackendRef{
+		out.BackendRefs = append(out.BackendRefs, gatewayv1.HTTPBackendRef{
 			BackendRef: b.BackendRef,
-			Filters:    filtersOfCalls(b.Filters),
+			Filters:    filtersOfGRPC(b.Filters),
 		})
 	}
-	return made
+	return out
 }
 
-func filtersOfCalls(filters []gatewayv1.GRPCRouteFilter) (made []gatewayv1.HTTPRouteFilter) {
+func filtersOfGRPC(filters []gatewayv1.GRPCRouteFilter) (out []gatewayv1.HTTPRouteFilter) {
 	for _, f := range filters {
-		made = append(made, gatewayv1.HTTPRouteFilter{
+		out = append(out, gatewayv1.HTTPRouteFilter{
 			Type:                   gatewayv1.HTTPRouteFilterType(f.Type),
 			RequestHeaderModifier:  f.RequestHeaderModifier,
 			ResponseHeaderModifier: f.ResponseHeaderModifier,
@@ -87,14 +87,14 @@ func filtersOfCalls(filters []gatewayv1.GRPCRouteFilter) (made []gatewayv1.HTTPR
 			ExtensionRef:           f.ExtensionRef,
 		})
 	}
-	return made
+	return out
 }
 
-// anyName matches a service or a method of gRPC.
+// anyName matches any gRPC service or method name.
 const anyName = "[^/]+"
 
-// pathOfCalls returns the path of the calls that m matches.
-func pathOfCalls(m *gatewayv1.GRPCMethodMatch) *gatewayv1.HTTPPathMatch {
+// pathOfGRPC returns the HTTP path match that is equivalent to a gRPC method match.
+func pathOfGRPC(m *gatewayv1.GRPCMethodMatch) *gatewayv1.HTTPPathMatch {
 	if m == nil {
 		return nil
 	}

@@ -15,8 +15,8 @@ const IngressRouter = "mainstay.dev/router"
 // DefaultIngressClass always exists. Its controller is IngressRouter.
 const DefaultIngressClass = "mainstay"
 
-// knownIngressClasses are the classes of controllers that most manifests are written for. They mean IngressRouter
-// unless Git declares them.
+// knownIngressClasses lists the classes that most existing manifests name. IngressRouter serves them unless Git
+// declares them.
 var knownIngressClasses = []string{"nginx", "traefik"}
 
 // BuiltInIngressClass returns the class that every cluster has.
@@ -41,8 +41,7 @@ func SetDefaultIngressClass(c *networkingv1.IngressClass, isDefault bool) {
 // IngressClassAnnotation is how Ingresses named their class before Kubernetes 1.18. Many still do.
 const IngressClassAnnotation = "kubernetes.io/ingress.class"
 
-// IngressClass returns the class that an Ingress names, "" if it leaves that to the cluster, and the field that says
-// so.
+// IngressClass returns the class that an Ingress names, or "" for the default, and the path of the field that names it.
 func IngressClass(ing *networkingv1.Ingress) (class, field string) {
 	if ing.Spec.IngressClassName == nil && ing.Annotations[IngressClassAnnotation] != "" {
 		return ing.Annotations[IngressClassAnnotation], "metadata.annotations[" + IngressClassAnnotation + "]"
@@ -50,8 +49,8 @@ func IngressClass(ing *networkingv1.Ingress) (class, field string) {
 	return ptr.Deref(ing.Spec.IngressClassName, ""), "spec.ingressClassName"
 }
 
-// IngressController returns the controller of the class with this name, "" if there is no such class. If name is "", it
-// is that of the default class. declared are the IngressClasses that exist.
+// IngressController returns the controller of the named class, or "" if there is no such class. An empty name means the
+// default class. declared lists the IngressClasses that exist.
 func IngressController(name string, declared []*networkingv1.IngressClass) string {
 	for _, class := range declared {
 		if class.Name == name || name == "" && class.Name != DefaultIngressClass && IsDefaultIngressClass(class) {

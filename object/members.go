@@ -10,7 +10,7 @@ const (
 	RolePull   = "pull"
 )
 
-// HolderAnnotation of a JoinToken says for whom or what it was made.
+// HolderAnnotation of a JoinToken says who or what the token was created for.
 const HolderAnnotation = "mainstay.dev/holder"
 
 // JoinToken lets machines join the cluster, or git use its repository. It is cluster-scoped, named by the public part

@@ -10,8 +10,8 @@ import (
 // last reported it.
 const AuthorityAnnotation = "mainstay.dev/authority"
 
-// MachineAnnotation of a Node identifies the machine that has the node's name now. It is the serial number in the
-// subject of that machine's certificate; certificates of earlier machines with the same name are refused.
+// MachineAnnotation of a Node identifies the machine that currently holds the node's name. It is the serial number in
+// the subject of that machine's certificate; certificates of earlier machines with the same name are refused.
 const MachineAnnotation = "mainstay.dev/machine"
 
 // Restored is True for a Node that is only known from a restored snapshot. The condition goes away when the node's
@@ -42,7 +42,7 @@ func NodeCondition(node *corev1.Node, of corev1.NodeConditionType) corev1.NodeCo
 	return corev1.NodeCondition{Type: of, Status: corev1.ConditionUnknown}
 }
 
-// RunsRouter reports whether a node runs a router, as soon as there is something to route. c may be nil.
+// RunsRouter reports whether a node should run a router once there is something to route. c may be nil.
 func RunsRouter(c *Cluster, node *corev1.Node) bool {
 	if !Joined(node) {
 		return false

@@ -2,12 +2,12 @@ package object
 
 import "strings"
 
-// passedAnnotation of a Revision holds the commits that came with it. It is an annotation, not a field, so that servers
-// of every version preserve it.
+// passedAnnotation of a Revision lists the earlier commits of the same push. It is an annotation, not a field, so that
+// servers of every version preserve it.
 const passedAnnotation = "mainstay.dev/passed"
 
-// SetPassed records the full hashes of the commits that were pushed together with a new Revision's. The cluster never
-// takes them in.
+// SetPassed records the full hashes of the commits that were pushed together with a new Revision's commit. The cluster
+// never activates them.
 func (r *Revision) SetPassed(commits []string) {
 	if len(commits) == 0 {
 		return

@@ -35,7 +35,7 @@ func Sidecar(c *corev1.Container) bool {
 	return c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 }
 
-// Unready returns a copy of a Ready Pod that is no longer Ready since now, rounded down to a second.
+// Unready returns a copy of a Ready Pod with its Ready condition set to False as of now, rounded down to a second.
 func Unready(pod *corev1.Pod, reason, message string, now time.Time) *corev1.Pod {
 	unready := pod.DeepCopy()
 	for i := range unready.Status.Conditions {
@@ -49,9 +49,9 @@ func Unready(pod *corev1.Pod, reason, message string, now time.Time) *corev1.Pod
 	return unready
 }
 
-// Terminating returns a copy of the Pod that is being deleted: its grace period, in seconds, is that of its spec, and
-// its deletion timestamp is when that ends, rounded down to a second. A Pod that is already being deleted is returned
-// as is.
+// Terminating returns a copy of the Pod that is marked for deletion. The grace period comes from the Pod's spec, and
+// the deletion timestamp is the end of that period, rounded down to a second. A Pod that is already being deleted is
+// returned as is.
 func Terminating(pod *corev1.Pod, now time.Time) *corev1.Pod {
 	if pod.DeletionTimestamp != nil {
 		return pod

@@ -16,7 +16,7 @@ const PullAnnotation = "mainstay.dev/pull"
 // images on a node without this condition.
 const PullCondition = "ImagesPulled"
 
-// oldPodsRun begins the message of a workload's Progressing condition while its old Pods wait for images.
+// oldPodsRun is the prefix of a workload's Progressing message while its old Pods wait for images.
 const oldPodsRun = "Old Pods keep running: "
 
 // AwaitImages returns the message of a Progressing condition that records which images are missing, and why.
@@ -42,7 +42,7 @@ func WantedImages(node *corev1.Node) []string {
 // images of the new Pod, separated by commas. The old Pod is stopped once they are on its node.
 const ReplaceAnnotation = "mainstay.dev/replace"
 
-// ReplacementImages returns the images in ReplaceAnnotation. replaced is false if the Pod does not have to make way.
+// ReplacementImages returns the images in ReplaceAnnotation. replaced is false if the Pod is not being replaced.
 func ReplacementImages(pod *corev1.Pod) (images []string, replaced bool) {
 	text, replaced := pod.Annotations[ReplaceAnnotation]
 	images = slices.DeleteFunc(strings.Split(text, ","), func(image string) bool { return image == "" })

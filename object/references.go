@@ -14,30 +14,29 @@ type Reference struct {
 	Kind     string // ConfigMap or Secret
 	Name     string
 	Key      string // "" for the whole object
-	Optional bool   // the containers start without it, too
-	Mounted  bool   // in a volume: in an environment variable otherwise
-	Partly   bool   // only some keys are needed: each of them has a Reference of its own
+	Optional bool   // the containers also start without it
+	Mounted  bool   // used in a volume, rather than in an environment variable
+	Partly   bool   // only some keys are needed, and each has its own Reference
 	place    place
 }
 
-// place is a path below a Pod's spec. References are often looked up and rarely printed, so it is put together late.
+// place is a path below a Pod's spec. It is formatted only on demand, because references are rarely printed.
 type place struct {
 	list   string // containers, initContainers or volumes
 	index  int
-	source string // the list in that, "" for none
+	source string // a nested list, such as env; "" for none
 	number int
-	field  string // of the reference
+	field  string // the field that holds the reference
 	item   int    // 1 + the index of an item of the reference; 0 for the reference itself
 }
 
 // In identifies the object that a Pod in a namespace refers to, as kind/namespace/name.
 func (r Reference) In(namespace string) string { return r.Kind + "/" + namespace + "/" + r.Name }
 
-// Item reports whether this is one of the keys that a volume names, of an object that has a Reference of its own.
+// Item reports whether r refers to one key in a volume's items. The object itself has a separate Reference.
 func (r Reference) Item() bool { return r.place.item > 0 }
 
-// Field returns the path of the reference, below the Pod's spec, and the name of the field in it that says what is
-// needed.
+// Field returns the path of the reference below the Pod's spec, and the name of its field that names the object or key.
 func (r Reference) Field() (path, name string) {
 	p := r.place
 	at := []string{fmt.Sprintf("%s[%d]", p.list, p.index)}
@@ -55,7 +54,7 @@ func (r Reference) Field() (path, name string) {
 	}
 }
 
-// References yields what the containers of a Pod refer to in env, envFrom and volumes.
+// References yields the ConfigMaps and Secrets that a Pod's containers refer to in env, envFrom and volumes.
 func References(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
 		for r := range environmentReferences("initContainers", spec.InitContainers) {
@@ -97,7 +96,7 @@ func environmentReferences(list string, containers []corev1.Container) iter.Seq[
 	}
 }
 
-// variableReference returns a zero Reference for a variable without one.
+// variableReference returns the Reference of an environment variable, or the zero value if it has none.
 func variableReference(e *corev1.EnvVar) Reference {
 	if e.ValueFrom == nil {
 		return Reference{}

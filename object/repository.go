@@ -20,8 +20,8 @@ type GitReferenceSpec struct {
 	Target string `json:"target,omitempty"`
 }
 
-// GitPack is a part of a pack of that repository, since packs may be larger than objects of the store. It is
-// cluster-scoped and named <pack>-<number of the part>. It never changes.
+// GitPack is one part of a pack in the cluster's own repository. Packs are split because they may exceed the store's
+// limit for an object. A GitPack is cluster-scoped, named <pack>-<part number>, and immutable.
 // +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type GitPack struct {

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// revisionData is what a ControllerRevision holds: the patch that brings back a template, as Kubernetes' tools read it.
+// revisionData is the content of a ControllerRevision: a patch that restores a template, in Kubernetes' format.
 type revisionData struct {
 	Spec struct {
 		Template struct {

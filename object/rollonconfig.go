@@ -10,12 +10,12 @@ const (
 	// RollOnConfigAnnotation makes a Deployment replace its Pods when a ConfigMap or Secret that they use changes. Its
 	// value is "true" or "false".
 	RollOnConfigAnnotation = "mainstay.dev/roll-on-config-change"
-	// ConfigChangeAnnotation of a Pod template counts how often that has happened. It must say nothing about the
-	// content: the template and its hash are public, and anybody could try out guesses of a Secret's value on a digest.
+	// ConfigChangeAnnotation of a Pod template counts these replacements. It is a counter and not a digest, because the
+	// template and its hash are public: anybody could test guesses of a Secret's value against a digest.
 	ConfigChangeAnnotation = "mainstay.dev/config-change"
 )
 
-// ConfigChanges returns how often the Pods of a template, or a Pod, had to be replaced because of their configuration.
+// ConfigChanges returns the counter in ConfigChangeAnnotation, given the annotations of a template or a Pod.
 func ConfigChanges(annotations map[string]string) int {
 	n, err := strconv.Atoi(annotations[ConfigChangeAnnotation])
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// changedAtAnnotation on a Source holds path:line in Spec.Commit, if the object has moved since.
+// changedAtAnnotation on a Source holds the object's path:line in Spec.Commit, if the object has moved since.
 const changedAtAnnotation = "mainstay.dev/changed-at"
 
 // ChangedAt returns where the object is in Spec.Commit, the commit that last changed it. Spec.Path and Spec.Line

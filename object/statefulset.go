@@ -24,7 +24,7 @@ var statefulSetWorkload = &Workload{
 func statefulSetRollout(obj Object) Rollout {
 	s := obj.(*appsv1.StatefulSet)
 	wanted := ptr.Deref(s.Spec.Replicas, 1)
-	updated := min(s.Status.UpdatedReplicas+Partition(s), s.Status.Replicas) // with those that keep their template
+	updated := min(s.Status.UpdatedReplicas+Partition(s), s.Status.Replicas) // count Pods below the partition
 	r := Rollout{
 		Wanted:    wanted,
 		Pods:      s.Status.Replicas,
@@ -48,15 +48,15 @@ func statefulSetRollout(obj Object) Rollout {
 	return r
 }
 
-// StatefulSetProgressing is the condition that tells how the roll-out of a StatefulSet advances. Kubernetes gives it to
-// Deployments alone.
+// StatefulSetProgressing is the condition that reports the progress of a StatefulSet's rollout. In Kubernetes only
+// Deployments have it.
 const StatefulSetProgressing appsv1.StatefulSetConditionType = "Progressing"
 
 // ReasonComplete is the reason of StatefulSetProgressing when nothing is left to do.
 const ReasonComplete = "Complete"
 
-// ProgressDeadline is how long a StatefulSet may make no progress before it counts as failed. It has no field for that,
-// so this is the default of a Deployment.
+// ProgressDeadline is how long a StatefulSet may make no progress before it counts as failed. StatefulSets have no
+// field for this, so it is the default for Deployments.
 const ProgressDeadline = 10 * time.Minute
 
 // Partition returns how many Pods of a StatefulSet keep their template when it changes: those with the lowest ordinals.
@@ -81,20 +81,20 @@ func FirstOrdinal(s *appsv1.StatefulSet) int {
 	return int(s.Spec.Ordinals.Start)
 }
 
-// SplitOrdinal returns the StatefulSet and the ordinal that the name of a Pod stands for: web and 2 for web-2.
+// SplitOrdinal splits a Pod's name into its StatefulSet and its ordinal: web and 2 for web-2.
 func SplitOrdinal(pod string) (set string, ordinal int, ok bool) {
 	i := strings.LastIndexByte(pod, '-')
 	if i <= 0 {
 		return "", 0, false
 	}
 	ordinal, err := strconv.Atoi(pod[i+1:])
-	if err != nil || strconv.Itoa(ordinal) != pod[i+1:] { // web-02 is no name that a StatefulSet gives
+	if err != nil || strconv.Itoa(ordinal) != pod[i+1:] { // a StatefulSet never names a Pod web-02
 		return "", 0, false
 	}
 	return pod[:i], ordinal, true
 }
 
-// hasNewestRevision also returns true for a Pod that is to keep its template.
+// hasNewestRevision reports whether a Pod has the StatefulSet's newest revision, or is below the partition.
 func hasNewestRevision(top, _ Object, pod *corev1.Pod) bool {
 	s := top.(*appsv1.StatefulSet)
 	if pod.Labels[appsv1.ControllerRevisionHashLabelKey] == s.Status.UpdateRevision {

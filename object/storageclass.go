@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// What makes volumes: the provisioners of StorageClasses, which are also the drivers of the volumes they make.
+// Mainstay's provisioners for StorageClasses. Each name is also the CSI driver name of the volumes that it creates.
 const (
 	LocalVolumes  = "local.mainstay.dev"  // directories and image files on one node
 	DockerVolumes = "docker.mainstay.dev" // volume drivers of the Docker Engine
@@ -19,7 +19,7 @@ const (
 // DefaultStorageClass always exists. Its volumes are LocalVolumes.
 const DefaultStorageClass = "local"
 
-// localProvisioners are those of single-machine clusters. Their classes mean LocalVolumes here.
+// localProvisioners lists the provisioners of single-machine clusters. All of them are treated as LocalVolumes.
 var localProvisioners = []string{
 	LocalVolumes,
 	"rancher.io/local-path",
@@ -28,11 +28,11 @@ var localProvisioners = []string{
 	"docker.io/hostpath",
 }
 
-// NoProvisioner is the provisioner of classes whose volumes are declared one by one.
+// NoProvisioner is the provisioner of classes whose volumes are provisioned statically.
 const NoProvisioner = "kubernetes.io/no-provisioner"
 
-// Provisioner returns what makes the volumes of a class with this provisioner: LocalVolumes, DockerVolumes or
-// NoProvisioner. It is "" for provisioners that exist only in other clusters.
+// Provisioner maps a class's provisioner to LocalVolumes, DockerVolumes or NoProvisioner. It returns "" for a
+// provisioner that Mainstay does not support.
 func Provisioner(name string) string {
 	switch {
 	case slices.Contains(localProvisioners, name):
@@ -54,7 +54,7 @@ func LocalClass() *storagev1.StorageClass {
 	}
 }
 
-// Annotations by which a StorageClass says that it is the default one; the second is from before Kubernetes 1.6.
+// Annotations that mark a StorageClass as the default. The second predates Kubernetes 1.6.
 const (
 	defaultClass    = "storageclass.kubernetes.io/is-default-class"
 	oldDefaultClass = "storageclass.beta.kubernetes.io/is-default-class"

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// toldAnnotation of a Revision holds who was told what about it. It is an annotation, not a field, so that servers of
-// every version preserve it.
+// toldAnnotation of a Revision records the last notification sent to each listener. It is an annotation, not a field,
+// so that servers of every version preserve it.
 const toldAnnotation = "mainstay.dev/told"
 
-// Told returns what a listener was last told about the commit, and whether it is known to the listener at all.
+// Told returns the last notification sent to a listener about the commit. known is false if there is no entry for it.
 func (r *Revision) Told(listener string) (news string, known bool) {
 	news, known = r.told()[listener]
 	return news, known
@@ -26,7 +26,7 @@ func (r *Revision) SetTold(listener, news string) {
 	told[listener] = news
 	text, err := json.Marshal(told)
 	if err != nil {
-		panic(err) // impossible: it is all text
+		panic(err) // impossible: the map holds only strings
 	}
 	if r.Annotations == nil {
 		r.Annotations = map[string]string{}

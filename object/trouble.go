@@ -8,13 +8,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Trouble is why a Pod is not Ready. The zero value means that nothing is wrong with it.
+// Trouble describes why a Pod is not Ready. The zero value means that nothing is wrong with it.
 type Trouble struct {
 	Severity Severity
 	Reason   string // in one word, such as Unschedulable or OOMKilled; may be empty
 	Message  string
-	Looping  bool  // the container waits to be restarted, having ended too often
-	Restarts int32 // of the container that the trouble is about
+	Looping  bool  // the container is in a crash loop, waiting to be restarted
+	Restarts int32 // restart count of the affected container
 }
 
 // Why returns reason and message as one text; "" if there is neither.
@@ -25,7 +25,7 @@ func (t Trouble) Why() string {
 	return t.Reason + ": " + t.Message
 }
 
-// Severity orders Troubles, so that the most telling Pod explains a workload.
+// Severity orders Troubles, so that a workload can report its worst Pod.
 type Severity int
 
 // Severities, from harmless to bad.
@@ -34,14 +34,14 @@ const (
 	Starting             // nothing has gone wrong yet
 	NotReady             // it runs, and is not Ready
 	Unscheduled          // no node has room for it
-	Broken               // it cannot run, or keeps ending
+	Broken               // it cannot run, or keeps crashing
 )
 
-// CrashLoop is the reason why a container waits that is restarted less and less often.
+// CrashLoop is the waiting reason of a container whose restarts are being backed off.
 const CrashLoop = "CrashLoopBackOff"
 
-// MayStillRun is True for a terminating Pod on a silent node whose successor must wait until it is surely gone. The
-// message says what to do. The next report of the node removes the condition.
+// MayStillRun is True for a terminating Pod on a silent node, if its replacement must wait until it is certainly gone.
+// The message says what to do. The node's next report removes the condition.
 const MayStillRun corev1.PodConditionType = "MayStillRun"
 
 // PodTrouble finds out why a Pod is not Ready. Of several containers, the first that is Broken counts.
@@ -100,7 +100,7 @@ func containerTrouble(c *corev1.ContainerStatus) Trouble {
 	return Trouble{}
 }
 
-// KeepsEnding reports whether a container has ended that should run, or should have succeeded.
+// KeepsEnding reports whether a container is in a crash loop or has exited with an error.
 func KeepsEnding(c *corev1.ContainerStatus) bool {
 	if c.State.Waiting != nil {
 		return c.State.Waiting.Reason == CrashLoop
@@ -108,7 +108,7 @@ func KeepsEnding(c *corev1.ContainerStatus) bool {
 	return c.State.Terminated != nil && c.State.Terminated.ExitCode != 0
 }
 
-// isRoutine reports whether every container waits for this reason for a while.
+// isRoutine reports whether a waiting reason is a normal part of a container's start.
 func isRoutine(reason string) bool {
 	return reason == "" || reason == "ContainerCreating" || reason == "PodInitializing"
 }

@@ -17,47 +17,47 @@ const (
 	KeptUntilAnnotation = "mainstay.dev/kept-until"
 	// EraseAnnotation is "true" when the volume's node must delete its data.
 	EraseAnnotation = "mainstay.dev/erase"
-	// UnwantedAnnotation is Ordered or Ephemeral once the data is to be deleted, although a Pod may still use it. No
-	// claim takes the volume back.
+	// UnwantedAnnotation is Ordered or Ephemeral once the data is due for deletion, even if a Pod still uses it. No
+	// claim can bind the volume again.
 	UnwantedAnnotation = "mainstay.dev/unwanted"
-	// MadeAnnotation is "true" once the volume's node has reported its data. If that is missing later, it is lost, and
-	// no empty volume takes its place.
+	// MadeAnnotation is "true" once the volume's node has reported that the data exists. Data that is missing after
+	// that counts as lost, and is not replaced by an empty volume.
 	MadeAnnotation = "mainstay.dev/made"
-	// NodesAnnotation lists the nodes that have used a volume which can be mounted on any, separated by commas. All of
-	// them must forget it before its object goes.
+	// NodesAnnotation lists, separated by commas, the nodes that have used a volume that any node can mount. Each of
+	// them must clean up before the PersistentVolume is removed.
 	NodesAnnotation = "mainstay.dev/nodes"
 )
 
 // The values of UnwantedAnnotation.
 const (
-	Ordered   = "true"      // by a commit's message, which may be taken back
-	Ephemeral = "ephemeral" // it goes with its Pod
+	Ordered   = "true"      // ordered by a commit message; the commit may still be taken back
+	Ephemeral = "ephemeral" // deleted together with its Pod
 )
 
-// EphemeralAnnotation of a PersistentVolumeClaim is "true" if the claim was made for an ephemeral volume of a Pod. Its
-// data goes with the Pod.
+// EphemeralAnnotation of a PersistentVolumeClaim is "true" if the claim was created for a Pod's ephemeral volume. Its
+// data is deleted with the Pod.
 const EphemeralAnnotation = "mainstay.dev/ephemeral"
 
-// VolumesDisk is the part of a node's capacity that tells how large the disk with its volumes is.
+// VolumesDisk is the entry in a node's capacity for the size of the disk that holds its volumes.
 const VolumesDisk corev1.ResourceName = "mainstay.dev/volumes-disk"
 
-// ExceedsDisk returns the size of the disk that holds a volume, if the volume should be larger than that.
+// ExceedsDisk returns the size of a node's volume disk, and whether the volume is on that disk and larger than it.
 func ExceedsDisk(volume *corev1.PersistentVolume, node *corev1.Node) (disk resource.Quantity, exceeds bool) {
 	disk, known := node.Status.Capacity[VolumesDisk]
 	isThere := MadeVolume(volume) && volume.Spec.CSI.Driver == LocalVolumes && VolumeNode(volume) == node.Name
 	return disk, known && isThere && volume.Spec.Capacity.Storage().Cmp(disk) > 0
 }
 
-// KeepVolumes is how long the data of released volumes is kept if the repository does not say.
+// KeepVolumes is how long the data of released volumes is kept by default.
 const KeepVolumes = 30 * 24 * time.Hour
 
-// MadeVolume reports whether Mainstay has made a volume, and so may delete its data.
+// MadeVolume reports whether Mainstay provisioned a volume, and so may delete its data.
 func MadeVolume(volume *corev1.PersistentVolume) bool {
 	return volume.Spec.CSI != nil &&
 		(volume.Spec.CSI.Driver == LocalVolumes || volume.Spec.CSI.Driver == DockerVolumes)
 }
 
-// VolumeNodes returns the nodes that have something of a volume: the one that holds its data, or all that have used it.
+// VolumeNodes returns the node that holds a volume's data or, if any node can mount it, every node that has used it.
 func VolumeNodes(volume *corev1.PersistentVolume) []string {
 	if node := VolumeNode(volume); node != "" {
 		return []string{node}
@@ -94,7 +94,7 @@ func anyMounts(containers []corev1.Container, volume string) bool {
 	return false
 }
 
-// Claims yields the names of a Pod's volumes that are PersistentVolumeClaims, and of these claims.
+// Claims yields the volume name and the claim name of each of a Pod's volumes that uses a PersistentVolumeClaim.
 func Claims(pod *corev1.Pod) iter.Seq2[string, string] {
 	return func(yield func(volume, claim string) bool) {
 		for i := range pod.Spec.Volumes {

@@ -70,7 +70,7 @@ func checkWorkload(t *testing.T, k object.Kind, template string) {
 	}
 }
 
-// Workloads use the same field names for the same things. The test fills in all that a kind has.
+// Workloads use the same field names for the same things. The test fills in every field that a kind has.
 func TestRolloutReadsSpecAndStatus(t *testing.T) {
 	const text = `{
 		"metadata": {"generation": 2},

@@ -11,8 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// BalancerRanges returns the addresses that are free for Services of type LoadBalancer. There are none if every node
-// answers on their ports instead. c is nil while there is no Cluster.
+// BalancerRanges returns the address ranges configured for Services of type LoadBalancer. If there are none, every node
+// serves the Services' ports instead. c is nil while there is no Cluster.
 func BalancerRanges(c *object.Cluster) (ranges []object.AddressRange, err error) {
 	if c == nil || c.Spec.LoadBalancer == nil {
 		return nil, nil

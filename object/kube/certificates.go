@@ -35,7 +35,7 @@ func validateCertificates(at *field.Path, s *object.CertificatesSpec) (errs fiel
 
 const mustServeACME = "must be the https address of an ACME directory"
 
-// servesACME accepts http on this machine alone, for authorities that are tried out.
+// servesACME reports whether text is a valid ACME directory URL. Plain HTTP is allowed only on loopback, for test CAs.
 func servesACME(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil {

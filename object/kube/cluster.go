@@ -16,8 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// The address ranges of a cluster whose repository sets none. They are those of kubeadm with flannel, so that examples
-// from elsewhere fit.
+// The default address ranges. They match kubeadm with flannel, so that examples written for such clusters work.
 const (
 	DefaultPodCIDR     = "10.244.0.0/16"
 	DefaultServiceCIDR = "10.96.0.0/16"
@@ -25,7 +24,7 @@ const (
 
 const (
 	DefaultEvictAfter = 5 * time.Minute    // Kubernetes' default
-	maxEvictAfter     = 7 * 24 * time.Hour // anything longer is taken for a typing error
+	maxEvictAfter     = 7 * 24 * time.Hour // anything longer is probably a typo
 	maxKeepVolumes    = 10 * 365 * 24 * time.Hour
 )
 
@@ -72,7 +71,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	serviceCIDR := spec.Child("serviceCIDR")
 	pods, bad := parseCIDR(spec.Child("podCIDR"), c.Spec.PodCIDR, nodeBits)
 	errs = append(errs, bad...)
-	// A /28 leaves a dozen addresses for Services. Fewer are taken for a typing error.
+	// A /28 leaves a dozen addresses for Services. A smaller range is probably a typo.
 	services, bad := parseCIDR(serviceCIDR, c.Spec.ServiceCIDR, 28)
 	errs = append(errs, bad...)
 	if pods.IsValid() && services.IsValid() && pods.Overlaps(services) {

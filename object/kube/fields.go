@@ -15,10 +15,10 @@ type node struct {
 	below  map[string]*node // the fields below; nil if any are allowed
 	order  []string         // the keys of below, in the order of fields.txt
 	list   bool
-	keyed  bool     // a map: keys are not field names
-	oneOf  bool     // a choice: the field that is set has a meaning even if it is empty
+	keyed  bool     // the field is a map, so its keys are not field names
+	oneOf  bool     // a union: the field that is set matters even if it is empty
 	values []string // the supported values; nil if any
-	idle   []string // values without meaning; empty but not nil if none has any
+	idle   []string // values that have no effect; empty but not nil means all values
 	note   string
 	refuse string
 	copied bool              // refused because only a cluster writes it

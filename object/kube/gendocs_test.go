@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write docs/kinds.md")
 
 const kindsDoc = "../../docs/kinds.md"
 
-// intro begins docs/kinds.md: all that is not a list of fields.
+// intro is the start of docs/kinds.md: everything except the lists of fields.
 //
 //go:embed testdata/kinds_intro.txt
 var intro string

@@ -128,7 +128,7 @@ func TestValidateUpdateRefusesToChangeImmutableFields(t *testing.T) {
 		"secret type": {secret(corev1.SecretTypeOpaque), secret("a/b"), "type: field is immutable"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			// Only the old object has metadata of the store.
+			// Only the old object has the metadata that the store sets.
 			tc.old.SetUID("0815")
 			tc.old.SetResourceVersion("7")
 			got := strings.Join(messages("", ValidateUpdate(tc.obj, tc.old)), "\n")

@@ -42,7 +42,7 @@ type summary struct {
 	sidecars     restarts // of the sidecars among the init containers seen so far
 }
 
-// restarts is how often containers were restarted, and when the last one ended before that.
+// restarts holds the containers' total restart count, and the time of the last exit that led to a restart.
 type restarts struct {
 	count int32
 	last  metav1.Time
@@ -135,7 +135,7 @@ func (s *summary) lookAtContainers(p *corev1.Pod) {
 			s.ready++
 		}
 	}
-	if s.status != "Completed" { // that is true of one container, but others may run or have failed
+	if s.status != "Completed" { // "Completed" describes only one container; others may be running or have failed
 		return
 	}
 	switch {

@@ -27,7 +27,7 @@ func partsOf(f *gatewayv1.HTTPRouteFilter) []filterPart {
 	}
 }
 
-// filters checks the filters of a rule or of one of its backends, which is at the path of.
+// filters checks the filters of a rule or of one of its backends. of is the path of that rule or backend.
 func (c *check) filters(of *field.Path, rule *gatewayv1.HTTPRouteRule, filters []gatewayv1.HTTPRouteFilter) {
 	seen := map[gatewayv1.HTTPRouteFilterType]bool{}
 	for i := range filters {
@@ -116,7 +116,7 @@ func (c *check) redirect(at *field.Path, rule *gatewayv1.HTTPRouteRule, r *gatew
 	c.newPath(at.Child("path"), rule, r.Path)
 }
 
-// newPath checks what a redirect or a rewrite makes of the path.
+// newPath checks the path modifier of a redirect or a rewrite.
 func (c *check) newPath(at *field.Path, rule *gatewayv1.HTTPRouteRule, m *gatewayv1.HTTPPathModifier) {
 	if m == nil {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// The Gateway API says what is valid in the schemas of its custom resources, whose rules are in a language of their own
-// (CEL). An interpreter for it would enlarge the program by several megabytes, so the rules are written again here.
+// The Gateway API defines its validation as CEL rules in the schemas of its custom resources. A CEL interpreter would
+// add several megabytes to the program, so the rules are reimplemented here.
 
-// check collects what is wrong with an object of the Gateway API.
+// check collects the validation errors of a Gateway API object.
 type check struct{ errs field.ErrorList }
 
-// newCheck returns a check of an object that has looked at its metadata.
+// newCheck starts the validation of an object by checking its metadata.
 func newCheck(obj object.Object) *check {
 	metadata := field.NewPath("metadata")
 	namespaced := object.KindOf(obj).Namespaced
@@ -28,7 +28,7 @@ func newCheck(obj object.Object) *check {
 
 func (c *check) add(err *field.Error) { c.errs = append(c.errs, err) }
 
-// text checks that a value is there and has a form. detail describes that form.
+// text checks that a value is set and matches form. detail is the message for a mismatch.
 func (c *check) text(at *field.Path, value string, form *regexp.Regexp, detail string) {
 	switch {
 	case value == "":

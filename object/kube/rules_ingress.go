@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// createIngress corrects the place of an error, which Kubernetes takes for a field beside metadata.
+// createIngress validates a new Ingress. Kubernetes omits "metadata." from the path of one error, so this adds it.
 func createIngress(ing *networking.Ingress) field.ErrorList {
 	errs := networkingvalidation.ValidateIngressCreate(ing)
 	for _, err := range errs {
@@ -20,7 +20,7 @@ func createIngress(ing *networking.Ingress) field.ErrorList {
 	return errs
 }
 
-// strictIngressClass refuses what has no meaning for Mainstay's own routers, and a built-in class that means others.
+// strictIngressClass refuses parameters for Mainstay's routers, and another controller for the built-in class.
 func strictIngressClass(c *networkingv1.IngressClass) field.ErrorList {
 	errs := strictMeta(c)
 	switch spec := field.NewPath("spec"); {

@@ -22,7 +22,7 @@ var (
 	originForm   = regexp.MustCompile(`^\*$|^https?://((\*\.)?([a-zA-Z0-9-]+\.)*[a-zA-Z0-9-]+|\*)(:[0-9]{1,5})?$`)
 )
 
-// maxWeight is what the API allows for a backend.
+// maxWeight is the highest backend weight that the API allows.
 const maxWeight = 1_000_000
 
 func createGRPCRoute(route *gatewayv1.GRPCRoute) field.ErrorList {
@@ -132,7 +132,7 @@ func (c *check) expression(at *field.Path, value string) {
 	}
 }
 
-// value checks what a header or a parameter must be. names are those of the same match.
+// value checks a header or query parameter match. names holds the names already seen in the same match.
 func (c *check) value(at *field.Path, names map[string]bool, name, value string, isRegex bool) {
 	c.text(at.Child("name"), name, headerForm, "must be letters, digits and '-'")
 	if names[name] {
@@ -159,6 +159,6 @@ func (c *check) duration(at *field.Path, text *gatewayv1.Duration) time.Duration
 		return 0
 	}
 	c.text(at, string(*text), durationForm, "must be a duration such as 500ms, 10s or 1h30m")
-	d, _ := time.ParseDuration(string(*text)) // 0 if it is not valid, which is reported
+	d, _ := time.ParseDuration(string(*text)) // 0 if invalid; c.text has reported that
 	return d
 }

@@ -10,23 +10,23 @@ import (
 )
 
 func createService(s *core.Service) field.ErrorList {
-	return aboutBalancers(corevalidation.ValidateServiceCreate(s))
+	return adjustBalancerErrors(corevalidation.ValidateServiceCreate(s))
 }
 
 func updateService(s, old *core.Service) field.ErrorList {
-	return aboutBalancers(corevalidation.ValidateServiceUpdate(s, old))
+	return adjustBalancerErrors(corevalidation.ValidateServiceUpdate(s, old))
 }
 
-// aboutBalancers drops errors that are meant for load balancers outside the cluster, and corrects the name of a field.
-func aboutBalancers(errs field.ErrorList) field.ErrorList {
+// adjustBalancerErrors drops errors that only apply to external load balancers, and corrects one field name.
+func adjustBalancerErrors(errs field.ErrorList) field.ErrorList {
 	for _, err := range errs {
 		err.Field = strings.Replace(err.Field, "spec.LoadBalancer", "spec.loadBalancer", 1)
 	}
 	return slices.DeleteFunc(errs, func(err *field.Error) bool {
 		switch err.Field {
-		case "spec.healthCheckNodePort": // API servers allocate it, for a load balancer to ask
+		case "spec.healthCheckNodePort": // an API server would allocate it for external health checks
 			return err.Type == field.ErrorTypeRequired
-		case "spec.loadBalancerClass": // another class would be carried out by somebody else
+		case "spec.loadBalancerClass": // in Kubernetes, another class means another controller
 			return strings.Contains(err.Detail, "may not change once set")
 		}
 		return false

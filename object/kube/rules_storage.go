@@ -12,8 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Volumes and claims are also written by the cluster, with annotations of its own. So only what is new is checked for
-// reserved keys.
+// The cluster also writes its own annotations to volumes and claims, so reserved keys are checked only on creation.
 
 func createVolume(v *core.PersistentVolume) field.ErrorList {
 	errs := corevalidation.ValidatePersistentVolume(v, corevalidation.ValidationOptionsForPersistentVolume(v, nil))
@@ -31,8 +30,8 @@ func createClaim(c *core.PersistentVolumeClaim) field.ErrorList {
 	return append(errs, reservedKeys(field.NewPath("metadata"), c.Labels, c.Annotations)...)
 }
 
-// updateClaim allows a claim to ask for less than before, unlike Kubernetes: a commit that let it grow can be reverted.
-// Its volume keeps its size. A claim that has no volume yet may change freely.
+// updateClaim validates a change to a claim. Unlike Kubernetes, it lets the requested size shrink, so that a commit
+// that grew the claim can be reverted; the volume keeps its size. An unbound claim may change freely.
 func updateClaim(c, old *core.PersistentVolumeClaim) field.ErrorList {
 	options := corevalidation.ValidationOptionsForPersistentVolumeClaim(c, old)
 	if old.Spec.VolumeName == "" {
@@ -44,7 +43,7 @@ func updateClaim(c, old *core.PersistentVolumeClaim) field.ErrorList {
 	return corevalidation.ValidatePersistentVolumeClaimUpdate(c, sized, options)
 }
 
-// copySize sets the size in the requests of a claim, if there is one, to that in others.
+// copySize overwrites the storage size in requests, if there is one, with the size in others.
 func copySize(requests, others core.ResourceList) {
 	if _, ok := requests[core.ResourceStorage]; ok {
 		requests[core.ResourceStorage] = others[core.ResourceStorage]

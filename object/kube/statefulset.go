@@ -15,9 +15,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// defaultStatefulSet sets Kubernetes' defaults, except that claims go with their StatefulSet. Their volumes are kept
-// for a while, and come back with it. In Kubernetes the claims would stay until somebody deletes them by hand, which
-// nobody can do here.
+// defaultStatefulSet sets Kubernetes' defaults, except that claims are deleted with their StatefulSet. Their volumes
+// are kept for a while, and are bound again if the StatefulSet returns. Kubernetes keeps the claims until somebody
+// deletes them by hand, which is not possible here.
 func defaultStatefulSet(s *appsv1.StatefulSet) {
 	policy := s.Spec.PersistentVolumeClaimRetentionPolicy
 	named := policy != nil && policy.WhenDeleted != ""
@@ -32,7 +32,8 @@ func createStatefulSet(s *apps.StatefulSet) field.ErrorList {
 	return appsvalidation.ValidateStatefulSet(s, pod.GetValidationOptionsFromPodTemplate(&s.Spec.Template, nil))
 }
 
-// updateStatefulSet allows the size of claims to change, unlike Kubernetes: there, people change the claims themselves.
+// updateStatefulSet validates a change to a StatefulSet. It lets the size of claim templates change, unlike Kubernetes,
+// where users resize each claim by hand.
 func updateStatefulSet(s, old *apps.StatefulSet) field.ErrorList {
 	opts := pod.GetValidationOptionsFromPodTemplate(&s.Spec.Template, &old.Spec.Template)
 	return appsvalidation.ValidateStatefulSetUpdate(s, withSizesOf(s, old), opts)

@@ -35,8 +35,8 @@ func setWith(name, size string) *appsv1.StatefulSet {
 	return s
 }
 
-// In Kubernetes people resize each claim by hand, and none can ask for less again. Here a commit can do both, so that
-// each of them can be reverted.
+// In Kubernetes users resize each claim by hand, and a claim can never shrink. Here a commit can grow or shrink claims,
+// so that every such commit can be reverted.
 func TestTheSizeOfClaimsMayChange(t *testing.T) {
 	before := setWith("db", "10Gi")
 	for _, size := range []string{"20Gi", "5Gi"} {
@@ -59,7 +59,7 @@ func TestTheSizeOfClaimsMayChange(t *testing.T) {
 	}
 }
 
-// A mistake in a claim that no volume suits must be as easy to mend as any other.
+// A mistake in a claim that matches no volume must be as easy to fix as any other.
 func TestAClaimWithoutAVolumeMayAskForAnother(t *testing.T) {
 	pending := setWith("db", "10Gi").Spec.VolumeClaimTemplates[0].DeepCopy()
 	pending.Namespace, pending.ResourceVersion = "default", "1"

@@ -114,7 +114,7 @@ var modeNames = []struct {
 	{corev1.ReadWriteOncePod, "RWOP"},
 }
 
-// accessModes returns Kubernetes' abbreviations.
+// accessModes formats access modes with Kubernetes' abbreviations, such as RWO.
 func accessModes(modes []corev1.PersistentVolumeAccessMode) string {
 	var short []string
 	for _, name := range modeNames {

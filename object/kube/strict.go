@@ -17,11 +17,11 @@ import (
 
 // Limits for what Kubernetes' validation accepts, but a node or Kubernetes' allocators would not.
 const (
-	// A week. Anything longer is taken for a typing error, and the number must fit into nanoseconds.
+	// A week. Anything longer is probably a typo, and the number must fit into a time.Duration.
 	maxGraceSeconds = 7 * 24 * 60 * 60
-	// As many Pods as the store is designed for, so that a typing error cannot fill it.
+	// The number of Pods that the store is designed for, so that a typo cannot fill it.
 	maxReplicas = 50_000
-	// Linux' MAX_ARG_STRLEN: the kernel refuses to start a process with one longer NAME=value string.
+	// Linux's MAX_ARG_STRLEN: the kernel refuses to start a process if any NAME=value string is longer.
 	maxEnvBytes = 128 << 10
 	// kube-apiserver's default --service-node-port-range.
 	minNodePort, maxNodePort = 30000, 32767
@@ -136,7 +136,7 @@ func strictContainer(at *field.Path, spec *corev1.PodSpec, c *corev1.Container) 
 	errs = append(errs, strictEnv(at.Child("env"), c.Env)...)
 	errs = append(errs, strictProcess(at, c)...)
 	errs = append(errs, strictResources(at.Child("resources"), c.Resources)...)
-	if !spec.HostNetwork { // there, nothing is forwarded
+	if !spec.HostNetwork { // on the host network, no ports are forwarded
 		errs = append(errs, strictHostIPs(at.Child("ports"), c.Ports)...)
 	}
 	return append(errs, strictMounts(at, spec, c)...)

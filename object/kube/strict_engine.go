@@ -16,9 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// The rules in this file are those of every engine, or of runc below it. A Pod that breaks one would start on no node,
-// and its rollout would stop healthy Pods for nothing. What depends on a node's kernel, files or modules is not checked
-// here: the node reports it.
+// The rules in this file are enforced by every Docker Engine, or by runc. A Pod that breaks one could not start on any
+// node, and its rollout would stop healthy Pods for nothing. Rules that depend on a node's kernel, files or modules are
+// not checked here; the node reports those failures.
 
 const (
 	// leastMemory is the smallest limit that an engine accepts.
@@ -34,7 +34,7 @@ func strictResources(at *field.Path, r corev1.ResourceRequirements) (errs field.
 	request, requested := r.Requests[corev1.ResourceCPU]
 	limit := r.Limits[corev1.ResourceCPU]
 	list := at.Child("requests")
-	if !requested || request.Cmp(limit) == 0 { // the request may be only the limit's default, so name the limit
+	if !requested || request.Cmp(limit) == 0 { // the request may have been defaulted from the limit, so name the limit
 		request, list = limit, at.Child("limits")
 	}
 	if request.CmpInt64(mostCores) > 0 {
@@ -99,14 +99,14 @@ func strictCapabilities(at *field.Path, list []corev1.Capability) (errs field.Er
 	return errs
 }
 
-// capabilityNames are those of Linux 6.18; the last one was added in 5.9.
+// capabilityNames lists the capabilities of Linux 6.18. The newest was added in 5.9.
 var capabilityNames = strings.Fields(`
 AUDIT_CONTROL AUDIT_READ AUDIT_WRITE BLOCK_SUSPEND BPF CHECKPOINT_RESTORE CHOWN DAC_OVERRIDE DAC_READ_SEARCH
 FOWNER FSETID IPC_LOCK IPC_OWNER KILL LEASE LINUX_IMMUTABLE MAC_ADMIN MAC_OVERRIDE MKNOD NET_ADMIN NET_BIND_SERVICE
 NET_BROADCAST NET_RAW PERFMON SETFCAP SETGID SETPCAP SETUID SYSLOG SYS_ADMIN SYS_BOOT SYS_CHROOT SYS_MODULE SYS_NICE
 SYS_PACCT SYS_PTRACE SYS_RAWIO SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG WAKE_ALARM`)
 
-// strictHostIPs refuses addresses that no node has: the cluster's are IPv4.
+// strictHostIPs refuses IPv6 host addresses, because the cluster uses only IPv4.
 func strictHostIPs(at *field.Path, ports []corev1.ContainerPort) (errs field.ErrorList) {
 	for i, port := range ports {
 		ip, err := netip.ParseAddr(port.HostIP)

@@ -15,8 +15,8 @@ var (
 	dirsOfContainers  = []string{"/", "/dev", "/etc", "/proc", "/sys"}
 )
 
-// strictMounts refuses mounts that fail on every node. Like an engine, it compares paths from the root and without
-// superfluous slashes.
+// strictMounts refuses mounts that would fail on every node. Like an engine, it makes paths absolute and cleans them
+// before comparing them.
 func strictMounts(at *field.Path, spec *corev1.PodSpec, c *corev1.Container) (errs field.ErrorList) {
 	message := c.TerminationMessagePath
 	if message == "" {

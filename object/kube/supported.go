@@ -14,10 +14,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Review compares a manifest of kind k with what Mainstay supports (P9). refused has an error for every unsupported
-// field and value, ordered by field name. idle names the fields to drop before the object is decoded: those without
-// meaning, and those refused because they were copied from a cluster. raw is the manifest as written, before defaults,
-// in the types that encoding/json decodes into; numbers may have any type.
+// Review checks a manifest of kind k against the fields that Mainstay supports (P9). refused has an error for every
+// unsupported field and value, ordered by field name. idle names the fields to drop before the object is decoded:
+// fields that have no effect, and fields that were refused because they were copied from a cluster. raw is the manifest
+// as written, before defaults, in the types that encoding/json decodes into; numbers may have any type.
 func Review(k object.Kind, raw map[string]any) (refused field.ErrorList, idle map[string]bool) {
 	tree := fieldTrees()[k.Kind]
 	if tree == nil {
@@ -34,7 +34,7 @@ func Review(k object.Kind, raw map[string]any) (refused field.ErrorList, idle ma
 // review collects the findings in one manifest.
 type review struct {
 	refused field.ErrorList
-	copied  field.ErrorList // of fields that only a cluster writes
+	copied  field.ErrorList // errors for fields that only a cluster writes
 	idle    map[string]bool // by path
 }
 
@@ -42,7 +42,7 @@ func (r *review) value(n *node, at *field.Path, value any) {
 	switch {
 	case value == nil:
 		return
-	case n.saysNothing(value):
+	case n.hasNoEffect(value):
 		r.idle[at.String()] = true
 		return
 	case n.copied:
@@ -119,7 +119,7 @@ func (r *review) allocated(raw map[string]any) {
 	}
 }
 
-// templateNamespace refuses a template that names another namespace than its owner's: its Pods would not be there.
+// templateNamespace refuses a template whose namespace differs from its owner's, where its Pods are always created.
 func (r *review) templateNamespace(raw map[string]any) {
 	own, named := lookUp(raw, "metadata", "namespace"), lookUp(raw, "spec", "template", "metadata", "namespace")
 	if own == nil || own == "" {
@@ -147,8 +147,8 @@ func (r *review) copiedTogether() field.ErrorList {
 	return r.copied[:1]
 }
 
-// saysNothing reports whether fields.txt calls the value idle. A list is idle if all its items are.
-func (n *node) saysNothing(value any) bool {
+// hasNoEffect reports whether fields.txt marks the value as idle. A list is idle if all its items are.
+func (n *node) hasNoEffect(value any) bool {
 	if n.idle == nil {
 		return false
 	}

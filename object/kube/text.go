@@ -54,7 +54,7 @@ const redacted = "<secret contents redacted>"
 
 const bothEnds = ", with a letter or a digit at both ends"
 
-// shorter rewords Kubernetes' most frequent messages. Its keys are how they begin.
+// shorter rewords Kubernetes' most frequent messages. Each key is the prefix of such a message.
 var shorter = map[string]string{
 	"a lowercase RFC 1123 subdomain": "must be lower-case letters, digits, '-' and '.'" + bothEnds,
 	"a lowercase RFC 1123 label":     "must be lower-case letters, digits and '-'" + bothEnds,
