@@ -25,7 +25,8 @@ type Config struct {
 	Store *state.Store
 	Log   *slog.Logger
 
-	// ReadIndex waits until Store has every write that any server acknowledged before the call. If nil, it always has.
+	// ReadIndex waits until Store has every write that any server acknowledged before the call. If nil, Store is
+	// assumed to be up to date.
 	ReadIndex func(ctx context.Context) error
 	// Leader returns the address of the server that accepts writes, or "" if it is this one. It fails if there is no
 	// leader. If nil, this server accepts writes.
@@ -63,13 +64,13 @@ type Config struct {
 // API is an http.Handler. Safe for concurrent use.
 type API struct {
 	Config
-	life       context.Context // canceled when Run ends, and every request's context with it
+	life       context.Context // canceled when Run ends, which cancels every request
 	end        context.CancelCauseFunc
 	polls      polls
 	network    network
 	encodings  encodings
 	reports    departures
-	admissions chan admission // to admitThoseWaiting
+	admissions chan admission // read by runAdmissions
 	pages      pages
 	limits     limits
 	caughtUp   atomic.Bool // the store has been up to date at least once
@@ -96,14 +97,14 @@ func (a *API) Run(ctx context.Context) error {
 	defer a.end(errEnding)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return follow(ctx, a, a.polls.begin, a.polls.podChanged) })
-	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, pullsOther) })
+	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, pullsChanged) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, volumeOrders) })
 	g.Go(func() error {
 		return follow(ctx, a, func(*state.Snapshot) {}, mounting[*corev1.ConfigMap](a, "ConfigMap"))
 	})
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, mounting[*corev1.Secret](a, "Secret")) })
-	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersWith) })
-	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfter) })
+	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterSecret) })
+	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterIngress) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterGateway) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterGrant) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterSettings) })
@@ -111,7 +112,7 @@ func (a *API) Run(ctx context.Context) error {
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, a.routersAfterChoice) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, relabelled) })
 	g.Go(func() error { return a.network.run(ctx, a.Store) })
-	g.Go(func() error { return a.admitThoseWaiting(ctx) })
+	g.Go(func() error { return a.runAdmissions(ctx) })
 	g.Go(func() error { return a.becomeCurrent(ctx) })
 	return g.Wait()
 }

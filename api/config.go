@@ -15,11 +15,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// nodeConfig returns the ConfigMaps and Secrets for the environment of one of the node's Pods, and its volumes. Apart
-// from nodePull and nodeFiles, this is the only way for a Secret's value to leave the store, and only the node that
-// needs it gets it.
+// nodeConfig returns the volumes of one of the node's Pods, and the ConfigMaps and Secrets for its environment. Secret
+// values leave the store only through nodeConfig, nodePull and nodeFiles, and only for a node that needs them.
 func (a *API) nodeConfig(ctx context.Context, id Identity, req link.ConfigRequest) (link.ConfigResponse, error) {
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return link.ConfigResponse{}, err
 	}
 	view, err := a.consistent(ctx)

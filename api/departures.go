@@ -10,14 +10,14 @@ import (
 // same, however many reports it holds, and wakes everyone who follows the store.
 const departEvery = 20 * time.Millisecond
 
-// departures gathers calls that come in quick succession, like a bus. The first one leaves at once. Those that come
-// within departEvery leave together at the end of that interval. The zero value is ready to use.
+// departures batches calls that arrive in quick succession. The first call proceeds at once. Calls that arrive within
+// departEvery of it proceed together at the end of that interval. The zero value is ready to use.
 type departures struct {
 	mu   sync.Mutex
-	last time.Time // the latest departure so far, perhaps still ahead; guarded by mu
+	last time.Time // the latest departure, which may be in the future; guarded by mu
 }
 
-// depart waits for the next departure.
+// depart waits until the caller's batch may proceed.
 func (d *departures) depart(ctx context.Context) error {
 	now := time.Now()
 	wait := d.next(now).Sub(now)
@@ -32,14 +32,14 @@ func (d *departures) depart(ctx context.Context) error {
 	}
 }
 
-// next returns the departure for a call that arrives now.
+// next returns the departure time for a call that arrives now.
 func (d *departures) next(now time.Time) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch since := now.Sub(d.last); {
 	case since >= departEvery:
 		d.last = now
-	case since > 0: // the last one has left
+	case since > 0: // the previous batch has left
 		d.last = d.last.Add(departEvery)
 	}
 	return d.last

@@ -146,7 +146,7 @@ func aggregated(w http.ResponseWriter, r *http.Request, kinds []object.Kind) boo
 		}
 		w.Header().Set("Content-Type", "application/json;g="+apidiscoveryv2.GroupName+";v="+version+";as="+kind)
 		w.Header().Set("Vary", "Accept")
-		_, _ = w.Write(body) // a client that left needs no answer
+		_, _ = w.Write(body) // an error means that the client has disconnected
 		return true
 	}
 	return false

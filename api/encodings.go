@@ -8,45 +8,45 @@ import (
 	"sync"
 )
 
-// maxEncodings is how many bytes of encoded objects are kept. It is enough for a commit that changes many large
+// maxEncodings limits the cache of encoded objects, in bytes. It is enough for a commit that changes many large
 // ConfigMaps at once.
 const maxEncodings = 32 << 20
 
-// encodings keeps encoded ConfigMaps and Secrets for the nodes that will ask for them next: a change of one is often
-// sent to a hundred nodes at once. The zero value is empty.
+// encodings caches encoded ConfigMaps and Secrets, because one change is often sent to a hundred nodes at once. The
+// zero value is an empty cache.
 type encodings struct {
 	mu    sync.Mutex
-	size  int                  // of all that are kept; guarded by mu
+	size  int                  // bytes encoded since the cache was last emptied; guarded by mu
 	byKey map[string]*encoding // guarded by mu
 }
 
-// encoding is one version of an object.
+// encoding is the cache entry for one version of an object.
 type encoding struct {
 	version string
 	encode  func() ([]byte, error)
 }
 
-// of returns an encoded object. Only the first call for its version encodes it.
+// of returns obj as JSON. Each version is encoded once and then served from the cache.
 func (e *encodings) of(obj fileObject) ([]byte, error) {
 	e.mu.Lock()
-	kept := e.byKey[obj.key]
-	if kept == nil || kept.version != obj.GetResourceVersion() {
+	cached := e.byKey[obj.key]
+	if cached == nil || cached.version != obj.GetResourceVersion() {
 		if e.byKey == nil {
 			e.byKey = map[string]*encoding{}
 		}
-		kept = &encoding{version: obj.GetResourceVersion()}
-		kept.encode = sync.OnceValues(func() ([]byte, error) {
+		cached = &encoding{version: obj.GetResourceVersion()}
+		cached.encode = sync.OnceValues(func() ([]byte, error) {
 			body, err := json.Marshal(obj.Object)
 			e.count(len(body))
 			return body, err
 		})
-		e.byKey[obj.key] = kept
+		e.byKey[obj.key] = cached
 	}
 	e.mu.Unlock()
-	return kept.encode()
+	return cached.encode()
 }
 
-// count forgets everything once too much is kept.
+// count adds size to the total, and empties the cache if the total exceeds maxEncodings.
 func (e *encodings) count(size int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -56,7 +56,7 @@ func (e *encodings) count(size int) {
 	}
 }
 
-// write writes a link.FilesResponse. It puts the objects together from their encodings.
+// write assembles a link.FilesResponse from the cached encodings and writes it to w.
 func (e *encodings) write(w io.Writer, m *mounted) error {
 	head, err := json.Marshal(m.head)
 	if err != nil {

@@ -22,17 +22,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// nodeFiles gives a node the ConfigMaps and Secrets that its Pods mount and its router needs, as soon as they differ
-// from what it has. Only Git decides which Secrets these are: see wantedSpec.
+// nodeFiles serves the long poll for the ConfigMaps and Secrets that a node's Pods mount and its router needs. It
+// answers as soon as the node's copies are out of date. Git alone decides which Secrets a node gets; see wantedSpec.
 func (a *API) nodeFiles(w http.ResponseWriter, r *http.Request, id Identity) error {
 	var req link.FilesRequest
 	if err := readBody(r, &req); err != nil {
 		return err
 	}
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return err
 	}
-	// A server that does not know everything yet must not call anything missing.
+	// A server whose state is incomplete must not report objects as missing.
 	if err := a.checkReady(); err != nil {
 		return err
 	}
@@ -44,10 +44,10 @@ func (a *API) nodeFiles(w http.ResponseWriter, r *http.Request, id Identity) err
 	return a.encodings.write(w, found)
 }
 
-// filesAfter waits until the node's Pods mount something that the node does not have.
+// filesAfter waits until the node needs an update, or until the poll times out.
 func (a *API) filesAfter(ctx context.Context, req *link.FilesRequest) (*mounted, error) {
 	if store := clusterOf(a.Store.View()).Status.Store; req.Store != store {
-		req.After, req.Pods, req.Have = 0, nil, nil // those versions are of another store
+		req.After, req.Pods, req.Have = 0, nil, nil // the node's versions refer to another store
 	}
 	if _, err := a.waitFor(ctx, state.Version(req.After)); err != nil {
 		return nil, unavailable(fmt.Sprintf("this server has not seen version %d yet; ask another one", req.After))
@@ -71,9 +71,9 @@ func (a *API) filesAfter(ctx context.Context, req *link.FilesRequest) (*mounted,
 	}
 }
 
-// mounted is what the Pods of a node mount, without what the node has.
+// mounted holds the ConfigMaps and Secrets that a node needs and does not have in their current version.
 type mounted struct {
-	head       link.FilesResponse // without objects
+	head       link.FilesResponse // the response, except for ConfigMaps and Secrets
 	news       bool
 	configMaps []fileObject
 	secrets    []fileObject
@@ -85,7 +85,7 @@ type fileObject struct {
 	object.Object
 }
 
-// mountedOn compares what the Pods of a node mount, and what its router needs, with what the node has.
+// mountedOn compares the objects that a node's Pods and router need with the versions that the node has.
 func mountedOn(view *state.Snapshot, req *link.FilesRequest) *mounted {
 	m := &mounted{head: link.FilesResponse{
 		Store:   clusterOf(view).Status.Store,
@@ -157,7 +157,7 @@ func (m *mounted) compare(view *state.Snapshot, ref object.Reference, at state.K
 	}
 }
 
-// mounting returns the nodes with Pods that mount a ConfigMap or a Secret that has changed.
+// mounting returns a function that maps a changed ConfigMap or Secret to the nodes whose Pods mount it.
 func mounting[T object.Object](a *API, kind string) func(state.Change[T]) []string {
 	return func(c state.Change[T]) (nodes []string) {
 		obj := c.New
@@ -173,8 +173,8 @@ func mounting[T object.Object](a *API, kind string) func(state.Change[T]) []stri
 	}
 }
 
-// routersWith returns the nodes whose routers need a Secret that has changed.
-func (a *API) routersWith(c state.Change[*corev1.Secret]) []string {
+// routersAfterSecret returns all nodes with a router if an Ingress or a Gateway uses the changed Secret.
+func (a *API) routersAfterSecret(c state.Change[*corev1.Secret]) []string {
 	secret := cmp.Or(c.New, c.Old)
 	key := state.KeyOf(secret).String()
 	for range state.ListBy(a.Store.View(), tables.IngressesBySecret, key) {
@@ -186,15 +186,15 @@ func (a *API) routersWith(c state.Change[*corev1.Secret]) []string {
 	return nil
 }
 
-// routersAfter returns the nodes whose routers need other Secrets after a change of an Ingress.
-func (a *API) routersAfter(c state.Change[*networkingv1.Ingress]) []string {
+// routersAfterIngress returns all nodes with a router if a change of an Ingress affects which Secrets it uses.
+func (a *API) routersAfterIngress(c state.Change[*networkingv1.Ingress]) []string {
 	if c.Old != nil && c.New != nil && slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New)) {
 		return nil
 	}
 	return a.routerNodes()
 }
 
-// routersAfterGateway returns the nodes whose routers need other Secrets after a change of a Gateway.
+// routersAfterGateway returns all nodes with a router if a change of a Gateway affects which Secrets it uses.
 func (a *API) routersAfterGateway(c state.Change[*gatewayv1.Gateway]) []string {
 	if c.Old != nil && c.New != nil && slices.Equal(gateway.Secrets(c.Old), gateway.Secrets(c.New)) {
 		return nil
@@ -202,7 +202,7 @@ func (a *API) routersAfterGateway(c state.Change[*gatewayv1.Gateway]) []string {
 	return a.routerNodes()
 }
 
-// routersAfterGrant returns the nodes whose routers may need other Secrets after a change of a ReferenceGrant.
+// routersAfterGrant returns all nodes with a router, since a ReferenceGrant may affect which Secrets they need.
 func (a *API) routersAfterGrant(state.Change[*gatewayv1.ReferenceGrant]) []string {
 	return a.routerNodes()
 }

@@ -57,7 +57,7 @@ func configMapVolume(name string) corev1.VolumeSource {
 	return corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: ref}}
 }
 
-// know returns the request of a node that has got an answer.
+// know returns the next request of a node that has received an answer.
 func know(req link.FilesRequest, got link.FilesResponse) link.FilesRequest {
 	req.Store = got.Store
 	req.After = got.Version
@@ -161,7 +161,7 @@ func TestChangesReachTheNodesThatMountThem(t *testing.T) {
 	}
 }
 
-// P11: a node gets the Secrets that Git has its Pods mount, and no others.
+// P11: a node gets only the Secrets that its Pods mount according to Git.
 func TestP11MountedSecretsAreForTheNodeThatNeedsThem(t *testing.T) {
 	s := shopWithFiles(t)
 	if got, err := s.agent("n2").Files(t.Context(), link.FilesRequest{Node: "n1"}); !apierrors.IsForbidden(err) {
@@ -191,7 +191,7 @@ func TestP11MountedSecretsAreForTheNodeThatNeedsThem(t *testing.T) {
 	}
 }
 
-// A Pod that comes to a node must not start with what its ConfigMap was before.
+// A Pod that is newly bound to a node must not start with an old version of its ConfigMap.
 func TestANewPodIsAnsweredForAtOnce(t *testing.T) {
 	s := shopWithFiles(t)
 	got, err := s.agent("n1").Files(t.Context(), link.FilesRequest{Node: "n1"})
@@ -247,7 +247,7 @@ func TestCertificatesReachOnlyNodesWithARouter(t *testing.T) {
 		t.Error("the node with the router did not get the certificate")
 	}
 
-	// Without the Secret, the node hears that it is gone, unless an authority is about to sign another certificate.
+	// The node is told that a missing Secret is gone, unless a CA is about to issue a new certificate for it.
 	for authority, want := range map[*object.CertificatesSpec]bool{nil: true, {Authority: "https://a.invalid"}: false} {
 		statetest.Update(t, s.store, func(tx *state.Txn) {
 			if secret, ok := state.Get[*corev1.Secret](tx, state.Key{Namespace: "shop", Name: "certificate"}); ok {

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// The groups of a certificate say what its owner may do. Without any of them it may do nothing. The name in a node's
-// certificate is the name of the node.
+// The groups in a certificate determine what its owner may do. A certificate with none of them grants nothing. The name
+// in a node's certificate is the name of the node.
 const (
 	GroupViewers = "mainstay:viewers" // may read everything
 	GroupServers = "mainstay:servers" // may only use the servers' endpoints and forward the requests of others
@@ -41,8 +41,8 @@ func identify(r *http.Request) (Identity, bool) {
 	return Identity{Name: leaf.Subject.CommonName, Groups: leaf.Subject.Organization, Machine: machineOf(leaf)}, true
 }
 
-// machineOf returns the machine that a certificate belongs to. Old certificates do not name one. For them it is derived
-// from their key, and the certificate that replaces them contains the same value.
+// machineOf returns the ID of the machine that a certificate belongs to. Old certificates have no ID, so it is derived
+// from their public key. The renewed certificate then carries the same ID.
 func machineOf(leaf *x509.Certificate) string {
 	if leaf.Subject.SerialNumber != "" {
 		return leaf.Subject.SerialNumber
@@ -51,8 +51,8 @@ func machineOf(leaf *x509.Certificate) string {
 	return "key-" + hex.EncodeToString(sum[:10])
 }
 
-// reader returns an error unless the caller may read.
-func reader(id Identity) error {
+// checkReader returns an error unless the caller may read.
+func checkReader(id Identity) error {
 	if id.in(GroupViewers) {
 		return nil
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// The informer is client-go's.
+// This test uses client-go's real informer.
 func TestInformerFollowsAndResumesAfterABrokenConnection(t *testing.T) {
 	s := serve(t, api.Config{}, shop()...)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -58,7 +58,7 @@ func TestInformerFollowsAndResumesAfterABrokenConnection(t *testing.T) {
 			t.Fatalf("informer saw %q, want %q", got, want)
 		}
 	}
-	expect("add web-5d4f8-aaaaa", "add web-5d4f8-bbbbb") // in any order: client-go does not promise one at first
+	expect("add web-5d4f8-aaaaa", "add web-5d4f8-bbbbb") // client-go does not order the initial events
 	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 		t.Fatal("the informer did not sync")
 	}

@@ -115,8 +115,8 @@ func (a *API) list(w http.ResponseWriter, q request, l listing) error {
 	return l.write(w, objs, meta)
 }
 
-// choose returns the objects after a key that match, up to the limit. left is the number of objects that remain. With a
-// selector it is only 1 if any remain, because counting them would take a look at each.
+// choose returns the matching objects that follow the key after, up to the limit. left is the number of objects that
+// remain. With a selector, left is at most 1, because an exact count would mean testing every object.
 func (l listing) choose(view *state.Snapshot, after *state.Key) (objs []object.Object, left int64) {
 	for obj := range state.ListKind(view, l.kind, l.namespace) {
 		if after != nil && !isAfter(state.KeyOf(obj), *after) {

@@ -67,8 +67,8 @@ func (a *API) logs(w http.ResponseWriter, q request) error {
 	return a.stream(q.r.Context(), w, at.String(), limit)
 }
 
-// stillWaiting returns an error for a container that has never run, if its status says why. Without a reason, the
-// container may have started by now, which its agent knows.
+// stillWaiting returns an error for a container that has never run, if its status says why. If the status gives no
+// reason, the container may have started since, and only its agent knows.
 func stillWaiting(pod *corev1.Pod, container string) error {
 	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		waiting := s.State.Waiting

@@ -113,8 +113,8 @@ func (e *ended) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Until a body has been read to its end, its buffers stay in memory: for each of thousands of nodes, as long as a poll
-// lasts.
+// A body's buffers stay in memory until it is read to EOF. Otherwise thousands of nodes would each hold some for the
+// length of a poll.
 func TestPollsReadTheirRequestToItsEnd(t *testing.T) {
 	for path, request := range map[string]any{
 		link.PathPods:    link.PodsRequest{Node: "n1", Wait: metav1.Duration{Duration: time.Second}},

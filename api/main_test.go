@@ -32,8 +32,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// asKubectl is the environment variable that turns the test binary into kubectl, in the version of go.mod. So nothing
-// has to be installed.
+// asKubectl is the environment variable that turns the test binary into kubectl, at the version in go.mod, so that
+// kubectl need not be installed.
 const asKubectl = "MAINSTAY_TEST_AS_KUBECTL"
 
 func TestMain(m *testing.M) {
@@ -235,7 +235,7 @@ func (s *server) kubectl(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run runs kubectl and waits for its end.
+// run runs kubectl and waits for it to exit.
 func (s *server) run(args ...string) (stdout, stderr string, err error) {
 	s.t.Helper()
 	cmd := s.kubectl(args...)

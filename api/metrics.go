@@ -39,8 +39,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return m
 }
 
-// lasting are resources whose requests stay open until something happens.
-var lasting = []string{"node/pods", "node/network", "log"}
+// longRunning lists the resources whose requests stay open until something happens.
+var longRunning = []string{"node/pods", "node/network", "log"}
 
 // start records the start of a request. The returned function records its end.
 func (m *metrics) start(r *http.Request) func(code int) {
@@ -50,7 +50,7 @@ func (m *metrics) start(r *http.Request) func(code int) {
 	return func(code int) {
 		m.open.WithLabelValues(verb).Dec()
 		m.requests.WithLabelValues(verb, resource, strconv.Itoa(code)).Inc()
-		if verb != "watch" && !slices.Contains(lasting, resource) {
+		if verb != "watch" && !slices.Contains(longRunning, resource) {
 			m.seconds.WithLabelValues(verb, resource).Observe(time.Since(began).Seconds())
 		}
 	}

@@ -21,13 +21,13 @@ const maxNetworkLog = 16 << 10
 const (
 	// restPerNode is twice the time that it takes to answer a node.
 	restPerNode = 100 * time.Microsecond
-	// restMost bounds the pause between answers. All nodes must know a new node within a second, and they need half of
+	// maxRest limits the pause between answers. All nodes must know a new node within a second, and they need half of
 	// that time themselves.
-	restMost = 500 * time.Millisecond
-	// peersPerNode is how much each node adds to the interval between news of nodes that were added, moved or removed:
-	// a hundred nodes hear of them after a tenth of a second, 5 000 after five. When thousands of nodes join, telling
-	// each of all others at once would be the largest cost. Any other change is sent immediately, with all news of
-	// nodes.
+	maxRest = 500 * time.Millisecond
+	// peersPerNode is how much each node adds to the interval between peer updates (nodes added, moved or removed). The
+	// interval is a tenth of a second for a hundred nodes and five seconds for 5 000. Without it, announcing each node
+	// to all others would be the largest cost when thousands join. Any other change is sent immediately, together with
+	// pending peer updates.
 	peersPerNode = time.Millisecond
 )
 
@@ -41,8 +41,8 @@ type network struct {
 	woken chan struct{} // closed when now is replaced; guarded by mu
 }
 
-// present returns the newest view, or nil if there is none yet, and a channel that is closed when a newer one exists.
-func (n *network) present() (*networkView, <-chan struct{}) {
+// current returns the newest view, or nil if there is none yet, and a channel that is closed when a newer one exists.
+func (n *network) current() (*networkView, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.woken == nil {
@@ -77,8 +77,8 @@ func (n *network) run(ctx context.Context, store *state.Store) error {
 	}
 }
 
-// follow starts with a view without earlier changes. It returns ErrCompacted when it has fallen too far behind the
-// store.
+// follow publishes views, starting with one whose change log is empty. It returns ErrCompacted when it has fallen too
+// far behind the store.
 func (n *network) follow(ctx context.Context, store *state.Store) error {
 	view := newNetworkView(store.View())
 	var feeds []networkFeed
@@ -106,17 +106,17 @@ func (n *network) follow(ctx context.Context, store *state.Store) error {
 	}
 }
 
-// interval spaces news of nodes: after some have been sent, the next ones are held until the interval ends.
+// interval rate-limits peer updates: after one has been sent, further ones are held until the interval ends.
 type interval struct {
 	end  time.Time
 	held bool // there are changes to publish at the end
 }
 
-// errIntervalEnded ends a wait for changes when held ones are due.
+// errIntervalEnded interrupts the wait for changes when held changes are due.
 var errIntervalEnded = errors.New("held changes of nodes are due")
 
-// changesAfter is like networkChangesAfter, but if there are held changes, it waits only until the end of the interval.
-// It returns no snapshot then.
+// changesAfter is like networkChangesAfter, but while changes are held, it waits only until the interval ends. In that
+// case the snapshot is nil.
 func (i *interval) changesAfter(
 	ctx context.Context, store *state.Store, after state.Version, feeds []networkFeed,
 ) (*state.Snapshot, []networkChange, error) {
@@ -130,29 +130,29 @@ func (i *interval) changesAfter(
 	return networkChangesAfter(ctx, store, after, feeds)
 }
 
-// hold reports whether pending peer changes must wait until the current interval ends. changes are new ones, which may
-// end the wait.
+// hold reports whether pending peer changes must wait until the current interval ends. changes are the newly arrived
+// changes; one of any other kind ends the wait.
 func (i *interval) hold(changes []networkChange) bool {
 	urgent := slices.ContainsFunc(changes, func(c networkChange) bool { return c.ref.Kind != link.KindPeer })
 	i.held = (i.held || len(changes) > 0) && !urgent && time.Now().Before(i.end)
 	return i.held
 }
 
-// begin starts an interval after this many nodes have been woken.
+// begin starts a new interval, whose length is proportional to the number of nodes just woken.
 func (i *interval) begin(nodes int) {
 	if nodes > 0 {
 		i.end = time.Now().Add(time.Duration(nodes) * peersPerNode)
 	}
 }
 
-// rest pauses after a change, long enough to answer this many nodes. Changes that come meanwhile are then sent
+// rest pauses after a change, long enough to answer the given number of nodes. Changes that arrive meanwhile are sent
 // together.
 func rest(ctx context.Context, nodes int) error {
 	if nodes == 0 {
 		return nil
 	}
 	select {
-	case <-time.After(min(time.Duration(nodes)*restPerNode, restMost)):
+	case <-time.After(min(time.Duration(nodes)*restPerNode, maxRest)):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -186,13 +186,13 @@ func networkChangesAfter(
 	}
 }
 
-// nodeNetwork answers as soon as the network differs from the node's last answer.
+// nodeNetwork serves the long poll for the network. It answers as soon as the node's copy is out of date.
 func (a *API) nodeNetwork(w http.ResponseWriter, r *http.Request, id Identity) error {
 	var req link.NetworkRequest
 	if err := readBody(r, &req); err != nil {
 		return err
 	}
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return err
 	}
 	body, err := a.networkAfter(r.Context(), req)
@@ -223,7 +223,7 @@ func (a *API) networkAfter(ctx context.Context, req link.NetworkRequest) ([]byte
 	ctx, cancel := context.WithTimeoutCause(ctx, min(max(req.Wait.Duration, 0), maxPoll), errNothingNew)
 	defer cancel()
 	for {
-		view, woken := a.network.present()
+		view, woken := a.network.current()
 		if view != nil && view.settled && view.snap.Version >= known && view.differs(known) {
 			return view.since(store, known)
 		}

@@ -95,7 +95,7 @@ func (n networkTest) after(d time.Duration, do func()) {
 	})
 }
 
-// virtually runs a test in a bubble of synctest, with an API that serves these objects.
+// virtually runs a test in a synctest bubble, with an API that serves these objects.
 func virtually(t *testing.T, test func(networkTest), objects ...object.Object) {
 	synctest.Test(t, func(t *testing.T) {
 		store := statetest.New(t, objects...)
@@ -207,13 +207,13 @@ func TestTheNetworkOfAnotherStoreIsSentOnceItIsComplete(t *testing.T) {
 	}, home("s1"), routed("web"))
 }
 
-// When thousands of nodes join, the others hear of several at a time. Other changes must not wait for that.
+// When thousands of nodes join, they are announced in batches. Other changes must not wait for a batch.
 func TestNewsOfNodesIsSentAtIntervals(t *testing.T) {
-	const nodes = 200 // that poll; the interval has a millisecond for each
+	const nodes = 200 // polling nodes; each adds a millisecond to the interval
 	add := func(n networkTest, at time.Duration, o object.Object) {
 		n.after(at, func() { statetest.Put(n, n.store, o) })
 	}
-	// startInterval has all nodes hear of n2, and returns what they got. The next news of nodes must wait.
+	// startInterval announces n2 to all nodes and returns their answer. The next peer update must then wait.
 	startInterval := func(n networkTest) link.NetworkResponse {
 		first := n.must("", 0)
 		add(n, time.Second, networked("n2", "10.244.2.0/24", "192.0.2.2"))
@@ -245,8 +245,8 @@ func TestNewsOfNodesIsSentAtIntervals(t *testing.T) {
 	}, home("s1"), networked("n1", "10.244.1.0/24", "192.0.2.1"))
 }
 
-// A server that has lost its store knows only a part of the network at first. A node that got that as the whole would
-// drop its routes.
+// A server that has lost its store knows only part of the network at first. A node that took that part for the whole
+// network would drop its routes.
 func TestAnIncompleteNetworkIsNotSent(t *testing.T) {
 	young := home("s1")
 	young.Status.Revision = ""

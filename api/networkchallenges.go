@@ -8,8 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// challengeKind returns the kind of answers to certificate authorities. Every node gets all of them, because an
-// authority may ask any. They are no secrets.
+// challengeKind returns the networkKind for responses to ACME challenges. Every node gets all of them, because the CA
+// may contact any node. They are not secret.
 func challengeKind() networkKind {
 	return networkKind{
 		name: link.KindChallenge,

@@ -19,14 +19,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/hosts"
 )
 
-// hostKind returns the kind of the hosts that routers serve. Nodes get them computed from Ingresses, and from Gateways
-// and their routes. A change of one Ingress or route sends only its own hosts.
+// hostKind returns the networkKind for the hosts that routers serve. Hosts are computed from Ingresses, Gateways and
+// routes. When one Ingress or route changes, only its own hosts are sent.
 func hostKind() networkKind {
 	return networkKind{
 		name: link.KindHost,
 		follow: func(store *state.Store, from *state.Snapshot) networkFeed {
 			known := routeHostsOf(from)
-			return together(
+			return mergeFeeds(
 				feedOf(state.Changes[*networkingv1.Ingress](store, from.Version), hostsOfIngress),
 				feedOf(state.Changes[*networkingv1.IngressClass](store, from.Version), hostsOfClass(store)),
 				routeFeed[*gatewayv1.HTTPRoute](store, from, known),
@@ -74,7 +74,8 @@ func hostsOfIngress(c state.Change[*networkingv1.Ingress]) (refs []link.NetworkR
 	return refs
 }
 
-// hostsOfClass returns the hosts of all Ingresses, since any of them may have got another controller. That is rare.
+// hostsOfClass maps a change of an IngressClass to the hosts of all Ingresses, since any of them may now have a
+// different controller. Such changes are rare.
 func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressClass]) []link.NetworkRef {
 	return func(state.Change[*networkingv1.IngressClass]) (refs []link.NetworkRef) {
 		for ing := range state.List[*networkingv1.Ingress](store.View(), "") {
@@ -86,8 +87,8 @@ func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressCla
 	}
 }
 
-// routeHosts has the keys of the hosts that each route had when it or its Gateway last changed. If both change at once,
-// nothing else tells which hosts it has lost.
+// routeHosts records each route's host keys as of the last change to the route or its Gateway. If both change at once,
+// this is the only way to tell which hosts the route has lost.
 type routeHosts map[ingress.Origin][]string
 
 func routeHostsOf(r state.Reader) routeHosts {
@@ -98,7 +99,7 @@ func routeHostsOf(r state.Reader) routeHosts {
 	return known
 }
 
-// replace returns the hosts that a route had and those that it has now.
+// replace records now as the route's hosts. It returns both the previous and the new hosts.
 func (h routeHosts) replace(route *object.Route, now []string) []link.NetworkRef {
 	at := ingress.Origin{Kind: object.KindOf(route.Object).Kind, Namespace: route.GetNamespace(), Name: route.GetName()}
 	refs := hostRefs(slices.Values(slices.Concat(h[at], now)))
@@ -108,7 +109,7 @@ func (h routeHosts) replace(route *object.Route, now []string) []link.NetworkRef
 	return refs
 }
 
-// routeFeed returns the hosts of HTTPRoutes or GRPCRoutes that change.
+// routeFeed returns a feed of the hosts affected by changes of HTTPRoutes or GRPCRoutes.
 func routeFeed[T object.Object](store *state.Store, from *state.Snapshot, known routeHosts) networkFeed {
 	return feedOf(state.Changes[T](store, from.Version), func(c state.Change[T]) []link.NetworkRef {
 		if c.StatusAlone() {
@@ -123,7 +124,7 @@ func routeFeed[T object.Object](store *state.Store, from *state.Snapshot, known 
 	})
 }
 
-// hostsOfGateway returns the hosts of a Gateway as it was and as it is, with those of all its routes.
+// hostsOfGateway maps a change of a Gateway to the old and new hosts of the Gateway and of all its routes.
 func hostsOfGateway(store *state.Store, known routeHosts) func(state.Change[*gatewayv1.Gateway]) []link.NetworkRef {
 	return func(c state.Change[*gatewayv1.Gateway]) (refs []link.NetworkRef) {
 		if c.StatusAlone() {
@@ -142,15 +143,16 @@ func hostsOfGateway(store *state.Store, known routeHosts) func(state.Change[*gat
 	}
 }
 
-// hostsOfGrant returns the hosts of all Gateways: each may have got another certificate or backend. That is rare.
+// hostsOfGrant maps a change of a ReferenceGrant to the hosts of all Gateways, since any of them may now have a
+// different certificate or backend. Such changes are rare.
 func hostsOfGrant(store *state.Store) func(state.Change[*gatewayv1.ReferenceGrant]) []link.NetworkRef {
 	return func(state.Change[*gatewayv1.ReferenceGrant]) []link.NetworkRef {
 		return hostRefs(hosts.GatewayKeys(store.View()))
 	}
 }
 
-// hostsOfNamespace returns the hosts of all Gateways if the labels of a namespace have changed, by which listeners may
-// choose their routes.
+// hostsOfNamespace maps a change of a Namespace's labels to the hosts of all Gateways, since listeners may select
+// routes by those labels.
 func hostsOfNamespace(store *state.Store) func(state.Change[*corev1.Namespace]) []link.NetworkRef {
 	return func(c state.Change[*corev1.Namespace]) []link.NetworkRef {
 		if c.Old == nil || c.New == nil || maps.Equal(c.Old.Labels, c.New.Labels) {

@@ -30,7 +30,7 @@ func TestAChangedGatewayChangesItsHosts(t *testing.T) {
 		agent := link.NewNetwork()
 		version := uint64(0)
 		store := ""
-		// heard returns the hosts that the next answer has, and then those that the agent knows.
+		// heard returns the hosts in the next answer, and all hosts that the agent knows afterwards.
 		heard := func() (sent, known []string) {
 			synctest.Wait()
 			resp := n.must(store, version)

@@ -17,8 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// networkKind describes how one kind of object in a link.Network comes from the store. The agent's side is in package
-// link, under the same name.
+// networkKind describes how one kind of object in a link.Network is derived from the store. The agent's side is in
+// package link, under the same name.
 type networkKind struct {
 	name string // as in link.NetworkRef
 	// follow returns a feed of the changes after a snapshot.
@@ -78,7 +78,7 @@ func networkKindOf[T object.Object](
 	}
 }
 
-// feedOf returns the objects that the changes of a feed affect.
+// feedOf turns a feed of the store into a networkFeed. affected maps each change to the network objects it affects.
 func feedOf[T object.Object](feed *state.Feed[T], affected func(state.Change[T]) []link.NetworkRef) networkFeed {
 	buf := make([]state.Change[T], watchBatch)
 	return func() (changes []networkChange, err error) {
@@ -97,13 +97,13 @@ func feedOf[T object.Object](feed *state.Feed[T], affected func(state.Change[T])
 	}
 }
 
-// policyKind returns the kind of NetworkPolicies. Nodes get them resolved, and again whenever a Pod or a Namespace
-// changes what a policy resolves to.
+// policyKind returns the networkKind for NetworkPolicies. Nodes receive policies in resolved form. A policy is sent
+// again whenever a change of a Pod or a Namespace affects the result.
 func policyKind() networkKind {
 	kind := networkKindOf(link.KindPolicy, nil, addPolicy)
 	kind.follow = func(store *state.Store, from *state.Snapshot) networkFeed {
 		index := netpolicy.NewIndex(from)
-		return together(
+		return mergeFeeds(
 			feedOf(state.Changes[*networkingv1.NetworkPolicy](store, from.Version), policies(index.Policy)),
 			feedOf(state.Changes[*corev1.Namespace](store, from.Version), policies(index.Namespace)),
 			feedOf(state.Changes[*corev1.Pod](store, from.Version), policies(index.Pod)),
@@ -112,8 +112,8 @@ func policyKind() networkKind {
 	return kind
 }
 
-// together returns the changes of several feeds.
-func together(feeds ...networkFeed) networkFeed {
+// mergeFeeds combines several feeds into one.
+func mergeFeeds(feeds ...networkFeed) networkFeed {
 	return func() (all []networkChange, err error) {
 		for _, feed := range feeds {
 			changes, err := feed()
@@ -126,7 +126,7 @@ func together(feeds ...networkFeed) networkFeed {
 	}
 }
 
-// policies returns references to the policies that a change affects, according to an index.
+// policies adapts a method of netpolicy.Index for feedOf: it maps a change to the policies that it affects.
 func policies[T object.Object](index func(old, now T) []state.Key) func(state.Change[T]) []link.NetworkRef {
 	return func(c state.Change[T]) []link.NetworkRef {
 		var refs []link.NetworkRef
@@ -147,8 +147,8 @@ func kindNamed(name string) networkKind {
 	return networkKinds[slices.IndexFunc(networkKinds, func(k networkKind) bool { return k.name == name })]
 }
 
-// serviceDiffers ignores changes of a Service's status, and of its metadata except for what it has as a LoadBalancer.
-// Only changes of the spec raise its generation.
+// serviceDiffers reports whether a change of a Service matters to nodes. Only the spec and the LoadBalancer annotations
+// do. The generation increases only when the spec changes.
 func serviceDiffers(old, now *corev1.Service) bool {
 	return old == nil || now == nil || old.UID != now.UID || old.Generation != now.Generation ||
 		!maps.Equal(object.BalancerAnnotations(old), object.BalancerAnnotations(now))
@@ -199,7 +199,7 @@ func peerOf(node *corev1.Node) (peer link.Peer, ok bool) {
 		}
 	}
 	_, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]
-	if !excluded && !object.Silent(node) && !node.Spec.Unschedulable { // who cordons a node may be about to remove it
+	if !excluded && !object.Silent(node) && !node.Spec.Unschedulable { // a cordoned node may be removed soon
 		peer.Networks = strings.Join(networks, " ")
 	}
 	peer.Name = node.Name

@@ -28,7 +28,7 @@ func listLengths(resp link.NetworkResponse) map[string]int {
 	return lengths
 }
 
-// Each kind that link.NetworkResponse has a list for needs an entry in networkKinds of this package and of link.
+// Each list in link.NetworkResponse needs an entry in networkKinds, both here and in package link.
 func TestServerAndAgentKnowTheSameKindsOfTheNetwork(t *testing.T) {
 	policy := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "deny"}}
 	ing := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "web"}}
@@ -73,8 +73,8 @@ func deleteAll[T object.Object](tx *state.Txn) {
 	}
 }
 
-// Nodes decide by themselves who answers for the address of a LoadBalancer. They must hear what it has been given, and
-// which nodes may answer.
+// Nodes decide among themselves which of them answers for a LoadBalancer's address. They must learn what was assigned
+// to the LoadBalancer, and which nodes are eligible.
 func TestNodesHearOfLoadBalancersAndWhoMayAnswer(t *testing.T) {
 	node := networked("n1", "10.244.0.0/24", "192.0.2.1")
 	node.Status.Addresses = append(node.Status.Addresses,

@@ -12,7 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// peerKind returns the kind of nodes. Which of them run a router depends on the Cluster, too.
+// peerKind returns the networkKind for nodes. It also follows the Cluster, whose spec selects the nodes that run a
+// router.
 func peerKind() networkKind {
 	kind := networkKindOf(link.KindPeer, peerDiffers, addPeer)
 	ofNodes := kind.follow
@@ -26,7 +27,7 @@ func peerKind() networkKind {
 			}
 			return refs
 		}
-		return together(ofNodes(store, from), feedOf(state.Changes[*object.Cluster](store, from.Version), ofCluster))
+		return mergeFeeds(ofNodes(store, from), feedOf(state.Changes[*object.Cluster](store, from.Version), ofCluster))
 	}
 	return kind
 }
@@ -48,7 +49,8 @@ func (v *networkView) routers() link.Routers {
 	}
 }
 
-// peerDiffers ignores most changes of a Node, which only concern its conditions and heartbeat.
+// peerDiffers reports whether a change of a Node matters to other nodes. Most changes do not: they only touch its
+// conditions and heartbeat.
 func peerDiffers(old, now *corev1.Node) bool {
 	before, _ := peerOf(old)
 	after, _ := peerOf(now)

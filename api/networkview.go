@@ -18,9 +18,9 @@ import (
 type networkView struct {
 	snap    *state.Snapshot
 	floor   state.Version   // log has all changes after this version
-	log     []networkChange // in the order of the views; unsorted within each
+	log     []networkChange // grouped by view, oldest first; unsorted within a group
 	newest  state.Version   // version of the newest change in log
-	settled bool            // the network was complete once, so that nodes may replace theirs by it
+	settled bool            // the network has been complete once, so nodes may replace their copy
 
 	*answers
 }
@@ -80,8 +80,8 @@ func (v *networkView) next(snap *state.Snapshot, changes []networkChange) *netwo
 	}
 }
 
-// allIsKnown reports whether the server has read the repository and knows what nodes run. A server that has lost its
-// store must learn both again. Until then, it would tell nodes that routes and endpoints in use are gone.
+// allIsKnown reports whether the server has read the repository and knows which Pods the nodes run. A server that has
+// lost its store must learn both again. Until then, it would tell nodes that routes and endpoints in use are gone.
 func allIsKnown(r state.Reader) bool {
 	cluster := clusterOf(r)
 	return cluster.Status.Revision != "" && !object.IsRecovering(cluster) && everyServiceHasSlices(r)

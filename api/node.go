@@ -24,7 +24,8 @@ func (a *API) node(w http.ResponseWriter, r *http.Request, id Identity, endpoint
 	if !id.in(GroupNodes) {
 		return forbidden(id.Name + " is not a node: the endpoints under /mainstay/v1/node/ are for agents")
 	}
-	if err := a.certain(r.Context(), func(view state.Reader) error { return inPlace(view, id) }); err != nil {
+	sameMachine := func(view state.Reader) error { return checkMachine(view, id) }
+	if err := a.checkWithRefresh(r.Context(), sameMachine); err != nil {
 		return err
 	}
 	if r.Method != http.MethodPost {
@@ -79,8 +80,8 @@ func (a *API) answerNode(w http.ResponseWriter, r *http.Request, id Identity, en
 	return notFound(r.URL.Path)
 }
 
-// inPlace returns an error if another machine has replaced this one under the node's name.
-func inPlace(view state.Reader, id Identity) error {
+// checkMachine returns an error if another machine has replaced this one under the node's name.
+func checkMachine(view state.Reader, id Identity) error {
 	node, ok := state.Get[*corev1.Node](view, state.Key{Name: id.Name})
 	if !ok {
 		return nil
@@ -93,9 +94,9 @@ func inPlace(view state.Reader, id Identity) error {
 	return nil
 }
 
-// certain runs check on this server's state, and again on an up-to-date one if it fails: this server may not know yet
-// that another has admitted the node. A success may rest on state that is a moment old.
-func (a *API) certain(ctx context.Context, check func(state.Reader) error) error {
+// checkWithRefresh runs check on the local state and, if that fails, again on up-to-date state. This server may not
+// know yet that another has admitted the node. A success may be based on slightly stale state.
+func (a *API) checkWithRefresh(ctx context.Context, check func(state.Reader) error) error {
 	if check(a.Store.View()) == nil {
 		return nil
 	}
@@ -127,8 +128,8 @@ func answer[Req any](w http.ResponseWriter, r *http.Request, handle func(context
 // maxFirstRead limits the buffer that is allocated because of a client's Content-Length.
 const maxFirstRead = 1 << 20
 
-// readBody reads a request's body to its end and decodes it. HTTP/2 keeps a buffer for a body that was not read to its
-// end as long as the request lasts.
+// readBody reads a request's body to EOF and decodes it. Unless the body is read to EOF, HTTP/2 holds on to its buffer
+// for as long as the request lasts.
 func readBody(r *http.Request, req any) error {
 	var raw bytes.Buffer
 	raw.Grow(int(min(max(r.ContentLength, 0), maxFirstRead)) + bytes.MinRead)
@@ -151,8 +152,8 @@ func badBody(err error) error {
 	return apierrors.NewBadRequest("the request body is not the JSON that this endpoint takes")
 }
 
-// writeFailed turns a conflict that remained after all retries into an error that can be retried. To an agent, 409
-// would mean another cluster.
+// writeFailed turns a conflict that outlasted all retries into a retryable error. An agent would take a 409 to mean
+// that it belongs to another cluster.
 func writeFailed(err error) error {
 	if errors.Is(err, state.ErrConflict) {
 		return unavailable(err.Error())
@@ -160,8 +161,8 @@ func writeFailed(err error) error {
 	return err
 }
 
-// itself returns an error unless a node's request is about the node itself.
-func itself(id Identity, node string) error {
+// checkOwnNode returns an error unless the request is about the calling node.
+func checkOwnNode(id Identity, node string) error {
 	if node != id.Name {
 		return forbidden(fmt.Sprintf("node %s may not speak for node %q", id.Name, node))
 	}
@@ -177,9 +178,9 @@ func knownNode(view state.Reader, name string) (*corev1.Node, error) {
 	return node, nil
 }
 
-// heardNode returns a registered node that has not been given up as lost since. A lost node gets the same answer as an
-// unknown one, so that it registers again and reports everything that it runs.
-func heardNode(view state.Reader, name string) (*corev1.Node, error) {
+// liveNode returns a registered node that has not been marked as lost. A lost node gets the same answer as an unknown
+// one, so that it registers again and reports everything that it runs.
+func liveNode(view state.Reader, name string) (*corev1.Node, error) {
 	node, err := knownNode(view, name)
 	if err == nil && (object.Silent(node) || !object.Joined(node)) {
 		return nil, apierrors.NewNotFound(link.NodesResource, name)

@@ -44,7 +44,7 @@ func (l *limits) of(node string) *rate.Limiter {
 
 // nodeEvents writes a node's Events. An Event that exists already is updated, since its count has grown.
 func (a *API) nodeEvents(ctx context.Context, id Identity, req link.Events) error {
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return err
 	}
 	// Only registered nodes get a rate limiter. Otherwise anybody could fill the memory with them.

@@ -19,8 +19,8 @@ type documents struct {
 
 type jsonMap = map[string]any
 
-// describe returns the OpenAPI v3 documents for kinds. They list writes, too. So kubectl sends them and prints our
-// refusal, instead of complaining about the description.
+// describe returns the OpenAPI v3 documents for kinds. They also list write operations, so that kubectl sends the write
+// and prints our refusal instead of complaining about the schema.
 func describe(kinds []object.Kind) documents {
 	docs := documents{byGV: map[string][]byte{}}
 	paths := jsonMap{}
@@ -47,7 +47,7 @@ func (a *API) document(w http.ResponseWriter, gv string) bool {
 		return false
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(body) // a client that left needs no answer
+	_, _ = w.Write(body) // an error means that the client has disconnected
 	return true
 }
 

@@ -13,21 +13,21 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// askedHeader names the original caller of a request that a server forwards to the leader. Only servers may send it.
-const askedHeader = "Mainstay-Asked-By"
+// callerHeader names the original caller of a request that a server forwards to the leader. Only servers may send it.
+const callerHeader = "Mainstay-Asked-By"
 
 const (
-	// passTime limits the leader's time to answer. It must end before an agent gives up.
-	passTime = 8 * time.Second
-	// maxPassedAnswer limits the leader's answer. Answers to writes are small.
-	maxPassedAnswer = 4 << 20
+	// forwardTimeout limits the wait for the leader's answer. It must be shorter than the agent's timeout.
+	forwardTimeout = 8 * time.Second
+	// maxLeaderAnswer limits the size of the leader's answer. Answers to writes are small.
+	maxLeaderAnswer = 4 << 20
 )
 
-// written are the endpoints below node/ that write. Only the leader can answer them.
-var written = []string{"register", "report", "events", "renew"}
+// writeEndpoints are the endpoints below node/ that write. Only the leader can answer them.
+var writeEndpoints = []string{"register", "report", "events", "renew"}
 
-// asked is the original caller of a request and its address, as the first server has verified them.
-type asked struct {
+// caller is the identity and address of a request's original caller, as verified by the first server.
+type caller struct {
 	Identity
 	From string `json:"from"` // as in http.Request.RemoteAddr
 }
@@ -40,19 +40,19 @@ func passed(r *http.Request) (Identity, bool) {
 	return id, ok
 }
 
-// received restores a forwarded request to what the first server received. That server is trusted, because a server's
-// certificate gives full control of the cluster anyway.
-func (a *API) received(r *http.Request) (*http.Request, error) {
-	said := r.Header.Get(askedHeader)
-	if said == "" {
+// restoreCaller gives a forwarded request the identity and address of its original caller. The forwarding server is
+// trusted, because a server's certificate gives full control of the cluster anyway.
+func (a *API) restoreCaller(r *http.Request) (*http.Request, error) {
+	header := r.Header.Get(callerHeader)
+	if header == "" {
 		return r, nil
 	}
 	if id, ok := identify(r); !ok || !id.in(GroupServers) {
-		return nil, forbidden("only servers pass requests on, so only they may send the header " + askedHeader)
+		return nil, forbidden("only servers pass requests on, so only they may send the header " + callerHeader)
 	}
-	var by asked
-	if err := json.Unmarshal([]byte(said), &by); err != nil {
-		const why = "the header " + askedHeader + " is not understood: give all servers the same version"
+	var by caller
+	if err := json.Unmarshal([]byte(header), &by); err != nil {
+		const why = "the header " + callerHeader + " is not understood: give all servers the same version"
 		return nil, apierrors.NewBadRequest(why)
 	}
 	r = r.WithContext(context.WithValue(r.Context(), passedKey{}, by.Identity))
@@ -61,7 +61,8 @@ func (a *API) received(r *http.Request) (*http.Request, error) {
 }
 
 // passOn forwards a request to the leader and copies its answer. It returns false if this server is the leader. A
-// forwarded request is never forwarded again: two servers that take each other for the leader would go on forever.
+// forwarded request is never forwarded again, or it would loop between two servers that each take the other for the
+// leader.
 func (a *API) passOn(w http.ResponseWriter, r *http.Request, id Identity) (done bool, err error) {
 	if a.Leader == nil {
 		return false, nil
@@ -80,25 +81,26 @@ func (a *API) passOn(w http.ResponseWriter, r *http.Request, id Identity) (done 
 }
 
 func (a *API) passTo(leader string, w http.ResponseWriter, r *http.Request, id Identity) error {
-	ctx, cancel := context.WithTimeoutCause(r.Context(), passTime, fmt.Errorf("no answer within %s", passTime))
+	late := fmt.Errorf("no answer within %s", forwardTimeout)
+	ctx, cancel := context.WithTimeoutCause(r.Context(), forwardTimeout, late)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+leader+r.URL.Path, r.Body)
 	if err != nil {
 		return fmt.Errorf("pass on to the server that leads: %w", err)
 	}
-	by, err := json.Marshal(asked{Identity: id, From: r.RemoteAddr})
+	by, err := json.Marshal(caller{Identity: id, From: r.RemoteAddr})
 	if err != nil {
 		return fmt.Errorf("pass on to the server that leads: %w", err)
 	}
 	req.ContentLength = r.ContentLength
 	req.Header.Set("Content-Type", r.Header.Get("Content-Type"))
-	req.Header.Set(askedHeader, string(by))
+	req.Header.Set(callerHeader, string(by))
 	resp, err := a.Peers.RoundTrip(req)
 	if err != nil {
 		return unanswered(ctx, leader, err)
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxPassedAnswer))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxLeaderAnswer))
 	if err != nil {
 		return unanswered(ctx, leader, err)
 	}
@@ -108,7 +110,7 @@ func (a *API) passTo(leader string, w http.ResponseWriter, r *http.Request, id I
 		}
 	}
 	w.WriteHeader(resp.StatusCode)
-	_, _ = w.Write(answer) // a client that left needs no answer
+	_, _ = w.Write(answer) // an error means that the client has disconnected
 	return nil
 }
 
@@ -139,4 +141,4 @@ func unavailable(why string) *apierrors.StatusError {
 }
 
 // writes reports whether only the leader can answer an endpoint below node/.
-func writes(endpoint string) bool { return slices.Contains(written, endpoint) }
+func writes(endpoint string) bool { return slices.Contains(writeEndpoints, endpoint) }

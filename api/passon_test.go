@@ -32,7 +32,7 @@ func (s asServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.RoundTripper.RoundTrip(r)
 }
 
-// follower starts a server that passes requests on to leader.
+// follower starts a server that forwards requests to leader.
 func follower(t *testing.T, leader func() *httptest.Server, objects ...object.Object) *server {
 	t.Helper()
 	toLeader := roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -53,7 +53,7 @@ type call struct {
 	What    string
 	Node    string
 	Machine string
-	Local   bool // the client's address is one of this machine
+	Local   bool // the client's address belongs to this machine
 }
 
 func TestFollowersPassWritesOn(t *testing.T) {
@@ -115,7 +115,7 @@ func newNode(name string) link.Registration {
 	}
 }
 
-// A passed-on request names the client that made it. Any client that could set that name could act as any other.
+// A forwarded request names its original caller. A client that could set that name could impersonate anyone.
 func TestOnlyServersMayNameAnotherClient(t *testing.T) {
 	s := serve(t, api.Config{}, cluster("prod", ""))
 	const (

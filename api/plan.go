@@ -18,12 +18,11 @@ type PlanRequest struct {
 	Files map[string][]byte `json:"files"`
 	// Sources are the files that kustomizations use, relative to the repository's root. Some may be in Files, too.
 	Sources map[string][]byte `json:"sources,omitempty"`
-	// Below is where the directory of Files is in the repository. It differs from Path if someone plans another
-	// directory.
+	// Below is the directory of Files within the repository. It differs from Path when another directory is planned.
 	Below string `json:"below,omitempty"`
-	// Deletes names the claims whose data the commit's message wants deleted, as namespace/name.
+	// Deletes lists the claims, as namespace/name, whose data the commit message asks to delete.
 	Deletes []string `json:"deletes,omitempty"`
-	// Unrelated is the revision in force if its history and the commit's have no commit in common, else "".
+	// Unrelated is the revision in force if it shares no history with the planned commit. Otherwise it is "".
 	Unrelated string `json:"unrelated,omitempty"`
 }
 

@@ -22,8 +22,8 @@ const (
 )
 
 // freeRange chooses the Pod range of a node. To keep the addresses of running Pods after a rebuild, it prefers the
-// range that the node had or that its Pods are in. Otherwise it takes the lowest free one. While former nodes may still
-// return to their ranges, a new node gets none.
+// node's previous range, or the range that its Pods are in. Otherwise it takes the lowest free range. A new node gets
+// no range while former nodes may still return to claim theirs.
 func freeRange(r state.Reader, clusterCIDR string, req link.Registration) (string, error) {
 	whole, err := netip.ParsePrefix(clusterCIDR)
 	if err != nil {

@@ -27,8 +27,8 @@ var errNothingNew = errors.New("nothing new")
 type polls struct {
 	mu    sync.Mutex
 	nodes map[string]chan struct{} // by node with an open poll; closed to wake it; guarded by mu
-	// news holds the version of each Pod's newest change that its node must be told of. Most changes are of the status,
-	// which comes from the node itself. Guarded by mu.
+	// news holds, for each Pod, the version of the latest change that its node must receive. Most changes do not count:
+	// they affect only the status, which comes from the node itself. Guarded by mu.
 	news map[types.UID]state.Version
 }
 
@@ -63,8 +63,8 @@ func (p *polls) wakeAll() {
 	clear(p.nodes)
 }
 
-// missed reports whether a node must be told of a Pod, given the version that the node has. A version that this store
-// has never reached is from another store, and counts as old.
+// missed reports whether a node's copy of a Pod, at version has, is out of date. A version newer than the Pod's must
+// come from another store, and counts as out of date.
 func (p *polls) missed(pod *corev1.Pod, has string) bool {
 	if has == pod.ResourceVersion {
 		return false
@@ -154,8 +154,8 @@ func boundTo(c state.Change[*corev1.Pod]) []string {
 	return nodes
 }
 
-// pullsOther returns the node if a change asks it to pull other images.
-func pullsOther(c state.Change[*corev1.Node]) []string {
+// pullsChanged returns the node's name if the list of images that it should pull has changed.
+func pullsChanged(c state.Change[*corev1.Node]) []string {
 	const images = object.PullAnnotation
 	if c.Old == nil || c.New == nil || c.Old.Annotations[images] == c.New.Annotations[images] {
 		return nil
@@ -166,18 +166,18 @@ func pullsOther(c state.Change[*corev1.Node]) []string {
 // nodePods answers as soon as the Pods of a node differ from what the node has. Thousands of requests wait here, so
 // this function and its callers keep little on their stacks: Go shrinks a stack once three quarters of it are free.
 func (a *API) nodePods(ctx context.Context, id Identity, req *link.PodsRequest) (*link.PodsResponse, error) {
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return nil, err
 	}
-	// A server that does not know everything yet must not call any Pod gone.
+	// A server whose state is incomplete must not report Pods as gone.
 	if err := a.checkReady(); err != nil {
 		return nil, err
 	}
 	registered := func(view state.Reader) error {
-		_, err := heardNode(view, req.Node)
+		_, err := liveNode(view, req.Node)
 		return err
 	}
-	if err := a.certain(ctx, registered); err != nil {
+	if err := a.checkWithRefresh(ctx, registered); err != nil {
 		return nil, err
 	}
 	a.seen(req.Node) // now, not when the poll ends: sending an answer does not prove that the agent is still there

@@ -14,10 +14,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// nodePull gives a node the Secrets for pulling an image that it needs: for a Pod bound to it, or because a server has
-// asked it to. Only Git decides which Secrets these are.
+// nodePull returns the pull Secrets for an image that the node needs, either for one of its Pods or because a server
+// asked it to pre-pull the image. Git alone decides which Secrets these are.
 func (a *API) nodePull(ctx context.Context, id Identity, req link.PullRequest) (resp link.PullResponse, err error) {
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return resp, err
 	}
 	view, err := a.consistent(ctx)
@@ -42,7 +42,7 @@ func (a *API) nodePull(ctx context.Context, id Identity, req link.PullRequest) (
 	return resp, nil
 }
 
-// pullSecretsOf names the Secrets by which Pods of this spec pull an image, none if it is not theirs.
+// pullSecretsOf returns the keys of the spec's pull Secrets, or nil if the spec does not use the image.
 func pullSecretsOf(namespace string, spec *corev1.PodSpec, image string) (named []state.Key) {
 	if !slices.Contains(object.PodImages(spec), image) {
 		return nil
@@ -53,8 +53,8 @@ func pullSecretsOf(namespace string, spec *corev1.PodSpec, image string) (named 
 	return named
 }
 
-// pullSecretsAhead returns the Secrets for an image that the node pulls ahead: those of the Pods that will replace the
-// ones it runs.
+// pullSecretsAhead returns the pull Secrets for an image that the node pre-pulls. They come from the Pods that will
+// replace the node's current Pods.
 func pullSecretsAhead(view state.Reader, name, image string) (named []state.Key, err error) {
 	node, err := knownNode(view, name)
 	if err != nil {
@@ -71,8 +71,8 @@ func pullSecretsAhead(view state.Reader, name, image string) (named []state.Key,
 	return named, nil
 }
 
-// successor returns the spec of the Pod that will replace this one, as Git has it: that of its workload's template or,
-// for a Pod without an owner, its own manifest. It returns nil if Git declares neither.
+// successor returns the spec that Git declares for this Pod's replacement: the template of its workload or, for a Pod
+// without an owner, its own manifest. It returns nil if Git declares neither.
 func successor(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
 	if metav1.GetControllerOfNoCopy(pod) == nil {
 		return declaredSpec(view, pod)
@@ -85,7 +85,8 @@ func successor(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
 	return spec
 }
 
-// declaredSpec is the spec that the repository has for a Pod. The Pod itself keeps its own until it has made way.
+// declaredSpec returns the spec that the repository declares for a Pod. The stored Pod keeps its old spec until it is
+// replaced.
 func declaredSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
 	key := state.Key{Namespace: pod.Namespace, Name: object.SourceName(object.KindOf(pod), pod.Name)}
 	source, ok := state.Get[*object.Source](view, key)

@@ -98,7 +98,7 @@ func TestP11PullSecretsAreForTheNodeThatPulls(t *testing.T) {
 	}
 }
 
-// Only what containers refer to belongs in their environment.
+// A Pod's config holds only the Secrets that its containers use in their environment.
 func TestPullSecretsAreNotInAPodsConfig(t *testing.T) {
 	s := pulls(t)
 	ref := link.PodRef{Namespace: "shop", Name: "web-5d4f8-aaaaa", UID: "uid-web-5d4f8-aaaaa"}

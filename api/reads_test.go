@@ -66,7 +66,7 @@ func TestPagesAreOneState(t *testing.T) {
 // quorum stands for the other servers, which must confirm each read of the newest state.
 type quorum struct{ err atomic.Pointer[error] }
 
-// set lets further reads fail with err, or succeed if it is nil.
+// set makes further reads fail with err, or succeed if it is nil.
 func (q *quorum) set(err error) { q.err.Store(&err) }
 
 func (q *quorum) readIndex(context.Context) error {

@@ -144,8 +144,8 @@ func remoteAdvice(view *state.Snapshot, at place, query url.Values) string {
 	return text
 }
 
-// containerID returns the short ID of a container on its engine, or "" if it is unknown. Without a name it is that of
-// the first container.
+// containerID returns the short ID of a container on its engine, or "" if it is unknown. An empty name selects the
+// first container.
 func containerID(pod *corev1.Pod, name string) string {
 	for _, c := range pod.Status.ContainerStatuses {
 		if id, ok := strings.CutPrefix(c.ContainerID, "docker://"); ok && (name == "" || c.Name == name) {

@@ -27,16 +27,16 @@ const (
 
 // register admits a node, or updates one that is known. The Pods of an unknown node are adopted.
 func (a *API) register(ctx context.Context, id Identity, req link.Registration) (link.Registered, error) {
-	if err := itself(id, req.Node.Name); err != nil {
+	if err := checkOwnNode(id, req.Node.Name); err != nil {
 		return link.Registered{}, err
 	}
-	// Its certificate names the machine. The agent itself cannot set any annotation.
+	// The machine ID comes from the certificate. The agent itself cannot set any annotation.
 	req.Node.Annotations = map[string]string{object.MachineAnnotation: id.Machine}
 	out, err := a.admitInTurn(ctx, req)
 	if err != nil {
 		return link.Registered{}, err
 	}
-	// Only for debugging: the agent logs its registration.
+	// Debug level is enough, because the agent logs its own registration.
 	a.Log.Debug("registration answered", "node", id.Name, "podCIDR", out.PodCIDR, "adopted", out.Adopted)
 	return out, nil
 }
@@ -52,8 +52,8 @@ type admitted struct {
 	err error
 }
 
-// admitInTurn admits a node. Nodes without a Pod range are admitted one after the other: two at the same time would
-// find the same free range, and their transactions would not conflict.
+// admitInTurn admits a node. Nodes without a Pod range are admitted sequentially: concurrent admissions would pick the
+// same free range, and their transactions would not conflict.
 //
 // A node whose agent gives up waiting is admitted all the same, because its range may already be on its way to the log.
 func (a *API) admitInTurn(ctx context.Context, req link.Registration) (link.Registered, error) {
@@ -85,11 +85,11 @@ func (a *API) admitAlone(ctx context.Context, req link.Registration) (out link.R
 	return out, err
 }
 
-// admissionsAtOnce is how many nodes may share a transaction. So a whole rack that starts needs only a few log entries.
+// admissionsAtOnce is how many nodes may share a transaction, so that starting a whole rack takes few log entries.
 const admissionsAtOnce = 64
 
-// admitThoseWaiting admits waiting nodes until ctx ends.
-func (a *API) admitThoseWaiting(ctx context.Context) error {
+// runAdmissions admits waiting nodes until ctx ends.
+func (a *API) runAdmissions(ctx context.Context) error {
 	for {
 		select {
 		case first := <-a.admissions:
@@ -113,7 +113,7 @@ func (a *API) waitingWith(first admission) []admission {
 	return all
 }
 
-// admitTogether admits nodes in one transaction, in which each sees the ranges of those before it. If that fails, each
+// admitTogether admits nodes in one transaction, in which each sees the ranges already assigned. If that fails, each
 // node gets a transaction of its own, so that none fails because of another.
 func (a *API) admitTogether(ctx context.Context, nodes []admission) {
 	out := make([]admitted, len(nodes))
@@ -136,7 +136,7 @@ func (a *API) admitTogether(ctx context.Context, nodes []admission) {
 	}
 }
 
-// admit writes a registration and notes that the node is alive, before anything can take it for lost.
+// admit writes a registration and immediately records a heartbeat, so that the node cannot be taken for lost.
 func (a *API) admit(tx *state.Txn, req link.Registration) (link.Registered, error) {
 	out, err := writeRegistration(tx, req)
 	if err == nil {
@@ -145,7 +145,7 @@ func (a *API) admit(tx *state.Txn, req link.Registration) (link.Registered, erro
 	return out, err
 }
 
-// writeRegistration creates or updates the Node and what it has brought: its Pods and volumes.
+// writeRegistration creates or updates the Node, and the Pods and volumes that it reports.
 func writeRegistration(tx *state.Txn, req link.Registration) (link.Registered, error) {
 	name := req.Node.Name
 	cluster := clusterOf(tx)
@@ -168,7 +168,7 @@ func writeRegistration(tx *state.Txn, req link.Registration) (link.Registered, e
 		node.Spec.PodCIDR, node.Spec.PodCIDRs = cidr, []string{cidr}
 	}
 	out.PodCIDR = node.Spec.PodCIDR
-	takeInVolumes(tx, name, req.Volumes)
+	adoptVolumes(tx, name, req.Volumes)
 	if known {
 		tx.Update(node)
 		tx.SetStatus(node)
@@ -184,7 +184,7 @@ func writeRegistration(tx *state.Txn, req link.Registration) (link.Registered, e
 	return out, nil
 }
 
-// welcome returns what every node of the cluster is told.
+// welcome returns the part of the response that is the same for every node.
 func welcome(r state.Reader, cluster *object.Cluster) link.Registered {
 	out := link.Registered{
 		ClusterCIDR: kube.PodCIDR(cluster),
@@ -197,10 +197,10 @@ func welcome(r state.Reader, cluster *object.Cluster) link.Registered {
 	return out
 }
 
-// updatePods updates the Pods of a known node that registers again. If the node had been given up as lost, their status
-// is what the node reports. If only its agent restarted, their status stays: the agent may not know yet which Pods are
-// Ready, and reports that later. Pods that the node does not have become unready until it has started them: its engine
-// has lost them, or it is a new machine.
+// updatePods updates the Pods of a known node that registers again. If the node was marked as lost, its Pods get the
+// statuses that it reports. If only its agent restarted, the statuses stay: the agent may not know yet which Pods are
+// Ready, and reports that later. Pods that the node does not have become unready until it has started them. That
+// happens when its engine has lost them, or when the machine is new.
 func updatePods(tx *state.Txn, req link.Registration, before, node *corev1.Node) {
 	has := make(map[types.UID]bool, len(req.Pods))
 	for i := range req.Pods {

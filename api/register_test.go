@@ -55,7 +55,7 @@ func TestRegistrationGivesEachNodeItsRange(t *testing.T) {
 	for _, tc := range []struct{ node, podIP, want string }{
 		{"n1", "", "10.1.0.0/24"},
 		{"n2", "10.1.3.9", "10.1.3.0/24"}, // the range of its Pod
-		{"n1", "10.1.2.9", "10.1.0.0/24"}, // keeps what it has
+		{"n1", "10.1.2.9", "10.1.0.0/24"}, // keeps its range
 		{"n3", "10.1.3.7", "10.1.1.0/24"}, // the range of its Pod is n2's
 	} {
 		got, err := register(tc.node, ran("p-"+tc.node, tc.node, "u-"+tc.node, tc.podIP))
@@ -154,7 +154,7 @@ func TestARebuiltClusterReservesTheRangesOfItsNodes(t *testing.T) {
 	})
 }
 
-// None of the old nodes may be left.
+// The old nodes of a rebuilt cluster may all be gone for good.
 func TestARebuiltClusterAcceptsNewNodesAfterAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := local(statetest.New(t, rebuilt()))
@@ -277,7 +277,7 @@ func TestThePodsOfAnUnknownNodeAreAdopted(t *testing.T) {
 	}
 }
 
-// A Pod that has ended still has its address in its status. It may be of a range that the node had earlier.
+// A finished Pod still has its address in its status. That address may be from a range that the node had earlier.
 func TestAddressesOfEndedPodsDoNotDecideOnTheRange(t *testing.T) {
 	s := serve(t, api.Config{}, cluster("home", ""))
 	done := ran("done", "n1", "u1", "10.244.7.2")

@@ -14,7 +14,7 @@ import (
 // nodeReport writes a node's report about itself and its Pods, in one transaction. Reports that come close together
 // share a log entry: an idle server answers after one fsync, and a busy one writes few entries.
 func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) error {
-	if err := itself(id, req.Node); err != nil {
+	if err := checkOwnNode(id, req.Node); err != nil {
 		return err
 	}
 	a.seen(req.Node)
@@ -22,7 +22,7 @@ func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) erro
 		return err
 	}
 	_, err := a.Store.Update(ctx, func(tx *state.Txn) error {
-		find := heardNode
+		find := liveNode
 		if req.NodeStatus != nil && len(req.NodeStatus.Capacity) == 0 {
 			find = knownNode // its engine does not answer, so it could not register again
 		}
@@ -54,7 +54,7 @@ func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) erro
 }
 
 // nodeStatus returns a node's status after a report. A report without a capacity comes from an agent whose engine does
-// not answer, and only its conditions count.
+// not answer; only the conditions are taken from such a report.
 func nodeStatus(before, reported *corev1.NodeStatus) corev1.NodeStatus {
 	if len(reported.Capacity) > 0 {
 		return *reported
@@ -86,8 +86,8 @@ func reportPod(tx *state.Txn, node *corev1.Node, s link.PodStatus) {
 }
 
 // dropForeignAddresses removes the addresses that a Pod on this node cannot have. Otherwise a node could direct
-// Services to foreign Pods and get past NetworkPolicies. Valid are addresses in the node's range, and the node's own
-// for Pods on the host network.
+// Services to foreign Pods and bypass NetworkPolicies. An address must be in the node's range or, for a Pod on the host
+// network, be one of the node's own.
 func dropForeignAddresses(status *corev1.PodStatus, pod *corev1.Pod, node *corev1.Node) {
 	own := inRange(node)
 	if pod.Spec.HostNetwork {

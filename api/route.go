@@ -36,7 +36,7 @@ const kubernetesMajor, kubernetesMinor = "1", "36"
 
 // route authenticates and authorizes a request and passes it to its handler.
 func (a *API) route(w http.ResponseWriter, r *http.Request) error {
-	r, err := a.received(r)
+	r, err := a.restoreCaller(r)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	if strings.HasPrefix(r.URL.Path, ServerPrefix) {
 		return a.server(w, r, id)
 	}
-	if err := reader(id); err != nil {
+	if err := checkReader(id); err != nil {
 		return err
 	}
 	if strings.HasPrefix(r.URL.Path, mainstayPrefix) {
@@ -156,7 +156,7 @@ func served(s *state.Store) []object.Kind {
 	return slices.DeleteFunc(object.Kinds(), func(k object.Kind) bool { return !state.Has(view, k) })
 }
 
-// place is a path of the Kubernetes API, taken apart.
+// place is a parsed path of the Kubernetes API.
 type place struct {
 	group, version, resource string
 	namespaced               bool // the path contains a namespace

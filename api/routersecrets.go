@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// relabelled returns a node whose labels have changed: it may run a router now, which needs Secrets.
+// relabelled returns the node's name if its labels have changed. It may now run a router, and so need Secrets.
 func relabelled(c state.Change[*corev1.Node]) []string {
 	if c.Old == nil || c.New == nil || maps.Equal(c.Old.Labels, c.New.Labels) {
 		return nil
@@ -18,7 +18,8 @@ func relabelled(c state.Change[*corev1.Node]) []string {
 	return []string{c.New.Name}
 }
 
-// routersAfterSettings returns the nodes that may have got a router by a change of the cluster's settings.
+// routersAfterSettings returns all nodes with a router after a change of the cluster's settings, which may have given
+// some of them their router.
 func (a *API) routersAfterSettings(c state.Change[*object.Cluster]) []string {
 	if c.StatusAlone() {
 		return nil
@@ -26,12 +27,13 @@ func (a *API) routersAfterSettings(c state.Change[*object.Cluster]) []string {
 	return a.routerNodes()
 }
 
-// routersAfterClass returns the nodes whose routers may need other Secrets after a change of an IngressClass.
+// routersAfterClass returns all nodes with a router, since an IngressClass may affect which Secrets they need.
 func (a *API) routersAfterClass(state.Change[*networkingv1.IngressClass]) []string {
 	return a.routerNodes()
 }
 
-// routersAfterChoice returns the nodes whose routers may need other Secrets because an Ingress names another class.
+// routersAfterChoice returns all nodes with a router if an Ingress has switched to another class, since that may affect
+// which Secrets they need.
 func (a *API) routersAfterChoice(c state.Change[*networkingv1.Ingress]) []string {
 	if c.Old == nil || c.New == nil {
 		return nil

@@ -85,7 +85,7 @@ func (s *server) filesAfter(t *testing.T, change func(*state.Txn)) link.FilesRes
 	ask = know(ask, poll(ask, 0))
 	answers := make(chan link.FilesResponse, 1)
 	go func() { answers <- poll(ask, time.Minute) }()
-	poll(ask, 50*time.Millisecond) // gives the other one a head start
+	poll(ask, 50*time.Millisecond) // gives the other poll a head start
 	statetest.Update(t, s.store, change)
 	return <-answers
 }

@@ -145,7 +145,7 @@ func (e era) workloads() []object.Object {
 	return []object.Object{deployment, rs}
 }
 
-// origins returns the Sources of what Git declares, and the Revision.
+// origins returns the Sources of the declared objects, and the Revision.
 func (e era) origins() []object.Object {
 	return []object.Object{
 		source(e.meta("shop", "deployments.web"), "apps/v1", "Deployment", "web", "apps/web.yaml", 12),

@@ -19,7 +19,7 @@ var errEnding = errors.New("the server is shutting down")
 // response records the status code that was sent.
 type response struct {
 	http.ResponseWriter
-	code int // 0: nothing yet
+	code int // 0 until the header is sent
 }
 
 // WriteHeader implements http.ResponseWriter.
@@ -65,7 +65,7 @@ func (a *API) refuse(w *response, r *http.Request, err error) {
 	writeJSON(w, int(status.Code), status)
 }
 
-// statusOf returns the Status by which a client learns of err.
+// statusOf converts err to the Status that the client receives.
 func statusOf(err error) metav1.Status {
 	var known apierrors.APIStatus
 	var tooLarge *http.MaxBytesError
@@ -98,7 +98,7 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-cache, private")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(body, '\n')) // a client that left needs no answer
+	_, _ = w.Write(append(body, '\n')) // an error means that the client has disconnected
 }
 
 func notFound(path string) error {

@@ -15,8 +15,8 @@ import (
 
 // Trace says where an object comes from. It is the answer to GET /mainstay/v1/trace?kind=&namespace=&name=.
 type Trace struct {
-	// Commit is the commit that last changed the last object in Chain. In it, the object is at Path and Line. All are
-	// empty if the repository does not declare the object.
+	// Commit is the commit that last changed the last object in Chain. Path and Line locate the object in that commit.
+	// All four fields are empty if the repository does not declare the object.
 	Commit string `json:"commit,omitempty"`
 	Author string `json:"author,omitempty"`
 	Path   string `json:"path,omitempty"`

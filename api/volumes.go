@@ -16,8 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// volumesOf returns the volumes of a Pod's claims by the claim's name. spec is what Git declares for the Pod: the
-// options of a volume may hold credentials, so nobody gets them by inventing a Pod.
+// volumesOf returns the volumes of a Pod's claims, by claim name. spec must be the spec that Git declares: volume
+// options may hold credentials, which a node must not obtain by inventing a Pod.
 func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[string]corev1.PersistentVolume {
 	declared := &corev1.Pod{ObjectMeta: pod.ObjectMeta, Spec: *spec}
 	found := map[string]corev1.PersistentVolume{}
@@ -43,9 +43,9 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 	return found
 }
 
-// takeInVolumes stores the volumes on a node that this server does not know: it has lost its own data, or has given the
-// node up. Their claims find them by name.
-func takeInVolumes(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
+// adoptVolumes stores the reported volumes that this server does not know, because it has lost its data or has given up
+// on the node. Claims find their volumes again by name.
+func adoptVolumes(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 	if tables.Level(tx) < object.KindFor[*corev1.PersistentVolume]().Since {
 		return
 	}
@@ -55,7 +55,7 @@ func takeInVolumes(tx *state.Txn, node string, reported []corev1.PersistentVolum
 		switch {
 		case !object.MadeVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
 		case !ok:
-			tx.Create(takenIn(volume, node))
+			tx.Create(adoptedVolume(volume, node))
 		case moved(tx, known, node):
 			there := known.DeepCopy()
 			there.Spec.NodeAffinity = object.OnNode(node)
@@ -66,9 +66,10 @@ func takeInVolumes(tx *state.Txn, node string, reported []corev1.PersistentVolum
 	}
 }
 
-// takenIn returns a reported volume as it is stored. Its claim may have been made anew, so only the name counts. What
-// engines are told to mount comes from the repository alone: otherwise a node could have another one mount anything.
-func takenIn(reported *corev1.PersistentVolume, node string) *corev1.PersistentVolume {
+// adoptedVolume returns the object to store for a reported volume. The claim may have been recreated, so it is referred
+// to by name only. Mount options and attributes must come from the repository; otherwise one node could make another
+// mount anything.
+func adoptedVolume(reported *corev1.PersistentVolume, node string) *corev1.PersistentVolume {
 	volume := &corev1.PersistentVolume{Spec: *reported.Spec.DeepCopy()}
 	volume.Name, volume.CreationTimestamp = reported.Name, reported.CreationTimestamp
 	if ref := volume.Spec.ClaimRef; ref != nil {
@@ -89,8 +90,8 @@ func takenIn(reported *corev1.PersistentVolume, node string) *corev1.PersistentV
 	return volume
 }
 
-// moved reports whether a volume is on this node, and not on the one that the store names, which does not exist: the
-// machine has another name now.
+// moved reports whether the volume's machine has been renamed to node: the store places the volume on a different node,
+// which no longer exists.
 func moved(r state.Reader, volume *corev1.PersistentVolume, node string) bool {
 	before := object.VolumeNode(volume)
 	if before == "" || before == node || !object.MadeVolume(volume) {
@@ -109,7 +110,7 @@ func toErase(view state.Reader, node string) (names []string) {
 	return names
 }
 
-// toGrow returns the volumes on a node that are smaller than they should be, with the capacity that they should have.
+// toGrow returns the volumes on a node that must be expanded, with their target capacity.
 func toGrow(view state.Reader, node string) map[string]resource.Quantity {
 	var growing map[string]resource.Quantity
 	for claim := range state.ListBy(view, tables.GrowingClaims, "") {
@@ -125,9 +126,9 @@ func toGrow(view state.Reader, node string) map[string]resource.Quantity {
 	return growing
 }
 
-// newOrders reports whether a poll must end because of volumes to erase or enlarge: there is an order that the node
-// cannot have seen. Otherwise orders come with the next answer. So agents that do not know of volumes are not answered
-// again and again.
+// newOrders reports whether resp has an order to erase or expand a volume that the node cannot have seen yet. Only such
+// an order ends a poll; older ones go out with the next answer. Otherwise every poll of an agent that does not support
+// volumes would return at once.
 func newOrders(view state.Reader, req *link.PodsRequest, resp *link.PodsResponse) bool {
 	unseen := func(name string) bool {
 		volume, ok := state.Get[*corev1.PersistentVolume](view, state.Key{Name: name})
@@ -150,7 +151,7 @@ func newOrders(view state.Reader, req *link.PodsRequest, resp *link.PodsResponse
 	return false
 }
 
-// volumeOrders returns the nodes that a change orders to delete a volume's data or to enlarge it.
+// volumeOrders returns the nodes that must erase or expand a volume after a change.
 func volumeOrders(c state.Change[*corev1.PersistentVolume]) []string {
 	switch {
 	case c.New == nil:
@@ -162,7 +163,7 @@ func volumeOrders(c state.Change[*corev1.PersistentVolume]) []string {
 	return nil
 }
 
-// reportVolume writes what has become of a volume on a node. Its object goes when no node has anything of it any more.
+// reportVolume records a node's report about a volume. The volume's object is deleted once every node has erased it.
 func reportVolume(tx *state.Txn, node string, report link.VolumeReport) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: report.Name})
 	if !ok || !slices.Contains(object.VolumeNodes(volume), node) {
@@ -177,7 +178,7 @@ func reportVolume(tx *state.Txn, node string, report link.VolumeReport) {
 	}
 }
 
-// noteMade records that the data of a volume on one node exists.
+// noteMade records that a single-node volume has been created on its node.
 func noteMade(tx *state.Txn, volume *corev1.PersistentVolume) {
 	if object.VolumeNode(volume) == "" || volume.Annotations[object.MadeAnnotation] == "true" {
 		return
@@ -187,7 +188,7 @@ func noteMade(tx *state.Txn, volume *corev1.PersistentVolume) {
 	tx.Update(made)
 }
 
-// reportCapacity writes how large a volume is now to the claim that has it.
+// reportCapacity writes a volume's current capacity to the status of its claim.
 func reportCapacity(tx *state.Txn, volume *corev1.PersistentVolume, report link.VolumeReport) {
 	claim := volumes.Claim(tx, volume)
 	if claim == nil || claim.Spec.VolumeName != volume.Name {

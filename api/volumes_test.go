@@ -119,8 +119,8 @@ func TestVolumesThatNodesReportAreTakenIn(t *testing.T) {
 	}
 }
 
-// An agent that does not know of volumes must not be answered again and again, but a new order must reach its node at
-// once.
+// Polls of an agent that does not support volumes must not keep returning at once. A new order must still reach its
+// node immediately.
 func TestAPollEndsForANewOrderToErase(t *testing.T) {
 	volume := madeVolume("v1", "data", "n1")
 	s := serve(t, api.Config{}, volumeCluster(), shopNode(metav1.ObjectMeta{Name: "n1"}), volume)

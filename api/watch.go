@@ -82,7 +82,7 @@ func (s *watcher) begin(ctx context.Context) (state.Version, error) {
 	after := view.Version
 	if !initial && rv != "" && rv != "0" {
 		after, _ = parseVersion(rv) // viewAt has parsed it
-		if err := s.has(ctx, after); err != nil {
+		if err := s.checkAvailable(ctx, after); err != nil {
 			return 0, err
 		}
 	}
@@ -109,8 +109,8 @@ func (s *watcher) begin(ctx context.Context) (state.Version, error) {
 	return after, s.flush()
 }
 
-// has returns an error if changes after a version are no longer available.
-func (s *watcher) has(ctx context.Context, after state.Version) error {
+// checkAvailable returns an error if the changes after a version have been compacted.
+func (s *watcher) checkAvailable(ctx context.Context, after state.Version) error {
 	now, stop := context.WithCancel(ctx)
 	stop() // with a canceled context, the feed answers at once
 	_, err := state.ChangesOf(s.api.Store, s.kind, after).Next(now, make([]state.Change[object.Object], 1))
@@ -166,8 +166,8 @@ func (s *watcher) copy(
 	}
 }
 
-// periodic sends a bookmark for the state of one interval ago. Everything up to that state has certainly been sent. The
-// newest state may be published a moment before its changes are in the feed.
+// periodic sends a bookmark for the snapshot taken one interval ago, because all changes up to that one have certainly
+// been sent. The newest snapshot would not do: it may be published just before its changes reach the feed.
 func (s *watcher) periodic() error {
 	past := s.due
 	s.due = s.api.Store.View()

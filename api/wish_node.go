@@ -24,7 +24,7 @@ func (w wish) nodeAdvice(view *state.Snapshot, obj object.Object) string {
 		return ""
 	}
 	if _, isPod := obj.(*corev1.Pod); isPod && !node.Spec.Unschedulable {
-		// kubectl has already got the manifest when it tried to cordon the node.
+		// kubectl already printed the manifest when it tried to cordon the node.
 		return "Mainstay is changed through Git: Pods leave the node once the manifest above is pushed"
 	}
 	key := state.Key{Name: object.SourceName(object.KindOf(node), node.Name)}

@@ -12,13 +12,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Index finds the policies that a change affects. It needs every change of policies, Namespaces and Pods since the
-// state it was made from. The three kinds may come in any order, provided that the policies are resolved afterwards, on
-// a state with all of the changes: if one call cannot see that a policy is affected, a later one does. It is not safe
-// for concurrent use.
+// Index finds the policies that a change affects. It must be given every change of a policy, Namespace or Pod after the
+// snapshot it was built from. Changes of different kinds may arrive in any order: if one call misses an affected
+// policy, a later call reports it. The caller must therefore resolve the policies afterwards, on a snapshot that
+// includes all the changes. An Index is not safe for concurrent use.
 type Index struct {
 	byNamespace map[string]map[state.Key]policy
-	wide        map[state.Key]policy  // the policies that Pods of other namespaces affect; byNamespace has them too
+	wide        map[state.Key]policy  // policies that Pods in other namespaces affect; also in byNamespace
 	namespaces  map[string]labels.Set // labels of known Namespaces
 }
 
@@ -51,7 +51,7 @@ func (x *Index) add(p *networkingv1.NetworkPolicy) {
 	}
 }
 
-// Policy records a change of a policy and returns its key. old is nil for a new policy, and now for a removed one.
+// Policy records a change of a policy and returns its key. old is nil on creation; now is nil on deletion.
 func (x *Index) Policy(old, now *networkingv1.NetworkPolicy) []state.Key {
 	if now != nil {
 		x.add(now)
@@ -66,8 +66,8 @@ func (x *Index) Policy(old, now *networkingv1.NetworkPolicy) []state.Key {
 	return []state.Key{key}
 }
 
-// Namespace records a change of a Namespace and returns the policies whose peers it may change, sorted. old is nil for
-// a new Namespace, and now for a removed one.
+// Namespace records a change of a Namespace and returns the policies whose peers it may change, sorted. old is nil on
+// creation; now is nil on deletion.
 func (x *Index) Namespace(old, now *corev1.Namespace) []state.Key {
 	var before, after labels.Set // nil selects nothing
 	if old != nil {
@@ -84,8 +84,8 @@ func (x *Index) Namespace(old, now *corev1.Namespace) []state.Key {
 	return keysOf(x.wide, func(p policy) bool { return p.looksInto(before) || p.looksInto(after) })
 }
 
-// Pod returns the policies that resolve differently after a change of a Pod, sorted. old is nil for a new Pod, and now
-// for a removed one.
+// Pod returns the policies that resolve differently after a change of a Pod, sorted. old is nil on creation; now is nil
+// on deletion.
 func (x *Index) Pod(old, now *corev1.Pod) []state.Key {
 	if changesNothing(old, now) {
 		return nil
@@ -121,7 +121,7 @@ func keysOf(policies map[state.Key]policy, wanted func(policy) bool) []state.Key
 	return keys
 }
 
-// mentions reports whether the Pod's addresses are part of what the policy resolves to. namespace has the labels of its
+// mentions reports whether the resolved policy includes the Pod's addresses. namespace holds the labels of the Pod's
 // Namespace.
 func (p policy) mentions(pod *corev1.Pod, namespace labels.Set) bool {
 	if p.selects(pod) {

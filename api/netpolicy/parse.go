@@ -95,7 +95,7 @@ func parsePeer(namespace string, p networkingv1.NetworkPolicyPeer) peer {
 	return out
 }
 
-// block normalises ranges, so that each begins with its first address.
+// block normalises the CIDRs of an IPBlock by clearing their host bits.
 func block(b *networkingv1.IPBlock) link.PolicyBlock {
 	out := link.PolicyBlock{CIDR: masked(b.CIDR)}
 	for _, except := range b.Except {
@@ -141,7 +141,7 @@ func named(p networkingv1.NetworkPolicyPort) bool {
 	return p.Port != nil && p.Port.Type == intstr.String
 }
 
-// leadsAnywhere reports whether the other side may be a Pod that no selector of the rule matches.
+// leadsAnywhere reports whether the rule may allow Pods that none of its selectors match.
 func (r rule) leadsAnywhere() bool { return r.anyone || r.everyPod || len(r.blocks) > 0 }
 
 // rules returns the rules of both directions.

@@ -52,8 +52,8 @@ func numberIn(c corev1.Container, name string, protocol corev1.Protocol) (int32,
 	return 0, false
 }
 
-// changesNothing reports whether a change of a Pod makes no difference to policies. Most do not: they only change
-// conditions or the state of containers.
+// changesNothing reports whether a change of a Pod is irrelevant to policies. Most changes are: they only touch
+// conditions or container states.
 func changesNothing(old, now *corev1.Pod) bool {
 	if old == nil || now == nil || old.UID != now.UID || hasOwnAddress(old) != hasOwnAddress(now) {
 		return false
@@ -66,7 +66,7 @@ func (v view) labelsOfNamespace(name string) labels.Set {
 	return namespaceLabels(name, ns)
 }
 
-// namespaceLabels returns a Namespace's labels, with its name as Kubernetes adds it to each. ns may be nil.
+// namespaceLabels returns a Namespace's labels, including the name label that Kubernetes adds. ns may be nil.
 func namespaceLabels(name string, ns *corev1.Namespace) labels.Set {
 	if ns != nil && ns.Labels[corev1.LabelMetadataName] == name {
 		return ns.Labels

@@ -85,8 +85,8 @@ func (v view) namespaces(r rule) iter.Seq[string] {
 	return maps.Keys(names)
 }
 
-// destinations returns the Pods whose ports an egress rule may name: its peers, or all Pods if the rule also leads
-// elsewhere.
+// destinations returns the Pods in which an egress rule's named ports are looked up: its peers, or all Pods if the rule
+// allows more than its selectors match.
 func (v view) destinations(r rule) []*corev1.Pod {
 	switch {
 	case !r.namesPorts():

@@ -1,7 +1,7 @@
 package suite
 
-// cases have the names of Kubernetes' tests. Those at the end are Mainstay's own.
-var cases = []written{
+// cases are named after Kubernetes' tests. The last few are Mainstay's own.
+var cases = []caseSpec{
 	{name: "no policy"},
 	{
 		name:     "should support a 'default-deny-ingress' policy",

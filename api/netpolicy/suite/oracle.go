@@ -16,7 +16,7 @@ func (c Cluster) Allowed(p Probe) bool { return c.mayLeave(p) && c.mayEnter(p) }
 
 func (c Cluster) mayLeave(p Probe) bool {
 	restricted := false
-	for _, policy := range c.about(p.From, networkingv1.PolicyTypeEgress) {
+	for _, policy := range c.restricting(p.From, networkingv1.PolicyTypeEgress) {
 		restricted = true
 		for _, rule := range policy.Spec.Egress {
 			if anyPort(rule.Ports, p) && c.anyPeer(policy.Namespace, rule.To, p.To) {
@@ -29,7 +29,7 @@ func (c Cluster) mayLeave(p Probe) bool {
 
 func (c Cluster) mayEnter(p Probe) bool {
 	restricted := false
-	for _, policy := range c.about(p.To, networkingv1.PolicyTypeIngress) {
+	for _, policy := range c.restricting(p.To, networkingv1.PolicyTypeIngress) {
 		restricted = true
 		for _, rule := range policy.Spec.Ingress {
 			if anyPort(rule.Ports, p) && c.anyPeer(policy.Namespace, rule.From, p.From) {
@@ -40,8 +40,8 @@ func (c Cluster) mayEnter(p Probe) bool {
 	return !restricted
 }
 
-// about returns the policies that restrict a Pod in a direction.
-func (c Cluster) about(pod *corev1.Pod, direction networkingv1.PolicyType) (found []*networkingv1.NetworkPolicy) {
+// restricting returns the policies that restrict a Pod in a direction.
+func (c Cluster) restricting(pod *corev1.Pod, direction networkingv1.PolicyType) (found []*networkingv1.NetworkPolicy) {
 	for _, p := range c.Policies {
 		types := p.Spec.PolicyTypes
 		if len(types) == 0 {

@@ -1,6 +1,6 @@
-// Package suite holds Kubernetes' network-policy tests as data: the clusters that they make, and which Pods must reach
-// each other there. It decides that Pod by Pod, as the documentation of NetworkPolicies says, and independently of how
-// Mainstay resolves and enforces them. Only tests use it. Start at Cases.
+// Package suite holds Kubernetes' network-policy tests as data: the cluster that each test sets up, and which of its
+// Pods must reach each other. Reachability is computed Pod by Pod, following the NetworkPolicy documentation, and
+// independently of how Mainstay resolves and enforces policies. Only tests use this package. Start at Cases.
 package suite
 
 import (
@@ -60,7 +60,7 @@ func Case(name string) Cluster {
 	panic("suite: there is no case " + name)
 }
 
-// Probes returns the attempts of all Pods to reach all others.
+// Probes returns a probe from every Pod to every other Pod, for each protocol and port.
 func (c Cluster) Probes() iter.Seq[Probe] {
 	return func(yield func(Probe) bool) {
 		for _, from := range c.Pods {
@@ -77,15 +77,15 @@ func (c Cluster) Probes() iter.Seq[Probe] {
 	}
 }
 
-// written is a case in the table.
-type written struct {
+// caseSpec is one entry of cases.
+type caseSpec struct {
 	name     string
 	labels   map[string]string // additional labels, as key=value, by "ns" or "ns/pod"
 	swapped  string            // the "ns/pod" in which ports 80 and 81 have swapped names
 	policies string            // specs by namespace/name, in YAML
 }
 
-func (w written) cluster() Cluster {
+func (w caseSpec) cluster() Cluster {
 	c := Cluster{Name: w.name}
 	for i, namespace := range []string{"x", "y", "z"} {
 		labels := map[string]string{corev1.LabelMetadataName: namespace, "ns": namespace}
@@ -117,7 +117,7 @@ func (w written) cluster() Cluster {
 }
 
 // with adds the case's additional label for a Namespace or a Pod.
-func (w written) with(who string, labels map[string]string) map[string]string {
+func (w caseSpec) with(who string, labels map[string]string) map[string]string {
 	if key, value, ok := strings.Cut(w.labels[who], "="); ok {
 		labels[key] = value
 	}
