@@ -18,7 +18,7 @@ import (
 
 // blameOptions are the flags of `blame`.
 type blameOptions struct {
-	committed
+	cloneOptions
 	output *Output
 	at     string
 }
@@ -56,7 +56,7 @@ It reads the repository here, at the commit that the cluster has in force, or at
 	return cmd
 }
 
-// SetField is one field of an object, and who set it where. Its JSON is stable.
+// SetField is one field of an object, with the commit and position that set it. Its JSON is stable.
 type SetField struct {
 	Field  string      `json:"field"` // as in spec.containers[0].image
 	Commit string      `json:"commit"`
@@ -96,9 +96,9 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 	return o.output.Write(cmd.OutOrStdout(), fields, func(w io.Writer) error { return printBlame(w, fields) })
 }
 
-// undeclared returns the error for an object that a commit does not declare. If the cluster has created the object for
-// a declared one, such as a Pod for a Deployment, the error names that one.
-func (o *committed) undeclared(ctx context.Context, ref objectRef, commit string) error {
+// undeclared returns the error for an object that a commit does not declare. If the object was created for a declared
+// one, such as a Pod for a Deployment, the error names the declared object.
+func (o *cloneOptions) undeclared(ctx context.Context, ref objectRef, commit string) error {
 	text := fmt.Sprintf("commit %s declares no %s", commit, ref.text())
 	c, err := o.open()
 	if err != nil {
@@ -112,7 +112,7 @@ func (o *committed) undeclared(ctx context.Context, ref objectRef, commit string
 	return no("%s: it exists for %s/%s", text, strings.ToLower(declared.Kind), declared.Name)
 }
 
-// fieldsSet returns the places of all fields that an object declares at or below a path, by file and line.
+// fieldsSet returns the position of every field that an object declares at or below a path, sorted by file and line.
 func fieldsSet(o *load.Object, field string) ([]SetField, error) {
 	all := manifestOf(o)
 	at, around, known := findField(all, field)
@@ -123,7 +123,7 @@ func fieldsSet(o *load.Object, field string) ([]SetField, error) {
 	for _, leaf := range leaves(all, at) {
 		f := SetField{Field: leaf}
 		f.Path, f.Line, f.column = setAt(o, leaf)
-		if leaf != field && isAssumed(o, f) {
+		if leaf != field && isDefaultedNamespace(o, f) {
 			continue
 		}
 		fields = append(fields, f)
@@ -134,10 +134,10 @@ func fieldsSet(o *load.Object, field string) ([]SetField, error) {
 	return fields, nil
 }
 
-// setAt returns the place that set a field, given by its path as findField returns it.
+// setAt returns the position at which a field is set. field is a path in the form that findField returns.
 func setAt(o *load.Object, field string) (file string, line, column int) {
 	if rest, ok := strings.CutPrefix(field, "data"); ok && rest != "" && o.Kind.Kind == "Secret" {
-		// What a manifest has in stringData was moved to data.
+		// The loader moves stringData into data, so the field may have been written there.
 		file, line, column = o.Position("stringData" + rest)
 		if _, aroundLine, aroundColumn := o.Position("stringData"); line != aroundLine || column != aroundColumn {
 			return file, line, column
@@ -146,13 +146,14 @@ func setAt(o *load.Object, field string) (file string, line, column int) {
 	return o.Position(field)
 }
 
-// isAssumed reports whether a field is the namespace of an object whose manifest names none.
-func isAssumed(o *load.Object, f SetField) bool {
+// isDefaultedNamespace reports whether f is a metadata.namespace that the manifest itself does not set.
+func isDefaultedNamespace(o *load.Object, f SetField) bool {
 	_, line, column := o.Position("metadata")
 	return f.Field == "metadata.namespace" && f.Line == line && f.column == column
 }
 
-// unknownField says that an object does not set a field, and what it sets instead in the innermost part that exists.
+// unknownField returns the error for a field that an object does not set. The error lists the fields of around, the
+// nearest ancestor that exists, whose path is at.
 func unknownField(o *load.Object, field, at string, around any) error {
 	name := o.Kind.Singular() + "/" + o.Object.GetName()
 	var whole data
@@ -161,7 +162,7 @@ func unknownField(o *load.Object, field, at string, around any) error {
 			return no("no commit sets %s of %s: it has its default", field, name)
 		}
 	}
-	there := below("", around)
+	there := childPaths("", around)
 	if len(there) == 0 {
 		return no("%s has no field %s: %s is a single value", name, field, at)
 	}

@@ -18,14 +18,15 @@ import (
 // maxBlameTime bounds the walk through the history of files. Thousands of commits take seconds.
 const maxBlameTime = time.Minute
 
-// blame sets the commit, author and time of fields: those of the newest line among the lines of each.
+// blame fills in the commit, author and time of each field. For a field that spans several lines, the most recently
+// changed line counts.
 func (r *commits) blame(ctx context.Context, at *gitobject.Commit, fields []SetField) error {
 	late := fmt.Errorf("the history is too long to read within %s", maxBlameTime)
 	ctx, cancel := context.WithTimeoutCause(ctx, maxBlameTime, late)
 	defer cancel()
-	start, err := gitobject.GetCommit(untilDone{r.repo.Storer, ctx}, at.Hash)
+	start, err := gitobject.GetCommit(contextStorer{r.repo.Storer, ctx}, at.Hash)
 	if err != nil {
-		return unread(at.Hash, err)
+		return commitError(at.Hash, err)
 	}
 	files := map[string][]*git.Line{}
 	for i := range fields {
@@ -70,8 +71,8 @@ func blameFile(ctx context.Context, at *gitobject.Commit, path string) ([]*git.L
 // itemPath matches the paths of items in lists.
 var itemPath = regexp.MustCompile(`\[\d+\]$`)
 
-// endOf returns how many lines there are up to the end of a field. A text of several lines is indented more than its
-// key, or than the dash of its item. A field without a column is a whole file.
+// endOf returns the number of a field's last line. The lines of a multi-line value are indented deeper than its key, or
+// than the dash of its list item. A field without a column covers a whole file.
 func endOf(lines []*git.Line, f *SetField) int {
 	inside := f.column
 	first := lines[f.Line-1].Text
@@ -93,14 +94,14 @@ func endOf(lines []*git.Line, f *SetField) int {
 
 func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
 
-// untilDone reads objects until its context ends: go-git's Blame takes none.
-type untilDone struct {
+// contextStorer fails all reads once its context ends. It makes go-git's Blame, which takes no context, cancelable.
+type contextStorer struct {
 	storer.EncodedObjectStorer
 	ctx context.Context
 }
 
 // EncodedObject implements storer.EncodedObjectStorer.
-func (s untilDone) EncodedObject(t plumbing.ObjectType, h plumbing.Hash) (plumbing.EncodedObject, error) {
+func (s contextStorer) EncodedObject(t plumbing.ObjectType, h plumbing.Hash) (plumbing.EncodedObject, error) {
 	if s.ctx.Err() != nil {
 		return nil, context.Cause(s.ctx)
 	}

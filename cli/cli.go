@@ -56,7 +56,7 @@ func (n negative) Error() string { return n.text }
 // no returns a negative answer that says why.
 func no(format string, args ...any) error { return negative{fmt.Sprintf(format, args...)} }
 
-// errSaidNo is the negative answer of a command that has already printed why.
+// errSaidNo is the negative answer of a command that has already printed the reason.
 var errSaidNo = negative{}
 
 // advice is an error whose text tells the user what to do about it. Its cause is not printed: it is there for errors.Is
@@ -72,7 +72,7 @@ func (a advice) Unwrap() error { return a.err }
 // Execute runs root with args and returns the exit code: 0 for success, 1 for a negative answer, 2 for an error, 130 if
 // ctx ended first. It prints errors to root's error stream.
 func Execute(ctx context.Context, root *cobra.Command, args []string) int {
-	if len(args) > 1 && args[0] == "help" { // cobra's own answers an unknown command with the whole help
+	if len(args) > 1 && args[0] == "help" { // for an unknown command, cobra's `help` prints the whole help
 		args = append(slices.Clone(args[1:]), "--help")
 	}
 	root.SetArgs(args)
@@ -188,7 +188,7 @@ func noCommand(parent *cobra.Command, word string) error {
 	return fmt.Errorf("no command %q; `%s --help` lists them", below+word, parent.CommandPath())
 }
 
-// plainFlagError says in plain words which values a flag takes, where the parser's own error names Go functions.
+// plainFlagError replaces the parser's error, which names Go functions, with one that says which values the flag takes.
 func plainFlagError(err error) error {
 	var invalid *pflag.InvalidValueError
 	if !errors.As(err, &invalid) {

@@ -27,8 +27,8 @@ const (
 	acceptJSON  = "application/json"
 	acceptTable = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
-	// Long enough for a plan of thousands of objects on a busy server, short enough that the command does not seem to
-	// hang.
+	// answerTimeout is long enough for a plan of thousands of objects on a busy server, and short enough that the
+	// command does not seem to hang.
 	answerTimeout = 60 * time.Second
 )
 
@@ -128,8 +128,8 @@ func (c *client) open(ctx context.Context, r request) (io.ReadCloser, error) {
 	return nil, first
 }
 
-// checkMainstay fails if the server is not Mainstay's, but a Kubernetes cluster's, for example. It passes if no server
-// answers: the request that follows explains that better.
+// checkMainstay returns an error if the server is not a Mainstay server but, for example, a Kubernetes one. It returns
+// nil if no server answers, because the request that follows gives a better error.
 func (c *client) checkMainstay() error {
 	ctx, cancel := context.WithTimeout(context.Background(), versionTimeout)
 	defer cancel()
@@ -161,7 +161,7 @@ func isUnavailable(err error) bool {
 	return false
 }
 
-// ask sends r to the current server alone.
+// ask sends r to the current server, without failover.
 func (c *client) ask(ctx context.Context, r request) (io.ReadCloser, error) {
 	req, err := c.newRequest(ctx, r)
 	if err != nil {
@@ -207,10 +207,10 @@ func (c *client) newRequest(ctx context.Context, r request) (*http.Request, erro
 	return req, nil
 }
 
-// The largest error answer worth reading.
+// maxErrorBytes limits how much of an error response is read.
 const maxErrorBytes = 1 << 20
 
-// failureOf returns the failure that resp stands for. Its text says what to do if the credentials are the reason.
+// failureOf converts an error response to a failure. If the credentials are at fault, its text says what to do.
 func (c *client) failureOf(resp *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
 	if err != nil {
@@ -260,8 +260,8 @@ func (c *client) explain(ctx context.Context, err error) error {
 	return advice{fmt.Sprintf(text, c.server().Host, err, c.kubeconfig), err}
 }
 
-// pathOf returns the API's path of an object of kind k. Without a name it is the path of the list; without a namespace,
-// that of all namespaces.
+// pathOf returns the API path of an object of kind k. Without a name, the path lists the objects in the namespace, or
+// in all namespaces if that is empty too.
 func pathOf(k object.Kind, namespace, name string) string {
 	path := "/apis/" + k.Group + "/" + k.Version
 	if k.Group == "" {

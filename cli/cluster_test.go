@@ -41,7 +41,7 @@ type testCluster struct {
 	kubeconfig string
 	logLines   string                          // the log of every container
 	plan       plan.Report                     // the answer to every request for a plan
-	planned    atomic.Pointer[api.PlanRequest] // the latest request for a plan; planRequest takes it
+	planInput  atomic.Pointer[api.PlanRequest] // the latest request for a plan; planRequest takes it
 }
 
 const testToken = "secret-token"
@@ -60,7 +60,7 @@ func startWith(t *testing.T, change func(*api.Config), objects ...object.Object)
 		Store: c.store,
 		Log:   slog.New(slog.DiscardHandler),
 		Plan: func(_ context.Context, req api.PlanRequest) (any, error) {
-			c.planned.Store(&req)
+			c.planInput.Store(&req)
 			return c.plan, nil
 		},
 		Agents:  roundTrip(c.agent),
@@ -92,7 +92,7 @@ func startWith(t *testing.T, change func(*api.Config), objects ...object.Object)
 // planRequest returns the latest request for a plan. It fails if there was none since the last call.
 func (c *testCluster) planRequest(t *testing.T) *api.PlanRequest {
 	t.Helper()
-	req := c.planned.Swap(nil)
+	req := c.planInput.Swap(nil)
 	if req == nil {
 		t.Fatal("the server got no request for a plan")
 	}
@@ -153,7 +153,8 @@ func (c *testCluster) run(t *testing.T, args ...string) outcome {
 	return run(t, append(args, "--kubeconfig", c.kubeconfig)...)
 }
 
-// check runs commands, which are split at spaces, and compares their outcomes. The wanted err may be a part of stderr.
+// check runs commands, which are split at spaces, and compares their outcomes. The wanted err need only be a substring
+// of stderr.
 func (c *testCluster) check(t *testing.T, commands map[string]outcome) {
 	t.Helper()
 	for command, want := range commands {

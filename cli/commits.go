@@ -19,19 +19,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// committed are the flags of commands that show what commits declare. These commands read the user's own clone: so they
-// show nobody more than the repository's host does, and also know commits that no cluster has seen.
-type committed struct {
+// cloneOptions are the flags of commands that show what commits declare. These commands read the user's own clone. They
+// therefore reveal nothing that the user could not read anyway, and work on commits that no cluster has seen.
+type cloneOptions struct {
 	connection
 	path string // the directory of the manifests; "" for the one that the cluster reads
 }
 
-func (o *committed) addPath(cmd *cobra.Command) {
+func (o *cloneOptions) addPath(cmd *cobra.Command) {
 	const usage = "`DIR` of the repository that holds the manifests (default what the cluster reads)"
 	cmd.Flags().StringVar(&o.path, "path", "", usage)
 }
 
-// commits reads what commits of the repository here declare.
+// commits reads the objects that commits in the local repository declare.
 type commits struct {
 	repo      *git.Repository
 	dir       string // holds the manifests; "" for the repository's root
@@ -39,9 +39,9 @@ type commits struct {
 	loader    load.Loader
 }
 
-// openCommits returns the commits here, and the one that ref names: without a ref, the one that the cluster has in
-// force. The cluster is asked only for what the flags leave open.
-func (o *committed) openCommits(ctx context.Context, ref string) (*commits, *gitobject.Commit, error) {
+// openCommits opens the local repository and resolves ref. An empty ref means the commit that the cluster has in force.
+// The cluster is queried only if the commit or the directory was not given.
+func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commits, *gitobject.Commit, error) {
 	repo, err := openRepository()
 	if err != nil {
 		return nil, nil, err
@@ -51,7 +51,7 @@ func (o *committed) openCommits(ctx context.Context, ref string) (*commits, *git
 		dir:       cleanDir(o.path),
 		namespace: cmp.Or(o.namespace, metav1.NamespaceDefault),
 	}
-	if ref != "" { // a wrong one is reported even without a cluster
+	if ref != "" { // report a bad ref even if there is no cluster
 		if _, err := read.commit(ref); err != nil {
 			return nil, nil, err
 		}
@@ -65,7 +65,7 @@ func (o *committed) openCommits(ctx context.Context, ref string) (*commits, *git
 			const text = "%s\nWithout a cluster, name the directory of the manifests (--path) and the commit."
 			return nil, nil, advice{fmt.Sprintf(text, err), err}
 		}
-		if ref, err = read.ask(ctx, c, ref, o.path); err != nil {
+		if ref, err = read.fillFromCluster(ctx, c, ref, o.path); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -73,8 +73,9 @@ func (o *committed) openCommits(ctx context.Context, ref string) (*commits, *git
 	return read, at, err
 }
 
-// ask asks the cluster for the directory that it reads and the commit that it has in force, unless the user named them.
-func (r *commits) ask(ctx context.Context, c *client, ref, dir string) (string, error) {
+// fillFromCluster uses the cluster's manifest directory if dir is empty, and its commit in force if ref is empty. It
+// returns the ref to read.
+func (r *commits) fillFromCluster(ctx context.Context, c *client, ref, dir string) (string, error) {
 	cluster, err := clusterOf(ctx, c, nil)
 	if err != nil {
 		return "", err
@@ -113,13 +114,13 @@ func (r *commits) commit(ref string) (*gitobject.Commit, error) {
 	}
 	found, err := r.repo.CommitObject(hash)
 	if err != nil {
-		return nil, unread(hash, err)
+		return nil, commitError(hash, err)
 	}
 	return found, nil
 }
 
-// unread says why a commit cannot be read, and what to do if the clone is a shallow one.
-func unread(hash plumbing.Hash, err error) error {
+// commitError explains why a commit cannot be read, with advice for shallow clones.
+func commitError(hash plumbing.Hash, err error) error {
 	if errors.Is(err, plumbing.ErrObjectNotFound) {
 		text := "the repository here has no commit %s, or not all of it: " +
 			"run `git fetch`, and `git fetch --unshallow` in a shallow clone"
@@ -154,18 +155,18 @@ func (r *commits) objects(ctx context.Context, c *gitobject.Commit) ([]load.Obje
 	return set.Objects, nil
 }
 
-// find returns the object with a kind, namespace and name, nil if there is none.
+// find returns the object that ref names, or nil if there is none.
 func find(objects []load.Object, ref objectRef) *load.Object {
 	for _, o := range objects {
 		if o.Kind.GroupKind() == ref.kind.GroupKind() && o.Object.GetName() == ref.name &&
 			o.Object.GetNamespace() == ref.namespace {
-			return &o // a copy, which does not keep the others in memory
+			return &o // a copy, so that the slice can be garbage collected
 		}
 	}
 	return nil
 }
 
-// refTo returns what KIND/NAME means in the namespace of these commits.
+// refTo resolves KIND/NAME to an objectRef. A namespaced kind gets r.namespace.
 func (r *commits) refTo(t target) objectRef {
 	ref := objectRef{kind: t.kind, name: t.names[0]}
 	if t.kind.Namespaced {

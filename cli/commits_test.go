@@ -15,7 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// commitAs commits files as author, at an hour of one day, and returns the commit. An empty text deletes the file.
+// commitAs commits files as author, at the given hour of a fixed day, and returns the commit. Empty content deletes a
+// file.
 func commitAs(t *testing.T, repo *git.Repository, hours int, author string, files map[string]string) string {
 	t.Helper()
 	tree, err := repo.Worktree()
@@ -80,7 +81,7 @@ var (
 	webV3 = strings.Replace(webV2, "replicas: 2", "replicas: 5", 1)
 )
 
-// offline lets a command work without a cluster.
+// offline runs a command without a cluster.
 func offline(t *testing.T, args ...string) outcome {
 	t.Helper()
 	return run(t, append(args, "--path", ".", "--kubeconfig", "/nonexistent")...)

@@ -17,7 +17,7 @@ import (
 const configFlag = "config"
 
 // AddConfigFlag adds --config to root, and lets every command below root take its flags from the environment and from
-// that file, too. It sets root's PersistentPreRunE: a command with one of its own gets neither.
+// that file, too. It works through root's PersistentPreRunE, so a command that sets its own hook reads neither source.
 func AddConfigFlag(root *cobra.Command) {
 	const usage = "YAML file with flags, such as `FILE` with the line \"repo: /srv/app.git\""
 	root.PersistentFlags().String(configFlag, "", usage)
@@ -50,7 +50,7 @@ func fromEnvironment(cmd *cobra.Command) error {
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		value, ok := os.LookupEnv(environmentName(f.Name))
-		if !ok || f.Changed || isAnswer(f) {
+		if !ok || f.Changed || isAction(f) {
 			return
 		}
 		if err := cmd.Flags().Set(f.Name, value); err != nil {
@@ -106,15 +106,15 @@ func setFlag(flags *pflag.FlagSet, name string, value any) error {
 	return flags.Set(name, fmt.Sprint(value))
 }
 
-// isAnswer reports whether the flag acts like a command of its own. Such a flag counts only on the command line.
-func isAnswer(f *pflag.Flag) bool { return f.Name == "help" || f.Name == "version" }
+// isAction reports whether the flag acts like a command of its own. Such a flag counts only on the command line.
+func isAction(f *pflag.Flag) bool { return f.Name == "help" || f.Name == "version" }
 
 // flagNames returns the flags that a file may set: those of cmd and of all commands below it, without --config itself,
 // --help and --version.
 func flagNames(cmd *cobra.Command) map[string]bool {
 	names := map[string]bool{}
 	add := func(f *pflag.Flag) {
-		if !isAnswer(f) && f.Name != configFlag {
+		if !isAction(f) && f.Name != configFlag {
 			names[f.Name] = true
 		}
 	}

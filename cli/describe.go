@@ -95,7 +95,7 @@ func (o *describeOptions) refs(ctx context.Context, c *client, t target) ([]obje
 	var refs []objectRef
 	namespace := c.namespace
 	if !t.kind.Namespaced {
-		namespace = "" // what belongs to the object may be in any namespace
+		namespace = "" // related objects may be in any namespace
 	}
 	for _, name := range t.names {
 		refs = append(refs, objectRef{t.kind, namespace, name})
@@ -131,8 +131,8 @@ func describeOne(ctx context.Context, c *client, w io.Writer, ref objectRef) err
 	return err
 }
 
-// valueColumn returns the column in which the values of a description begin, so that those of its head can be aligned
-// with them.
+// valueColumn returns the column at which the values of a description begin, so that its header can be aligned with
+// them.
 func valueColumn(text string) int {
 	first, _, _ := strings.Cut(text, "\n")
 	label, value, ok := strings.Cut(first, ":")
@@ -142,7 +142,7 @@ func valueColumn(text string) int {
 	return len(label) + 1 + len(value) - len(strings.TrimLeft(value, " "))
 }
 
-// describeOrigin prints the head of a description: where the object came from.
+// describeOrigin prints the header of a description: where the object came from.
 func describeOrigin(ctx context.Context, c *client, w io.Writer, ref objectRef, column int) error {
 	from, err := originOf(ctx, c, ref)
 	if err != nil || from == nil {

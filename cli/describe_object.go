@@ -18,10 +18,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// description is the full description of an object of one of Kubernetes' kinds: its metadata, the columns of
-// `get -o wide`, its conditions, all other fields as in a manifest, what belongs to it, and its events. `kubectl
-// describe` works, too, with a form for each kind. Its code is not linked here because it brings a client for every
-// kind of Kubernetes.
+// description is the full description of an object of a Kubernetes kind: its metadata, the columns of `get -o wide`,
+// its conditions, all other fields as in a manifest, related objects, and events. `kubectl describe` also works, and
+// has a layout for each kind. We do not link its code, because that would pull in a client for every Kubernetes kind.
 type description struct {
 	sheet
 	client *client
@@ -81,8 +80,8 @@ func (d *description) pairs(label string, pairs map[string]string) {
 	}
 }
 
-// saysNothing are the cells of fields that are not set.
-var saysNothing = []string{"", "<none>", "<unset>"}
+// unsetCells are the cell values that stand for an unset field.
+var unsetCells = []string{"", "<none>", "<unset>"}
 
 // summary prints the cells that `get -o wide` shows, except empty ones and those that metadata has printed.
 func (d *description) summary(ctx context.Context) error {
@@ -94,7 +93,7 @@ func (d *description) summary(ctx context.Context) error {
 	for _, row := range table.Rows {
 		for i, column := range table.ColumnDefinitions {
 			text := cellText(row.Cells[i])
-			if column.Name == "Name" || column.Name == "Age" || slices.Contains(saysNothing, text) {
+			if column.Name == "Name" || column.Name == "Age" || slices.Contains(unsetCells, text) {
 				continue
 			}
 			d.row(column.Name, "%s", text)

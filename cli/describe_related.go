@@ -22,10 +22,10 @@ type relation struct {
 	title string
 	kind  object.Kind
 	query url.Values
-	owned bool // only those that the described object controls
+	owned bool // list only objects that the described object controls
 }
 
-// relationsOf returns what is listed with obj in its description.
+// relationsOf returns the relations to list in the description of obj.
 func relationsOf(obj object.Object) []relation {
 	if workload := object.KindOf(obj).Workload; workload != nil {
 		made, _ := object.ByGVK(workload.Makes)
@@ -62,7 +62,7 @@ func relationsOf(obj object.Object) []relation {
 	return nil
 }
 
-// selected returns the query for the objects that by selects.
+// selected returns the query for the objects that match a label selector.
 func selected(by *metav1.LabelSelector) url.Values {
 	selector, err := metav1.LabelSelectorAsSelector(by)
 	if err != nil {
@@ -129,8 +129,8 @@ func (d *description) usedBy(ctx context.Context) error {
 	return nil
 }
 
-// amount formats q for people. Quantities of bytes are given in the largest unit that fits, to one decimal place: a
-// machine's memory is no round number.
+// amount formats q for people. Byte quantities use the largest unit that fits, to one decimal place, because a
+// machine's memory is rarely a round number.
 func amount(q apiresource.Quantity) string {
 	for _, unit := range []struct {
 		bytes int64

@@ -249,7 +249,7 @@ func TestAmountsOfAMachineAreReadable(t *testing.T) {
 	}
 }
 
-// All events are of the same second. One is about an earlier Pod of the same name.
+// All events have the same timestamp. One is about an earlier Pod of the same name.
 func TestDescribeShowsEventsOfAnObjectInOrder(t *testing.T) {
 	pod := readyPod("default", "web")
 	pod.UID = "uid-now"

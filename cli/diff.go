@@ -19,7 +19,7 @@ import (
 
 // diffOptions are the flags of `diff`.
 type diffOptions struct {
-	committed
+	cloneOptions
 	output *Output
 }
 
@@ -56,7 +56,7 @@ Exits with 0 if nothing differs, with 1 if something does, with 2 if a cluster w
 	return cmd
 }
 
-// Difference is what differs between two commits. Its JSON is stable.
+// Difference lists the objects that differ between two commits. Its JSON is stable.
 type Difference struct {
 	From    string             `json:"from"`
 	To      string             `json:"to"`
@@ -65,13 +65,15 @@ type Difference struct {
 	same int // how many objects do not differ
 }
 
-// ObjectDifference is an object that differs. Its place is that in the second commit, or in the first if it is deleted.
+// ObjectDifference is an object that differs. Its file and line refer to the second commit, or to the first if the
+// object was deleted.
 type ObjectDifference struct {
 	plan.ObjectChange
-	Fields []FieldDifference `json:"fields,omitempty"` // instead of those in ObjectChange
+	Fields []FieldDifference `json:"fields,omitempty"` // shadows ObjectChange.Fields
 }
 
-// FieldDifference is a field that differs, and where it is set: in the first commit if the second does not set it.
+// FieldDifference is a field that differs. File and Line refer to the second commit, or to the first if the field was
+// removed.
 type FieldDifference struct {
 	plan.FieldChange
 	File string `json:"file"`
@@ -119,8 +121,8 @@ func (r *commits) compare(ctx context.Context, from, to string) (Difference, err
 	return found, nil
 }
 
-// differences compares two lists of objects, which must be sorted as load.Set has them. It also counts those that are
-// the same.
+// differences compares two lists of objects, which must be in the order of load.Set. same is the number of unchanged
+// objects.
 func differences(before, after []load.Object) (all []ObjectDifference, same int) {
 	all = []ObjectDifference{}
 	for len(before)+len(after) > 0 {
@@ -161,7 +163,7 @@ func byIdentity(a, b load.Object) int {
 	)
 }
 
-// difference compares two versions of an object. One of them may be nil: then the object is new, or deleted.
+// difference compares two versions of an object. before is nil for a new object; after is nil for a deleted one.
 func difference(before, after *load.Object) (d ObjectDifference, differs bool) {
 	now := cmp.Or(after, before)
 	d.APIVersion, d.Kind = now.Kind.ToAPIVersionAndKind()
@@ -189,7 +191,7 @@ func difference(before, after *load.Object) (d ObjectDifference, differs bool) {
 	return d, len(d.Fields) > 0
 }
 
-// fieldPlace returns the file and line that set a field, or what is around it if the object does not set it.
+// fieldPlace returns the file and line that set a field or, if the object does not set it, its nearest ancestor.
 func fieldPlace(o *load.Object, field string) (file string, line int) {
 	at, _, _ := findField(manifestOf(o), field)
 	file, line, _ = setAt(o, at)

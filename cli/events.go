@@ -240,7 +240,7 @@ func eventTime(e *corev1.Event) time.Time {
 	return e.CreationTimestamp.Time
 }
 
-// byTime orders events from the oldest to the newest. Times are whole seconds, so within one the version decides.
+// byTime orders events from oldest to newest. Times are whole seconds, so the version breaks ties.
 func byTime(a, b *corev1.Event) int {
 	return cmp.Or(
 		eventTime(a).Compare(eventTime(b)),

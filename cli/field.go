@@ -27,35 +27,36 @@ func fieldSteps(field string) (steps []string) {
 	return steps
 }
 
-// joinField returns the path of the field called name in the one at the path around.
-func joinField(around, name string) string {
+// joinField appends a field name to the path of its parent.
+func joinField(parent, name string) string {
 	switch {
 	case strings.ContainsAny(name, "./[]="):
-		return around + "[" + name + "]"
-	case around == "":
+		return parent + "[" + name + "]"
+	case parent == "":
 		return name
 	}
-	return around + "." + name
+	return parent + "." + name
 }
 
-// findField looks up a field in an object. at is its path as load.Object.Position takes it, with indexes for the items
-// of lists. If the object lacks the field, at is that of the innermost part that exists, and known is false.
+// findField looks up a field in an object. at is the field's path with list items given by index, the form that
+// load.Object.Position takes. If the object lacks the field, known is false, and at and v describe the nearest ancestor
+// that exists.
 func findField(obj any, field string) (at string, v any, known bool) {
 	v = obj
 	for _, step := range fieldSteps(field) {
-		switch around := v.(type) {
+		switch parent := v.(type) {
 		case map[string]any:
-			next, ok := around[step]
+			next, ok := parent[step]
 			if !ok {
 				return at, v, false
 			}
 			at, v = joinField(at, step), next
 		case []any:
-			i := itemNamed(around, step)
+			i := itemNamed(parent, step)
 			if i < 0 {
 				return at, v, false
 			}
-			at, v = fmt.Sprintf("%s[%d]", at, i), around[i]
+			at, v = fmt.Sprintf("%s[%d]", at, i), parent[i]
 		default:
 			return at, v, false
 		}
@@ -63,9 +64,9 @@ func findField(obj any, field string) (at string, v any, known bool) {
 	return at, v, true
 }
 
-// itemNamed returns the index of the item that step names: by its index, or by its fields, as in port=53,protocol=UDP.
-// Fields that an item leaves out may have any value, because it is the default. The result is -1 if there is no such
-// item.
+// itemNamed returns the index of the item that step selects, or -1. step is an index or a list of fields, as in
+// port=53,protocol=UDP. A field that an item omits matches any value, since the value may be the default. At least one
+// field must be set.
 func itemNamed(items []any, step string) int {
 	if i, err := strconv.Atoi(step); err == nil && i >= 0 && i < len(items) {
 		return i
@@ -85,8 +86,8 @@ func itemNamed(items []any, step string) int {
 	})
 }
 
-// below lists the paths of the fields or items of v, but not of what is inside them.
-func below(at string, v any) (paths []string) {
+// childPaths lists the paths of the direct children of v, whose own path is at.
+func childPaths(at string, v any) (paths []string) {
 	switch v := v.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
@@ -100,10 +101,10 @@ func below(at string, v any) (paths []string) {
 	return paths
 }
 
-// leaves lists the paths of all values at or below a path that hold no others.
+// leaves lists the paths of all leaf values at or below a path.
 func leaves(obj any, at string) (paths []string) {
 	_, v, _ := findField(obj, at)
-	inner := below(at, v)
+	inner := childPaths(at, v)
 	if len(inner) == 0 {
 		return []string{at}
 	}

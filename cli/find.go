@@ -27,8 +27,8 @@ type kubeconfig struct {
 	forKubectl bool   // found through $KUBECONFIG, so its cluster may not be one of Mainstay's
 }
 
-// findKubeconfig returns the first kubeconfig that exists: that of --kubeconfig, that of the cluster on this machine,
-// or kubectl's own.
+// findKubeconfig returns the first kubeconfig that exists, trying --kubeconfig, then the cluster on this machine, then
+// $KUBECONFIG.
 func (c *connection) findKubeconfig() (kubeconfig, error) {
 	if c.kubeconfig != "" {
 		return readKubeconfig(c.kubeconfig)

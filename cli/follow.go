@@ -15,10 +15,10 @@ import (
 type change struct {
 	object  object.Object
 	deleted bool
-	synced  bool // all objects that existed at first have been sent; object is nil
+	synced  bool // marks the end of the initial list; object is nil
 }
 
-// followAll sends every object of a kind, then a change with synced, then every further change until ctx ends.
+// followAll sends every object of a kind, then a change with synced set, then every further change until ctx ends.
 func (c *client) followAll(ctx context.Context, k object.Kind, changes chan<- change) error {
 	send := func(ch change) error {
 		select {

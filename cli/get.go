@@ -18,7 +18,7 @@ import (
 
 // getOptions are the flags of `get`.
 type getOptions struct {
-	committed
+	cloneOptions
 	output        *Output
 	allNamespaces bool
 	selector      string

@@ -130,7 +130,7 @@ func (o *getOptions) printFound(cmd *cobra.Command, targets []target, found [][]
 	return nil
 }
 
-// visible returns an object as its manifest declares it, without what readers may not see.
+// visible returns an object as its manifest declares it, with secret values redacted.
 func visible(o *load.Object) data {
 	fields := manifestOf(o)
 	if o.Kind.Redact == nil {
@@ -144,7 +144,7 @@ func visible(o *load.Object) data {
 	if err != nil {
 		panic(fmt.Sprintf("cli: a loaded object is not JSON: %s", err))
 	}
-	for key := range fields { // without the defaults in shown
+	for key := range fields { // copy only declared keys; shown also has defaults
 		fields[key] = shown[key]
 	}
 	return fields

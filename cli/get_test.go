@@ -238,7 +238,7 @@ func TestRevisionsAreFoundByAnyUniqueAbbreviation(t *testing.T) {
 				t.Errorf("%s %s: code %d: %s%s", command, name, got.code, got.out, got.err)
 			}
 		}
-		for _, name := range []string{"1111", "abcdef"} { // the first fits both, the other none
+		for _, name := range []string{"1111", "abcdef"} { // the first matches both, the second neither
 			if got := c.run(t, command, "revision", name); got.code != 1 {
 				t.Errorf("%s %s: code %d, want 1: %s%s", command, name, got.code, got.out, got.err)
 			}

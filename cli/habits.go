@@ -14,8 +14,8 @@ import (
 
 // habit maps commands of kubectl and other GitOps tools, which users type out of habit, to what Mainstay has instead.
 type habit struct {
-	words string // commands, separated by commas; with a subcommand where that matters
-	here  string // what to do instead; KIND and NAME stand for what the user named
+	words   string // commands, separated by commas; with a subcommand where that matters
+	instead string // what to do instead; KIND and NAME are replaced with the user's arguments
 }
 
 // habits are tried in order. Mainstay's own commands never get here.
@@ -149,16 +149,16 @@ func (h habit) matches(words []string) (said string, ok bool) {
 
 // about returns the advice with the kind and name that the user typed after the command.
 func (h habit) about(rest []string) string {
-	here := h.here
+	instead := h.instead
 	if len(rest) > 1 {
 		if _, isKind := object.ByName(rest[0]); isKind {
-			here = strings.ReplaceAll(here, "KIND", rest[0])
+			instead = strings.ReplaceAll(instead, "KIND", rest[0])
 		}
 	}
 	if len(rest) > 0 && strings.Contains(rest[0], "/") {
-		here = strings.ReplaceAll(here, "KIND NAME", rest[0])
+		instead = strings.ReplaceAll(instead, "KIND NAME", rest[0])
 	}
-	return strings.ReplaceAll(here, "NAME", named(rest, "NAME"))
+	return strings.ReplaceAll(instead, "NAME", named(rest, "NAME"))
 }
 
 // named returns the first name in words, without its kind, or fallback if there is none.

@@ -46,7 +46,7 @@ func TestNoHabitHidesACommand(t *testing.T) {
 	for _, cmd := range Commands() {
 		for _, h := range habits {
 			if _, ok := h.matches([]string{cmd.Name()}); ok {
-				t.Errorf("%s is also a habit: %s", cmd.Name(), h.here)
+				t.Errorf("%s is also a habit: %s", cmd.Name(), h.instead)
 			}
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// shownDeletions is how many of the objects that a held commit would delete fit one screen.
+// shownDeletions limits the deletions listed for a held commit, so that they fit on one screen.
 const shownDeletions = 10
 
-// printHeld prints what a held commit would delete, and the line that lets it pass.
+// printHeld prints what a held commit would delete, and the line that confirms it.
 func printHeld(w io.Writer, c Commit) error {
 	var rows [][]cell
 	for _, p := range c.Problems[:min(shownDeletions, len(c.Problems))] {
@@ -33,7 +33,7 @@ func deletion(p object.Problem) []cell {
 	return []cell{{"- " + oneLine(p.Object), red}, {fmt.Sprintf("was at %s:%d", oneLine(p.Path), p.Line), faint}}
 }
 
-// printConfirm prints the line by which a commit's message lets it pass, so that it can be copied.
+// printConfirm prints the line to copy into a commit message to confirm a held commit.
 func printConfirm(w io.Writer, line string) error {
 	const format = "\nIf that is meant, write this line into the message of the commit, or of a new one:\n\n%s\n"
 	_, err := fmt.Fprintf(w, format, oneLine(line))
@@ -50,7 +50,7 @@ func (p *statusPrinter) held(c *Commit) {
 	p.err = cmp.Or(p.err, printHeld(p.w, *c))
 }
 
-// describeDeletions lists what a held commit would delete, as far as its Revision names it.
+// describeDeletions lists the deletions that a held Revision records, and counts the rest.
 func describeDeletions(s *sheet, r *object.Revision) {
 	s.row("Deletions", "%d", problemCount(r))
 	for _, p := range r.Status.Problems {

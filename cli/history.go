@@ -17,7 +17,7 @@ import (
 
 // historyOptions are the flags of `history`.
 type historyOptions struct {
-	committed
+	cloneOptions
 	output *Output
 	limit  int
 	at     string
@@ -74,7 +74,7 @@ type Commit struct {
 	Untouched int32            `json:"untouched"`
 	Problems  []object.Problem `json:"problems,omitempty"`      // only the first ones are kept
 	Total     int              `json:"problemsTotal,omitempty"` // how many problems there were
-	Confirm   string           `json:"confirm,omitempty"`       // the line of a message that lets a held commit pass
+	Confirm   string           `json:"confirm,omitempty"`       // commit message line that confirms a held commit
 	Notes     []object.Problem `json:"notes,omitempty"`         // such as skipped files; they do not reject the commit
 	TakenBack bool             `json:"takenBack,omitempty"`     // it failed, and Fallback is in force again
 	Fallback  string           `json:"fallback,omitempty"`      // the revision that comes into force again if it fails
@@ -83,7 +83,7 @@ type Commit struct {
 // commitOf converts a revision for output. inForce is the name of the revision in force.
 func commitOf(r *object.Revision, inForce string) Commit {
 	s := r.Status
-	if s.Fallback == r.Name { // it has come back, so nothing is left to go back to
+	if s.Fallback == r.Name { // it was restored as a fallback and has none of its own
 		s.Fallback = ""
 	}
 	return Commit{
@@ -188,8 +188,8 @@ func printHistory(w io.Writer, commits []Commit, now time.Time) error {
 	return writeList(w, "", rows)
 }
 
-// counts returns what the commit did, as "+2 ~1 -0", or the number of problems if it was rejected, or what it would
-// delete if it is held.
+// counts summarises a commit's effect as "+2 ~1 -0". It returns the number of problems for a rejected commit, the
+// number of deletions for a held one, and "taken back" for one that was taken back.
 func counts(c Commit) string {
 	switch {
 	case c.Phase == object.RevisionRejected:

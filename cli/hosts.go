@@ -18,7 +18,7 @@ type hostsOptions struct {
 	output *Output
 }
 
-// Formats of `hosts` for programs that keep DNS.
+// Output formats of `hosts` for DNS software.
 const (
 	zoneFormat     = "zone"
 	endpointFormat = "dnsendpoint"
@@ -71,7 +71,7 @@ func (o *hostsOptions) run(cmd *cobra.Command) error {
 	return printHosts(w, names)
 }
 
-// readHosts returns none if the server is too old to know of any.
+// readHosts returns the cluster's host names. The list is empty if the server is too old to have the endpoint.
 func readHosts(ctx context.Context, c *client) ([]ingress.Name, error) {
 	names := []ingress.Name{}
 	err := c.get(ctx, request{path: "/mainstay/v1/hosts"}, &names)
@@ -118,10 +118,10 @@ func certificateColour(c *ingress.CertificateState) string {
 	return ""
 }
 
-// inDNS reports whether a name can have records.
+// inDNS reports whether a name can have DNS records.
 func inDNS(name ingress.Name) bool { return name.Name != ingress.AnyHost && len(name.Addresses) > 0 }
 
-// recordType returns the type of a name's records: all its addresses are of one kind.
+// recordType returns the type of the DNS record that points to address.
 func recordType(address string) string {
 	addr, err := netip.ParseAddr(address)
 	switch {
@@ -152,7 +152,7 @@ func writeZone(w io.Writer, names []ingress.Name) error {
 	return nil
 }
 
-// dnsEndpoint is external-dns' DNSEndpoint, as far as it is needed.
+// dnsEndpoint is the subset of external-dns' DNSEndpoint that we need.
 type dnsEndpoint struct {
 	APIVersion string            `json:"apiVersion"`
 	Kind       string            `json:"kind"`

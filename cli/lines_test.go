@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// lines collects output. It calls each with the number of every line that is complete, and done after the wanted-th
-// line.
+// lines collects output. It calls its each callback with the number of every completed line, and its done callback once
+// the wanted number of lines is reached.
 type lines struct {
 	wanted int
 	done   func()

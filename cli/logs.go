@@ -143,8 +143,8 @@ func (o *logsOptions) query(container string) url.Values {
 	return q
 }
 
-// choose returns the container of a Pod whose log is wanted. If the Pod has several and the user named none, choose
-// says on w which one it took.
+// choose returns the container of a Pod whose log is wanted. If the Pod has several and the user named none, it prints
+// its choice to w.
 func (o *logsOptions) choose(w io.Writer, pod *corev1.Pod) (string, error) {
 	names := containerNames(pod)
 	if o.container != "" {

@@ -34,7 +34,8 @@ func (o *logsOptions) pods(ctx context.Context, c *client, args []string) ([]*co
 	return pods, err
 }
 
-// containers returns the containers of pods whose logs are wanted. For a single Pod it says on hints if there are more.
+// containers returns the containers whose logs are wanted. For a single Pod with several containers, it writes a note
+// to hints.
 func (o *logsOptions) containers(hints io.Writer, pods []*corev1.Pod) ([]podContainer, error) {
 	if len(pods) > 1 {
 		hints = io.Discard
@@ -109,7 +110,7 @@ func (l *lineWriter) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-// end ends and writes the unfinished line, if any.
+// end terminates and writes the unfinished line, if any.
 func (l *lineWriter) end() error {
 	if len(l.rest) == 0 {
 		return nil

@@ -90,7 +90,7 @@ func TestLogsExplainsWhyItPrintsNothing(t *testing.T) {
 	})
 }
 
-// A log arrives in pieces that end anywhere.
+// A log arrives in chunks that need not end at line breaks.
 func TestLineWriterWritesWholeLinesAndLimitsItsBuffer(t *testing.T) {
 	var b strings.Builder
 	l := &lineWriter{prefix: "> ", shared: &sync.Mutex{}, w: &b}

@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 )
 
-// worktree returns the files in a directory as they are now, without those that Git ignores. Problems name them below
+// worktree returns the current files in a directory, except those that Git ignores. Paths in problems start with
 // prefix.
 func worktree(dir, prefix string) (load.Tree, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -47,25 +47,25 @@ func worktree(dir, prefix string) (load.Tree, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read what Git ignores in %s: %w", root, err)
 	}
-	t := &unignored{part: part{tree, whole, below}, ignored: gitignore.NewMatcher(patterns)}
+	t := &unignored{subtree: subtree{tree, whole, below}, ignored: gitignore.NewMatcher(patterns)}
 	if t.ignored.Match(splitPath(below), true) {
 		return nil, fmt.Errorf("%s is ignored by Git: what Git ignores is in no commit, and is left out", dir)
 	}
 	return t, nil
 }
 
-// withoutRepository returns a directory that is in no repository. A kustomization in it may use what lies in the
-// current directory, as if that were the repository.
+// withoutRepository returns the tree of a directory outside any repository. For its kustomizations, the current
+// directory stands in for the repository's root.
 func withoutRepository(tree load.Tree, dir string) (load.Tree, error) {
 	below, err := pathBelow(".", dir)
 	if err != nil || below == ".." || strings.HasPrefix(below, "../") {
 		return tree, nil
 	}
 	whole, err := load.Dir(".", "")
-	return &part{tree, whole, below}, err
+	return &subtree{tree, whole, below}, err
 }
 
-// pathBelow returns the slash-separated path of a directory from a root, "" for the root itself.
+// pathBelow returns the slash-separated path of dir relative to root, or "" for root itself.
 func pathBelow(root, dir string) (string, error) {
 	from, err := realPath(root)
 	if err != nil {
@@ -85,15 +85,15 @@ func pathBelow(root, dir string) (string, error) {
 	return filepath.ToSlash(below), nil
 }
 
-// part is a Tree that is a part of another one.
-type part struct {
+// subtree is a Tree for the directory below within the Tree whole.
+type subtree struct {
 	load.Tree
 	whole load.Tree
 	below string
 }
 
 // Whole implements load.Tree.
-func (t *part) Whole() (load.Tree, string) { return t.whole, t.below }
+func (t *subtree) Whole() (load.Tree, string) { return t.whole, t.below }
 
 // worktreeRoot returns the top directory of the Git worktree that contains dir, "" if there is none.
 func worktreeRoot(dir string) (string, error) {
@@ -131,13 +131,13 @@ func splitPath(p string) []string {
 
 // unignored is a Tree without the files that Git ignores and without .git.
 type unignored struct {
-	part
+	subtree
 	ignored gitignore.Matcher
 }
 
 // Whole implements load.Tree.
 func (t *unignored) Whole() (load.Tree, string) {
-	return &unignored{part: part{t.whole, t.whole, ""}, ignored: t.ignored}, t.below
+	return &unignored{subtree: subtree{t.whole, t.whole, ""}, ignored: t.ignored}, t.below
 }
 
 // List implements load.Tree.

@@ -65,7 +65,7 @@ func printObjectHistory(w io.Writer, changes []ObjectCommit, now time.Time) erro
 	return writeList(w, "", rows)
 }
 
-// changeText says in one line what became of an object.
+// changeText describes a change of an object in one line.
 func changeText(d ObjectDifference) string {
 	switch d.Action {
 	case plan.Create:

@@ -14,8 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 )
 
-// objectWalk walks back through the history and collects the commits that changed one object. Like `git log`, it
-// follows a merge only to the parent that has the object as it is, if there is one.
+// objectWalk walks back through the history and collects the commits that changed one object. Like `git log`, at a
+// merge it follows only the parent in which the object is unchanged, if there is one.
 type objectWalk struct {
 	read    *commits
 	ref     objectRef
@@ -25,10 +25,10 @@ type objectWalk struct {
 	waiting []visit
 
 	changes []ObjectCommit // the newest first
-	cut     bool           // the repository here lacks some of the history
+	cut     bool           // the local repository lacks some of the history
 }
 
-// visit is a commit, and the object as the commit declares it: nil if it does not.
+// visit is a commit and its version of the object. object is nil if the commit does not declare it.
 type visit struct {
 	commit *gitobject.Commit
 	object *load.Object
@@ -41,7 +41,7 @@ func (w *objectWalk) run(ctx context.Context, start *gitobject.Commit) error {
 	}
 	w.push(first)
 	for len(w.waiting) > 0 && (w.limit == 0 || len(w.changes) < w.limit) {
-		if err := w.step(ctx, w.newest()); err != nil {
+		if err := w.step(ctx, w.popNewest()); err != nil {
 			return err
 		}
 	}
@@ -55,8 +55,8 @@ func (w *objectWalk) push(v *visit) {
 	}
 }
 
-// newest takes the waiting commit that was committed last.
-func (w *objectWalk) newest() visit {
+// popNewest removes and returns the most recent waiting commit.
+func (w *objectWalk) popNewest() visit {
 	last := 0
 	for i, v := range w.waiting {
 		if v.commit.Committer.When.After(w.waiting[last].commit.Committer.When) {
@@ -68,19 +68,20 @@ func (w *objectWalk) newest() visit {
 	return v
 }
 
-// step goes on to the parents of a commit. If the object differs in all of them, the commit has changed it.
-func (w *objectWalk) step(ctx context.Context, now visit) error {
+// step queues the parents of a commit. If the object differs from that in every parent, step records the commit as a
+// change.
+func (w *objectWalk) step(ctx context.Context, current visit) error {
 	var parents []*visit
-	for i := range now.commit.ParentHashes {
-		parent, err := w.parent(now.commit, i)
+	for i := range current.commit.ParentHashes {
+		parent, err := w.parent(current.commit, i)
 		if parent == nil || err != nil {
 			return err
 		}
-		before, err := w.accepted(ctx, parent, &now)
+		before, err := w.accepted(ctx, parent, &current)
 		if err != nil || w.cut {
 			return err
 		}
-		if before != nil && sameObject(before.object, now.object) {
+		if before != nil && sameObject(before.object, current.object) {
 			w.push(before)
 			return nil
 		}
@@ -92,8 +93,8 @@ func (w *objectWalk) step(ctx context.Context, now visit) error {
 	if len(parents) > 0 {
 		before = parents[0].object
 	}
-	if before != nil || now.object != nil {
-		w.changed(now.commit, before, now.object)
+	if before != nil || current.object != nil {
+		w.changed(current.commit, before, current.object)
 	}
 	for _, parent := range parents {
 		w.push(parent)
@@ -101,7 +102,7 @@ func (w *objectWalk) step(ctx context.Context, now visit) error {
 	return nil
 }
 
-// parent returns a parent of a commit. If the repository here lacks it, parent sets w.cut and returns nil.
+// parent returns the i-th parent of a commit. If the local repository lacks it, parent sets w.cut and returns nil.
 func (w *objectWalk) parent(c *gitobject.Commit, i int) (*gitobject.Commit, error) {
 	parent, err := w.read.repo.CommitObject(c.ParentHashes[i])
 	if errors.Is(err, plumbing.ErrObjectNotFound) {
@@ -109,7 +110,7 @@ func (w *objectWalk) parent(c *gitobject.Commit, i int) (*gitobject.Commit, erro
 		return nil, nil
 	}
 	if err != nil {
-		return nil, unread(c.ParentHashes[i], err)
+		return nil, commitError(c.ParentHashes[i], err)
 	}
 	return parent, nil
 }
@@ -134,8 +135,9 @@ func (w *objectWalk) changed(c *gitobject.Commit, before, after *load.Object) {
 	})
 }
 
-// accepted returns the object at a commit, which comes before the commit of after. A commit that a cluster would reject
-// changed nothing, so the one before it counts. The result is nil if there is none.
+// accepted returns the visit for c or, if a cluster would reject c, for its nearest first-parent ancestor that it would
+// accept: a rejected commit changes nothing. It returns nil if there is no such commit. after is the visit of c's
+// child, or nil at the start of the walk.
 func (w *objectWalk) accepted(ctx context.Context, c *gitobject.Commit, after *visit) (*visit, error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -163,8 +165,8 @@ func (w *objectWalk) accepted(ctx context.Context, c *gitobject.Commit, after *v
 	}
 }
 
-// untouched reports whether two commits certainly declare the same object, without loading either. What kustomize
-// builds may depend on any file.
+// untouched reports whether two commits certainly declare the same object, without loading either. An object built by
+// kustomize may depend on any file, so it counts as untouched only if the whole trees are equal.
 func (w *objectWalk) untouched(c *gitobject.Commit, after *visit) (bool, error) {
 	if c.TreeHash == after.commit.TreeHash {
 		return true, nil

@@ -45,12 +45,12 @@ func AddOutput(cmd *cobra.Command, more ...string) *Output {
 	return f
 }
 
-// Write prints v as data if --output asks for that, else calls people to print it as text.
-func (o *Output) Write(w io.Writer, v any, people func(io.Writer) error) error {
+// Write prints v as JSON or YAML if --output asks for that. Otherwise it calls printText.
+func (o *Output) Write(w io.Writer, v any, printText func(io.Writer) error) error {
 	if o.isData() {
 		return o.write(w, v)
 	}
-	return people(w)
+	return printText(w)
 }
 
 // write prints v as JSON or YAML.

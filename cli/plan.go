@@ -76,20 +76,20 @@ func planArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// planned is what to plan: a tree of manifests.
-type planned struct {
+// planInput is a tree of manifests to plan, and where it comes from.
+type planInput struct {
 	tree   load.Tree
 	title  string         // for the heading of the plan
 	commit *plumbing.Hash // nil unless the tree is that of a commit
-	// deletes names the claims whose data the commit's message wants deleted, as namespace/name.
+	// deletes lists the claims, as namespace/name, whose data the commit message asks to delete.
 	deletes   []string
-	message   string        // the commit's
-	history   plumbing.Hash // the commit, or the one that the worktree is at; zero if there is none
-	unrelated string        // the revision in force, if history has nothing in common with it
+	message   string        // the commit message
+	history   plumbing.Hash // the commit, or the worktree's HEAD; zero if there is none
+	unrelated string        // the revision in force, if it shares no commit with history
 }
 
 // treeReader reads the manifests in a directory of the repository, "" for its root.
-type treeReader func(dir string) (planned, error)
+type treeReader func(dir string) (planInput, error)
 
 func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	ctx := cmd.Context()
@@ -111,7 +111,7 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 			return err
 		}
 	}
-	what, err := readTree(o.manifestDir(cluster.Status.Path))
+	input, err := readTree(o.manifestDir(cluster.Status.Path))
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	what.unrelated = unrelated(what.history, cluster.Status.Revision, revisions)
-	report, err := o.ask(ctx, c, what)
+	input.unrelated = unrelated(input.history, cluster.Status.Revision, revisions)
+	report, err := o.ask(ctx, c, input)
 	if err != nil {
 		return err
 	}
-	if err := o.print(cmd, report, what, cluster); err != nil {
+	if err := o.print(cmd, report, input, cluster); err != nil {
 		return err
 	}
 	noteTakenBack(cmd.ErrOrStderr(), cluster.Status, revisions)
@@ -152,22 +152,22 @@ func findTree(arg string) (treeReader, error) {
 	case arg == "":
 		return readWorktree, nil
 	case isDirectory(arg):
-		return func(string) (planned, error) {
+		return func(string) (planInput, error) {
 			tree, err := worktree(arg, "")
-			return planned{tree: tree, title: "the files in " + arg}, err
+			return planInput{tree: tree, title: "the files in " + arg}, err
 		}, nil
 	case strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, "."):
-		return nil, fmt.Errorf("there is no directory %s", arg) // no name of a commit begins like that
+		return nil, fmt.Errorf("there is no directory %s", arg) // a Git ref cannot start that way
 	}
 	return findCommit(arg)
 }
 
 // readWorktree is the treeReader of the worktree that contains the current directory. Outside of a worktree, it reads
 // the current directory as if that were the repository.
-func readWorktree(manifestDir string) (planned, error) {
+func readWorktree(manifestDir string) (planInput, error) {
 	root, err := worktreeRoot(".")
 	if err != nil {
-		return planned{}, err
+		return planInput{}, err
 	}
 	title := "the worktree here"
 	if root == "" {
@@ -178,11 +178,11 @@ func readWorktree(manifestDir string) (planned, error) {
 	}
 	dir := filepath.Join(root, filepath.FromSlash(manifestDir))
 	if !isDirectory(dir) {
-		return planned{}, fmt.Errorf("there is no directory %s: the cluster reads %q of its repository. "+
+		return planInput{}, fmt.Errorf("there is no directory %s: the cluster reads %q of its repository. "+
 			"Is this that repository? Else give a PATH", dir, manifestDir)
 	}
 	tree, err := worktree(dir, manifestDir)
-	return planned{tree: tree, title: title, history: currentCommit()}, err
+	return planInput{tree: tree, title: title, history: currentCommit()}, err
 }
 
 // findCommit returns the reader for the commit that ref names in the local repository.
@@ -198,13 +198,13 @@ func findCommit(ref string) (treeReader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%q is no directory, and %w", ref, err)
 	}
-	return func(dir string) (planned, error) {
+	return func(dir string) (planInput, error) {
 		tree, err := load.Git(repo.Storer, hash, dir)
 		if errors.Is(err, load.ErrNoPath) {
 			err = fmt.Errorf("%s has no directory %q, which the cluster reads; --path names another", ref, dir)
-			return planned{}, err
+			return planInput{}, err
 		}
-		return planned{
+		return planInput{
 			tree:    tree,
 			title:   commitTitle(repo, hash),
 			commit:  &hash,
@@ -224,25 +224,25 @@ func commitTitle(repo *git.Repository, hash plumbing.Hash) string {
 	return short(hash.String()) + " " + quoted(subject)
 }
 
-// ask checks the manifests and lets the server plan them. It checks locally, because the server gets only names and
-// contents: not symbolic links, for example.
-func (o *planOptions) ask(ctx context.Context, c *client, what planned) (*plan.Report, error) {
+// ask validates the manifests and has the server plan them. Validation is local because the server receives only names
+// and contents, and so cannot see symbolic links, for example.
+func (o *planOptions) ask(ctx context.Context, c *client, input planInput) (*plan.Report, error) {
 	report := &plan.Report{}
 	var loader load.Loader
-	set, problems, err := loader.Load(ctx, what.tree)
+	set, problems, err := loader.Load(ctx, input.tree)
 	if err != nil {
 		return nil, err
 	}
 	if len(problems) == 0 {
-		files, err := collect(ctx, what.tree)
+		files, err := collect(ctx, input.tree)
 		if err != nil {
 			return nil, err
 		}
-		sources, err := collectSources(ctx, what.tree, set.Sources)
+		sources, err := collectSources(ctx, input.tree, set.Sources)
 		if err != nil {
 			return nil, err
 		}
-		_, below := what.tree.Whole()
+		_, below := input.tree.Whole()
 		body := struct {
 			Path      string            `json:"path,omitempty"`
 			Files     map[string][]byte `json:"files"`
@@ -250,30 +250,30 @@ func (o *planOptions) ask(ctx context.Context, c *client, what planned) (*plan.R
 			Sources   map[string][]byte `json:"sources,omitempty"`
 			Deletes   []string          `json:"deletes,omitempty"`
 			Unrelated string            `json:"unrelated,omitempty"`
-		}{what.tree.Prefix(), files, below, sources, what.deletes, what.unrelated}
+		}{input.tree.Prefix(), files, below, sources, input.deletes, input.unrelated}
 		if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
 			return nil, err
 		}
 	} else {
 		report.Problems = problems
 	}
-	markDeleted(report.Volumes, what.deletes)
-	if report.Held != nil && report.Held.ConfirmedBy(what.message) {
+	markDeleted(report.Volumes, input.deletes)
+	if report.Held != nil && report.Held.ConfirmedBy(input.message) {
 		report.Held = nil
 	}
 	report.Notes = set.Notes
-	if what.commit != nil {
-		report.Commit = what.commit.String()
+	if input.commit != nil {
+		report.Commit = input.commit.String()
 	}
 	return report, nil
 }
 
-func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, what planned, cluster object.Cluster) error {
+func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, input planInput, cluster object.Cluster) error {
 	if o.output.isData() {
 		return o.output.write(cmd.OutOrStdout(), report)
 	}
 	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "%s\n\n", paint(out, bold, "Plan of "+what.title))
+	fmt.Fprintf(out, "%s\n\n", paint(out, bold, "Plan of "+input.title))
 	if err := printPlan(out, report); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// markDeleted marks the volumes whose data goes at once, because the commit's message names their claims.
+// markDeleted marks the volumes whose data is deleted immediately, because the commit message names their claims.
 func markDeleted(volumes []plan.VolumeChange, claims []string) {
 	for i := range volumes {
 		v := &volumes[i]
@@ -28,7 +28,8 @@ func printOversized(w io.Writer, claims []plan.Oversized) {
 	}
 }
 
-// printVolumes prints the volumes that lose their claim, and the lines by which a commit deletes their data at once.
+// printVolumes prints the volumes that lose their claim, and the commit message lines that would delete their data
+// immediately.
 func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 	if len(volumes) == 0 {
 		return nil

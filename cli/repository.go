@@ -16,13 +16,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// enoughSources is how many Sources are read for the commits that they name. Objects were last changed at different
-// times, so these commits come from all over the repository's history.
+// enoughSources is how many Sources are read to collect commits. Objects were last changed at different times, so these
+// commits come from all over the repository's history.
 const enoughSources = "500"
 
 // checkRepository fails if the local Git repository is certainly not the one that the cluster follows: it has none of
-// the commits that the cluster knows, and no remote with the cluster's address. It passes in doubt, as with forks and
-// shallow clones. instead says what the user can do, and ends the error.
+// the commits that the cluster knows, and no remote with the cluster's address. When in doubt, as with forks and
+// shallow clones, it returns nil. instead is advice for the user, and is appended to the error.
 func checkRepository(ctx context.Context, c *client, instead string) error {
 	repo, err := openRepository()
 	if err != nil || !isWhole(repo) {

@@ -21,7 +21,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// serversReached returns a server for each argument, which says whether it answers. The first one leads, if it answers.
+// serversReached returns one server per argument; the argument says whether it answers. The first server is the leader
+// if it answers.
 func serversReached(reached ...bool) serverList {
 	list := serverList{}
 	for i, r := range reached {
@@ -106,10 +107,10 @@ func TestStatusWithoutAQuorumShowsWhatOneServerHas(t *testing.T) {
 	}
 }
 
-// severalServers writes a kubeconfig as a server does for a cluster of several: the current context is the first one.
+// severalServers writes a kubeconfig like that of a multi-server cluster. The current context is the first server.
 func severalServers(t *testing.T, servers ...*httptest.Server) string {
 	t.Helper()
-	certificate := servers[len(servers)-1].Certificate().Raw // all test servers have the same
+	certificate := servers[len(servers)-1].Certificate().Raw // all test servers share it
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 	var clusters []string
 	for i, s := range servers {

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// ServiceIssue is a Service that clients outside the cluster do not reach as it is declared, and why.
+// ServiceIssue says why a Service is not reachable from outside the cluster as declared.
 type ServiceIssue struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`

@@ -42,8 +42,8 @@ func ago(t, now time.Time) string {
 // tracePath is the API's path for tracing an object to its declaration.
 const tracePath = "/mainstay/v1/trace"
 
-// origin is where an object came from. Chain leads from the object to the declared one that it exists for: from a Pod
-// to its Deployment, for example.
+// origin is where an object came from. Chain leads from the object through its owners to the declared object: from a
+// Pod to its Deployment, for example.
 type origin struct {
 	Commit string      `json:"commit"`
 	Author string      `json:"author"`
@@ -62,7 +62,7 @@ type chainLink struct {
 	Name string `json:"name"`
 }
 
-// originOf returns the origin of an object, or nil if no repository declares it or what it exists for.
+// originOf returns the origin of an object, or nil if neither the object nor any of its owners is declared.
 func originOf(ctx context.Context, c *client, ref objectRef) (*origin, error) {
 	query := url.Values{"kind": {ref.kind.GroupKind().String()}, "name": {ref.name}}
 	if ref.kind.Namespaced {
@@ -77,7 +77,7 @@ func originOf(ctx context.Context, c *client, ref objectRef) (*origin, error) {
 }
 
 // lines describes the origin: file and commit, the commit's subject if the cluster still knows it, and the declared
-// object if it is another one.
+// owner if the object is not declared itself.
 func (o *origin) lines(ctx context.Context, c *client, now time.Time) []string {
 	place := fmt.Sprintf("%s:%d", oneLine(o.Path), o.Line)
 	lines := []string{fmt.Sprintf("%s · commit %s by %s", place, short(o.Commit), authorName(o.Author))}

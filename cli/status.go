@@ -66,7 +66,8 @@ type Status struct {
 	Paused     []string       `json:"paused,omitempty"` // what the cluster does not do at the moment, and why
 	Servers    []Server       `json:"servers,omitempty"`
 
-	// NoQuorum says why nothing can be written. Then all other fields are what Server has, and may be out of date.
+	// NoQuorum says why nothing can be written. If it is set, all other fields reflect Server's local state, which may
+	// be out of date.
 	NoQuorum string `json:"noQuorum,omitempty"`
 }
 
@@ -109,7 +110,7 @@ type PodSummary struct {
 	Phases map[string]int `json:"phases"`
 }
 
-// Workload is a Deployment, ReplicaSet or bare Pod of which not everything is ready.
+// Workload is a workload or bare Pod that is not fully ready.
 type Workload struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
@@ -295,7 +296,7 @@ func why(s Status) string {
 	case s.Revision.Phase == object.RevisionConverged:
 		return plural(len(s.NotReady), "workload") + " not ready"
 	case s.Revision.Message != "":
-		return oneLine(s.Revision.Message + stays(s.Revision))
+		return oneLine(s.Revision.Message + whyNotTakenBack(s.Revision))
 	case s.Revision.Phase == object.RevisionFailed:
 		return "it failed"
 	}
@@ -355,8 +356,8 @@ func isOutdated(e *corev1.Event, pods map[types.NamespacedName]*corev1.Pod) bool
 // reasonUnhealthy is the reason of an agent's events about failed probes.
 const reasonUnhealthy = "Unhealthy"
 
-// probeWords returns what the Pod's last failed probe reported, "" if none has failed.
-func (f *facts) probeWords(pod *corev1.Pod) string {
+// probeMessage returns the message of the Pod's last failed probe, or "" if none has failed.
+func (f *facts) probeMessage(pod *corev1.Pod) string {
 	isAboutPod := func(e *corev1.Event) bool {
 		about := e.InvolvedObject
 		return about.Kind == "Pod" && about.Name == pod.Name && e.Namespace == pod.Namespace &&

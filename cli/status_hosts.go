@@ -11,8 +11,8 @@ import (
 // shownHosts is how many names `status` shows.
 const shownHosts = 5
 
-// hosts returns the rows about names by which the cluster is reached, none if there are no such names. Those with a
-// certificate that clients refuse come first.
+// hosts returns the rows for the cluster's host names, or nil if there are none. Hosts with a certificate problem come
+// first.
 func (p *statusPrinter) hosts(names []ingress.Name) [][]cell {
 	if len(names) == 0 {
 		return nil
@@ -46,7 +46,7 @@ func (p *statusPrinter) hosts(names []ingress.Name) [][]cell {
 	return rows
 }
 
-// servicesText names the Services that a host leads to, each once, and not more than fit.
+// servicesText lists up to three distinct Services that a host routes to, and counts the rest.
 func servicesText(leads []ingress.Lead) string {
 	const shown = 3
 	var services []string

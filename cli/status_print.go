@@ -280,8 +280,8 @@ func (p *statusPrinter) notReady(workloads []Workload) {
 	}
 }
 
-// progressText counts the Pods that the workload waits for: how many are ready; if enough are, how many are updated; if
-// all are, how many old ones are left.
+// progressText describes what the workload is waiting for. It counts ready Pods until enough are ready, then updated
+// Pods until enough are updated, then the old Pods that remain.
 func progressText(w Workload) string {
 	switch {
 	case w.Ready >= w.Desired && w.Updated != nil && *w.Updated < w.Desired:

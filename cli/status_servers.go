@@ -28,8 +28,8 @@ const roleVoter = "Voter"
 
 type serverList []Server
 
-// readServers asks one server for the list of all. That needs no quorum. The list is empty if the server is too old to
-// answer.
+// readServers asks one server for the list of all servers, which needs no quorum. The list is empty if the server is
+// too old to have the endpoint.
 func readServers(ctx context.Context, c *client) (list serverList, err error) {
 	if err = c.get(ctx, request{path: "/mainstay/v1/servers"}, &list); isNotFound(err) {
 		return nil, nil
@@ -69,7 +69,7 @@ func (l serverList) whyNoQuorum() string {
 	return ""
 }
 
-// whyNoLeader continues a sentence with the reason why none of the servers that answer leads.
+// whyNoLeader says why no reachable server is the leader. The result is meant to be appended to a sentence.
 func (l serverList) whyNoLeader() string {
 	var troubles []string
 	for _, s := range l {

@@ -102,8 +102,8 @@ func unschedulable(name string) *corev1.Pod {
 	return p
 }
 
-// busyFacts returns a cluster in which much is wrong: a node that is not ready, a Deployment with one Pod that crashes
-// and one that fits nowhere, and another such Pod of its own.
+// busyFacts returns a cluster with many problems: a node that is not ready, a Deployment with one crashing and one
+// unschedulable Pod, and an unschedulable bare Pod.
 func busyFacts(now time.Time) *facts {
 	web := deployment("web", 4, 2)
 	broken := node("n2")

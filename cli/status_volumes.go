@@ -15,22 +15,22 @@ import (
 // shownVolumes is how many released volumes `status` names.
 const shownVolumes = 3
 
-// VolumeSummary tells where the data of volumes is.
+// VolumeSummary counts volumes and lists those that need attention.
 type VolumeSummary struct {
-	Bound    int              `json:"bound"`              // volumes that claims have
-	Nodes    map[string]int   `json:"nodes,omitempty"`    // how many of them each node holds, for those tied to a node
-	Released []ReleasedVolume `json:"released,omitempty"` // volumes whose claim is gone, those kept the shortest first
-	// Unwanted are volumes whose data a commit's message has deleted, but which Pods still use.
+	Bound    int              `json:"bound"`              // volumes bound to a claim
+	Nodes    map[string]int   `json:"nodes,omitempty"`    // bound single-node volumes, counted by node
+	Released []ReleasedVolume `json:"released,omitempty"` // volumes whose claim is gone, earliest expiry first
+	// Unwanted lists volumes that a commit message asked to delete, but that Pods still use.
 	Unwanted  []UnwantedVolume `json:"unwanted,omitempty"`
 	Oversized []plan.Oversized `json:"oversized,omitempty"` // claims whose volume is larger than its disk
 }
 
-// UnwantedVolume is a volume whose data goes once its last Pod has stopped.
+// UnwantedVolume is a volume whose data will be deleted once its last Pod has stopped.
 type UnwantedVolume struct {
 	Claim string   `json:"claim"` // namespace/name
 	Size  string   `json:"size"`
 	Node  string   `json:"node,omitempty"` // "" if any node can mount it
-	Pods  []string `json:"pods"`           // that use it, in the claim's namespace
+	Pods  []string `json:"pods"`           // the Pods that use it, in the claim's namespace
 }
 
 // ReleasedVolume is a volume whose data is still there, although its claim is gone.
@@ -38,10 +38,10 @@ type ReleasedVolume struct {
 	Claim     string `json:"claim"` // namespace/name
 	Size      string `json:"size"`
 	Node      string `json:"node,omitempty"`      // "" if any node can mount it
-	KeptUntil string `json:"keptUntil,omitempty"` // in RFC 3339; "" if it is kept without end
+	KeptUntil string `json:"keptUntil,omitempty"` // in RFC 3339; "" if it is kept indefinitely
 }
 
-// volumeSummary returns nil if there are no volumes.
+// volumeSummary summarises the volumes. It returns nil if there are none.
 func volumeSummary(volumes []*corev1.PersistentVolume, nodes []*corev1.Node, pods []*corev1.Pod) *VolumeSummary {
 	if len(volumes) == 0 {
 		return nil
@@ -103,7 +103,7 @@ func (p *statusPrinter) volumes(s *VolumeSummary) [][]cell {
 	return rows
 }
 
-// note adds a volume to those that need attention, if it does.
+// note records a volume in Unwanted or Oversized if it belongs there.
 func (s *VolumeSummary) note(v *corev1.PersistentVolume, nodes []*corev1.Node, pods []*corev1.Pod) {
 	ref := v.Spec.ClaimRef
 	if ref == nil {

@@ -119,7 +119,7 @@ func (c columns) cells(defs []metav1.TableColumnDefinition, row metav1.TableRow)
 	return cells, nil
 }
 
-// dropEmptyColumns removes empty columns from the end of a table, as far as the server marks them as less important.
+// dropEmptyColumns removes trailing columns that are empty and that the server marks as less important.
 func dropEmptyColumns(table *metav1.Table) {
 	last := len(table.ColumnDefinitions) - 1
 	hasText := func(row metav1.TableRow) bool { return last < len(row.Cells) && cellText(row.Cells[last]) != "<none>" }

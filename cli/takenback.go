@@ -7,10 +7,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// retry says what to do about a commit that was taken back.
-const retry = "Push a correction, or an empty commit to try it again."
+// retryAdvice says what to do about a commit that was taken back.
+const retryAdvice = "Push a correction, or an empty commit to try it again."
 
-// whyTakenBack says why a cluster whose branch's head was taken back has not converged.
+// whyTakenBack returns Status.Why for a cluster that has taken back the branch's head.
 func whyTakenBack(s Status) string {
 	text := "the branch's head " + short(s.TakenBack.Commit) + " failed and was taken back"
 	if s.Revision != nil && s.Revision.Phase == object.RevisionFailed {
@@ -19,8 +19,8 @@ func whyTakenBack(s Status) string {
 	return text
 }
 
-// stays says why a failed revision cannot be taken back, "" if nothing is known to prevent that.
-func stays(c *Commit) string {
+// whyNotTakenBack says why a failed revision cannot be taken back. It returns "" if no obstacle is known.
+func whyNotTakenBack(c *Commit) string {
 	if c.Phase != object.RevisionFailed || len(c.Problems) == 0 {
 		return ""
 	}
@@ -36,10 +36,10 @@ func (p *statusPrinter) takenBack(s Status) {
 	commit := short(c.Commit) + " " + oneLine(c.Subject)
 	p.heading(fmt.Sprintf("Taken back: %s (%s, %s)", commit, authorName(c.Author), ago(c.Time.Time, p.now)))
 	p.line("  " + fold(oneLine(c.Message), widthOf(p.w), "  "))
-	p.line("  " + fold(retry, widthOf(p.w), "  "))
+	p.line("  " + fold(retryAdvice, widthOf(p.w), "  "))
 }
 
-// describeFallback says to which revision the cluster goes back, or has gone back, from a failed one.
+// describeFallback prints the revision that the cluster falls back to if r fails, or has already fallen back to.
 func describeFallback(s *sheet, r *object.Revision) {
 	switch back := r.Status.Fallback; {
 	case r.Status.TakenBack:
@@ -49,7 +49,7 @@ func describeFallback(s *sheet, r *object.Revision) {
 	}
 }
 
-// noteTakenBack says what a plan compares with while the branch's head is taken back.
+// noteTakenBack tells the user which revision the plan is compared with, if the branch's head was taken back.
 func noteTakenBack(w io.Writer, cluster object.ClusterStatus, revisions []*object.Revision) {
 	for _, r := range revisions {
 		if r.Spec.Commit == cluster.Head && r.Status.TakenBack {

@@ -75,7 +75,7 @@ func TestAPlanSaysWhatItComparesWithAfterACommitWasTakenBack(t *testing.T) {
 	}
 }
 
-// A commit without a common history would be held, which only the repository here can tell.
+// A commit with an unrelated history would be held. Only the local repository can tell that it is unrelated.
 func TestAPlanKnowsAnotherHistory(t *testing.T) {
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	old, err := repo.Head()

@@ -94,8 +94,8 @@ type progress struct {
 	rows int    // how many rows of the terminal it takes
 }
 
-// backOff matches what the status of an image pull adds to its error while it waits for the next attempt. Without it,
-// the text would change with every attempt although the error is the same.
+// backOff matches the text that a failed image pull adds to its error while it waits to retry. That text is ignored, or
+// the progress line would change with every attempt although the error is the same.
 var backOff = regexp.MustCompile(`ImagePullBackOff: Back-off pulling image "[^"]*": (ErrImagePull: )`)
 
 // say shows text, unless it is what was shown last.

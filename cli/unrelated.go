@@ -6,7 +6,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// currentCommit returns the commit that the worktree here is at. It is zero if there is none.
+// currentCommit returns the HEAD of the local repository, or the zero hash if there is none.
 func currentCommit() plumbing.Hash {
 	repo, err := openRepository()
 	if err != nil {
@@ -19,8 +19,8 @@ func currentCommit() plumbing.Hash {
 	return head.Hash()
 }
 
-// unrelated returns the revision in force if its history and that of a commit have no commit in common, else "". They
-// count as related if the repository here does not have both, or not all of their history.
+// unrelated returns inForce if that revision and commit have no common ancestor, else "". They count as related if the
+// local repository lacks either of them or part of their history.
 func unrelated(commit plumbing.Hash, inForce string, revisions []*object.Revision) string {
 	repo, err := openRepository()
 	if err != nil || !isWhole(repo) {

@@ -156,8 +156,8 @@ const (
 	maxSilence = 3 * time.Second
 )
 
-// showProgress prints what the commit still waits for, once that has not changed between two calls, or if nothing was
-// printed for maxSilence.
+// showProgress prints what the commit is still waiting for. It does so only if that is the same as at the previous
+// call, or if nothing has been printed for maxSilence.
 func (w *waiter) showProgress(now time.Time) {
 	missing := w.missing()
 	if missing == w.lastMissing || now.Sub(w.lastShown) >= maxSilence {
@@ -167,12 +167,12 @@ func (w *waiter) showProgress(now time.Time) {
 	w.lastMissing = missing
 }
 
-// waitKinds returns the kinds that tell what becomes of a commit.
+// waitKinds returns the kinds to watch for the outcome of a commit.
 func waitKinds() []object.Kind {
 	return []object.Kind{object.KindFor[*object.Revision](), object.KindFor[*object.Cluster]()}
 }
 
-// run follows the cluster until it is known what becomes of the commit, and then returns errDecided.
+// run follows the cluster until the commit's outcome is known, and then returns errDecided.
 func (w *waiter) run(ctx context.Context, c *client) error {
 	g, ctx := errgroup.WithContext(ctx)
 	changes := make(chan change)

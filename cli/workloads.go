@@ -168,7 +168,7 @@ func (f *facts) explain(w Workload, pods []*corev1.Pod, own string) Workload {
 		w.ended = endedContainer(about)
 	}
 	if worst == object.NotReady {
-		if said := f.probeWords(about); said != "" {
+		if said := f.probeMessage(about); said != "" {
 			w.Reason += ": " + said
 		}
 	}
