@@ -3,6 +3,7 @@ package object_test
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,9 @@ import (
 func podTemplate(t reflect.Type, path string) string {
 	if t == reflect.TypeFor[corev1.PodTemplateSpec]() {
 		return path
+	}
+	if t.Kind() == reflect.Pointer {
+		return podTemplate(t.Elem(), path)
 	}
 	if t.Kind() != reflect.Struct {
 		return ""
@@ -60,8 +64,13 @@ func checkWorkload(t *testing.T, k object.Kind, template string) {
 	if !ok || made.Workload == nil && made.Kind != "Pod" {
 		t.Errorf("Makes is %s, which is neither a Pod nor a workload", k.Workload.Makes)
 	}
-	obj := k.New()
-	k.Workload.Template(obj).Spec.NodeName = "marked"
+	obj, text := k.New(), `{"spec": {"nodeName": "marked"}}`
+	for _, name := range slices.Backward(strings.Split(template, ".")) {
+		text = `{"` + name + `": ` + text + `}`
+	}
+	if err := json.Unmarshal([]byte(text), obj); err != nil {
+		t.Fatal(err)
+	}
 	if spec, path := object.PodSpec(obj); spec.NodeName != "marked" || path != template+".spec" {
 		t.Errorf("PodSpec returns the path %s, want %s.spec", path, template)
 	}
@@ -70,7 +79,14 @@ func checkWorkload(t *testing.T, k object.Kind, template string) {
 	}
 }
 
-// Workloads use the same field names for the same things. The test fills in every field that a kind has.
+// replicated returns the workloads that have spec.replicas.
+func replicated() []object.Kind {
+	return slices.DeleteFunc(object.Workloads(), func(k object.Kind) bool {
+		return !reflect.ValueOf(k.New()).Elem().FieldByName("Spec").FieldByName("Replicas").IsValid()
+	})
+}
+
+// Workloads with replicas use the same field names for the same things. The test sets every one that a kind has.
 func TestRolloutReadsSpecAndStatus(t *testing.T) {
 	const text = `{
 		"metadata": {"generation": 2},
@@ -83,7 +99,7 @@ func TestRolloutReadsSpecAndStatus(t *testing.T) {
 			"availableReplicas": 3
 		}
 	}`
-	for _, k := range object.Workloads() {
+	for _, k := range replicated() {
 		obj := k.New()
 		if err := json.Unmarshal([]byte(text), obj); err != nil {
 			t.Fatal(err)
@@ -128,7 +144,7 @@ func TestRolloutIsDoneWhenAllPodsAreNewAndAvailable(t *testing.T) {
 		"Pods are missing":             {`{"replicas": 1, "updatedReplicas": 1}`, false},
 		"a Pod is not available":       {`{"availableReplicas": 2}`, false},
 	} {
-		for _, k := range object.Workloads() {
+		for _, k := range replicated() {
 			obj := k.New()
 			for _, text := range []string{done, `{"status": ` + tc.status + `}`} {
 				if err := json.Unmarshal([]byte(text), obj); err != nil {
