@@ -8,10 +8,14 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
@@ -24,12 +28,14 @@ import (
 //	1  what the first release with several servers stores
 //	2  log entries are compressed
 //	3  volumes, StatefulSets, what leads from outside to Services, and the cluster's own Git repository
-const Level = 3
+//	4  DaemonSets, Jobs, autoscalers, quotas, and classes of priorities and runtimes
+const Level = 4
 
 const (
 	volumesLevel    = 3 // came with volumes and StatefulSets
 	ingressLevel    = 3 // came with Ingresses and the Gateway API
 	repositoryLevel = 3 // came with the cluster's own Git repository
+	workloadsLevel  = 4 // came with DaemonSets, Jobs and autoscalers
 )
 
 var kinds = []Kind{
@@ -240,6 +246,92 @@ var kinds = []Kind{
 		Since:            volumesLevel,
 	},
 	{
+		GroupVersionKind: apps("DaemonSet"),
+		Resource:         "daemonsets",
+		ShortNames:       []string{"ds"},
+		Categories:       []string{"all"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[appsv1.DaemonSet],
+		Workload:         daemonSetWorkload,
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: core("ReplicationController"),
+		Resource:         "replicationcontrollers",
+		ShortNames:       []string{"rc"},
+		Categories:       []string{"all"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[corev1.ReplicationController],
+		Workload:         replicationControllerWorkload,
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: batch("Job"),
+		Resource:         "jobs",
+		Categories:       []string{"all"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[batchv1.Job],
+		Workload:         jobWorkload,
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: batch("CronJob"),
+		Resource:         "cronjobs",
+		ShortNames:       []string{"cj"},
+		Categories:       []string{"all"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[batchv1.CronJob],
+		Workload:         cronJobWorkload,
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: autoscalingv2.SchemeGroupVersion.WithKind("HorizontalPodAutoscaler"),
+		Resource:         "horizontalpodautoscalers",
+		ShortNames:       []string{"hpa"},
+		Categories:       []string{"all"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[autoscalingv2.HorizontalPodAutoscaler],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: schedulingv1.SchemeGroupVersion.WithKind("PriorityClass"),
+		Resource:         "priorityclasses",
+		ShortNames:       []string{"pc"},
+		Declarable:       true,
+		New:              empty[schedulingv1.PriorityClass],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: nodev1.SchemeGroupVersion.WithKind("RuntimeClass"),
+		Resource:         "runtimeclasses",
+		Declarable:       true,
+		New:              empty[nodev1.RuntimeClass],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: core("ResourceQuota"),
+		Resource:         "resourcequotas",
+		ShortNames:       []string{"quota"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[corev1.ResourceQuota],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: core("LimitRange"),
+		Resource:         "limitranges",
+		ShortNames:       []string{"limits"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[corev1.LimitRange],
+		Since:            workloadsLevel,
+	},
+	{
 		GroupVersionKind: GroupVersion.WithKind("Revision"),
 		Resource:         "revisions",
 		ShortNames:       []string{"rev"},
@@ -305,8 +397,9 @@ var unserved = []Kind{
 // gatewayCategory is how kubectl calls all kinds of the Gateway API together.
 const gatewayCategory = "gateway-api"
 
-func core(kind string) schema.GroupVersionKind { return corev1.SchemeGroupVersion.WithKind(kind) }
-func apps(kind string) schema.GroupVersionKind { return appsv1.SchemeGroupVersion.WithKind(kind) }
+func core(kind string) schema.GroupVersionKind  { return corev1.SchemeGroupVersion.WithKind(kind) }
+func apps(kind string) schema.GroupVersionKind  { return appsv1.SchemeGroupVersion.WithKind(kind) }
+func batch(kind string) schema.GroupVersionKind { return batchv1.SchemeGroupVersion.WithKind(kind) }
 func gateway(kind string) schema.GroupVersionKind {
 	return schema.GroupVersion(gatewayv1.GroupVersion).WithKind(kind)
 }

@@ -93,7 +93,7 @@ func create(tx *state.Txn, rs *appsv1.ReplicaSet, n int, now time.Time) {
 	names := make([]string, n)
 	for i := range n {
 		pod := podcontrol.FromTemplate(&rs.Spec.Template, rs)
-		tx.Create(pod)
+		podcontrol.Create(tx, pod)
 		names[i] = pod.Name
 	}
 	emit(tx, rs, "SuccessfulCreate", podcontrol.PodsMessage("Created", names), now)

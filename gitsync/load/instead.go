@@ -19,10 +19,6 @@ var instead = sync.OnceValue(func() map[string]string {
 })
 
 const insteadText = `
-DaemonSet: use one Deployment for each node, with a nodeSelector
-Job: use a Pod with restartPolicy: OnFailure, which runs until it succeeds
-CronJob: use a Deployment whose container keeps the time itself, as crond does
-ReplicationController: use a Deployment
 VolumeSnapshot VolumeSnapshotClass: back up from a Pod that mounts the volume, or on the node
 VolumeAttributesClass: use a StorageClass with the parameters
 ServiceAccount: Pods get no credentials for the cluster's API, so remove it
@@ -30,10 +26,8 @@ Role RoleBinding ClusterRole ClusterRoleBinding: Pods have no access to the API 
 TCPRoute TLSRoute UDPRoute: use a Service of type LoadBalancer
 ListenerSet XListenerSet: add its listeners to the Gateway
 BackendTLSPolicy: set appProtocol: https in the port of the Service; the certificate is not checked
-HorizontalPodAutoscaler: set spec.replicas in Git
-VerticalPodAutoscaler LimitRange ResourceQuota: set resources in each container
+VerticalPodAutoscaler: set resources in each container
 Endpoints: use an EndpointSlice (discovery.k8s.io/v1)
-PriorityClass: all Pods have the same priority, so remove it
 CustomResourceDefinition: there are no custom resources, and an operator that needs them cannot run here
 MutatingWebhookConfiguration ValidatingWebhookConfiguration APIService: nothing would call it, so remove it
 ServiceMonitor PodMonitor PrometheusRule: there are no operators that would read it, so remove it

@@ -2,10 +2,14 @@ package kube
 
 import (
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -153,6 +157,16 @@ var printers = map[schema.GroupKind]printer{
 		text("Controller", "The workload whose earlier or newest template it keeps."),
 		text("Revision", "A number that grows with each template."),
 		ageColumn),
+
+	kind[*appsv1.DaemonSet]():                      daemonSetPrinter,
+	kind[*corev1.ReplicationController]():          replicationControllerPrinter,
+	kind[*batchv1.Job]():                           jobPrinter,
+	kind[*batchv1.CronJob]():                       cronJobPrinter,
+	kind[*autoscalingv2.HorizontalPodAutoscaler](): autoscalerPrinter,
+	kind[*schedulingv1.PriorityClass]():            priorityClassPrinter,
+	kind[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
+	kind[*corev1.ResourceQuota]():                  quotaPrinter,
+	kind[*corev1.LimitRange]():                     limitRangePrinter,
 
 	kind[*storagev1.StorageClass](): columns(storageClassCells,
 		nameColumn,

@@ -75,6 +75,8 @@ func ownFields(fields []fieldLine) (own []fieldLine) {
 		claim := claimSpec.FindString(f.Path)
 		switch {
 		case strings.HasPrefix(f.Path, "metadata."), f.Path == "apiVersion", f.Path == "kind":
+		case strings.HasPrefix(f.Path, "spec.jobTemplate.spec."):
+			once("spec.jobTemplate.spec", "as `spec` of a [Job](#job)")
 		case strings.HasPrefix(f.Path, "spec.template.spec."):
 			once("spec.template.spec", "as `spec` of a [Pod](#pod)")
 		case claim != "":

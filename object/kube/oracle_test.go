@@ -18,7 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/kubernetes/pkg/api/legacyscheme"
-	_ "k8s.io/kubernetes/pkg/apis/networking/install" // the only group that the printers do not import
+	_ "k8s.io/kubernetes/pkg/apis/networking/install" // the printers import neither this group nor the next
+	_ "k8s.io/kubernetes/pkg/apis/node/install"
 	k8sprinters "k8s.io/kubernetes/pkg/printers"
 	"k8s.io/kubernetes/pkg/printers/internalversion"
 	"k8s.io/utils/ptr"

@@ -5,10 +5,14 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -124,6 +128,49 @@ var rulesByType = map[reflect.Type]rules{
 	reflect.TypeFor[*corev1.PersistentVolumeClaim](): {
 		create: only(createClaim),
 		update: pair(updateClaim),
+	},
+	reflect.TypeFor[*appsv1.DaemonSet](): {
+		create: only(createDaemonSet),
+		update: pair(updateDaemonSet),
+		strict: ofType(strictDaemonSet),
+	},
+	reflect.TypeFor[*corev1.ReplicationController](): {
+		create: only(createReplicationController),
+		update: pair(updateReplicationController),
+		strict: ofType(strictReplicationController),
+	},
+	reflect.TypeFor[*batchv1.Job](): {
+		create: only(createJob),
+		update: pair(updateJob),
+		strict: ofType(strictJob),
+	},
+	reflect.TypeFor[*batchv1.CronJob](): {
+		create: only(createCronJob),
+		update: pair(updateCronJob),
+		strict: ofType(strictCronJob),
+	},
+	reflect.TypeFor[*autoscalingv2.HorizontalPodAutoscaler](): {
+		create: only(createAutoscaler),
+		update: pair(updateAutoscaler),
+		strict: ofType(strictAutoscaler),
+	},
+	reflect.TypeFor[*schedulingv1.PriorityClass](): {
+		create: only(createPriorityClass),
+		update: pair(updatePriorityClass),
+		strict: ofType(strictMeta[*schedulingv1.PriorityClass]),
+	},
+	reflect.TypeFor[*nodev1.RuntimeClass](): {
+		create: only(createRuntimeClass),
+		update: pair(updateRuntimeClass),
+		strict: ofType(strictMeta[*nodev1.RuntimeClass]),
+	},
+	reflect.TypeFor[*corev1.ResourceQuota](): {
+		create: only(createQuota),
+		strict: ofType(strictMeta[*corev1.ResourceQuota]),
+	},
+	reflect.TypeFor[*corev1.LimitRange](): {
+		create: only(createLimitRange),
+		strict: ofType(strictMeta[*corev1.LimitRange]),
 	},
 	reflect.TypeFor[*object.Cluster](): {create: only(validateCluster), update: pair(updateCluster)},
 }

@@ -7,14 +7,22 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/kubernetes/pkg/apis/apps"
 	appsv1 "k8s.io/kubernetes/pkg/apis/apps/v1"
+	"k8s.io/kubernetes/pkg/apis/autoscaling"
+	autoscalingv2 "k8s.io/kubernetes/pkg/apis/autoscaling/v2"
+	"k8s.io/kubernetes/pkg/apis/batch"
+	batchv1 "k8s.io/kubernetes/pkg/apis/batch/v1"
 	"k8s.io/kubernetes/pkg/apis/core"
 	corev1 "k8s.io/kubernetes/pkg/apis/core/v1"
 	"k8s.io/kubernetes/pkg/apis/discovery"
 	discoveryv1 "k8s.io/kubernetes/pkg/apis/discovery/v1"
 	"k8s.io/kubernetes/pkg/apis/networking"
 	networkingv1 "k8s.io/kubernetes/pkg/apis/networking/v1"
+	nodeapi "k8s.io/kubernetes/pkg/apis/node"
+	nodev1 "k8s.io/kubernetes/pkg/apis/node/v1"
 	"k8s.io/kubernetes/pkg/apis/policy"
 	policyv1 "k8s.io/kubernetes/pkg/apis/policy/v1"
+	"k8s.io/kubernetes/pkg/apis/scheduling"
+	schedulingv1 "k8s.io/kubernetes/pkg/apis/scheduling/v1"
 	storagecore "k8s.io/kubernetes/pkg/apis/storage"
 	storagev1 "k8s.io/kubernetes/pkg/apis/storage/v1"
 	"k8s.io/kubernetes/pkg/capabilities"
@@ -29,6 +37,10 @@ import (
 var groups = []func(*runtime.Scheme) error{
 	core.AddToScheme, corev1.AddToScheme,
 	apps.AddToScheme, appsv1.AddToScheme,
+	autoscaling.AddToScheme, autoscalingv2.AddToScheme,
+	batch.AddToScheme, batchv1.AddToScheme,
+	nodeapi.AddToScheme, nodev1.AddToScheme,
+	scheduling.AddToScheme, schedulingv1.AddToScheme,
 	discovery.AddToScheme, discoveryv1.AddToScheme,
 	networking.AddToScheme, networkingv1.AddToScheme,
 	policy.AddToScheme, policyv1.AddToScheme,

@@ -88,7 +88,10 @@ func strictReplicas(replicas *int32) field.ErrorList {
 }
 
 func strictTemplate(template *corev1.PodTemplateSpec) field.ErrorList {
-	at := field.NewPath("spec", "template")
+	return strictTemplateAt(field.NewPath("spec", "template"), template)
+}
+
+func strictTemplateAt(at *field.Path, template *corev1.PodTemplateSpec) field.ErrorList {
 	errs := reservedKeys(at.Child("metadata"), template.Labels, template.Annotations)
 	return append(errs, strictPodSpec(at.Child("spec"), &template.Spec)...)
 }

@@ -84,6 +84,10 @@ func number(title, what string) metav1.TableColumnDefinition {
 	return metav1.TableColumnDefinition{Name: title, Type: "integer", Description: what}
 }
 
+func boolean(title, what string) metav1.TableColumnDefinition {
+	return metav1.TableColumnDefinition{Name: title, Type: "boolean", Description: what}
+}
+
 func wide(c metav1.TableColumnDefinition) metav1.TableColumnDefinition {
 	c.Priority = 1
 	return c

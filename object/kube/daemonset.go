@@ -1,0 +1,56 @@
+package kube
+
+import (
+	appsv1 "k8s.io/api/apps/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/kubernetes/pkg/api/pod"
+	"k8s.io/kubernetes/pkg/apis/apps"
+	appsvalidation "k8s.io/kubernetes/pkg/apis/apps/validation"
+)
+
+func createDaemonSet(d *apps.DaemonSet) field.ErrorList {
+	return appsvalidation.ValidateDaemonSet(d, pod.GetValidationOptionsFromPodTemplate(&d.Spec.Template, nil))
+}
+
+func updateDaemonSet(d, old *apps.DaemonSet) field.ErrorList {
+	opts := pod.GetValidationOptionsFromPodTemplate(&d.Spec.Template, &old.Spec.Template)
+	// Kubernetes' validation expects the API server to have counted a change of the template.
+	counted := *d
+	counted.Spec.TemplateGeneration = old.Spec.TemplateGeneration
+	previous := *old
+	previous.Spec.Template = d.Spec.Template
+	return appsvalidation.ValidateDaemonSetUpdate(&counted, &previous, opts)
+}
+
+func strictDaemonSet(d *appsv1.DaemonSet) field.ErrorList {
+	return append(strictMeta(d), strictTemplate(&d.Spec.Template)...)
+}
+
+var daemonSetPrinter = columns(daemonSetCells,
+	nameColumn,
+	number("Desired", "Nodes that should run its Pod."),
+	number("Current", "Nodes that run its Pod and should."),
+	number("Ready", "Nodes on which its Pod is ready."),
+	number("Up-to-date", "Nodes whose Pod has the newest template."),
+	number("Available", "Nodes on which its Pod has been ready for long enough."),
+	text("Node Selector", "The labels that a node must have."),
+	ageColumn, containersColumn, imagesColumn, selectorColumn)
+
+func daemonSetCells(d *appsv1.DaemonSet) []any {
+	names, images := containerCells(&d.Spec.Template)
+	return []any{
+		d.Name,
+		int64(d.Status.DesiredNumberScheduled),
+		int64(d.Status.CurrentNumberScheduled),
+		int64(d.Status.NumberReady),
+		int64(d.Status.UpdatedNumberScheduled),
+		int64(d.Status.NumberAvailable),
+		labels.FormatLabels(d.Spec.Template.Spec.NodeSelector),
+		age(d.CreationTimestamp),
+		names,
+		images,
+		metav1.FormatLabelSelector(d.Spec.Selector),
+	}
+}

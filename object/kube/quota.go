@@ -1,0 +1,46 @@
+package kube
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/kubernetes/pkg/apis/core"
+	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
+)
+
+func createQuota(q *core.ResourceQuota) field.ErrorList {
+	return corevalidation.ValidateResourceQuota(q)
+}
+
+func createLimitRange(l *core.LimitRange) field.ErrorList {
+	return corevalidation.ValidateLimitRange(l)
+}
+
+var quotaPrinter = columns(quotaCells,
+	nameColumn,
+	text("Request", "Used and allowed requests and numbers of objects."),
+	text("Limit", "Used and allowed limits."),
+	ageColumn)
+
+func quotaCells(q *corev1.ResourceQuota) []any {
+	var requests, limits []string
+	for _, resource := range slices.Sorted(maps.Keys(q.Status.Hard)) {
+		used, hard := q.Status.Used[resource], q.Status.Hard[resource]
+		cell := fmt.Sprintf("%s: %s/%s", resource, &used, &hard)
+		if strings.HasPrefix(string(resource), "limits.") {
+			limits = append(limits, cell)
+		} else {
+			requests = append(requests, cell)
+		}
+	}
+	return []any{q.Name, strings.Join(requests, ", "), strings.Join(limits, ", "), age(q.CreationTimestamp)}
+}
+
+var limitRangePrinter = columns(func(l *corev1.LimitRange) []any {
+	return []any{l.Name, l.CreationTimestamp.UTC().Format(time.RFC3339)}
+}, nameColumn, text("Created At", "When it was made."))
