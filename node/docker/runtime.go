@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
+	"github.com/mainstay-cluster/mainstay/node/usage"
 )
 
 const (
@@ -51,6 +52,7 @@ type Runtime struct {
 	engine  *engine
 	pause   pauseImage
 	known   *memory
+	meter   *usage.Meter
 	pods    keyedMutex // by uid: only one call at a time changes a Pod's sandbox
 	volumes *storage.Store
 	// volumeLocks has a lock for each volume, so that none is mounted and erased at the same time.
@@ -98,6 +100,7 @@ func New(config Config) (*Runtime, error) {
 		pause:   pause,
 		network: network,
 		known:   newMemory(),
+		meter:   usage.New("/"),
 		volumes: storage.New(filepath.Join(dir, VolumesDir, config.Cluster)),
 		program: sync.OnceValues(func() (string, error) { return hashOf(config.Program) }),
 		self:    rand.Text(),

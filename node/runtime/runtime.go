@@ -97,6 +97,7 @@ type Runtime interface {
 	Events(ctx context.Context) iter.Seq2[Event, error]
 
 	Volumes
+	Meter
 }
 
 // PullSecrets fetches the Secrets whose credentials may be used for a pull. It is called only if an image must be

@@ -77,6 +77,7 @@ type fakeContainer struct {
 	uid       types.UID
 	sandbox   string
 	behaviour Behaviour
+	gauge     gauge
 	exit      *time.Timer
 	done      chan struct{} // closed when it has ended
 }
