@@ -82,7 +82,7 @@ func (r *rollout) create(i int) {
 	if r.mayRunElsewhere(pod.Name) || !r.makeClaims(r.first()+i) {
 		return
 	}
-	r.podcontrol.Create(tx, pod)
+	podcontrol.Create(r.tx, pod)
 	r.pods[i] = pod
 	r.started = append(r.started, pod.Name)
 }
