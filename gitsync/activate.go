@@ -173,6 +173,9 @@ func (f *follower) decide(tx *state.Txn, t loadedCommit, now time.Time) outcome 
 		f.hold(tx, t, &p, result.hold, now)
 		return result
 	}
+	if f.Activating != nil {
+		f.Activating(f.store.View(), t.desired, &p)
+	}
 	plan.Apply(tx, p, t.provenance(), now)
 	result.dataKept = deleteVolumes(tx, t, now)
 	f.activate(tx, t, &p, now)

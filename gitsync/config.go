@@ -18,6 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // DefaultPoll is how often a remote repository is asked for its head.
@@ -36,6 +38,10 @@ type Config struct {
 
 	// Look triggers an immediate poll of the repository, at most once per lookPause. It may be nil.
 	Look <-chan struct{}
+
+	// Activating is called just before a commit is stored, with its objects and their plan. It is called again if the
+	// transaction conflicts. It must not block, and may be nil.
+	Activating func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan)
 
 	// Loader caches decoded manifests by content. Warm requires it. If it is nil, Follow starts with an empty cache.
 	Loader *load.Loader

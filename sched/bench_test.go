@@ -100,7 +100,9 @@ func BenchmarkRun10000On1000(b *testing.B) {
 		if err := fork.Leading(ctx); err != nil {
 			b.Fatal(err)
 		}
-		go func() { done <- Run(ctx, fork, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry())) }()
+		go func() {
+			done <- Run(ctx, fork, nil, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry()))
+		}()
 		awaitBound(b, state.Changes[*corev1.Pod](fork, snap.Version), 10_000)
 		cancel()
 		<-done

@@ -22,7 +22,9 @@ const component = "default-scheduler"
 // Result counts what happened to the unbound Pods.
 type Result struct {
 	Bound         int
+	Bindings      []Binding
 	Unschedulable []Unschedulable
+	held          bool // some Pods wait for the nodes of a forecast
 }
 
 func (r Result) empty() bool { return r.Bound == 0 && len(r.Unschedulable) == 0 }
@@ -82,6 +84,10 @@ func bind(tx *state.Txn, v *View, pods []*corev1.Pod, now time.Time) Result {
 			refuse(tx, p, message, now)
 			continue
 		}
+		if i = v.route.steer(v, p, d, i, now); i < 0 {
+			result.held = true
+			continue
+		}
 		if !required[i] { // A node that changes before the transaction is applied makes it a conflict.
 			required[i] = true
 			tx.Require(v.nodes[i].object)
@@ -92,6 +98,7 @@ func bind(tx *state.Txn, v *View, pods []*corev1.Pod, now time.Time) Result {
 		}
 		assign(tx, p, v.nodes[i].object.Name, now)
 		result.Bound++
+		result.Bindings = append(result.Bindings, Binding{p, v.nodes[i].object.Name})
 	}
 	return result
 }

@@ -35,10 +35,11 @@ const (
 )
 
 // Run binds Pods until ctx ends. Only the leader runs it. A Pod that fits on no node is tried again when a node changes
-// in a way that matters or frees some room.
-func Run(ctx context.Context, s *state.Store, log *slog.Logger, m *Metrics) error {
+// in a way that matters or frees some room. The Pods of commits go where their forecast says; commits may be nil.
+func Run(ctx context.Context, s *state.Store, commits Commits, log *slog.Logger, m *Metrics) error {
 	r := &runner{
 		store:   s,
+		commits: commits,
 		log:     log,
 		metrics: m,
 		memo:    newMemo(),
@@ -60,6 +61,7 @@ func Run(ctx context.Context, s *state.Store, log *slog.Logger, m *Metrics) erro
 
 type runner struct {
 	store   *state.Store
+	commits Commits
 	log     *slog.Logger
 	metrics *Metrics
 
@@ -67,6 +69,7 @@ type runner struct {
 	memo    *memo
 	parked  map[types.UID]attempt // Pods that fit on no node
 	backlog backlog
+	route   *route // of the newest commit
 
 	wake  chan struct{} // capacity 1: a token, not a queue
 	mu    sync.Mutex
@@ -185,6 +188,9 @@ func (r *runner) loop(ctx context.Context) error {
 	for {
 		select {
 		case <-r.wake:
+		case forecast := <-r.commits: // Simulate the commit while it is being stored.
+			r.route = newRoute(forecast(ctx), time.Now())
+			continue
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -229,8 +235,13 @@ type backlog struct {
 }
 
 // refresh fills the backlog from the current state of the store, and forgets parked Pods that have changed or are gone.
-func (r *runner) refresh() {
+func (r *runner) refresh(ctx context.Context) {
 	snap := r.store.View()
+	select {
+	case forecast := <-r.commits: // The snapshot may already have Pods of this commit.
+		r.route = newRoute(forecast(ctx), time.Now())
+	default:
+	}
 	parked := map[types.UID]attempt{}
 	pods := pending(snap, func(p *corev1.Pod) bool {
 		tried, known := r.parked[p.UID]
@@ -245,6 +256,8 @@ func (r *runner) refresh() {
 	if len(pods) > 0 {
 		r.memo.rotate()
 		r.backlog.view = newView(snap, r.memo)
+		r.route = r.route.on(r.backlog.view, time.Now())
+		r.backlog.view.route = r.route
 	}
 }
 
@@ -252,13 +265,13 @@ func (r *runner) refresh() {
 // Pods or their nodes has changed since the view was made, the transaction conflicts and is tried on a new view.
 func (r *runner) batch(ctx context.Context) (result Result, more bool, err error) {
 	if len(r.backlog.pods) == 0 {
-		r.refresh()
+		r.refresh(ctx)
 	}
 	var pods []*corev1.Pod
 	conflict := false
 	_, err = r.store.Update(ctx, func(tx *state.Txn) error {
 		if conflict {
-			r.refresh()
+			r.refresh(ctx)
 		}
 		conflict = true // if this function is called again
 		result = Result{}
@@ -273,6 +286,12 @@ func (r *runner) batch(ctx context.Context) (result Result, more bool, err error
 		return Result{}, false, fmt.Errorf("bind: %w", err)
 	}
 	r.backlog.pods = r.backlog.pods[len(pods):]
+	if len(pods) > 0 {
+		r.route.stored()
+	}
+	if result.held {
+		r.signal()
+	}
 	for _, u := range result.Unschedulable {
 		r.parked[u.Pod.UID] = attempt{generation: u.Pod.Generation, claims: object.UsesClaims(u.Pod)}
 	}

@@ -26,7 +26,7 @@ func running(t *testing.T, objects ...object.Object) *state.Store {
 	s := statetest.New(t, objects...)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- Run(ctx, s, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry())) }()
+	go func() { done <- Run(ctx, s, nil, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry())) }()
 	t.Cleanup(func() {
 		cancel()
 		<-done
@@ -318,7 +318,7 @@ func TestMorePodsThanFitOneViewAreAllBound(t *testing.T) {
 
 func TestRunEndsWhenTheServerNoLongerLeads(t *testing.T) {
 	following := state.Fork(statetest.New(t, aNode("a"), aPod("p")).View(), time.Now)
-	err := Run(t.Context(), following, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry()))
+	err := Run(t.Context(), following, nil, slog.New(slog.DiscardHandler), NewMetrics(prometheus.NewRegistry()))
 	if !errors.Is(err, state.ErrNotLeader) {
 		t.Errorf("Run returned %v, want %v", err, state.ErrNotLeader)
 	}

@@ -25,6 +25,7 @@ type View struct {
 	reader   state.Reader
 	current  state.Reader // for what binding changes, such as volumes: the transaction that binds, if there is one
 	memo     *memo
+	route    *route // nil if no forecast applies
 	nodes    []node // in the order of their names
 	byName   map[string]int32
 	classes  map[string]*class

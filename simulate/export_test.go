@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -22,3 +23,6 @@ func CarryOut(ctx context.Context, s *state.Store, cluster Cluster, desired []pl
 	}
 	return f.settle(ctx)
 }
+
+// Agents returns the controllers that stand in for the agents of nodes.
+func Agents() []engine.Controller { return agents() }

@@ -1,21 +1,29 @@
 package simulate_test
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -120,8 +128,8 @@ func randomNodes(random *rand.Rand) []object.Object {
 	return objects
 }
 
-// fates is what becomes of Pods: how many stay and go, and how many new ones each node gets, "" for those that fit
-// nowhere. Released are the claims that lose their volume.
+// fates counts the Pods that stay and go, and the new ones by workload and node. The node is "" for Pods that fit
+// nowhere. Released lists the claims that lose their volume.
 type fates struct {
 	Kept, Gone int
 	New        map[string]int
@@ -133,10 +141,10 @@ func foretold(report plan.Report) fates {
 	out := fates{Kept: pods.Kept, Gone: pods.Replaced + pods.Deleted, New: map[string]int{}}
 	for _, w := range pods.Workloads {
 		for _, n := range w.Nodes {
-			out.New[n.Node] += n.Pods
+			out.New[w.Name+" on "+n.Node] += n.Pods
 		}
 		for _, u := range w.Unschedulable {
-			out.New[""] += u.Pods
+			out.New[w.Name+" on "] += u.Pods
 		}
 	}
 	for _, v := range report.Volumes {
@@ -154,7 +162,7 @@ func happened(before, after state.Reader) fates {
 		if was[pod.UID] {
 			out.Kept++
 		} else {
-			out.New[pod.Spec.NodeName]++
+			out.New[pod.Labels["app"]+" on "+pod.Spec.NodeName]++
 		}
 	}
 	out.Gone = len(was) - out.Kept
@@ -167,8 +175,7 @@ func happened(before, after state.Reader) fates {
 	return out
 }
 
-// P8: in any cluster, a commit makes, keeps and removes the Pods that its plan named, and on the same nodes. The clock
-// stands still: where two rollouts compete for the last room, the older Pod gets it.
+// P8: in any cluster, a commit creates, keeps and removes the Pods that its plan named, and on the same nodes.
 func TestP8RandomChangesDoWhatTheirPlansForetold(t *testing.T) {
 	replaced, released := 0, 0
 	for seed := range uint64(300) {
@@ -198,6 +205,51 @@ func foretellAndDo(t *testing.T, random *rand.Rand) (want, got fates) {
 	changeSome(random, apps)
 	want = foretold(run(t, s, manifestsOf(apps)...))
 	before := s.View()
-	carryOut(t, s, manifestsOf(apps)...)
+	lead(t, s, random, manifestsOf(apps)...)
 	return want, happened(before, s.View())
+}
+
+// lead carries out a commit as a leader does: the scheduler and each controller run concurrently. All controllers and
+// agents are slow by random amounts, so that workloads overtake each other.
+func lead(t *testing.T, s *state.Store, random *rand.Rand, manifests ...string) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	defer cancel()
+	registry, log := prometheus.NewRegistry(), slog.New(slog.DiscardHandler)
+	metrics, commits := engine.NewMetrics(registry), sched.NewCommits()
+	loops.Go(func() { _ = sched.Run(ctx, s, commits, log, sched.NewMetrics(registry)) })
+	for _, c := range append(simulate.Agents(), live().Controllers...) {
+		c = slowed(c, random.Uint64())
+		loops.Go(func() { _ = c.Run(ctx, s, log, metrics) })
+	}
+	time.Sleep(time.Minute)
+	objects := desired(t, manifests...)
+	p, _ := plan.Compute(objects, live().Rules, s.View())
+	if forecast := simulate.Forecaster(s.View(), live(), objects, &p); forecast != nil {
+		commits.Announce(forecast)
+	}
+	if err := simulate.Activate(ctx, s, live(), objects); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+// slowed returns a controller that reconciles each key up to 100 ms late.
+func slowed(c engine.Controller, seed uint64) engine.Controller {
+	random, reconcile := rand.New(rand.NewPCG(seed, 0)), c.Reconcile
+	due := map[state.Key]time.Time{}
+	c.Workers = 1
+	c.Reconcile = func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+		if due[key].IsZero() {
+			due[key] = now.Add(time.Duration(random.Int64N(int64(100 * time.Millisecond))))
+		}
+		if wait := due[key].Sub(now); wait > 0 {
+			return wait, nil
+		}
+		delete(due, key)
+		return reconcile(tx, key, now)
+	}
+	return c
 }

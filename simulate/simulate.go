@@ -86,16 +86,18 @@ func Pending(ctx context.Context, snap *state.Snapshot, cluster Cluster) (plan.P
 // fork is a separate store that starts as a copy of the cluster's.
 type fork struct {
 	Cluster
-	store   *state.Store
-	now     time.Time
-	settler *engine.Settler // nil until the first call of settle
+	store    *state.Store
+	now      time.Time
+	settler  *engine.Settler // nil until the first call of settle
+	bindings []sched.Binding // all that the scheduler has made
 }
 
 // onFork runs fn on a fork of snap. Meanwhile a committer applies what fn writes. Both have ended when onFork returns.
 func onFork(
 	ctx context.Context, snap *state.Snapshot, cluster Cluster, fn func(context.Context, *fork) error,
 ) error {
-	f := &fork{Cluster: cluster, store: state.Fork(snap, time.Now), now: time.Now()}
+	f := &fork{Cluster: cluster, now: time.Now()}
+	f.store = state.Fork(snap, func() time.Time { return f.now }) // so that the result does not depend on speed
 	ctx, cancel := context.WithCancel(ctx)
 	var committer sync.WaitGroup
 	var broken error
@@ -182,7 +184,7 @@ var errRestless = errors.New("controllers and scheduler do not come to rest")
 // clock past minReadySeconds and repeats that until nothing changes any more.
 func (f *fork) settle(ctx context.Context) error {
 	if f.settler == nil {
-		f.settler = engine.NewSettler(f.store, append([]engine.Controller{pods(), images()}, f.Controllers...))
+		f.settler = engine.NewSettler(f.store, append(agents(), f.Controllers...))
 	}
 	waited := state.Version(0)
 	for range maxRounds {
@@ -190,10 +192,7 @@ func (f *fork) settle(ctx context.Context) error {
 		if err := f.settler.Settle(ctx, f.now); err != nil {
 			return err
 		}
-		if _, err := f.store.Update(ctx, func(tx *state.Txn) error {
-			sched.Bind(tx, f.now)
-			return nil
-		}); err != nil {
+		if err := f.schedule(ctx); err != nil {
 			return fmt.Errorf("schedule: %w", err)
 		}
 		now := f.store.View()
@@ -208,6 +207,20 @@ func (f *fork) settle(ctx context.Context) error {
 		f.now = f.now.Add(wait + time.Second)
 	}
 	return fmt.Errorf("%w in %d turns, %s from now", errRestless, maxRounds, duration.HumanDuration(time.Until(f.now)))
+}
+
+// agents returns the controllers that stand in for the agents of all nodes.
+func agents() []engine.Controller { return []engine.Controller{pods(), images()} }
+
+// schedule runs one pass of the scheduler.
+func (f *fork) schedule(ctx context.Context) error {
+	var result sched.Result
+	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+		result = sched.Bind(tx, f.now)
+		return nil
+	})
+	f.bindings = append(f.bindings, result.Bindings...)
+	return err
 }
 
 // longestWait returns the longest minReadySeconds of all workloads.

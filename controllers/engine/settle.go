@@ -36,6 +36,16 @@ func NewSettler(store *state.Store, controllers []Controller) *Settler {
 	return s
 }
 
+// Resume adds controllers that have already seen the store's current state. They reconcile only what changes from now
+// on.
+func (s *Settler) Resume(store *state.Store, controllers []Controller) {
+	for _, c := range controllers {
+		resumed := &settler{Controller: c, store: store, later: map[state.Key]time.Time{}}
+		resumed.followFrom(store.View())
+		s.all = append(s.all, resumed)
+	}
+}
+
 // Settle is like the function of this name. now must not go back between two calls.
 func (s *Settler) Settle(ctx context.Context, now time.Time) error {
 	for _, each := range s.all {
@@ -87,12 +97,17 @@ func newSettler(store *state.Store, c Controller) *settler {
 // relist starts again with the keys of all objects.
 func (s *settler) relist() {
 	snap := s.store.View()
+	s.followFrom(snap)
+	s.list(snap, s.add)
+}
+
+// followFrom forgets the pending keys and follows the changes after snap.
+func (s *settler) followFrom(snap *state.Snapshot) {
 	s.changes = nil
 	s.pending = map[state.Key]bool{}
 	for _, trigger := range s.Triggers {
 		s.changes = append(s.changes, trigger.follow(s.store, snap.Version))
 	}
-	s.list(snap, s.add)
 }
 
 func (s *settler) add(key state.Key) { s.pending[key] = true }

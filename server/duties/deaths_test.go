@@ -86,7 +86,7 @@ func beginMortal(t *testing.T) *mortal {
 	metrics, log := NewMetrics(prometheus.NewRegistry()), slog.New(slog.DiscardHandler)
 	ctx, cancel := context.WithCancel(context.Background())
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return sched.Run(ctx, m.store, log, metrics.sched) })
+	g.Go(func() error { return sched.Run(ctx, m.store, nil, log, metrics.sched) })
 	for _, c := range Controllers(m.beats) {
 		g.Go(func() error { return c.Run(ctx, m.store, log, metrics.engine) })
 	}

@@ -37,6 +37,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/object/kube"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/server/certificates"
 	"github.com/mainstay-cluster/mainstay/server/datadir"
@@ -105,12 +106,14 @@ type Duties struct {
 	HadNodes bool          // the CA predates this process, so nodes may have joined already
 	Quiet    time.Duration // QuietTime, or less in tests
 
-	copy copyLock // guards the local copy of the repository
+	copy    copyLock      // guards the local copy of the repository
+	commits sched.Commits // of this term
 }
 
 // Run does the leader's duties until ctx ends or one of them fails.
 func (d *Duties) Run(ctx context.Context) error {
 	d.Complete.Store(true) // otherwise this server would not lead
+	d.commits = sched.NewCommits()
 	beats := d.Beats.BeginTerm()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return d.Store.Commit(ctx, d.Raft) })
@@ -153,15 +156,21 @@ func (d *Duties) begin(ctx context.Context) (*object.Cluster, error) {
 
 // follow makes the repository's newest commit the desired state.
 func (d *Duties) follow(ctx context.Context, g *errgroup.Group) {
+	git := d.Git
+	git.Activating = func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) {
+		if forecast := simulate.Forecaster(before, Simulated(), desired, p); forecast != nil {
+			d.commits.Announce(forecast)
+		}
+	}
 	g.Go(func() error {
 		defer d.copy.takeOver()()
-		return gitsync.Follow(ctx, d.Git, d.Store, d.Metrics.git, d.Log)
+		return gitsync.Follow(ctx, git, d.Store, d.Metrics.git, d.Log)
 	})
 }
 
 // decide runs the scheduler and the controllers, and gets the certificates that they need.
 func (d *Duties) decide(ctx context.Context, g *errgroup.Group, beats *nodelife.Heartbeats) {
-	g.Go(func() error { return sched.Run(ctx, d.Store, d.Log, d.Metrics.sched) })
+	g.Go(func() error { return sched.Run(ctx, d.Store, d.commits, d.Log, d.Metrics.sched) })
 	g.Go(func() error { return nodelife.Tell(ctx, d.Store, d.Log, d.Metrics.nodes) })
 	g.Go(func() error { return certificates.Run(ctx, certificates.Config{Store: d.Store, Log: d.Log}) })
 	for _, c := range Controllers(beats) {
