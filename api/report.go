@@ -4,11 +4,13 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // nodeReport writes a node's report about itself and its Pods, in one transaction. Reports that come close together
@@ -45,7 +47,7 @@ func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) erro
 		for _, ref := range req.Removed {
 			// Only a Pod that was being deleted is removed. One that vanished otherwise is still wanted.
 			if pod, ok := boundPod(tx, req.Node, ref); ok && pod.DeletionTimestamp != nil {
-				tx.Delete(pod)
+				tables.RemovePod(tx, pod, time.Now())
 			}
 		}
 		return nil

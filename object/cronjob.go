@@ -1,6 +1,10 @@
 package object
 
 import (
+	"strconv"
+	"strings"
+	"time"
+
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,4 +25,20 @@ var cronJobWorkload = &Workload{
 // cronJobRollout is always done: a commit does not wait for the next run.
 func cronJobRollout(obj Object) Rollout {
 	return Rollout{Observed: true, Done: true, Paused: ptr.Deref(obj.(*batchv1.CronJob).Spec.Suspend, false)}
+}
+
+// CronRunName returns the name of the Job that a CronJob starts for a scheduled time. As in Kubernetes, it ends in the
+// minutes since 1970.
+func CronRunName(cronJob string, scheduled time.Time) string {
+	return cronJob + "-" + strconv.FormatInt(scheduled.Unix()/60, 10)
+}
+
+// SplitCronRun is the inverse of CronRunName.
+func SplitCronRun(job string) (cronJob string, scheduled time.Time, ok bool) {
+	dash := strings.LastIndexByte(job, '-')
+	minutes, err := strconv.ParseInt(job[dash+1:], 10, 32)
+	if dash < 1 || err != nil {
+		return "", time.Time{}, false
+	}
+	return job[:dash], time.Unix(minutes*60, 0).UTC(), true
 }

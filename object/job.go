@@ -1,19 +1,98 @@
 package object
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
 
+const (
+	// JobHashLabel is on every Pod of a Job and holds JobHash. JobAnnotation holds the Job's name. A rebuilt cluster
+	// gives its Jobs new uids, so it finds their Pods by these two.
+	JobHashLabel  = "mainstay.dev/job-hash"
+	JobAnnotation = "mainstay.dev/job"
+	// JobEndedAnnotation marks a Job that a CronJob has restored for its history. Such a Job starts no Pods.
+	JobEndedAnnotation = "mainstay.dev/ended"
+)
+
+// Older names of batchv1.JobNameLabel and batchv1.ControllerUidLabel. Pods have both.
+const (
+	legacyJobNameLabel = "job-name"
+	legacyJobUIDLabel  = "controller-uid"
+)
+
 var jobWorkload = &Workload{
 	Makes:    core("Pod"),
 	PodSpec:  "spec.template.spec",
 	Template: func(obj Object) *corev1.PodTemplateSpec { return &obj.(*batchv1.Job).Spec.Template },
-	Selector: func(obj Object) *metav1.LabelSelector { return obj.(*batchv1.Job).Spec.Selector },
+	Selector: jobSelector,
 	Rollout:  jobRollout,
 	Newest:   func(Object, Object, *corev1.Pod) bool { return true }, // its template never changes
+}
+
+// jobSelector selects by name unless the selector is manual. Unlike the generated selector in the spec, the result is
+// valid before the controller has seen the Job, and also matches the Pods that a rebuilt cluster finds.
+func jobSelector(obj Object) *metav1.LabelSelector {
+	j := obj.(*batchv1.Job)
+	if ptr.Deref(j.Spec.ManualSelector, false) {
+		return j.Spec.Selector
+	}
+	return &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.JobNameLabel: j.Name}}
+}
+
+// GeneratedJobLabels returns the labels that Kubernetes adds to a Job's template. It is nil for a manual selector.
+func GeneratedJobLabels(j *batchv1.Job) map[string]string {
+	if ptr.Deref(j.Spec.ManualSelector, false) {
+		return nil
+	}
+	return map[string]string{
+		batchv1.JobNameLabel:       j.Name,
+		legacyJobNameLabel:         j.Name,
+		batchv1.ControllerUidLabel: string(j.UID),
+		legacyJobUIDLabel:          string(j.UID),
+	}
+}
+
+// JobHash identifies the work that a Job does. It ignores the generated selector and labels, and the fields that
+// Kubernetes lets a running Job change.
+func JobHash(j *batchv1.Job) string {
+	if ref := metav1.GetControllerOfNoCopy(j); ref != nil && ref.Kind == "CronJob" {
+		return CronRunHash(j.Name)
+	}
+	spec := j.Spec.DeepCopy()
+	spec.Parallelism, spec.Suspend = nil, nil
+	spec.BackoffLimit, spec.ActiveDeadlineSeconds = nil, nil
+	spec.TTLSecondsAfterFinished = nil
+	for key := range GeneratedJobLabels(j) {
+		delete(spec.Template.Labels, key)
+		spec.Selector = nil
+	}
+	encoded, err := json.Marshal(spec)
+	if err != nil {
+		panic(fmt.Sprintf("object: a stored Job cannot be encoded: %v", err))
+	}
+	return shortHash(j.Name + "\x00" + string(encoded))
+}
+
+// CronRunHash is the JobHash of a CronJob's Job. It depends only on the name, which contains the scheduled time, so a
+// rebuilt cluster recognises a run even if the template has changed since the run began.
+func CronRunHash(job string) string { return shortHash(job) }
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Uncounted reports whether a Pod's Job has yet to count how the Pod ended.
+func Uncounted(pod *corev1.Pod) bool {
+	return slices.Contains(pod.Finalizers, batchv1.JobTrackingFinalizer)
 }
 
 func jobRollout(obj Object) Rollout {

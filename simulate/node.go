@@ -11,12 +11,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // readySince is how long ago a simulated Pod became Ready: longer than any minReadySeconds.
 const readySince = 24 * time.Hour
 
-// pods simulates the agents of all Ready nodes: bound Pods become Ready, and Pods that are being deleted disappear.
+// pods simulates the agents of all Ready nodes: bound Pods become Ready, the Pods of Jobs succeed, and Pods that are
+// being deleted disappear.
 func pods() engine.Controller {
 	return engine.Controller{
 		Name:     "simulated agents",
@@ -39,8 +41,11 @@ func nodeReady(r state.Reader, name string) bool {
 func run(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 	switch {
 	case pod.DeletionTimestamp != nil:
-		tx.Delete(pod)
-	case object.PodFinished(pod), object.PodReady(pod):
+		tables.RemovePod(tx, pod, now)
+	case object.PodFinished(pod):
+	case jobOf(tx, pod) != nil:
+		succeed(tx, pod)
+	case object.PodReady(pod):
 	default:
 		running := pod.DeepCopy()
 		running.Status.Phase = corev1.PodRunning

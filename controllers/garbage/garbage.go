@@ -19,6 +19,7 @@ func Controllers() []engine.Controller {
 		ownedPods(),
 		leftBy("garbage-replicasets", tables.ReplicaSetsByOwner),
 		leftBy("garbage-revisions", tables.RevisionsByOwner),
+		leftBy("garbage-jobs", tables.JobsByOwner),
 		namespaces(),
 		orphans(),
 		finished(),

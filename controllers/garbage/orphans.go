@@ -77,8 +77,13 @@ func allObserved(r state.Reader) bool {
 
 // selected reports whether a workload will adopt the Pod.
 func selected(r state.Reader, pod *corev1.Pod) bool {
+	if _, ofJob := pod.Labels[object.JobHashLabel]; ofJob {
+		_, adopted := podcontrol.JobOf(r, pod)
+		_, restored := podcontrol.CronJobOf(r, pod)
+		return adopted || restored
+	}
 	for _, kind := range object.Workloads() {
-		if !kind.Workload.MakesPods() {
+		if !kind.Workload.MakesPods() || kind.Kind == "Job" { // A Job adopts only Pods with its hash.
 			continue
 		}
 		for workload := range state.ListKind(r, kind, pod.Namespace) {

@@ -35,12 +35,21 @@ func ownedPods() engine.Controller {
 		Triggers: append(triggers, onMakerDeleted(tables.PodsByOwner)...),
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			pod, ok := state.Get[*corev1.Pod](tx, key)
-			if ok && (ownerless(tx, pod) || nodeless(tx, pod)) {
+			switch {
+			case !ok:
+			case keptForCounting(pod) && ownerless(tx, pod):
+				tx.Delete(pod)
+			case ownerless(tx, pod) || nodeless(tx, pod):
 				podcontrol.Delete(tx, pod, now)
 			}
 			return 0, nil
 		},
 	}
+}
+
+// keptForCounting reports whether a Pod exists only so that its Job can count it. Its node may never report it again.
+func keptForCounting(pod *corev1.Pod) bool {
+	return object.Uncounted(pod) && object.PodFinished(pod) && pod.DeletionTimestamp != nil
 }
 
 // nodeless reports whether a Pod is terminating on a node that no longer exists.

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/event"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // outOfService reports whether a node is silent and has the out-of-service taint, by which Git asserts that nothing
@@ -30,7 +31,7 @@ func (p *pass) evictFromSilent(node *corev1.Node, pod *corev1.Pod) {
 		return
 	}
 	p.report(pod, "from node "+node.Name+", of which nothing is heard")
-	p.tx.Delete(pod)
+	tables.RemovePod(p.tx, pod, p.now)
 }
 
 // hold marks a Pod as terminating. A condition and a single Event explain why it is not replaced yet.
@@ -72,5 +73,5 @@ func (p *pass) evictFromGone(node *corev1.Node, pod *corev1.Pod, at time.Time) {
 		return
 	}
 	p.report(pod, "node "+node.Name+" is out of service, as Git says")
-	p.tx.Delete(pod)
+	tables.RemovePod(p.tx, pod, p.now)
 }

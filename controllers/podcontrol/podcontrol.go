@@ -13,13 +13,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Delete deletes a Pod. If the Pod is on a node, it only becomes terminating: the node stops it, and the Pod is deleted
 // when the node reports that. Nothing changes if it is terminating already.
 func Delete(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 	if _, ok := state.Get[*corev1.Node](tx, state.Key{Name: pod.Spec.NodeName}); !ok {
-		tx.Delete(pod)
+		tables.RemovePod(tx, pod, now)
 		return
 	}
 	if pod.DeletionTimestamp == nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/garbage"
 	"github.com/mainstay-cluster/mainstay/controllers/gateway"
 	"github.com/mainstay-cluster/mainstay/controllers/ingress"
+	"github.com/mainstay-cluster/mainstay/controllers/job"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelife"
 	"github.com/mainstay-cluster/mainstay/controllers/ownservice"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
@@ -67,6 +68,8 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			prepull.Controller(),
 			replicaset.Controller(),
 			statefulset.Controller(),
+			job.Controller(),
+			job.Expirer(),
 			service.Controller(),
 			balancer.Controller(),
 			endpoints.Controller(),

@@ -46,6 +46,9 @@ func PodsOf(r state.Reader, workload object.Object) iter.Seq2[*corev1.Pod, objec
 		for rs := range state.ListBy(r, ReplicaSetsByOwner, string(workload.GetUID())) {
 			makers = append(makers, rs)
 		}
+		for job := range state.ListBy(r, JobsByOwner, string(workload.GetUID())) {
+			makers = append(makers, job)
+		}
 		for _, maker := range makers {
 			for pod := range state.ListBy(r, PodsByOwner, string(maker.GetUID())) {
 				if !yield(pod, maker) {

@@ -161,6 +161,8 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, PodsByFile)
 	state.AddIndex(s, ReplicaSetsByOwner)
 	state.AddIndex(s, RevisionsByOwner)
+	state.AddIndex(s, JobsByOwner)
+	state.AddIndex(s, OrphanJobPods)
 	state.AddIndex(s, SlicesByService)
 	state.AddIndex(s, PodsByClaim)
 	state.AddIndex(s, VolumesByClaim)

@@ -1,0 +1,72 @@
+package job
+
+import (
+	"fmt"
+	"slices"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// judge returns the action of the first rule that matches a failed Pod, and why it matches. Without such a rule, the
+// failure counts.
+func judge(policy *batchv1.PodFailurePolicy, pod *corev1.Pod) (action batchv1.PodFailurePolicyAction, why string) {
+	if policy == nil {
+		return batchv1.PodFailurePolicyActionCount, ""
+	}
+	for i, rule := range policy.Rules {
+		what := matchingExit(rule.OnExitCodes, pod)
+		if what == "" {
+			what = matchingCondition(rule.OnPodConditions, pod)
+		}
+		if what != "" {
+			return rule.Action, fmt.Sprintf("%s, which matches rule %d of podFailurePolicy", what, i)
+		}
+	}
+	return batchv1.PodFailurePolicyActionCount, ""
+}
+
+// matchingExit describes the first exit code that meets the requirement, or returns "". Exit code 0 never does.
+func matchingExit(want *batchv1.PodFailurePolicyOnExitCodesRequirement, pod *corev1.Pod) string {
+	if want == nil {
+		return ""
+	}
+	for _, c := range slices.Concat(pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses) {
+		exit := c.State.Terminated
+		if exit == nil || exit.ExitCode == 0 || want.ContainerName != nil && *want.ContainerName != c.Name {
+			continue
+		}
+		if slices.Contains(want.Values, exit.ExitCode) == (want.Operator == batchv1.PodFailurePolicyOnExitCodesOpIn) {
+			return fmt.Sprintf("container %s of Pod %s exited with code %d", c.Name, pod.Name, exit.ExitCode)
+		}
+	}
+	return ""
+}
+
+// matchingCondition describes the first condition of the Pod that matches a pattern, or returns "".
+func matchingCondition(patterns []batchv1.PodFailurePolicyOnPodConditionsPattern, pod *corev1.Pod) string {
+	for _, c := range pod.Status.Conditions {
+		if slices.Contains(patterns, batchv1.PodFailurePolicyOnPodConditionsPattern{Type: c.Type, Status: c.Status}) {
+			return fmt.Sprintf("Pod %s has the condition %s=%s", pod.Name, c.Type, c.Status)
+		}
+	}
+	return ""
+}
+
+// metRule returns the position of the first rule of a success policy that the succeeded indexes meet, or -1.
+func metRule(policy *batchv1.SuccessPolicy, succeeded indexes, completions int) int {
+	if policy == nil {
+		return -1
+	}
+	return slices.IndexFunc(policy.Rules, func(rule batchv1.SuccessPolicyRule) bool {
+		have, need := succeeded.count(), completions
+		if rule.SucceededIndexes != nil {
+			listed := parseIndexes(*rule.SucceededIndexes, completions)
+			have, need = succeeded.common(listed), listed.count()
+		}
+		if rule.SucceededCount != nil {
+			need = min(need, int(*rule.SucceededCount))
+		}
+		return have > 0 && have >= need
+	})
+}

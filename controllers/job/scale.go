@@ -1,0 +1,212 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+const (
+	indexVariable = "JOB_COMPLETION_INDEX"
+	// maxPrefix leaves room for five random characters in a Pod name of 63.
+	maxPrefix = 58
+)
+
+// scale stops surplus Pods and starts missing ones.
+func (r *run) scale() {
+	wanted := r.wanted()
+	r.stop(r.surplus(wanted))
+	missing := wanted - len(r.active)
+	if r.awaitsTerminating() {
+		missing -= len(r.terminating)
+	}
+	if _, ended := r.job.Annotations[object.JobEndedAnnotation]; ended || missing <= 0 || !r.due(r.backoff.Streak) {
+		return
+	}
+	pods := r.newPods(min(missing, burst))
+	if len(pods) == burst {
+		r.again = engine.Soon
+	}
+	r.start(pods)
+}
+
+// wanted returns how many Pods should be active.
+func (r *run) wanted() int {
+	parallelism, succeeded := int(ptr.Deref(r.job.Spec.Parallelism, 1)), int(r.job.Status.Succeeded)
+	switch {
+	case r.suspended():
+		return 0
+	case r.job.Spec.Completions != nil:
+		return min(parallelism, r.completions()-succeeded)
+	case succeeded > 0: // The work queue is empty, so the other Pods only finish what they have.
+		return len(r.active)
+	}
+	return parallelism
+}
+
+// due reports whether the delay after the given failures has passed. If not, it asks for a reconciliation by then.
+func (r *run) due(f failures) bool {
+	at := f.retryAt()
+	if at.After(r.now) {
+		r.wakeAt(at)
+	}
+	return !at.After(r.now)
+}
+
+// surplus returns the active Pods that are not needed: those whose index is settled or has a Pod already, and those
+// beyond the wanted number. The Pods that have made the most progress stay.
+func (r *run) surplus(wanted int) (surplus []*corev1.Pod) {
+	if !r.indexed() && len(r.active) <= wanted {
+		return nil
+	}
+	slices.SortStableFunc(r.active, func(a, b *corev1.Pod) int {
+		return cmp.Or(progress(b)-progress(a), olderFirst(a, b))
+	})
+	taken := sets.New[int]()
+	for i, pod := range r.active {
+		index, valid := r.indexOf(pod)
+		if i-len(surplus) >= wanted || r.indexed() && (!valid || r.settled(index) || taken.Has(index)) {
+			surplus = append(surplus, pod)
+		}
+		taken.Insert(index)
+	}
+	return surplus
+}
+
+func progress(pod *corev1.Pod) int {
+	switch {
+	case pod.Spec.NodeName == "":
+		return 0
+	case pod.Status.Phase != corev1.PodRunning:
+		return 1
+	case !object.PodReady(pod):
+		return 2
+	}
+	return 3
+}
+
+// stop deletes active Pods without counting them, at most one burst. It returns how many it deleted.
+func (r *run) stop(pods []*corev1.Pod) int {
+	if len(pods) == 0 {
+		return 0
+	}
+	if len(pods) > burst {
+		pods, r.again = pods[:burst], engine.Soon
+	}
+	names := make([]string, len(pods))
+	for i, pod := range pods {
+		names[i] = pod.Name
+		podcontrol.Delete(r.tx, untrack(r.tx, pod), r.now)
+		if stopping, ok := state.Get[*corev1.Pod](r.tx, state.KeyOf(pod)); ok {
+			r.terminating = append(r.terminating, stopping)
+		}
+	}
+	stopped := sets.New(pods...)
+	r.active = slices.DeleteFunc(r.active, stopped.Has)
+	r.emit(corev1.EventTypeNormal, "SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
+	return len(pods)
+}
+
+func (r *run) start(pods []*corev1.Pod) {
+	var names []string
+	for _, pod := range pods {
+		podcontrol.Create(r.tx, pod)
+		names = append(names, pod.Name)
+		r.active = append(r.active, pod)
+	}
+	if len(names) > 0 {
+		r.emit(corev1.EventTypeNormal, "SuccessfulCreate", podcontrol.PodsMessage("Created", names))
+	}
+}
+
+// newPods returns up to n Pods to start. An index that waits for a retry keeps its place among the n.
+func (r *run) newPods(n int) (pods []*corev1.Pod) {
+	hash := object.JobHash(r.job)
+	if !r.indexed() {
+		for range n {
+			pods = append(pods, r.newPod(hash))
+		}
+		return pods
+	}
+	for _, index := range r.pendingIndexes(n) {
+		if r.due(r.backoff.Indexes[index]) {
+			pod := r.newPod(hash)
+			r.assign(pod, index)
+			pods = append(pods, pod)
+		}
+	}
+	return pods
+}
+
+// pendingIndexes returns the lowest n indexes that need a Pod.
+func (r *run) pendingIndexes(n int) (pending []int) {
+	busy := r.active
+	if r.awaitsTerminating() {
+		busy = slices.Concat(busy, r.terminating)
+	}
+	taken := sets.New[int]()
+	for _, pod := range busy {
+		if index, ok := r.indexOf(pod); ok {
+			taken.Insert(index)
+		}
+	}
+	for i := r.succeeded.skip(0); i < r.completions() && len(pending) < n; i = r.succeeded.skip(i + 1) {
+		if !taken.Has(i) && !r.failed.has(i) {
+			pending = append(pending, i)
+		}
+	}
+	return pending
+}
+
+func (r *run) newPod(hash string) *corev1.Pod {
+	pod := podcontrol.FromTemplate(&r.job.Spec.Template, r.job)
+	pod.Labels = labels.Merge(pod.Labels, labels.Set{object.JobHashLabel: hash})
+	pod.Annotations = labels.Merge(pod.Annotations, labels.Set{object.JobAnnotation: r.job.Name})
+	pod.Finalizers = []string{batchv1.JobTrackingFinalizer}
+	return pod
+}
+
+// assign gives a new Pod its completion index.
+func (r *run) assign(pod *corev1.Pod, index int) {
+	number := strconv.Itoa(index)
+	suffix := "-" + number + "-"
+	pod.GenerateName = strings.TrimRight(r.job.Name[:min(len(r.job.Name), maxPrefix-len(suffix))], ".") + suffix
+	pod.Spec.Hostname = r.job.Name + "-" + number
+	pod.Labels[batchv1.JobCompletionIndexAnnotation] = number
+	pod.Annotations[batchv1.JobCompletionIndexAnnotation] = number
+	if before := r.backoff.Indexes[index]; r.job.Spec.BackoffLimitPerIndex != nil {
+		pod.Annotations[batchv1.JobIndexFailureCountAnnotation] = strconv.Itoa(int(before.Counted))
+		if before.Ignored > 0 {
+			pod.Annotations[batchv1.JobIndexIgnoredFailureCountAnnotation] = strconv.Itoa(int(before.Ignored))
+		}
+	}
+	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
+		for i := range containers {
+			addIndexVariable(&containers[i])
+		}
+	}
+}
+
+// addIndexVariable sets JOB_COMPLETION_INDEX, unless the container sets it itself.
+func addIndexVariable(c *corev1.Container) {
+	if slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == indexVariable }) {
+		return
+	}
+	label := &corev1.ObjectFieldSelector{
+		APIVersion: "v1",
+		FieldPath:  "metadata.labels['" + batchv1.JobCompletionIndexAnnotation + "']",
+	}
+	c.Env = append(c.Env, corev1.EnvVar{Name: indexVariable, ValueFrom: &corev1.EnvVarSource{FieldRef: label}})
+}
