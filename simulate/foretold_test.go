@@ -2,6 +2,7 @@ package simulate_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -26,6 +27,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
+
+var pairs = flag.Uint64("pairs", 300, "how many random clusters and changes are compared with their plans")
 
 // app is a workload of a random repository.
 type app struct {
@@ -78,10 +81,10 @@ func randomApp(random *rand.Rand) app {
 	}
 }
 
-// changeSome changes one to three of the applications as people do.
+// changeSome changes one to four of the applications as people do.
 func changeSome(random *rand.Rand, apps map[string]app) {
-	for range 1 + random.IntN(3) {
-		name := fmt.Sprintf("app-%d", random.IntN(6))
+	for _, i := range random.Perm(6)[:1+random.IntN(4)] {
+		name := fmt.Sprintf("app-%d", i)
 		a, ok := apps[name]
 		switch choice := random.IntN(6); {
 		case !ok:
@@ -178,17 +181,16 @@ func happened(before, after state.Reader) fates {
 // P8: in any cluster, a commit creates, keeps and removes the Pods that its plan named, and on the same nodes.
 func TestP8RandomChangesDoWhatTheirPlansForetold(t *testing.T) {
 	replaced, released := 0, 0
-	for seed := range uint64(300) {
-		synctest.Test(t, func(t *testing.T) {
-			want, got := foretellAndDo(t, rand.New(rand.NewPCG(seed, 16)))
-			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("seed %d (-foretold +happened):\n%s", seed, diff)
-			}
-			if got.Gone > 0 && len(got.New) > 0 {
-				replaced++
-			}
-			released += len(got.Released)
-		})
+	for seed := range *pairs {
+		var want, got fates
+		synctest.Test(t, func(t *testing.T) { want, got = foretellAndDo(t, rand.New(rand.NewPCG(seed, 16))) })
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("seed %d (-foretold +happened):\n%s", seed, diff)
+		}
+		if got.Gone > 0 && len(got.New) > 0 {
+			replaced++
+		}
+		released += len(got.Released)
 	}
 	if replaced < 50 || released < 10 {
 		t.Errorf("only %d of the changes replaced Pods, and only %d volumes were released", replaced, released)
