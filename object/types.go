@@ -213,6 +213,8 @@ type ClusterSpec struct {
 	Router *RouterSpec `json:"router,omitempty"`
 	// Certificates says who signs certificates for hosts. Without it, Git must have them all.
 	Certificates *CertificatesSpec `json:"certificates,omitempty"`
+	// Prometheus is where autoscalers read Pods and External metrics. Without it, they can use only cpu and memory.
+	Prometheus *PrometheusSpec `json:"prometheus,omitempty"`
 }
 
 // LoadBalancerSpec is how Services of type LoadBalancer are reached.
@@ -250,6 +252,9 @@ func (c *Cluster) HoldsDeletions() bool {
 // has reached.
 func clusterNeeds(obj Object) int {
 	c := obj.(*Cluster)
+	if c.Spec.Prometheus != nil && c.Status.Level < workloadsLevel {
+		return workloadsLevel
+	}
 	hasNew := c.Spec.StorageClasses != nil || c.Spec.KeepVolumes != nil || c.Spec.Forge != nil ||
 		c.Spec.PullRequests != nil || c.Spec.HoldDeletions != nil || c.Status.HoldDeletions != nil ||
 		c.Spec.TakeBackFailures || c.Spec.LoadBalancer != nil || c.Spec.Router != nil || c.Spec.Certificates != nil

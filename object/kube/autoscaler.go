@@ -1,13 +1,15 @@
 package kube
 
 import (
-	"fmt"
-	"strconv"
+	"net/url"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/autoscaling"
 	autoscalingvalidation "k8s.io/kubernetes/pkg/apis/autoscaling/validation"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 func autoscalerOptions(a *autoscaling.HorizontalPodAutoscaler) (
@@ -26,36 +28,83 @@ func updateAutoscaler(a, old *autoscaling.HorizontalPodAutoscaler) field.ErrorLi
 	return autoscalingvalidation.ValidateHorizontalPodAutoscalerUpdate(a, old, autoscalerOptions(a))
 }
 
-func strictAutoscaler(a *autoscalingv2.HorizontalPodAutoscaler) field.ErrorList { return strictMeta(a) }
+// v2Annotations are where autoscaling/v1 keeps the fields that only autoscaling/v2 has.
+var v2Annotations = []string{autoscaling.MetricSpecsAnnotation, autoscaling.BehaviorSpecsAnnotation}
 
-var autoscalerPrinter = columns(autoscalerCells,
-	nameColumn,
-	text("Reference", "The workload that it scales."),
-	text("Targets", "The current and the target value of its metrics."),
-	text("MinPods", "The fewest replicas that it may set."),
-	text("MaxPods", "The most replicas that it may set."),
-	text("Replicas", "The replicas that the workload has."),
-	ageColumn)
-
-func autoscalerCells(a *autoscalingv2.HorizontalPodAutoscaler) []any {
-	least := "<unset>"
-	if a.Spec.MinReplicas != nil {
-		least = strconv.Itoa(int(*a.Spec.MinReplicas))
+func strictAutoscaler(a *autoscalingv2.HorizontalPodAutoscaler) field.ErrorList {
+	errs := strictMeta(a)
+	if _, ok := object.ScaleTarget(a); !ok && a.Spec.ScaleTargetRef.Kind != "" {
+		const detail = "must be a Deployment, StatefulSet or ReplicaSet (apiVersion: apps/v1), " +
+			"or a ReplicationController (apiVersion: v1)"
+		errs = append(errs, field.Forbidden(field.NewPath("spec", "scaleTargetRef"), detail))
 	}
-	return []any{
-		a.Name,
-		a.Spec.ScaleTargetRef.Kind + "/" + a.Spec.ScaleTargetRef.Name,
-		autoscalerTargets(a),
-		least,
-		int64(a.Spec.MaxReplicas),
-		int64(a.Status.CurrentReplicas),
-		age(a.CreationTimestamp),
+	for _, name := range v2Annotations {
+		if _, ok := a.Annotations[name]; ok {
+			const detail = "is not read: use apiVersion: autoscaling/v2 with spec.metrics and spec.behavior"
+			errs = append(errs, field.Forbidden(field.NewPath("metadata", "annotations").Key(name), detail))
+		}
 	}
+	for i := range a.Spec.Metrics {
+		errs = append(errs, strictMetric(field.NewPath("spec", "metrics").Index(i), &a.Spec.Metrics[i])...)
+	}
+	return errs
 }
 
-func autoscalerTargets(a *autoscalingv2.HorizontalPodAutoscaler) string {
-	if len(a.Spec.Metrics) == 0 {
-		return "<none>"
+// strictMetric rejects values that Kubernetes accepts and then ignores, or fails on only when it reads the metric.
+func strictMetric(at *field.Path, m *autoscalingv2.MetricSpec) (errs field.ErrorList) {
+	target, name := object.MetricTarget(m)
+	if target == nil {
+		return nil
 	}
-	return fmt.Sprintf("%d metrics", len(a.Spec.Metrics))
+	at = at.Child(name)
+	for _, value := range []struct {
+		field string
+		set   bool
+		needs autoscalingv2.MetricTargetType
+	}{
+		{"value", target.Value != nil, autoscalingv2.ValueMetricType},
+		{"averageValue", target.AverageValue != nil, autoscalingv2.AverageValueMetricType},
+		{"averageUtilization", target.AverageUtilization != nil, autoscalingv2.UtilizationMetricType},
+	} {
+		if value.set && target.Type != value.needs && target.Type != "" {
+			errs = append(errs, field.Forbidden(at.Child("target", value.field), "needs type: "+string(value.needs)))
+		}
+	}
+	at = at.Child("metric", "selector", "matchExpressions")
+	switch {
+	case m.Pods != nil:
+		errs = append(errs, strictMetricSelector(at, m.Pods.Metric.Selector)...)
+	case m.External != nil:
+		errs = append(errs, strictMetricSelector(at, m.External.Metric.Selector)...)
+	}
+	return errs
+}
+
+// strictMetricSelector checks only the operators, because Prometheus allows any text as a label's value.
+func strictMetricSelector(at *field.Path, s *metav1.LabelSelector) (errs field.ErrorList) {
+	if s == nil {
+		return nil
+	}
+	for i, e := range s.MatchExpressions {
+		compares := e.Operator == metav1.LabelSelectorOpIn || e.Operator == metav1.LabelSelectorOpNotIn
+		tests := e.Operator == metav1.LabelSelectorOpExists || e.Operator == metav1.LabelSelectorOpDoesNotExist
+		if valid := compares && len(e.Values) > 0 || tests && len(e.Values) == 0; !valid || e.Key == "" {
+			const detail = "needs a key, and either operator In or NotIn with values, or Exists or DoesNotExist without"
+			errs = append(errs, field.Forbidden(at.Index(i), detail))
+		}
+	}
+	return errs
+}
+
+func validatePrometheus(at *field.Path, p *object.PrometheusSpec) field.ErrorList {
+	if p == nil {
+		return nil
+	}
+	u, err := url.Parse(p.URL)
+	if err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Hostname() != "" &&
+		u.User == nil && u.RawQuery == "" && u.Fragment == "" {
+		return nil
+	}
+	const detail = "must be an address without credentials or a query, such as http://prometheus.example.com:9090"
+	return field.ErrorList{field.Forbidden(at.Child("url"), detail)} // without the value: it may hold a password
 }

@@ -91,6 +91,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 		errs = append(errs, validateProxies(spec.Child("router", "trustedProxies"), c.Spec.Router.TrustedProxies)...)
 	}
 	errs = append(errs, validateCertificates(spec.Child("certificates"), c.Spec.Certificates)...)
+	errs = append(errs, validatePrometheus(spec.Child("prometheus"), c.Spec.Prometheus)...)
 	return append(errs, validateForge(c.Spec.Forge, spec.Child("forge"))...)
 }
 
