@@ -16,9 +16,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// patience is how long a Pod may take to become available before the other Pods stop waiting for it.
-const patience = object.ProgressDeadline
-
 // findPods splits the StatefulSet's Pods into r.pods and r.surplus.
 func (r *rollout) findPods() {
 	r.pods = make([]*corev1.Pod, r.wanted())
@@ -50,22 +47,14 @@ func (r *rollout) available(pod *corev1.Pod) bool {
 	return ready && wait == 0
 }
 
-// stuck reports whether an unavailable Pod is unlikely to recover by itself: it cannot run, or it has been unavailable
-// for longer than patience. pod may be nil.
+// stuck reports whether an unavailable Pod is unlikely to recover by itself. pod may be nil.
 func (r *rollout) stuck(pod *corev1.Pod) bool {
 	if pod == nil {
 		return false
 	}
-	if object.PodTrouble(pod).Severity >= object.Unscheduled {
-		return true
-	}
-	since := pod.CreationTimestamp.Time
-	if ready := object.PodCondition(pod, corev1.PodReady).LastTransitionTime; ready.After(since) {
-		since = ready.Time
-	}
-	left := since.Add(patience).Sub(r.now)
+	stuck, left := podcontrol.Stuck(pod, r.now)
 	r.requeueAfter(left)
-	return left <= 0 && pod.DeletionTimestamp == nil
+	return stuck
 }
 
 // create creates the Pod at index i of r.pods, after its claims. It does nothing while another Pod has the name, and
@@ -113,7 +102,7 @@ func (r *rollout) templateAt(i int) template {
 	return r.newest
 }
 
-func revisionOf(pod *corev1.Pod) string { return pod.Labels[appsv1.ControllerRevisionHashLabelKey] }
+func revisionOf(pod *corev1.Pod) string { return podcontrol.RevisionOf(pod) }
 
 // deleteAt deletes pods[i] and refreshes that entry. The replacement starts once the node reports that the Pod is gone.
 func (r *rollout) deleteAt(pods []*corev1.Pod, i int) {

@@ -2,11 +2,9 @@ package statefulset
 
 import (
 	"slices"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
@@ -71,31 +69,19 @@ func (r *rollout) judgeProgress() {
 	after := *r.set
 	after.Status = *r.status
 	before := r.progressing()
+	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
+	progress, left := progress.After(podcontrol.Step{
+		Done:     object.KindOf(r.set).Workload.Rollout(&after).Done,
+		Changed:  r.set.Status.ObservedGeneration != r.set.Generation,
+		Advanced: r.progressed(),
+	}, r.now)
+	r.requeueAfter(left)
 	c := appsv1.StatefulSetCondition{
 		Type:               object.StatefulSetProgressing,
-		Status:             corev1.ConditionTrue,
-		Reason:             "Updating",
+		Status:             progress.Status(),
+		Reason:             progress.Reason,
 		Message:            r.waits,
-		LastTransitionTime: before.LastTransitionTime,
-	}
-	changed := r.set.Status.ObservedGeneration != r.set.Generation
-	due := before.LastTransitionTime.Add(object.ProgressDeadline)
-	switch {
-	case object.KindOf(r.set).Workload.Rollout(&after).Done:
-		c.Reason = object.ReasonComplete
-		if before.Reason != c.Reason {
-			c.LastTransitionTime = metav1.NewTime(r.now.Truncate(time.Second))
-		}
-	case before.Reason == object.ReasonComplete && !changed:
-		c.Reason = before.Reason // A Pod that fails after the rollout does not reopen it.
-	case before.Reason == "" || changed || r.progressed():
-		c.LastTransitionTime = metav1.NewTime(r.now.Truncate(time.Second))
-		r.requeueAfter(object.ProgressDeadline)
-	case !r.now.Before(due):
-		c.Status = corev1.ConditionFalse
-		c.Reason = object.ReasonTimedOut
-	default:
-		r.requeueAfter(due.Sub(r.now))
+		LastTransitionTime: progress.Since,
 	}
 	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, isProgressing), c)
 }

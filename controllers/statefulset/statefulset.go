@@ -53,9 +53,9 @@ type rollout struct {
 	set    *appsv1.StatefulSet       // as it was read; never changed
 	status *appsv1.StatefulSetStatus // to be written
 
-	revisions []*appsv1.ControllerRevision // oldest first
-	newest    template                     // the template in Git
-	before    template                     // the template of Pods below the partition
+	history *podcontrol.History
+	newest  template // the template in Git
+	before  template // the template of Pods below the partition
 
 	pods    []*corev1.Pod // the wanted Pods in ordinal order; nil entries are missing Pods
 	surplus []*corev1.Pod // the Pods to scale away, highest ordinal first

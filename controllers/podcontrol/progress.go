@@ -1,0 +1,64 @@
+package podcontrol
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// Progress is the state of the Progressing condition of a StatefulSet or DaemonSet. The zero value stands for a
+// workload that has no such condition yet.
+type Progress struct {
+	Reason string
+	Since  metav1.Time // when the rollout last advanced; these conditions have no lastUpdateTime
+}
+
+// Step describes the outcome of one reconcile.
+type Step struct {
+	Done     bool // the rollout is complete
+	Changed  bool // the workload has a new spec
+	Advanced bool // more Pods are up to date, ready or available than before
+}
+
+// After returns the progress after a step, and the time left until the deadline: 0 if no deadline is running.
+func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
+	const updating = "Updating"
+	stamp := metav1.NewTime(now.Truncate(time.Second))
+	left := p.Since.Add(object.ProgressDeadline).Sub(now)
+	switch {
+	case p.Reason == object.ReasonComplete && (step.Done || !step.Changed):
+		return p, 0 // A Pod that fails after the rollout does not reopen it.
+	case step.Done:
+		return Progress{Reason: object.ReasonComplete, Since: stamp}, 0
+	case p.Reason == "" || step.Changed || step.Advanced:
+		return Progress{Reason: updating, Since: stamp}, object.ProgressDeadline
+	case left <= 0:
+		return Progress{Reason: object.ReasonTimedOut, Since: p.Since}, 0
+	}
+	return Progress{Reason: updating, Since: p.Since}, left
+}
+
+// Status returns the status of the condition.
+func (p Progress) Status() corev1.ConditionStatus {
+	if p.Reason == object.ReasonTimedOut {
+		return corev1.ConditionFalse
+	}
+	return corev1.ConditionTrue
+}
+
+// Stuck reports whether an unavailable Pod is unlikely to recover by itself: it cannot run, or it has been unavailable
+// for longer than the progress deadline. If left is positive, the Pod counts as stuck after that time.
+func Stuck(pod *corev1.Pod, now time.Time) (stuck bool, left time.Duration) {
+	if object.PodTrouble(pod).Severity >= object.Unscheduled {
+		return true, 0
+	}
+	since := pod.CreationTimestamp.Time
+	if ready := object.PodCondition(pod, corev1.PodReady).LastTransitionTime; ready.After(since) {
+		since = ready.Time
+	}
+	left = since.Add(object.ProgressDeadline).Sub(now)
+	return left <= 0 && pod.DeletionTimestamp == nil, left
+}
