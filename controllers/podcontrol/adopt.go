@@ -71,7 +71,8 @@ func madeForAnother(r state.Reader, workload object.Object, pod *corev1.Pod) boo
 		}
 	}
 	d, ok := MadeFor(r, pod)
-	return ok && !metav1.IsControlledBy(workload, d)
+	// A declared ReplicaSet may have been adopted by d, but d's own ReplicaSet created the Pod.
+	return ok && (!metav1.IsControlledBy(workload, d) || Declared(r, workload))
 }
 
 // MadeFor returns the Deployment that a Pod was created for, as its generateName tells, if that exists and selects the

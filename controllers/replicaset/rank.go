@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -18,7 +17,7 @@ import (
 )
 
 // surplus returns the n Pods to delete, chosen as in Kubernetes.
-func surplus(r state.Reader, rs *appsv1.ReplicaSet, active []*corev1.Pod, n int) []*corev1.Pod {
+func surplus(r state.Reader, rs *set, active []*corev1.Pod, n int) []*corev1.Pod {
 	if n >= len(active) {
 		return active
 	}
@@ -41,14 +40,17 @@ func surplus(r state.Reader, rs *appsv1.ReplicaSet, active []*corev1.Pod, n int)
 }
 
 // siblingsByNode counts the active Pods of the whole Deployment on each node, or those of rs if it has no Deployment.
-func siblingsByNode(r state.Reader, rs *appsv1.ReplicaSet) map[string]int {
-	sets := []*appsv1.ReplicaSet{rs}
-	if ref := metav1.GetControllerOfNoCopy(rs); ref != nil {
-		sets = slices.Collect(state.ListBy(r, tables.ReplicaSetsByOwner, string(ref.UID)))
+func siblingsByNode(r state.Reader, rs *set) map[string]int {
+	sets := []*set{rs}
+	if ref := metav1.GetControllerOfNoCopy(rs.owner); ref != nil {
+		sets = nil
+		for sibling := range state.ListBy(r, tables.ReplicaSetsByOwner, string(ref.UID)) {
+			sets = append(sets, fromReplicaSet(sibling))
+		}
 	}
 	count := map[string]int{}
-	for _, set := range sets {
-		for _, pod := range owned(r, set, podcontrol.Active) {
+	for _, each := range sets {
+		for _, pod := range owned(r, each, podcontrol.Active) {
 			count[pod.Spec.NodeName]++
 		}
 	}

@@ -16,12 +16,12 @@ import (
 
 // report writes the status after this transaction. It returns how long until the next ready Pod becomes available
 // because of minReadySeconds, or 0 if there is none.
-func report(tx *state.Txn, rs *appsv1.ReplicaSet, now time.Time) (next time.Duration) {
-	status := appsv1.ReplicaSetStatus{ObservedGeneration: rs.Generation, Conditions: rs.Status.Conditions}
-	minReady := time.Duration(rs.Spec.MinReadySeconds) * time.Second
-	template := labels.SelectorFromSet(rs.Spec.Template.Labels)
+func report(tx *state.Txn, rs *set, now time.Time) (next time.Duration) {
+	status := appsv1.ReplicaSetStatus{ObservedGeneration: rs.owner.GetGeneration(), Conditions: rs.status.Conditions}
+	minReady := time.Duration(rs.spec.MinReadySeconds) * time.Second
+	template := labels.SelectorFromSet(rs.spec.Template.Labels)
 	terminating := int32(0)
-	for pod := range state.ListBy(tx, tables.PodsByOwner, string(rs.UID)) {
+	for pod := range state.ListBy(tx, tables.PodsByOwner, string(rs.owner.GetUID())) {
 		if pod.DeletionTimestamp != nil && !object.PodFinished(pod) {
 			terminating++
 		}
@@ -43,9 +43,7 @@ func report(tx *state.Txn, rs *appsv1.ReplicaSet, now time.Time) (next time.Dura
 		}
 	}
 	status.TerminatingReplicas = &terminating
-	reported := *rs
-	reported.Status = status
-	tx.SetStatus(&reported)
+	tx.SetStatus(rs.withStatus(status))
 	return next
 }
 
@@ -57,10 +55,10 @@ func sooner(a, b time.Duration) time.Duration {
 }
 
 // emit emits one Event for all Pods of this transaction.
-func emit(tx *state.Txn, rs *appsv1.ReplicaSet, reason, message string, now time.Time) {
+func emit(tx *state.Txn, rs *set, reason, message string, now time.Time) {
 	event.Emit(tx, event.Event{
-		About:   rs,
-		From:    "replicaset-controller",
+		About:   rs.owner,
+		From:    rs.component,
 		Type:    corev1.EventTypeNormal,
 		Reason:  reason,
 		Message: message,
