@@ -9,13 +9,9 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
-
-// manager is the value of the managed-by label on our slices.
-const manager = kube.EndpointSliceManager
 
 const workers = 8
 
@@ -28,6 +24,7 @@ func Controller() engine.Controller {
 			engine.Each(engine.Self[*corev1.Service]),
 			engine.Each(ofSlice),
 			engine.EachMany(ofPod),
+			engine.EachMany(toRelabel),
 		},
 		Reconcile: reconcile,
 	}
@@ -57,10 +54,6 @@ func selects(svc *corev1.Service, pod *corev1.Pod) bool {
 		}
 	}
 	return len(svc.Spec.Selector) > 0
-}
-
-func managed(s *discoveryv1.EndpointSlice) bool {
-	return s.Labels[discoveryv1.LabelManagedBy] == manager
 }
 
 func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {

@@ -259,7 +259,7 @@ func TestSlicesHaveTheLabelsOfTheirService(t *testing.T) {
 		t.Helper()
 		settle(t, store)
 		want[discoveryv1.LabelServiceName] = "web"
-		want[discoveryv1.LabelManagedBy] = manager
+		want[discoveryv1.LabelManagedBy] = oldManager // the store has no Cluster, and so is at level 1
 		for s := range state.List[*discoveryv1.EndpointSlice](store.View(), "") {
 			if diff := cmp.Diff(want, s.Labels); diff != "" {
 				t.Errorf("labels (-want +got):\n%s", diff)

@@ -48,7 +48,7 @@ func write(tx *state.Txn, svc *corev1.Service, present []*discoveryv1.EndpointSl
 // Service was reconciled and really has no endpoints.
 func keepOne(tx *state.Txn, svc *corev1.Service, present []*discoveryv1.EndpointSlice) {
 	if len(present) == 0 {
-		tx.Create(build(svc, nil, nil))
+		tx.Create(build(tx, svc, nil, nil))
 		return
 	}
 	rewrite(tx, svc, present[0], nil)
@@ -65,7 +65,7 @@ func writeGroup(
 	for i, endpoints := range distribute(present, g.endpoints) {
 		switch {
 		case i >= len(present):
-			tx.Create(build(svc, g.ports, endpoints))
+			tx.Create(build(tx, svc, g.ports, endpoints))
 		case len(endpoints) == 0:
 			empty = append(empty, present[i])
 		default:
@@ -115,13 +115,13 @@ func uidOf(e discoveryv1.Endpoint) types.UID {
 
 // build returns a new slice.
 func build(
-	svc *corev1.Service, ports []discoveryv1.EndpointPort, endpoints []discoveryv1.Endpoint,
+	r state.Reader, svc *corev1.Service, ports []discoveryv1.EndpointPort, endpoints []discoveryv1.Endpoint,
 ) *discoveryv1.EndpointSlice {
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace:       svc.Namespace,
 			GenerateName:    svc.Name[:min(len(svc.Name), maxPrefix)] + "-",
-			Labels:          labelsOf(svc),
+			Labels:          labelsOf(r, svc),
 			OwnerReferences: ownedBy(svc),
 		},
 		AddressType: discoveryv1.AddressTypeIPv4,
@@ -133,7 +133,7 @@ func build(
 // rewrite gives a slice new endpoints.
 func rewrite(tx *state.Txn, svc *corev1.Service, s *discoveryv1.EndpointSlice, endpoints []discoveryv1.Endpoint) {
 	changed := *s // A shallow copy is enough, and a slice is large.
-	changed.Labels = labelsOf(svc)
+	changed.Labels = labelsOf(tx, svc)
 	changed.OwnerReferences = ownedBy(svc)
 	changed.Endpoints = endpoints
 	tx.Update(&changed)
@@ -144,13 +144,13 @@ func ownedBy(svc *corev1.Service) []metav1.OwnerReference {
 }
 
 // labelsOf returns the labels of a slice: the Service's own and those by which Kubernetes' tools find slices.
-func labelsOf(svc *corev1.Service) map[string]string {
+func labelsOf(r state.Reader, svc *corev1.Service) map[string]string {
 	set := maps.Clone(svc.Labels)
 	if set == nil {
 		set = map[string]string{}
 	}
 	set[discoveryv1.LabelServiceName] = svc.Name
-	set[discoveryv1.LabelManagedBy] = manager
+	set[discoveryv1.LabelManagedBy] = managerOf(r)
 	delete(set, corev1.IsHeadlessService)
 	if svc.Spec.ClusterIP == corev1.ClusterIPNone {
 		set[corev1.IsHeadlessService] = ""

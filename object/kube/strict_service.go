@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// EndpointSliceManager is the value of the managed-by label on EndpointSlices that the cluster itself creates.
+// EndpointSliceManager is the value of the managed-by label on the EndpointSlices that a cluster below level 4 creates.
 const EndpointSliceManager = "endpointslice.mainstay.dev"
 
 // KeptByCluster returns why a repository may declare neither a Service nor its endpoints: the cluster itself maintains
