@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -14,7 +15,26 @@ var daemonSetWorkload = &Workload{
 	Template: func(obj Object) *corev1.PodTemplateSpec { return &obj.(*appsv1.DaemonSet).Spec.Template },
 	Selector: func(obj Object) *metav1.LabelSelector { return obj.(*appsv1.DaemonSet).Spec.Selector },
 	Rollout:  daemonSetRollout,
-	Newest:   func(Object, Object, *corev1.Pod) bool { return true },
+	Newest:   hasNewestDaemonRevision,
+}
+
+// The conditions of a DaemonSet. Kubernetes has neither.
+const (
+	// DaemonSetProgressing reports the progress of a rollout, as StatefulSetProgressing does.
+	DaemonSetProgressing appsv1.DaemonSetConditionType = "Progressing"
+	// DaemonSetRevision has the name of the newest ControllerRevision as its message. It stands in for the field
+	// status.updateRevision, which only StatefulSets have.
+	DaemonSetRevision appsv1.DaemonSetConditionType = "UpdateRevision"
+)
+
+// DaemonSetCondition returns the DaemonSet's condition of a type, or the zero value if there is none.
+func DaemonSetCondition(d *appsv1.DaemonSet, of appsv1.DaemonSetConditionType) appsv1.DaemonSetCondition {
+	for _, c := range d.Status.Conditions {
+		if c.Type == of {
+			return c
+		}
+	}
+	return appsv1.DaemonSetCondition{}
 }
 
 func daemonSetRollout(obj Object) Rollout {
@@ -28,6 +48,28 @@ func daemonSetRollout(obj Object) Rollout {
 		MinReady:  time.Duration(d.Spec.MinReadySeconds) * time.Second,
 		Observed:  d.Status.ObservedGeneration >= d.Generation,
 	}
+	if d.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
+		r.Updated = &d.Status.CurrentNumberScheduled // running Pods are meant to keep their template
+	}
 	r.Done = r.Observed && r.allAvailable()
+	progressing := DaemonSetCondition(d, DaemonSetProgressing)
+	r.Message = progressing.Message
+	r.Awaits = cmp.Or(awaitedImages(r.Message), r.Message) // it may also wait for a node, or for a back-off to end
+	if progressing.Reason == ReasonTimedOut {
+		r.Failed = noProgressFor(ProgressDeadline)
+	}
 	return r
+}
+
+// hasNewestDaemonRevision reports whether a Pod has the DaemonSet's newest revision, or keeps its own under OnDelete.
+func hasNewestDaemonRevision(top, _ Object, pod *corev1.Pod) bool {
+	d := top.(*appsv1.DaemonSet)
+	return d.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType ||
+		pod.Labels[appsv1.ControllerRevisionHashLabelKey] == DaemonSetCondition(d, DaemonSetRevision).Message
+}
+
+// IsDaemonPod reports whether a DaemonSet controls the Pod.
+func IsDaemonPod(pod *corev1.Pod) bool {
+	ref := metav1.GetControllerOfNoCopy(pod)
+	return ref != nil && ref.Kind == "DaemonSet"
 }

@@ -92,9 +92,13 @@ func countNodes(r state.Reader) (c census) {
 	return c
 }
 
+// hasPods reports whether a node has Pods, apart from daemon Pods that are already out of service. Those are never
+// evicted, so they would make a dead node count for ever.
 func hasPods(r state.Reader, node string) bool {
-	for range state.ListBy(r, tables.PodsByNode, node) {
-		return true
+	for pod := range state.ListBy(r, tables.PodsByNode, node) {
+		if !object.IsDaemonPod(pod) || object.PodReady(pod) {
+			return true
+		}
 	}
 	return false
 }

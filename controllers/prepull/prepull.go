@@ -42,11 +42,19 @@ func nodesOf(r state.Reader, workload object.Object, add func(state.Key)) {
 	if rollout.Updated == nil || rollout.Observed && *rollout.Updated == rollout.Pods {
 		return
 	}
+	images := object.PodImages(&object.KindOf(workload).Workload.Template(workload).Spec)
 	for pod := range tables.PodsOf(r, workload) {
-		if pod.Spec.NodeName != "" {
-			add(state.Key{Name: pod.Spec.NodeName})
+		if key := (state.Key{Name: pod.Spec.NodeName}); mayNeedPull(r, key, images) {
+			add(key)
 		}
 	}
+}
+
+// mayNeedPull reports whether a node lacks one of the images or is asked to pull any. For most of a long rollout that
+// is true of no node, and checking it costs far less than a reconcile.
+func mayNeedPull(r state.Reader, key state.Key, images []string) bool {
+	node, ok := state.Get[*corev1.Node](r, key)
+	return ok && (node.Annotations[object.PullAnnotation] != "" || len(podcontrol.Absent(r, node, images)) > 0)
 }
 
 // nodeOfReplaced returns the node of a Pod that waits there for its successor's images.

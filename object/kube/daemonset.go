@@ -1,6 +1,8 @@
 package kube
 
 import (
+	"strconv"
+
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -8,6 +10,8 @@ import (
 	"k8s.io/kubernetes/pkg/api/pod"
 	"k8s.io/kubernetes/pkg/apis/apps"
 	appsvalidation "k8s.io/kubernetes/pkg/apis/apps/validation"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 func createDaemonSet(d *apps.DaemonSet) field.ErrorList {
@@ -16,12 +20,26 @@ func createDaemonSet(d *apps.DaemonSet) field.ErrorList {
 
 func updateDaemonSet(d, old *apps.DaemonSet) field.ErrorList {
 	opts := pod.GetValidationOptionsFromPodTemplate(&d.Spec.Template, &old.Spec.Template)
-	// Kubernetes' validation expects the API server to have counted a change of the template.
-	counted := *d
-	counted.Spec.TemplateGeneration = old.Spec.TemplateGeneration
+	// Kubernetes' validation expects the API server to count changes of the template. Mainstay has no such counter.
 	previous := *old
 	previous.Spec.Template = d.Spec.Template
-	return appsvalidation.ValidateDaemonSetUpdate(&counted, &previous, opts)
+	previous.Spec.TemplateGeneration = d.Spec.TemplateGeneration
+	return appsvalidation.ValidateDaemonSetUpdate(d, &previous, opts)
+}
+
+// checkTemplateGeneration refuses a DaemonSet that Kubernetes cannot convert to its internal type, because an
+// annotation does not parse.
+func checkTemplateGeneration(obj object.Object) field.ErrorList {
+	d, ok := obj.(*appsv1.DaemonSet)
+	if !ok {
+		return nil
+	}
+	value, set := d.Annotations[appsv1.DeprecatedTemplateGeneration]
+	if _, err := strconv.ParseInt(value, 10, 64); !set || err == nil {
+		return nil
+	}
+	at := field.NewPath("metadata", "annotations").Key(appsv1.DeprecatedTemplateGeneration)
+	return field.ErrorList{field.Invalid(at, value, "must be a number; Kubernetes sets it by itself, so remove it")}
 }
 
 func strictDaemonSet(d *appsv1.DaemonSet) field.ErrorList {

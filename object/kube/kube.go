@@ -37,6 +37,9 @@ func Validate(obj object.Object) field.ErrorList {
 	if rules.create == nil {
 		return nil
 	}
+	if errs := checkTemplateGeneration(obj); len(errs) > 0 {
+		return errs
+	}
 	errs := rules.create(internal(obj))
 	if rules.strict != nil {
 		errs = append(errs, rules.strict(obj)...)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/balancer"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
+	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/declared"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
 	"github.com/mainstay-cluster/mainstay/controllers/disruption"
@@ -67,6 +68,8 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			deployment.Controller(),
 			prepull.Controller(),
 			replicaset.Controller(),
+			replicaset.ReplicationController(),
+			daemonset.Controller(),
 			statefulset.Controller(),
 			job.Controller(),
 			job.Expirer(),
