@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"verb", "resource", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "mainstay_api_request_seconds",
-			Help:    "Time to answer requests; those that stay open are not counted.",
+			Help:    "Time to answer requests, except watches and long polls.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 4, 8),
 		}, []string{"verb", "resource"}),
 		open: prometheus.NewGaugeVec(prometheus.GaugeOpts{

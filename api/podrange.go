@@ -38,7 +38,7 @@ func freeRange(r state.Reader, clusterCIDR string, req link.Registration) (strin
 	}
 	if len(req.Pods) == 0 && othersMayReturn(r, taken) {
 		return "", apierrors.NewServiceUnavailable("the cluster is being rebuilt: " +
-			"a new node is taken in once those of before have had time to return")
+			"new nodes can join once the earlier ones have had time to return")
 	}
 	for p := netip.PrefixFrom(whole.Masked().Addr(), bits); whole.Contains(p.Addr()); p = next(p) {
 		if !taken[p] {

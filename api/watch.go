@@ -31,7 +31,7 @@ const (
 )
 
 var (
-	errWatchOver   = errors.New("the time of the watch is over")
+	errWatchOver   = errors.New("the watch has timed out")
 	errBookmarkDue = errors.New("a bookmark is due")
 )
 

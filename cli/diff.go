@@ -29,7 +29,7 @@ func diffCommand() *cobra.Command {
 		Use:     "diff COMMIT COMMIT",
 		GroupID: GroupCommit,
 		Short:   "Show which objects and fields differ between two commits",
-		Long: `Shows what the second commit declares otherwise than the first: objects and their fields, each with the
+		Long: `Shows the differences between two commits: objects and their fields, each with the
 file and line that sets it. Kustomizations are built, and defaults filled in, so only what has an effect is shown.
 Values of Secrets are hidden.
 

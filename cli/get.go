@@ -58,7 +58,7 @@ many Pods are ready, is empty.`,
 	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "objects of all namespaces")
 	f.StringVarP(&o.selector, "selector", "l", "", "only objects whose labels match, such as app=web,tier!=db")
 	f.StringVar(&o.fieldSelector, "field-selector", "", "only objects whose fields match, such as spec.nodeName=n1")
-	f.BoolVar(&o.showLabels, "show-labels", false, "a last column with the labels")
+	f.BoolVar(&o.showLabels, "show-labels", false, "show labels as the last column")
 	f.BoolVarP(&o.watch, "watch", "w", false, "keep printing what changes")
 	f.StringVar(&o.at, "at", "", "objects as this `COMMIT` declares them")
 	o.addPath(cmd)

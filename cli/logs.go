@@ -52,7 +52,7 @@ as they come. Then each line begins with its Pod and container.`,
   mainstay logs deploy/web -f --tail 20
   mainstay logs web-7d4b9c-x2x5p -c sidecar --since 10m
   mainstay logs -l app=web --all-containers -f
-  mainstay logs web-7d4b9c-x2x5p --previous     # of the container before its last restart`,
+  mainstay logs web-7d4b9c-x2x5p --previous     # print the log from before the container's last restart`,
 		Args: o.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args) },
 	}
@@ -60,11 +60,11 @@ as they come. Then each line begins with its Pod and container.`,
 	o.addNamespace(cmd)
 	f := cmd.Flags()
 	f.StringVarP(&o.container, "container", "c", "", "container or init container of the Pod")
-	f.StringVarP(&o.selector, "selector", "l", "", "of all Pods whose labels match, such as app=web")
-	f.BoolVar(&o.every, "all-containers", false, "of all containers of the Pod, init containers among them")
+	f.StringVarP(&o.selector, "selector", "l", "", "print the logs of all Pods whose labels match, such as app=web")
+	f.BoolVar(&o.every, "all-containers", false, "print the logs of all containers, including init containers")
 	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing what the container writes")
-	f.BoolVarP(&o.previous, "previous", "p", false, "of the container before its last restart")
-	f.BoolVar(&o.timestamps, "timestamps", false, "the time in front of each line")
+	f.BoolVarP(&o.previous, "previous", "p", false, "print the log from before the container's last restart")
+	f.BoolVar(&o.timestamps, "timestamps", false, "print a timestamp before each line")
 	f.Int64Var(&o.tail, "tail", -1, "only the last `N` lines; -1 is all")
 	f.DurationVar(&o.since, "since", 0, "only what was written in the last `TIME`, such as 10m")
 	return cmd

@@ -40,7 +40,7 @@ Pods that would be replaced and kept, where new ones would go, and what fits now
 Secrets that the cluster has are not compared: the answer would tell whether a guess of their values is right.
 New ones, and those that would be deleted, are listed.
 
-If the commit would be held because it deletes much, or because its history is another one, it says so, with the line
+If the commit would be held because it deletes much, or because its history is unrelated, it says so, with the line
 for the message that lets it pass.
 
 Without an argument the files of the Git worktree here are planned as they are, committed or not. REF is a branch,

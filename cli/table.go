@@ -16,7 +16,7 @@ import (
 type columns struct {
 	namespace bool   // a first column with the namespace
 	wide      bool   // also columns that the server marks as less important
-	labels    bool   // a last column with the labels
+	labels    bool   // show labels as the last column
 	prefix    string // put before each name, such as "pod/" if several kinds are shown
 }
 

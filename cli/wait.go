@@ -105,7 +105,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 
 var (
 	errTimeout = errors.New("the time given by --timeout has passed")
-	errDecided = errors.New("the commit's fate is known")
+	errDecided = errors.New("the commit's outcome is known")
 
 	hashPattern = regexp.MustCompile(`^[0-9a-fA-F]{4,64}$`)
 )
@@ -198,7 +198,7 @@ func (w *waiter) run(ctx context.Context, c *client) error {
 	return g.Wait()
 }
 
-// take records a change. It returns errDecided as soon as all kinds have been listed and the commit's fate is known.
+// take records a change. It returns errDecided as soon as all kinds have been listed and the commit's outcome is known.
 func (w *waiter) take(ch change) error {
 	switch obj := ch.object.(type) {
 	case *object.Revision:

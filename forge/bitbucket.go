@@ -56,7 +56,7 @@ type bitbucket struct {
 func newBitbucket(c caller, at Address) (driver, error) {
 	host, parts, err := at.split()
 	if err == nil && host != "https://bitbucket.org" { // otherwise another host's token would be sent to bitbucket.org
-		err = errors.New("is not on bitbucket.org: a Bitbucket of one's own is of the kind bitbucket-server")
+		err = errors.New("is not on bitbucket.org: for a self-hosted Bitbucket, use the kind bitbucket-server")
 	}
 	return &bitbucket{
 		caller: c,

@@ -254,7 +254,7 @@ func (f *follower) failed(ctx context.Context, step string, err error) time.Dura
 	text := redact(err.Error())
 	if text != f.loggedError {
 		f.loggedError = text
-		f.log.Warn("repository cannot be taken in; what is active stays", "step", step, "err", text, "retry", wait)
+		f.log.Warn("repository cannot be read; the active revision stays", "step", step, "err", text, "retry", wait)
 	}
 	if err := f.recordError(ctx, text); err != nil {
 		f.log.Debug("record the error", "err", err)

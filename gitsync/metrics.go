@@ -27,7 +27,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	m := &Metrics{
 		activation: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "mainstay_revision_activation_seconds",
-			Help:    "Time from seeing a new head to its being active or rejected.",
+			Help:    "Time from seeing a new head until it is active or rejected.",
 			Buckets: buckets,
 		}),
 		load: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -37,17 +37,17 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		converge: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "mainstay_revision_converge_seconds",
-			Help: "Time from a commit's becoming active until everything it asks for runs; " +
+			Help: "Time from a commit's activation until it has converged; " +
 				"commits that never get there do not count.",
 			Buckets: convergeBuckets,
 		}),
 		revisions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "mainstay_revisions_total",
-			Help: "Commits taken in, by what became of them: active, rejected or held; and those taken back later.",
+			Help: "Commits by outcome: active, rejected, held, or rolled back later.",
 		}, []string{"outcome"}),
 		errors: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "mainstay_git_errors_total",
-			Help: "Failures to take in the repository's head, by what was being done: look, fetch, load or activate.",
+			Help: "Failures to process the repository's head, by step: look, fetch, load or activate.",
 		}, []string{"step"}),
 		decoded: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "mainstay_git_files_decoded_total",

@@ -39,7 +39,7 @@ func (f *follower) compare(ctx context.Context, c commit) (unrelated string, pas
 	}
 	found, err := f.repository.since(ctx, c, inForce)
 	if err != nil {
-		f.log.Warn("whether a commit continues the history in force is not known, so it is taken to",
+		f.log.Warn("cannot tell whether a commit continues the active history; assuming that it does",
 			"commit", short(c.hash), "in force", short(inForce), "err", err)
 		return "", nil
 	}

@@ -68,7 +68,7 @@ func (a *agent) poll(ctx context.Context) error {
 
 // errBackwards means that a server's store is not the one that the node is registered with. A Pod that is missing from
 // it may have been lost rather than deleted.
-var errBackwards = errors.New("the server's store has begun anew")
+var errBackwards = errors.New("the server has a new store")
 
 // unknown reports whether err means that the server does not know this node.
 func unknown(err error) bool {
@@ -237,7 +237,7 @@ func (a *agent) configure(ctx context.Context, got link.Registered) error {
 	a.useNetwork(ctx, network)
 	a.tools.looker.request() // Pods with addresses of another range count as stopped
 	if err := a.keepRange(network); err != nil {
-		a.cfg.Log.Warn("the Pod range is not kept for a restart without servers", "err", err)
+		a.cfg.Log.Warn("cannot save the Pod range for a restart without servers", "err", err)
 	}
 	return nil
 }
@@ -265,7 +265,7 @@ func (a *agent) noteMove(to netip.Prefix) {
 	pods := len(a.workers)
 	a.mu.Unlock()
 	if from.IsValid() && from != to {
-		a.cfg.Log.Warn("this node's Pod range is another node's by now: its Pods start anew with other addresses",
+		a.cfg.Log.Warn("this node's Pod range now belongs to another node: its Pods restart with new addresses",
 			"former", from, "podCIDR", to, "pods", pods)
 	}
 }

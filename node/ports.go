@@ -26,7 +26,7 @@ func (a *agent) portsInUse() map[string]string {
 	}
 	used, err := a.cfg.PortUsers(own, wanted)
 	if err != nil {
-		a.cfg.Log.Debug("the ports that programs use are not known", "err", err)
+		a.cfg.Log.Debug("cannot list the ports in use", "err", err)
 		return nil
 	}
 	for _, w := range a.all() {

@@ -147,14 +147,14 @@ func (p *puller) pull(ctx context.Context, image string, one *pull) {
 	defer p.changed()
 	if err != nil {
 		one.fail(err, time.Now())
-		p.log.Warn("image not pulled ahead of the Pods that need it",
+		p.log.Warn("cannot pull an image in advance",
 			"image", image, "err", err, "again", one.Problem.Delay)
 		return
 	}
 	one.Done = true
 	one.Problem = problem{}
 	p.remember(image)
-	p.log.Info("image is here ahead of the Pods that need it",
+	p.log.Info("image pulled in advance",
 		"image", image, "took", time.Since(begun).Round(time.Millisecond))
 }
 

@@ -71,7 +71,7 @@ func (a *agent) reportSilence(ctx context.Context, why error) bool {
 	}
 	err := a.cfg.Client.Report(ctx, link.Report{Node: a.cfg.Name, NodeStatus: status})
 	if err != nil {
-		a.cfg.Log.Debug("the engine's silence not reported", "err", err)
+		a.cfg.Log.Debug("cannot report that the engine does not answer", "err", err)
 	}
 	return err == nil
 }

@@ -29,7 +29,7 @@ func (r *Review) Comment(room Room) string {
 	r.broken(p)
 	r.pods(p)
 	r.data(p)
-	p.list("Write this into the message of the merge, where alone it counts", codes(r.Lines))
+	p.list("Write this into the message of the merge commit; it counts only there", codes(r.Lines))
 	p.list("Volumes larger than their disk", codes(oversized(&r.Report)))
 	p.list("Disruption budgets that let no Pod be evicted", codes(r.Report.Blocked))
 	p.list("Images that no node has yet", codes(r.Report.Unpulled))

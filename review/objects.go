@@ -28,7 +28,7 @@ func actionOf(c *plan.ObjectChange) string {
 	case plan.Delete:
 		return "deleted: " + name
 	case plan.Replace:
-		return "stopped and made anew: " + name
+		return "stopped and recreated: " + name
 	}
 	return name
 }

@@ -28,7 +28,7 @@ const (
 
 var (
 	errSlow = fmt.Errorf("planning it takes more than %s", maxTime)
-	errBug  = errors.New("planning it meets a bug in Mainstay; the leader's log says where")
+	errBug  = errors.New("planning it hit a bug in Mainstay; the leader's log says where")
 )
 
 // target is a pull request and the commit of the branch to merge it with.
@@ -94,7 +94,7 @@ func (r *reviewer) plan(
 ) (report plan.Report, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // reason may contain a secret, so log only its type
-			r.Log.Error("planning a pull request meets a bug in Mainstay: please report it",
+			r.Log.Error("planning a pull request hit a bug in Mainstay: please report it",
 				"reason", fmt.Sprintf("%T", reason), "stack", string(debug.Stack()))
 			report, err = plan.Report{}, errBug
 		}

@@ -33,7 +33,7 @@ func (l localNode) servePods(ctx context.Context, node string) error {
 	config := net.ListenConfig{Control: allowMissingAddress}
 	listener, err := config.Listen(ctx, "tcp", at)
 	if err != nil {
-		l.log.Warn("Pods do not reach the API: default/kubernetes leads nowhere", "err", err)
+		l.log.Warn("Pods cannot reach the API: default/kubernetes has no endpoints", "err", err)
 		return nil
 	}
 	defer listener.Close()

@@ -78,7 +78,7 @@ func run(ctx context.Context, cfg Config, extra func(*server) []part) error {
 	defer release()
 	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
-		return fmt.Errorf("serve the API: %w: give another address by --listen", err)
+		return fmt.Errorf("serve the API: %w: choose another address with --listen", err)
 	}
 	defer listener.Close()
 	s, err := newServer(ctx, cfg, listener)
@@ -174,6 +174,6 @@ func (s *server) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeoutCause(ctx, handOverTimeout, late)
 	defer cancel()
 	if err := s.raft.HandOver(ctx); err != nil && !errors.Is(err, raftlog.ErrNoHeir) {
-		s.log.Warn("the leader ends without having handed over: another server is elected", "err", err)
+		s.log.Warn("the leader stops without a hand-over: another server will be elected", "err", err)
 	}
 }

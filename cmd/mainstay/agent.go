@@ -83,15 +83,15 @@ func parseNodeIP(text string) (netip.Addr, error) {
 // addRegistryConfig adds --registry-config, for commands that pull images.
 func addRegistryConfig(f *pflag.FlagSet, path *string) {
 	f.StringVar(path, "registry-config", "", "file with logins to image registries, like Docker's config.json; "+
-		"read again at each use, before that of this process's user")
+		"read at each use; it takes precedence over this user's own")
 }
 
 // addAgentFlags adds the flags that need no parsing of our own.
 func addAgentFlags(f *pflag.FlagSet, cfg *agent.Config) {
 	f.StringSliceVar(&cfg.Servers, "server", nil,
-		"`HOST[:PORT]` of one or more servers, 7443 being the usual port; the others are learned")
+		"`HOST[:PORT]` of one or more servers, by default on port 7443; the rest are discovered")
 	f.StringVar(&cfg.Token, "token", "",
-		"the token to join by, the first time; process lists do not show it if it is given as $MAINSTAY_TOKEN")
+		"join token, needed only the first time; use $MAINSTAY_TOKEN to keep it out of process lists")
 	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "where the node's state is kept")
 	f.StringVar(&cfg.DockerHost, "docker-host", "",
 		"address of the Docker Engine (default: $DOCKER_HOST, else its standard socket)")

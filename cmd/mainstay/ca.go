@@ -46,7 +46,7 @@ func caStatusCommand() *cobra.Command {
 	var client admin.Client
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show which authority signs, and how far a rotation is",
+		Short: "Show the current CA and the progress of a rotation",
 		Example: `  mainstay ca status
   mainstay ca status -o json`,
 		Args: cli.NoArgs,
@@ -68,7 +68,7 @@ func caRotateCommand() *cobra.Command {
 	var client admin.Client
 	cmd := &cobra.Command{
 		Use:     "rotate",
-		Short:   "Make a new authority, which signs from then on; the former one stays trusted",
+		Short:   "Create a new CA that signs from now on; the old one stays trusted",
 		Example: `  mainstay ca rotate`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -88,7 +88,7 @@ func caFinishCommand() *cobra.Command {
 	var leave []string
 	cmd := &cobra.Command{
 		Use:   "finish",
-		Short: "End the trust in the former authority; refused while that would cut somebody off",
+		Short: "Stop trusting the old CA; refused while a node or server still needs it",
 		Example: `  mainstay ca finish
   mainstay ca finish --leave-behind n7,n8`,
 		Args: cli.NoArgs,
@@ -102,7 +102,7 @@ func caFinishCommand() *cobra.Command {
 	}
 	onServer(cmd.Flags(), &client)
 	cmd.Flags().StringSliceVar(&leave, "leave-behind", nil,
-		"`NAME` of nodes and servers that may be cut off: a node joins again by a new token, a server is removed "+
+		"`NAME` of nodes and servers that may be cut off: a node needs a new token, a server is removed "+
 			"and joins again")
 	return cmd
 }
@@ -127,7 +127,7 @@ func printAuthority(w io.Writer, s trust.Status, now time.Time) error {
 		if err := table.Flush(); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(w, "\nOnce nobody is waited for: mainstay ca finish")
+		_, err := fmt.Fprintln(w, "\nWhen all have moved, run: mainstay ca finish")
 		return err
 	}
 	if s.Tokens > 0 {

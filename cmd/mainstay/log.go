@@ -12,7 +12,7 @@ import (
 type logging struct{ verbose bool }
 
 func (l *logging) addFlag(f *pflag.FlagSet) {
-	f.BoolVar(&l.verbose, "verbose", false, "log what only a developer wants to know, too")
+	f.BoolVar(&l.verbose, "verbose", false, "also log details for developers")
 }
 
 // logger returns a logger to w: text on a terminal, JSON elsewhere.

@@ -24,7 +24,7 @@ func serverListCommand() *cobra.Command {
 	var client admin.Client
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the servers: which one leads, whether each answers, how far each is",
+		Short: "List the servers with their roles, reachability and lag",
 		Long: `Lists the servers as the one on this machine knows them. It works without a majority, too. Run it on a
 server, as root or as the user the server runs as.
 
@@ -92,8 +92,8 @@ func serverRemoveCommand() *cobra.Command {
 	var client admin.Client
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Take a server out of the cluster, for good",
-		Long: `Takes a server out of the cluster, whether it runs or is lost. Its data directory is of no more use: to
+		Short: "Remove a server from the cluster permanently",
+		Long: `Takes a server out of the cluster, whether it runs or is lost. Its data directory cannot be reused: to
 make that machine a server again, empty the directory and join anew. Run it on any server that stays, as root or as
 the user the server runs as.
 
@@ -117,7 +117,7 @@ func serverTransferCommand() *cobra.Command {
 	var client admin.Client
 	cmd := &cobra.Command{
 		Use:   "transfer [NAME]",
-		Short: "Make another server the leader: the one named, else one that has the whole log",
+		Short: "Transfer leadership to the named server, or to any that is up to date",
 		Long: `Hands leadership to another server, e.g. before you stop the leader's machine for maintenance. Nothing
 is interrupted. A leader that is stopped by SIGTERM hands over by itself. Run it on any server, as root or as the user
 the server runs as.`,
@@ -150,7 +150,7 @@ func serverRecoverCommand() *cobra.Command {
 	var sure bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on with one server after a majority is lost for good",
+		Short: "Continue with one server after the majority is permanently lost",
 		Long: `For when more than half of the voting servers are lost for good. Stop a server that is left, and run
 this on its machine. With --give-up-the-others, it makes that server the only one of the cluster; what only the lost
 servers had is lost. Others join it anew.
@@ -182,13 +182,14 @@ go on as a second cluster.`,
 			next := "Nothing was changed. To go on with this server alone: mainstay server recover --give-up-the-others"
 			if sure {
 				next = fmt.Sprintf("Recovered. Start this server as before; on the machines of the others (%s), "+
-					"move the data directories away, and have them join anew.", strings.Join(found.Lost(), ", "))
+					"move the data directories away, and join them again.", strings.Join(found.Lost(), ", "))
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), next)
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", cli.DefaultDataDir(), "the stopped server's data directory")
-	cmd.Flags().BoolVar(&sure, "give-up-the-others", false, "do it: no other server is ever to run again on its data")
+	cmd.Flags().BoolVar(&sure, "give-up-the-others", false,
+		"recover now; the other servers must never run on their old data again")
 	return cmd
 }

@@ -13,7 +13,7 @@ func root() *cobra.Command {
 		Short: "Keep a cluster true to a Git repository",
 		Long: `Mainstay keeps a cluster of Docker hosts true to a Git repository: what you push is what runs.
 
-What runs is changed through Git alone. The commands to run a cluster care for its servers and nodes, and all others
+What runs is changed through Git alone. Some commands manage a cluster's servers and nodes, and all others
 only read. Each flag can also be set by the environment (--data-dir by MAINSTAY_DATA_DIR) and in a YAML file
 (--config).
 

@@ -16,7 +16,7 @@ func routerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "router",
 		Hidden: true,
-		Short:  "Lead HTTP requests from outside to Pods; agents start this",
+		Short:  "Route external HTTP requests to Pods; agents start this",
 		Args:   cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = logs.logger(os.Stderr)
@@ -25,7 +25,7 @@ func routerCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&cfg.Dir, "dir", "", "directory that the agent shares with its routers")
-	f.IntVar(&cfg.Number, "number", 1, "the router takes over from those with lower numbers")
+	f.IntVar(&cfg.Number, "number", 1, "this router takes over from routers with lower numbers")
 	f.StringVar(&cfg.Program, "program", "", "what identifies this program")
 	logs.addFlag(f)
 	return cmd

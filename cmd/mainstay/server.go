@@ -53,10 +53,10 @@ It writes a kubeconfig to <data-dir>/kubeconfig. Commands such as "mainstay toke
 // addMemberFlags adds the flags for a cluster of several servers.
 func addMemberFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringSliceVar(&cfg.Join, "join", nil,
-		"`HOST[:PORT]` of one or more servers to join, the first time; 7443 is the usual port")
+		"`HOST[:PORT]` of one or more servers to join, needed only the first time; the default port is 7443")
 	f.StringVar(&cfg.Token, "token", "",
-		"the token to join by, the first time; process lists do not show it if it is given as $MAINSTAY_TOKEN")
+		"join token, needed only the first time; use $MAINSTAY_TOKEN to keep it out of process lists")
 	f.BoolVar(&cfg.NonVoter, "non-voter", false,
-		"join without a vote: a server that answers reads, and that the others never wait for")
-	f.StringVar(&cfg.Name, "name", "", "name of this server (default: the host's name and a random ending)")
+		"join as a non-voter: it serves reads and does not count towards the quorum")
+	f.StringVar(&cfg.Name, "name", "", "name of this server (default: the host name and a random suffix)")
 }

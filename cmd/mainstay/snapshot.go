@@ -44,7 +44,7 @@ func snapshotCommand() *cobra.Command {
 
 The repository is enough to rebuild a cluster. With a snapshot, the cluster also keeps its history and its authority,
 so that nodes need no new token. Whoever has the file controls the cluster: it holds the authority's key and the
-values of Secrets. Only its owner can read it; keep it so.`,
+values of Secrets. Only its owner can read it; keep it that way.`,
 		Example: `  mainstay snapshot save /backup/prod.mainstay          on a server, as root
   mainstay snapshot inspect /backup/prod.mainstay
   mainstay snapshot restore /backup/prod.mainstay       on a new machine, then mainstay server or up`,
@@ -87,7 +87,7 @@ before it replaces an older FILE. Run it on a server, as root or as the user the
 func snapshotInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check every byte of a snapshot and show what is in it; never a secret",
+		Short: "Verify a snapshot and summarise its contents, without secrets",
 		Example: `  mainstay snapshot inspect /backup/prod.mainstay
   mainstay snapshot inspect /backup/prod.mainstay -o json`,
 		Args: cli.OneArg("the FILE of the snapshot"),

@@ -33,7 +33,7 @@ func tokenCommand() *cobra.Command {
 keeps the repository itself (--serve-git). Run this on a server, as root or as the user the server runs as: it uses the
 server's admin socket, <data-dir>/admin.sock. The API does not show tokens.
 
-Whoever holds a good agent token can make a machine a node, and read what the Pods of that node may read. A server
+Whoever holds a valid agent token can make a machine a node, and read what the Pods of that node may read. A server
 token hands over the cluster's authority: whoever holds it controls the cluster. Make it with --once, and keep it
 secret. With a push token, git can change what runs; with a pull token, it reads the repository, Secrets included.`,
 		Example: `  mainstay token create --role agent
@@ -93,9 +93,9 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&wanted.Role, "role", "",
-		"what it is for: agent to join as a node, server to join as a server; for git, push or only pull")
+		"agent to join as a node, server to join as a server, push or pull for git")
 	f.DurationVar(&wanted.TTL, "ttl", time.Hour, "how long the token is valid; for git, 90 days by default")
-	f.StringVar(&wanted.For, "for", "", "`WHO` gets it, to know later which to revoke")
+	f.StringVar(&wanted.For, "for", "", "`WHO` gets the token, so that you can find it later")
 	f.BoolVar(&wanted.Once, "once", false, "let only one machine join with it")
 	return cmd
 }
@@ -143,7 +143,7 @@ func howToClone(dataDir string, servers []members.Member) string {
 func tokenListCommand(client *admin.Client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List tokens, the newest first; never their secrets",
+		Short: "List tokens, newest first, without their secrets",
 		Example: `  mainstay token list
   mainstay token list -o json`,
 		Args: cli.NoArgs,
@@ -181,13 +181,13 @@ func printTokens(w io.Writer, list []join.Listed) error {
 func tokenRevokeCommand(client *admin.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:     "revoke ID",
-		Short:   "End a token: git can no longer use it, but machines that joined with it stay",
+		Short:   "Revoke a token: git can no longer use it, but machines that joined with it stay",
 		Example: `  mainstay token revoke k3x7qd2a`,
 		Args:    cli.OneArg("the ID of a token"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			known, err := client.RevokeToken(cmd.Context(), args[0])
 			if err == nil && !known {
-				err = fmt.Errorf("there is no token %s: `mainstay token list` shows those there are", args[0])
+				err = fmt.Errorf("there is no token %s: `mainstay token list` shows all tokens", args[0])
 			}
 			return err
 		},

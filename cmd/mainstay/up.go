@@ -74,7 +74,7 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.Git.Path, "path", "",
 		"the directory in the repository that holds the manifests (default: all of it)")
 	f.DurationVar(&cfg.Git.Poll, "poll", 15*time.Second,
-		"how often to ask a remote repository for its head; local ones are watched")
+		"how often to poll a remote repository; a local one is watched")
 	f.StringVar(&cfg.Git.TokenFile, "git-token-file", "", "file with the token for http(s)://, read again at each use")
 	f.StringVar(&cfg.Git.SSHKey, "git-ssh-key", "", "file with the private key for ssh://")
 	f.StringVar(&cfg.Git.KnownHosts, "git-known-hosts", "",
@@ -82,7 +82,7 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.ForgeToken, "forge-token", "",
 		"`FILE` with a token for the repository's host, to set checks on commits and comment on pull requests")
 	f.StringVar(&cfg.ForgeURL, "forge-url", "",
-		"`URL` of the repository's host, if --repo names another one; the token is sent to no others")
+		"`URL` of the repository's host, if it differs from --repo; the token is sent nowhere else")
 	f.StringVar(&cfg.ForgeHookSecret, "forge-hook-secret", "",
 		"`FILE` with the secret of the host's webhooks to /hooks/forge, which save waiting for the next poll")
 	f.StringVar(&cfg.Webhooks, "webhooks", "",
@@ -95,7 +95,7 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 
 func needRoot() error {
 	if os.Geteuid() != 0 {
-		return errors.New("this needs root, to plug Pods into networks: run it by sudo")
+		return errors.New("this needs root to set up Pod networks: run it with sudo")
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (t *notifier) backoff(ctx context.Context, err error) time.Duration {
 	}
 	var busy *rest.BusyError
 	if errors.As(err, &busy) {
-		t.log.Debug("the listener wants to be left alone", "until", busy.Until)
+		t.log.Debug("the receiver asks to wait", "until", busy.Until)
 		return max(firstRetry, time.Until(busy.Until))
 	}
 	t.failures++
@@ -93,7 +93,7 @@ func (t *notifier) report(ctx context.Context, err error) {
 		return
 	}
 	t.lastError = text
-	t.log.Warn("cannot tell how commits fare: trying again", "err", text)
+	t.log.Warn("cannot report the status of commits: trying again", "err", text)
 	_, err = t.store.Update(ctx, func(tx *state.Txn) error {
 		if cluster := tables.Cluster(tx); cluster != nil {
 			event.Emit(tx, event.Event{

@@ -138,7 +138,7 @@ func parseFile(name string, data []byte) (m *manifest) {
 func toolFile(name string) string {
 	switch base := path.Base(name); strings.TrimSuffix(base, path.Ext(base)) + ending(base) {
 	case "kustomization.yaml", "kustomization.yml":
-		return "is no kustomization by its name: " +
+		return "is not named like a kustomization: " +
 			"kustomize reads kustomization.yaml, kustomization.yml and Kustomization"
 	case "Chart.yaml", "values.yaml", "values.yml":
 		return "belongs to a Helm chart: Mainstay reads plain manifests; " +

@@ -133,7 +133,7 @@ func (s *Server) serve(ctx context.Context, at *place) error {
 	address := netip.AddrPortFrom(at.address, s.config.Port)
 	l, err := listen(ctx, address)
 	if err != nil {
-		const advice = "if another program has the port, have it leave out this address"
+		const advice = "if another program uses the port, configure it not to listen on this address"
 		return fmt.Errorf("listen on %s: %w; %s", address, err, advice)
 	}
 	s.failed.Store(nil)

@@ -65,7 +65,7 @@ func (s *Standby) Apply(ctx context.Context, n *link.Network, changed link.Netwo
 	s.known = s.known && !changed.Whole
 	err := s.write(ctx, standbyRules(n, s.node))
 	if err != nil && ctx.Err() == nil && !s.failed {
-		s.log.Warn("names are not answered while the agent of this node is away", "err", err)
+		s.log.Warn("DNS will be unavailable while this node's agent is down", "err", err)
 	}
 	s.failed = err != nil
 	return nil

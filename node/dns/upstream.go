@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errNoServers = errors.New("the host's resolv.conf names no nameserver that could be asked: add one")
+	errNoServers = errors.New("the host's resolv.conf has no usable nameserver: add one")
 	errBusy      = errors.New("too many questions wait for the host's nameservers")
 )
 

@@ -56,7 +56,7 @@ func (r *Runtime) exec(
 	if ended.ExecID != "" && (err != nil || kind == probeMark) {
 		own := func(p *process) bool { return p.value(kind) == try || r.isLeftover(id, p) }
 		if err := r.endExec(context.WithoutCancel(ctx), id, own, ended); err != nil {
-			r.config.Log.Warn("what a command started may go on in its container", "container", id, "err", err)
+			r.config.Log.Warn("processes of a command may still run in its container", "container", id, "err", err)
 		}
 	}
 	if cerrdefs.IsNotFound(err) {

@@ -49,7 +49,7 @@ func (r *Runtime) podFile(p *corev1.Pod, name string, content []byte) (string, e
 	if present, err := os.Stat(path); err != nil || present.Size() == 0 {
 		return "", writeErr
 	}
-	r.config.Log.Warn("a file cannot be written anew and stays as it is",
+	r.config.Log.Warn("cannot update a file; it keeps its old content",
 		"pod", podName(p), "file", path, "err", writeErr)
 	return path, nil
 }

@@ -108,7 +108,7 @@ func (r *Runtime) isCopy(c container.Summary) bool {
 		return false
 	}
 	if r.known.noteCopy(c.ID) {
-		r.config.Log.Warn("container has labels of Mainstay's that it was not made with: it is left alone",
+		r.config.Log.Warn("container has Mainstay's labels but was not made by it: leaving it alone",
 			"container", c.ID, "names", c.Names, "pod", c.Labels[labelPod])
 	}
 	return true

@@ -174,7 +174,7 @@ func (t *trial) round(ctx context.Context) time.Duration {
 	t.askOthers(ctx, peers)
 	found, err := t.try(ctx, at)
 	if err != nil {
-		t.config.Log.Debug("what the host's firewall lets through cannot be tried", "err", err)
+		t.config.Log.Debug("cannot test the host's firewall", "err", err)
 		return tryAgain
 	}
 	if found == (blocked{}) {
@@ -206,7 +206,7 @@ func (t *trial) askOthers(ctx context.Context, peers []peer) {
 		return
 	}
 	if err := t.reach.round(ctx, peers, t.config.Ping); err != nil {
-		t.config.Log.Debug("the way to other nodes' Pods cannot be tried", "err", err)
+		t.config.Log.Debug("cannot test the routes to other nodes' Pods", "err", err)
 		return
 	}
 	t.note(&t.beyond, explainLost(ctx, t.reach.lost()))

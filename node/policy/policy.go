@@ -161,7 +161,7 @@ func (e *Enforcer) verify() error {
 		return err
 	}
 	if found != e.left {
-		e.config.Log.Warn("the table of network policies was changed by somebody else: it is made anew",
+		e.config.Log.Warn("another program changed the table of network policies: rebuilding it",
 			"table", e.table)
 		e.have = nil
 	}

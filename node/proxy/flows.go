@@ -109,7 +109,7 @@ func (p *Proxy) sweep(v verdicts) error {
 		return fmt.Errorf("end connections to endpoints that are gone: %w", err)
 	}
 	if n > 0 {
-		p.config.Log.Info("connections ended whose endpoints are gone or do not serve", "connections", n)
+		p.config.Log.Info("closed connections to endpoints that are gone or not serving", "connections", n)
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ func (p *Proxy) rebuild(ctx context.Context, w wants, why error) error {
 	if ctx.Err() != nil {
 		return why
 	}
-	p.config.Log.Warn("the table of Services is made anew", "table", p.name, "err", why)
+	p.config.Log.Warn("rebuilding the table of Services", "table", p.name, "err", why)
 	inUse := p.name
 	err := p.use(spareOf(inUse))
 	if err == nil {

@@ -70,7 +70,7 @@ func (r *Router) restore() {
 		err = json.Unmarshal(content, &known)
 	}
 	if err != nil {
-		r.Log.Warn("what an earlier run served cannot be read; waiting for the agent", "err", err)
+		r.Log.Warn("cannot read the saved hosts; waiting for the agent", "err", err)
 		return
 	}
 	r.ports.expect(known.Foreign)

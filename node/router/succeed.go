@@ -81,7 +81,7 @@ func (r *Router) inherit(conn *net.UnixConn) error {
 	}
 	var left handoverState
 	if err := json.NewDecoder(conn).Decode(&left); err != nil {
-		return errors.New("what it knows cannot be read") // err may quote Secrets
+		return errors.New("its state cannot be read") // err may quote Secrets
 	}
 	if len(left.Ports) != len(files) {
 		return fmt.Errorf("it sent %d sockets for %d ports", len(files), len(left.Ports))
@@ -158,7 +158,7 @@ func (r *Router) serveSuccessors(ctx context.Context) error {
 				return unlessDone(ctx, err)
 			}
 			if err := r.handOver(conn); err != nil {
-				r.Log.Warn("another router does not take over; serving on", "err", err)
+				r.Log.Warn("another router did not take over; continuing to serve", "err", err)
 			}
 		}
 		return nil

@@ -100,7 +100,7 @@ func (f *Follower) save() time.Duration {
 		err = durable.ReplaceFile(filepath.Join(f.cfg.DataDir, networkFile), raw)
 	}
 	if err != nil {
-		f.cfg.Log.Warn("the network cannot be kept for a restart without servers", "err", err)
+		f.cfg.Log.Warn("cannot save the network for a restart without servers", "err", err)
 		nudge(f.unsaved)
 		return saveAgain
 	}

@@ -17,12 +17,12 @@ func newMetrics(reg *prometheus.Registry) metrics {
 	m := metrics{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "mainstay_node_route_seconds",
-			Help:    "Time to bring one part of the node's network in line with a change.",
+			Help:    "Time to apply a change to one part of the node's network.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 4, 8),
 		}, []string{"part"}),
 		errors: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "mainstay_node_route_errors_total",
-			Help: "Changes that a part of the node's network could not be brought in line with.",
+			Help: "Changes that could not be applied to a part of the node's network.",
 		}, []string{"part"}),
 	}
 	if reg != nil {

@@ -131,7 +131,7 @@ func (f *Follower) watch(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			f.cfg.Log.Debug("other nodes cannot be asked for a sign of life", "err", err)
+			f.cfg.Log.Debug("cannot ping other nodes", "err", err)
 			pause(ctx, wait)
 			continue
 		}
@@ -189,7 +189,7 @@ func (f *Follower) reportReach(flipped map[string]*contact) {
 	f.reach.record(flipped)
 	for node, c := range flipped {
 		if c.lost {
-			f.cfg.Log.Warn("a node does not answer: Services lead around it here until it does",
+			f.cfg.Log.Warn("a node does not answer: Services avoid it until it does",
 				"node", node, "address", c.address)
 		} else {
 			f.cfg.Log.Info("a node answers again", "node", node, "address", c.address)

@@ -103,7 +103,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	restored, err := f.restore()
 	if err != nil {
-		f.cfg.Log.Warn("the network of the last run cannot be used; waiting for a server to tell it", "err", err)
+		f.cfg.Log.Warn("the network of the last run cannot be used; waiting for a server", "err", err)
 	}
 	g.Go(func() error { return f.poll(ctx) })
 	g.Go(func() error { return f.route(ctx, restored) })
@@ -114,7 +114,7 @@ func (f *Follower) Run(ctx context.Context) error {
 }
 
 // errPart means that a server with another store sent only changes, which do not apply to what this node knows.
-var errPart = errors.New("the server tells a part of what another store holds: asking for all of it")
+var errPart = errors.New("the server sent an update from another store: asking for the full state")
 
 // poll asks servers for changes and passes them to route, one at a time.
 func (f *Follower) poll(ctx context.Context) error {
@@ -130,7 +130,7 @@ func (f *Follower) poll(ctx context.Context) error {
 		}
 		if err != nil {
 			delay = min(max(2*delay, firstRetry), maxRetry)
-			f.cfg.Log.Debug("the network is not told", "err", err, "again", delay)
+			f.cfg.Log.Debug("cannot fetch the network's state", "err", err, "again", delay)
 			req.Wait = link.FirstWait(pollWait)
 			pause(ctx, delay)
 			continue
@@ -323,10 +323,10 @@ func (f *Follower) note(router string, err error) {
 	case now == was && failed == (err != nil):
 		return
 	case err != nil:
-		f.cfg.Log.Error("the network is not as it should be on this node; trying again",
+		f.cfg.Log.Error("cannot configure this node's network; trying again",
 			"part", router, "err", err, "again", checkEvery)
 	default:
-		f.cfg.Log.Info("the network is as it should be again", "part", router)
+		f.cfg.Log.Info("this node's network is configured again", "part", router)
 	}
 	f.cfg.Troubled()
 }

@@ -148,13 +148,13 @@ func (s *Server) listServers(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) removeServer(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	s.Log.Info("removal of a server asked for on this machine", "server", name)
+	s.Log.Info("server removal requested through the admin socket", "server", name)
 	answer(w, true, s.Members.Remove(r.Context(), name))
 }
 
 func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("to")
-	s.Log.Info("hand-over asked for on this machine", "to", name)
+	s.Log.Info("leadership transfer requested through the admin socket", "to", name)
 	if leader, _ := s.Raft.Leader(); name != "" && name == leader {
 		answer(w, false, nil)
 		return
@@ -216,5 +216,5 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 		s.Log.Warn("backup not saved", "err", err)
 		panic(http.ErrAbortHandler)
 	}
-	s.Log.Info("backup read by the admin socket", "cluster", header.Cluster, "version", header.Version)
+	s.Log.Info("backup read through the admin socket", "cluster", header.Cluster, "version", header.Version)
 }

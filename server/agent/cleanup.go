@@ -75,7 +75,7 @@ func (l Leftovers) volumes(ctx context.Context, rt *docker.Runtime) error {
 		}
 	}
 	if len(volumes) > 0 && !l.DeleteVolumes {
-		l.Log.Warn("the cluster takes these volumes in again when this machine joins it with the same data directory; "+
+		l.Log.Warn("the cluster adopts these volumes again when this machine joins it with the same data directory; "+
 			"if you need none of them, delete the directory", "directory", rt.VolumesDir())
 	}
 	_ = os.Remove(rt.VolumesDir()) // both calls fail, as intended, if a volume remains

@@ -26,8 +26,8 @@ func enrol(ctx context.Context, cfg Config) (*Node, error) {
 	held, err := pki.OpenHeld(filepath.Join(cfg.DataDir, identityDir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && cfg.Token == "":
-		return nil, fmt.Errorf("this machine is no node yet (there is nothing in %s): "+
-			"make a token on a server with `mainstay token create --role agent`, and give it by --token", cfg.DataDir)
+		return nil, fmt.Errorf("this machine is not a node yet (there is nothing in %s): "+
+			"make a token on a server with `mainstay token create --role agent`, and pass it with --token", cfg.DataDir)
 	case errors.Is(err, fs.ErrNotExist):
 		held, err = joinCluster(ctx, cfg)
 	case err == nil && cfg.Token != "":
@@ -84,7 +84,7 @@ func rejoin(ctx context.Context, cfg Config, held *pki.Held) (*pki.Held, error) 
 	case errors.As(err, &status) && status.Status().Code == http.StatusMisdirectedRequest:
 		return nil, join.Explain(err)
 	}
-	cfg.Log.Warn("this machine goes on as the node it is: "+
+	cfg.Log.Warn("this machine keeps its node identity: "+
 		"the token names an authority that it does not know, and was not used",
 		"node", held.Name(), "err", join.Explain(err))
 	return held, nil
@@ -158,7 +158,7 @@ func (a *applicant) apply(ctx context.Context) (*pki.Held, error) {
 // keep saves a server's answer. It writes the certificate last, because its presence marks the machine as a node.
 func (a *applicant) keep(got link.Membership) (*pki.Held, error) {
 	if got.Cluster == "" {
-		return nil, errors.New("the server's answer names no cluster: is it of the same version as this agent?")
+		return nil, errors.New("the server's answer names no cluster: does it run the same version as this agent?")
 	}
 	for file, content := range map[string]string{
 		nodeFile:    a.request.Node,

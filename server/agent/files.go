@@ -56,7 +56,7 @@ func chosenName(dataDir, configured string) (string, error) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("the host has no name: give the node one by --node-name: %w", err)
+		return "", fmt.Errorf("the host has no name: set one with --node-name: %w", err)
 	}
 	return strings.ToLower(host), nil
 }
@@ -85,7 +85,7 @@ func Machine(dataDir string) (string, error) {
 		err = keep(dataDir, machineFile, name)
 	}
 	if err != nil {
-		return "", fmt.Errorf("know this machine again: %w", err)
+		return "", fmt.Errorf("recognise this machine: %w", err)
 	}
 	return name, nil
 }
@@ -94,6 +94,6 @@ func Machine(dataDir string) (string, error) {
 func (n *Node) keepServers(servers []string) {
 	n.Log.Info("servers of the cluster", "servers", servers)
 	if err := keep(n.DataDir, serversFile, strings.Join(servers, "\n")); err != nil {
-		n.Log.Warn("where the servers are is not kept for the next start", "err", err)
+		n.Log.Warn("cannot save the servers' addresses for the next start", "err", err)
 	}
 }

@@ -126,8 +126,8 @@ func (n *Node) network(cluster string, rt *docker.Runtime) Host {
 func (n *Node) pinger() (ask routing.Ping, end func()) {
 	pinger, err := ping.Open()
 	if err != nil {
-		n.Log.Warn("other nodes are not asked whether they live: "+
-			"Services lead to dead ones until a server says so", "err", err)
+		n.Log.Warn("cannot ping other nodes: "+
+			"Services keep routing to dead nodes until a server reports them", "err", err)
 		return nil, func() {}
 	}
 	return pinger.Round, func() { _ = pinger.Close() }

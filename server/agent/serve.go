@@ -30,7 +30,7 @@ func listen(ip netip.Addr) (net.Listener, error) {
 		case err == nil:
 			return l, nil
 		case errors.Is(err, syscall.EADDRNOTAVAIL):
-			return nil, fmt.Errorf("%s is not an address of this machine: give one by --node-ip", ip)
+			return nil, fmt.Errorf("%s is not an address of this machine: set one with --node-ip", ip)
 		case !errors.Is(err, syscall.EADDRINUSE):
 			return nil, fmt.Errorf("listen for servers: %w", err)
 		}

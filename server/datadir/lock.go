@@ -79,7 +79,7 @@ func checkOwner(dir string) error {
 	}
 	if mode := info.Mode().Perm(); mode&0o022 != 0 {
 		return fmt.Errorf("the data directory %s has mode %04o, so others may write there: "+
-			"see that nobody has, then chmod 700 %s", dir, mode, dir)
+			"check that nobody has, then chmod 700 %s", dir, mode, dir)
 	}
 	return nil
 }

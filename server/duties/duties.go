@@ -189,7 +189,7 @@ func (d *Duties) decide(ctx context.Context, g *errgroup.Group, beats *nodelife.
 func (d *Duties) takeIn(ctx context.Context, g *errgroup.Group) error {
 	if !d.OnlyNode { // its own node reports at once
 		d.Log.Info("waiting for a node to report what it runs; " +
-			"on another machine, one joins by mainstay agent with a token")
+			"to add one, run mainstay agent with a token on another machine")
 	}
 	if err := d.Store.Await(ctx, func(r state.Reader) bool { return state.Len[*corev1.Node](r) > 0 }); err != nil {
 		return err
@@ -279,7 +279,7 @@ func (d *Duties) newCluster(id string, declared *object.Cluster) *object.Cluster
 	cluster.Status.Level = d.Members.Level
 	cluster.Status.HoldDeletions = new(true)
 	if d.HadNodes {
-		condition := awaitingNodes("the store is new and the cluster's authority is not: " +
+		condition := awaitingNodes("the store is new, but the cluster's CA is not: " +
 			"waiting for nodes that joined before")
 		condition.LastTransitionTime = metav1.NewTime(time.Now().Truncate(time.Second))
 		cluster.Status.Conditions = []metav1.Condition{condition}

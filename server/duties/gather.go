@@ -64,7 +64,7 @@ func (d *Duties) gatherNamed(ctx context.Context) error {
 		return err
 	}
 	if absent := notJoined(d.Store.View()); len(absent) > 0 {
-		d.Log.Warn("going on without some known nodes; what they run is taken in when they come",
+		d.Log.Warn("continuing without some known nodes; their Pods are adopted when they return",
 			"nodes", absent, "waited", patience)
 	}
 	return nil
@@ -122,7 +122,7 @@ func (d *Duties) recordRecovery(ctx context.Context, condition metav1.Condition)
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("record what is waited for: %w", err)
+		return fmt.Errorf("record the awaited nodes: %w", err)
 	}
 	return nil
 }

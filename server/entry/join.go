@@ -85,8 +85,8 @@ func (cfg Config) joinToken(name string) (join.Token, error) {
 			"give another --data-dir, or move that one away", cfg.DataDir)
 	}
 	if cfg.Token == "" {
-		return join.Token{}, errors.New("this machine is no server of that cluster yet: " +
-			"make a token on a server with `mainstay token create --role server`, and give it by --token")
+		return join.Token{}, errors.New("this machine is not a server of that cluster yet: " +
+			"make a token on a server with `mainstay token create --role server`, and pass it with --token")
 	}
 	token, err := join.Parse(cfg.Token)
 	if err != nil {
@@ -105,7 +105,7 @@ func (cfg Config) askToJoin(
 		return err
 	})
 	if err == nil && got.AuthorityKey == "" {
-		err = errors.New("the server's answer holds no authority: is it of the same version as this one?")
+		err = errors.New("the server's answer holds no authority: does it run the same version as this one?")
 	}
 	return got, err
 }

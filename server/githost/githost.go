@@ -133,7 +133,7 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = h.receive(w, r, holder)
 	}
 	if err != nil && r.Context().Err() == nil {
-		h.Log.Debug("a request of git was not answered whole", "service", service, "token", holder.Token, "err", err)
+		h.Log.Debug("a git request was not answered completely", "service", service, "token", holder.Token, "err", err)
 	}
 }
 

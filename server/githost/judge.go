@@ -105,7 +105,7 @@ func (t *pendingPush) foretell(ctx context.Context, v gitsync.Verdict) {
 	}
 	report, err := t.report(ctx, v)
 	if err != nil {
-		t.Log.Debug("what a push will do is not known", "err", err)
+		t.Log.Debug("cannot plan a push", "err", err)
 		return
 	}
 	report.Held = nil // the commit message has confirmed the deletions

@@ -128,7 +128,7 @@ func readPush(in io.Reader) (*push, error) {
 		}
 		fields := strings.SplitN(line, " ", 3)
 		if len(fields) < 3 || !plumbing.IsHash(fields[0]) || !plumbing.IsHash(fields[1]) {
-			return nil, fmt.Errorf("%q is no change of a reference", line)
+			return nil, fmt.Errorf("%q is not a reference update", line)
 		}
 		if len(p.moves) == maxMoves {
 			return nil, fmt.Errorf("a push may change %d references, and this one changes more", maxMoves)

@@ -161,7 +161,7 @@ func (t *pendingPush) checkMove(m origin.Move) string {
 		return "the push lacks " + m.New.String()
 	}
 	if _, err := t.repo.EncodedObject(plumbing.CommitObject, m.New); err != nil && m.Name.IsBranch() {
-		return "a branch leads to a commit, and this is none"
+		return "a branch must point to a commit, and this object is not one"
 	}
 	return ""
 }

@@ -134,7 +134,7 @@ func (h *Heartbeats) tellLeader(ctx context.Context, unsent map[string]time.Time
 	ctx, cancel := context.WithTimeout(ctx, tellTime)
 	defer cancel()
 	if err := h.sendAll(ctx, unsent); err != nil {
-		h.Log.Debug("the leader does not hear of nodes yet: trying again", "nodes", len(unsent), "err", err)
+		h.Log.Debug("cannot forward heartbeats to the leader yet: trying again", "nodes", len(unsent), "err", err)
 		h.putBack(unsent)
 	}
 }

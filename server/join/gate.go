@@ -109,7 +109,7 @@ func (g *Gate) join(ctx context.Context, req link.JoinRequest, from netip.Addr) 
 	}
 	_, err = g.Store.Update(ctx, func(tx *state.Txn) error { return g.admit(tx, token, req.Node, machine) })
 	if errors.Is(err, state.ErrConflict) {
-		return link.Membership{}, apierrors.NewServiceUnavailable("many machines join by this token at once: try again")
+		return link.Membership{}, apierrors.NewServiceUnavailable("too many machines use this token at once: try again")
 	}
 	if err != nil {
 		return link.Membership{}, err

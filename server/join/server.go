@@ -35,7 +35,7 @@ func (g *Gate) joinServer(ctx context.Context, token Token, wanted *link.Joining
 	}
 	_, err = g.Store.Update(ctx, func(tx *state.Txn) error { return g.admitServer(tx, token, wanted) })
 	if errors.Is(err, state.ErrConflict) {
-		return link.Membership{}, apierrors.NewServiceUnavailable("many machines join by this token at once: try again")
+		return link.Membership{}, apierrors.NewServiceUnavailable("too many machines use this token at once: try again")
 	}
 	if err != nil {
 		return link.Membership{}, err

@@ -18,7 +18,7 @@ import (
 func (g *Gate) settled(ctx context.Context, name, mark string) error {
 	if mark != g.Authority.Mark() {
 		return refuse(http.StatusConflict, errors.New(
-			"the cluster's authority is another one than the node keeps: renew the certificate"))
+			"the cluster's CA differs from the one that the node has: renew the certificate"))
 	}
 	_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
 		node, ok := state.Get[*corev1.Node](tx, state.Key{Name: name})

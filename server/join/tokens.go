@@ -42,7 +42,7 @@ func (w Wanted) Check() error {
 			object.RoleServer, object.RoleAgent, object.RolePush, object.RolePull, w.Role)
 	}
 	if w.TTL <= 0 || w.TTL > longest {
-		return fmt.Errorf("a token is good for more than no time and for %s at most, not for %s", longest, w.TTL)
+		return fmt.Errorf("a token's lifetime must be more than 0 and at most %s, not %s", longest, w.TTL)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (m *Members) Belong(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil:
-			m.Log.Warn("the servers do not have this one as a member yet: trying again", "err", err, "in", wait)
+			m.Log.Warn("this server is not a member yet: trying again", "err", err, "in", wait)
 			if err := m.Store.AwaitFor(ctx, wait, m.recorded); err != nil {
 				return err
 			}

@@ -54,7 +54,7 @@ func New(p *peers.Peers, cfg Config) *Members {
 	m.endpoint.Store(&cfg.Endpoint)
 	peers.HandleFrom(p, requestEnlist, func(ctx context.Context, from string, a announcement) (belonging, error) {
 		if a.Name != from {
-			return belonging{}, fmt.Errorf("a server may speak of itself alone, not of %q", a.Name)
+			return belonging{}, fmt.Errorf("a server may announce only itself, not %q", a.Name)
 		}
 		return m.enlist(ctx, a)
 	})

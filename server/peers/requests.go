@@ -30,7 +30,7 @@ var (
 	ErrNotAdmitted = errors.New("no such server was let in, or it was removed")
 	// ErrRemoved ends a server that was removed from the cluster.
 	ErrRemoved = errors.New("this server was removed from the cluster: its data directory is of no more use. " +
-		"To have this machine as a server again, move the directory away, " +
+		"To make this machine a server again, move the directory away, " +
 		"make a token by `mainstay token create --role server`, and start it with --join and --token")
 	// ErrOlder ends a server that cannot read the format in which the cluster may write.
 	ErrOlder = errors.New("this server is of an older version than the cluster has gone over to: " +
@@ -38,7 +38,7 @@ var (
 )
 
 // errElsewhere means that none of the servers asked is the leader.
-var errElsewhere = errors.New("no server that leads was found")
+var errElsewhere = errors.New("no leader was found")
 
 // AtLeader runs do if this server is the leader. Otherwise it sends the named request to the leader, which runs the
 // function registered with Handle. During an election it waits briefly for the new leader.

@@ -21,7 +21,7 @@ var (
 	ErrPin = errors.New("the server is not of the cluster that the token is for: nothing was sent to it. " +
 		"Check the address that was given (--server, or --join), " +
 		"or make a token on a server of the cluster you mean: mainstay token create. " +
-		"A token that was made before the cluster's authority was rotated is good no more")
+		"A token that was made before the cluster's CA was rotated is no longer valid")
 	// errNotServer means that the other end is not a server, although it may belong to the cluster.
 	errNotServer = errors.New("the certificate at the other end is not that of a server of this cluster")
 )

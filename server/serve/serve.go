@@ -87,7 +87,7 @@ func Current(next http.Handler, worth Judge) http.Handler {
 			switch worth(chain, time.Now()) {
 			case pki.WorthNothing:
 				w.Header().Set("Connection", "close")
-				why := "the certificate has expired, or is of an authority that is trusted no more"
+				why := "the certificate has expired, or its CA is no longer trusted"
 				http.Error(w, why, http.StatusUnauthorized)
 				return
 			case pki.WorthRenewing:

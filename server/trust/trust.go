@@ -122,7 +122,7 @@ func (t *Trust) adopt(stored *object.Authority) error {
 	if err != nil || !adopted || t.Authority.Mark() == before {
 		return err
 	}
-	t.Log.Info("the cluster's authority is another one now",
+	t.Log.Info("the cluster has a new CA",
 		"authority", pki.Short(t.Authority.Pin()), "former", pki.Short(t.Authority.Former()))
 	return t.Changed()
 }
@@ -159,7 +159,7 @@ func (t *Trust) finish(ctx context.Context, leaveBehind string) error {
 	}
 	for _, name := range leave {
 		if !slices.ContainsFunc(status.Waiting, func(w Waiting) bool { return w.Name == name }) {
-			return fmt.Errorf("--leave-behind %s: nobody of that name is waited for", name)
+			return fmt.Errorf("--leave-behind %s: no node or server of that name is pending", name)
 		}
 	}
 	waiting := slices.DeleteFunc(status.Waiting, func(w Waiting) bool { return slices.Contains(leave, w.Name) })
@@ -175,7 +175,7 @@ func (t *Trust) finish(ctx context.Context, leaveBehind string) error {
 	if err := t.replace(ctx, object.AuthoritySpec{Certificates: cert, Key: key}); err != nil {
 		return fmt.Errorf("end the rotation of the cluster's authority: %w", err)
 	}
-	t.Log.Info("the former authority is trusted no more", "left behind", leave)
+	t.Log.Info("the old CA is no longer trusted", "left behind", leave)
 	return nil
 }
 

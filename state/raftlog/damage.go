@@ -108,11 +108,11 @@ func removeOldAside(dir string, log *slog.Logger) {
 	for _, old := range kept[:max(0, len(kept)-asideKept)] {
 		path := filepath.Join(dir, asideDir, old.Name())
 		if err = errors.Join(err, os.RemoveAll(path)); err == nil {
-			log.Info("what was set aside longer ago is removed", "aside", path)
+			log.Info("removed older damaged data", "aside", path)
 		}
 	}
 	if err != nil {
-		log.Warn("remove what was set aside longer ago", "err", err)
+		log.Warn("remove older damaged data", "err", err)
 	}
 }
 

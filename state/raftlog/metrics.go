@@ -41,7 +41,7 @@ func newMetrics(registry prometheus.Registerer, l *Log) *metrics {
 		count("mainstay_raft_applied_index", "Newest entry applied here.", l.raft.AppliedIndex),
 		count("mainstay_raft_last_index", "Newest entry in this server's log.", l.raft.LastIndex),
 		gauge("mainstay_raft_leader_contact_seconds",
-			"How long ago this server heard of the leader; 0 while it leads.",
+			"Time since this server last heard from the leader; 0 while it leads.",
 			func() float64 { return l.Contact().Seconds() }),
 		gauge("mainstay_raft_disk_full", "1 while this server waits for space on its disk.", func() float64 {
 			if l.disk.full.Load() {

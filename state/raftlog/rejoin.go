@@ -28,7 +28,7 @@ func (l *Log) rejoin(ctx context.Context) {
 		err := l.askToRejoin(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(reported) > rejoinReport {
 			reported = time.Now()
-			l.log.Warn("this server has lost its log and is not a member yet: trying on", "err", err)
+			l.log.Warn("this server has lost its log and is not a member yet: trying again", "err", err)
 		}
 		select {
 		case <-time.After(rejoinPause):
@@ -38,7 +38,7 @@ func (l *Log) rejoin(ctx context.Context) {
 	}
 	l.disk.identity.found()
 	l.noteMembers()
-	l.log.Info("this server has everything again, and is a member as before", "took", time.Since(began))
+	l.log.Info("this server has caught up and is a member again", "took", time.Since(began))
 }
 
 // hasRejoined reports whether this server's own log says that it is a member again, with a vote if it had one.

@@ -83,7 +83,7 @@ func (s *served) read(ctx context.Context) {
 func (s *served) answer(ctx context.Context, call uint32, payload []byte) {
 	defer func() {
 		if why := recover(); why != nil {
-			s.log.Error("a request ended its connection by a panic",
+			s.log.Error("a request panicked; its connection is closed",
 				"from", s.from, "panic", why, "stack", string(debug.Stack()))
 			s.conn.Close()
 		}

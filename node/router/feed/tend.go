@@ -27,7 +27,7 @@ func (f *Feed) tend(ctx context.Context) error {
 			return nil
 		}
 		if err != nil && err.Error() != failed {
-			f.Log.Error("the HTTP router of this node cannot be looked after; trying again",
+			f.Log.Error("cannot manage this node's HTTP router; trying again",
 				"err", err, "again", checkEvery)
 			failed = err.Error()
 		} else if err == nil {
