@@ -70,6 +70,8 @@ func JobHash(j *batchv1.Job) string {
 	spec.Parallelism, spec.Suspend = nil, nil
 	spec.BackoffLimit, spec.ActiveDeadlineSeconds = nil, nil
 	spec.TTLSecondsAfterFinished = nil
+	spec.MaxFailedIndexes, spec.PodReplacementPolicy = nil, nil
+	spec.Completions = new(ptr.Deref(spec.Completions, 1)) // setting parallelism removes this default
 	for key := range GeneratedJobLabels(j) {
 		delete(spec.Template.Labels, key)
 		spec.Selector = nil
@@ -108,6 +110,9 @@ func jobRollout(obj Object) Rollout {
 	r.Done = r.Paused || JobCondition(j, batchv1.JobComplete) != nil
 	if failed := JobCondition(j, batchv1.JobFailed); failed != nil {
 		r.Failed = failed.Message
+	}
+	if held := JobCondition(j, ReasonHeld); held != nil {
+		r.Message = held.Message
 	}
 	return r
 }

@@ -368,6 +368,13 @@ var unserved = []Kind{
 		Since:            volumesLevel,
 	},
 	{
+		GroupVersionKind: GroupVersion.WithKind("JobResult"),
+		Resource:         "jobresults",
+		Namespaced:       true,
+		New:              empty[JobResult],
+		Since:            workloadsLevel,
+	},
+	{
 		GroupVersionKind: GroupVersion.WithKind("Certificate"),
 		Resource:         "certificates",
 		Namespaced:       true,

@@ -87,6 +87,9 @@ func deploymentRollout(obj Object) Rollout {
 	progressing := progressingOf(d)
 	r.Awaits = awaitedImages(progressing.Message)
 	r.Message = r.Awaits
+	if progressing.Reason == ReasonHeld {
+		r.Message = progressing.Message
+	}
 	if r.Paused {
 		r.Message = "its roll-out is paused"
 	}
@@ -122,6 +125,11 @@ func replicaSetRollout(obj Object) Rollout {
 		Available: rs.Status.AvailableReplicas,
 		MinReady:  time.Duration(rs.Spec.MinReadySeconds) * time.Second,
 		Observed:  rs.Status.ObservedGeneration >= rs.Generation,
+	}
+	for _, c := range rs.Status.Conditions {
+		if c.Type == ReasonHeld {
+			r.Message = c.Message
+		}
 	}
 	r.Done = r.Observed && r.allAvailable()
 	return r

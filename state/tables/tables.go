@@ -176,6 +176,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, HTTPRoutesByGateway)
 	state.AddIndex(s, GRPCRoutesByGateway)
 	state.AddIndex(s, EventsByObject)
+	addDeclaredJobIndexes(s)
 	return s
 }
 

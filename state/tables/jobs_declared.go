@@ -1,0 +1,93 @@
+package tables
+
+import (
+	"maps"
+	"slices"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+var (
+	// OrderedJobs finds the Sources of Jobs by the namespace/Kind/name of each workload that they come before. It also
+	// finds those with a hook or a sync wave, by their namespace.
+	OrderedJobs = state.NewIndex("order", orderKeys)
+	// UnfinishedJobPods finds the unfinished Pods of Jobs by the Job's namespace/name, including those of an earlier
+	// Job of that name.
+	UnfinishedJobPods = state.NewIndex("unfinished-job", func(pod *corev1.Pod) []string {
+		if job, ok := pod.Annotations[object.JobAnnotation]; ok && !object.PodFinished(pod) {
+			return []string{pod.Namespace + "/" + job}
+		}
+		return nil
+	})
+	// ResultsByJob finds JobResults by the namespace/name of their Job.
+	ResultsByJob = state.NewIndex("job", func(r *object.JobResult) []string {
+		return []string{r.Namespace + "/" + r.Spec.Job}
+	})
+	// ResultsByNode finds JobResults by the nodes that keep a copy; "" finds those with too few copies.
+	ResultsByNode = state.NewIndex("node", func(r *object.JobResult) []string {
+		if len(r.Spec.Nodes) < object.JobResultCopies {
+			return append([]string{""}, r.Spec.Nodes...)
+		}
+		return r.Spec.Nodes
+	})
+)
+
+func addDeclaredJobIndexes(s *state.Schema) {
+	state.AddIndex(s, OrderedJobs)
+	state.AddIndex(s, UnfinishedJobPods)
+	state.AddIndex(s, ResultsByJob)
+	state.AddIndex(s, ResultsByNode)
+}
+
+func orderKeys(source *object.Source) (keys []string) {
+	order := source.Order()
+	seen := map[string]bool{}
+	for _, target := range order.Before {
+		if !seen[target] {
+			keys = append(keys, source.Namespace+"/"+target)
+		}
+		seen[target] = true
+	}
+	if order.Staged {
+		keys = append(keys, source.Namespace)
+	}
+	return keys
+}
+
+// JobSource returns the Source of a Job, or nil if the repository does not declare the Job.
+func JobSource(r state.Reader, job state.Key) *object.Source {
+	job.Name = object.SourceName(object.KindFor[*batchv1.Job](), job.Name)
+	source, _ := state.Get[*object.Source](r, job)
+	return source
+}
+
+// ResultOf returns the result of the run that a Source declares. It is nil if that run has not finished, or if the
+// Source does not declare a Job.
+func ResultOf(r state.Reader, source *object.Source) *object.JobResult {
+	name := object.JobResultName(source.Spec.Name, source.Run())
+	result, _ := state.Get[*object.JobResult](r, state.Key{Namespace: source.Namespace, Name: name})
+	return result
+}
+
+// SecretsAnnotation on a declared Job's Pod holds what SecretsOf returned as versions when the Pod was created.
+const SecretsAnnotation = "mainstay.dev/secret-versions"
+
+// SecretsOf returns the values of the Secrets that a Pod's containers use. versions changes whenever one of them does.
+func SecretsOf(r state.Reader, pod *corev1.Pod) (values [][]byte, versions string) {
+	seen := map[string]bool{}
+	for ref := range object.References(&pod.Spec) {
+		if ref.Kind != "Secret" || seen[ref.Name] {
+			continue
+		}
+		seen[ref.Name] = true
+		if secret, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: pod.Namespace, Name: ref.Name}); ok {
+			values = slices.AppendSeq(values, maps.Values(secret.Data))
+			versions += string(secret.UID) + "/" + secret.ResourceVersion + ";"
+		}
+	}
+	return values, versions
+}
