@@ -57,7 +57,7 @@ type RevisionStatus struct {
 	FetchedAt   *metav1.Time `json:"fetchedAt,omitempty"`
 	ActivatedAt *metav1.Time `json:"activatedAt,omitempty"`
 	EndedAt     *metav1.Time `json:"endedAt,omitempty"` // Rejected, Held, Converged, Failed or Superseded
-	Created     int32        `json:"created"`           // of a Held commit, what it would do
+	Created     int32        `json:"created"`           // for a Held commit, the counts say what it would do
 	Changed     int32        `json:"changed"`
 	Deleted     int32        `json:"deleted"`
 	Untouched   int32        `json:"untouched"`
@@ -65,8 +65,8 @@ type RevisionStatus struct {
 	ProblemsAll int32        `json:"problemsTotal,omitempty"`
 	Confirm     string       `json:"confirm,omitempty"` // the line of a commit's message that lets a Held one pass
 
-	// Fallback is the revision that comes into force again if this one fails; "" if none is known to run. A revision
-	// that has come back into force is its own fallback: it did run, and nothing better is known if it fails now.
+	// Fallback is the revision to roll back to if this one fails, or "" if none is known to work. After a rollback, the
+	// restored revision is its own fallback, because no better one is known.
 	Fallback string `json:"fallback,omitempty"`
 	// TakenBack means that the revision has failed, and Fallback is in force again. It is never tried again.
 	TakenBack bool `json:"takenBack,omitempty"`
@@ -162,7 +162,7 @@ type SourceSpec struct {
 	Declared []byte `json:"declared,omitempty"`
 }
 
-// LastGood keeps how the last revision that ran declared an object, if later ones declare it otherwise. It has the
+// LastGood holds an object as the last converged revision declared it, if later revisions differ. It has the
 // namespace, name and annotations of the object's Source. Its spec is empty if that revision did not declare the
 // object. It never leaves the servers, because it may hold a Secret.
 // +k8s:deepcopy-gen=true
@@ -197,10 +197,10 @@ type ClusterSpec struct {
 	StorageClasses map[string]string `json:"storageClasses,omitempty"`
 	// KeepVolumes is how long the data of a released volume is kept. The default is 720h; see KeepVolumes.
 	KeepVolumes *metav1.Duration `json:"keepVolumes,omitempty"`
-	// Forge says where the repository is hosted, if its location does not tell.
+	// Forge says where the repository is hosted, if its URL does not show that.
 	Forge *ForgeSpec `json:"forge,omitempty"`
-	// PullRequests are patterns of references, such as refs/pull/*/head, or of branches. The cluster says on each pull
-	// request what it would do.
+	// PullRequests are patterns of references, such as refs/pull/*/head, or of branches. The cluster comments on each
+	// matching pull request with its plan.
 	PullRequests []string `json:"pullRequests,omitempty"`
 	// HoldDeletions says whether a commit that would delete much is held until a person confirms it. The default is
 	// what the cluster began with; see ClusterStatus.
@@ -209,9 +209,9 @@ type ClusterSpec struct {
 	TakeBackFailures bool `json:"takeBackFailures,omitempty"`
 	// LoadBalancer says how Services of type LoadBalancer are reached. Without it, every node answers on their ports.
 	LoadBalancer *LoadBalancerSpec `json:"loadBalancer,omitempty"`
-	// Router is for the routers that lead HTTP requests from outside to Services.
+	// Router configures the routers that forward external HTTP requests to Services.
 	Router *RouterSpec `json:"router,omitempty"`
-	// Certificates says who signs certificates for hosts. Without it, Git must have them all.
+	// Certificates names the CA that issues certificates for hosts. Without it, Git must declare all of them.
 	Certificates *CertificatesSpec `json:"certificates,omitempty"`
 	// Prometheus is where autoscalers read Pods and External metrics. Without it, they can use only cpu and memory.
 	Prometheus *PrometheusSpec `json:"prometheus,omitempty"`
@@ -220,18 +220,18 @@ type ClusterSpec struct {
 // LoadBalancerSpec is how Services of type LoadBalancer are reached.
 // +k8s:deepcopy-gen=true
 type LoadBalancerSpec struct {
-	// Addresses are free for Services: single ones, ranges such as 192.0.2.10-192.0.2.20, and CIDRs.
+	// Addresses is the pool for Services: single addresses, ranges such as 192.0.2.10-192.0.2.20, and CIDRs.
 	Addresses []string `json:"addresses,omitempty"`
 }
 
 // RouterSpec has a default for every field.
 // +k8s:deepcopy-gen=true
 type RouterSpec struct {
-	// NodeSelector has labels of the nodes that run a router. The default is every node.
+	// NodeSelector selects the nodes that run a router. The default is every node.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	AccessLog    bool              `json:"accessLog,omitempty"`  // log each request
-	LogQueries   bool              `json:"logQueries,omitempty"` // with the query, which may hold passwords
-	// TrustedProxies are ranges of addresses that may say whom they ask for, by X-Forwarded-For and the like.
+	LogQueries   bool              `json:"logQueries,omitempty"` // also log query strings, which may contain passwords
+	// TrustedProxies are the address ranges whose X-Forwarded-For and similar headers are trusted.
 	TrustedProxies []string `json:"trustedProxies,omitempty"`
 }
 
@@ -239,7 +239,7 @@ type RouterSpec struct {
 // +k8s:deepcopy-gen=true
 type ForgeSpec struct {
 	Kind string `json:"kind,omitempty"`
-	URL  string `json:"url,omitempty"` // of the repository in a browser
+	URL  string `json:"url,omitempty"` // the repository's web page
 }
 
 // HoldsDeletions reports whether a commit that would delete much is held until a person confirms it.
@@ -248,8 +248,8 @@ func (c *Cluster) HoldsDeletions() bool {
 	return setting != nil && *setting
 }
 
-// clusterNeeds returns the format level that a Cluster's spec needs. A Cluster that is new says itself which level it
-// has reached.
+// clusterNeeds returns the format level that a Cluster's spec needs. A new Cluster carries its own level in
+// its status.
 func clusterNeeds(obj Object) int {
 	c := obj.(*Cluster)
 	if c.Spec.Prometheus != nil && c.Status.Level < workloadsLevel {
@@ -280,8 +280,8 @@ type ClusterStatus struct {
 	ErrorAt  *metav1.Time `json:"errorAt,omitempty"` // when that began
 	// Level is the highest format level that all servers have supported at the same time. It never goes down.
 	Level int `json:"level,omitempty"`
-	// HoldDeletions is what applies if the spec does not say. It is true in clusters that began with this field. In
-	// older ones it is nil until a revision has recommended the setting, and then false.
+	// HoldDeletions is the default for the spec's field. It is true in clusters that were created with this field. In
+	// older clusters it is nil until a revision has recommended the setting, and then false.
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
 
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
@@ -293,7 +293,7 @@ const (
 	EvictionsPaused = "EvictionsPaused"
 	// MajorityLost is True after an operator has given up lost servers by hand. The message names them.
 	MajorityLost = "MajorityLost"
-	// ForgeSilent is True if the repository is on a forge that is told nothing, for want of a token.
+	// ForgeSilent is True if the repository is on a forge, but the servers have no token to post there.
 	ForgeSilent = "ForgeSilent"
 	// Recovering is True while a server that lost its store waits for nodes to report what they run.
 	Recovering = "Recovering"

@@ -24,8 +24,8 @@ type Workload struct {
 	// Sticky means that a Pod's name is its identity, as in <workload>-0. Its successor has the same name, so it may
 	// start only when the Pod is surely gone.
 	Sticky bool
-	// Newest reports whether a Pod has the newest template of top, the workload that a person declared, or keeps its
-	// own for good. maker created the Pod. It may be top.
+	// Newest reports whether a Pod needs no update: it has the newest template of top, or is never updated. top is the
+	// declared workload, and maker is the one that created the Pod. They may be the same.
 	Newest func(top, maker Object, pod *corev1.Pod) bool
 }
 
@@ -45,7 +45,7 @@ type Rollout struct {
 	Done      bool   // nothing is left to do for the newest spec
 	Failed    string // why the controller has given up; "" if it has not
 	Awaits    string // which images are missing on which nodes; "" if none is
-	Message   string // what the workload's own status says keeps it from being done; "" if it says nothing
+	Message   string // why it is not done, according to its own status; "" if the status gives no reason
 }
 
 // allAvailable reports whether there are as many Pods as wanted, all of the newest template and available.

@@ -49,7 +49,7 @@ func released(before, after state.Reader, deletes []string) (lost []plan.VolumeC
 	return lost
 }
 
-// stillUsedBy returns a Pod that uses a volume before and after, "" if there is none.
+// stillUsedBy returns a Pod that uses a volume both before and after the commit, or "" if there is none.
 func stillUsedBy(before, after state.Reader, volume *corev1.PersistentVolume) string {
 	ref := volume.Spec.ClaimRef
 	for _, pod := range volumes.Users(after, state.Key{Namespace: ref.Namespace, Name: ref.Name}) {
@@ -82,7 +82,7 @@ func oversized(before, after state.Reader) (all []plan.Oversized) {
 	return all
 }
 
-// isDeleted reports whether a commit's message has the data of a volume deleted. after is the state with the commit.
+// isDeleted reports whether the commit's message deletes a volume's data. after is the state after the commit.
 func isDeleted(after state.Reader, volume *corev1.PersistentVolume, deletes []string) bool {
 	ref := volume.Spec.ClaimRef
 	if ref == nil || !object.MadeVolume(volume) {

@@ -57,7 +57,7 @@ var (
 		}
 		return object.VolumeNodes(v)
 	})
-	// GrowingClaims finds, by "", the PersistentVolumeClaims whose volumes are smaller than they should be.
+	// GrowingClaims lists the PersistentVolumeClaims whose volumes have yet to grow. Its only value is "".
 	GrowingClaims = state.NewIndex("growing", func(c *corev1.PersistentVolumeClaim) []string {
 		for i := range c.Status.Conditions {
 			if c.Status.Conditions[i].Type == corev1.PersistentVolumeClaimFileSystemResizePending {
@@ -66,7 +66,7 @@ var (
 		}
 		return nil
 	})
-	// IngressesByHost finds Ingresses by the names of the Hosts that they have a part in.
+	// IngressesByHost finds Ingresses by the names of the Hosts that they contribute rules to.
 	IngressesByHost = state.NewIndex("host", rules.Hosts)
 	// IngressesBySecret finds Ingresses by the namespace/name of each Secret that routers need for them.
 	IngressesBySecret = state.NewIndex("secret", func(ing *networkingv1.Ingress) (secrets []string) {
@@ -77,7 +77,7 @@ var (
 	})
 	// GatewaysBySecret finds Gateways by the namespace/name of each Secret that they name.
 	GatewaysBySecret = state.NewIndex("secret", gateway.Secrets)
-	// HTTPRoutesByHost and GRPCRoutesByHost find routes by the names of the Hosts that they would have a part in if
+	// HTTPRoutesByHost and GRPCRoutesByHost find routes by the names of the Hosts that they would contribute to if
 	// their listeners had no hostnames.
 	HTTPRoutesByHost = state.NewIndex("host", ofRoute[*gatewayv1.HTTPRoute](gateway.HostsOf))
 	GRPCRoutesByHost = state.NewIndex("host", ofRoute[*gatewayv1.GRPCRoute](gateway.HostsOf))
