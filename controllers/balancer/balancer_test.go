@@ -268,3 +268,14 @@ func TestAddressesOfAllRangesAreNumberedInOrder(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestAServiceWhosePortsAreAllTakenReportsPortsInUse(t *testing.T) {
+	store := statetest.New(t, node("n1", "192.0.2.1", ""), balancer("shop", 80))
+	settleAll(t, store)
+	statetest.Put(t, store, balancer("blog", 80))
+	settleAll(t, store)
+	c := apimeta.FindStatusCondition(get(t, store, "blog").Status.Conditions, corev1.LoadBalancerPortsError)
+	if c == nil || c.Reason != "PortsInUse" {
+		t.Errorf("the condition is %+v, want the reason PortsInUse", c)
+	}
+}

@@ -16,7 +16,8 @@ import (
 // grant holds the ports or the address allocated to a Service.
 type grant struct {
 	object.Balancer
-	lacks []string // one message for each port or address that could not be allocated
+	onNodes bool     // the Service asks for ports of the nodes, not for an address
+	lacks   []string // one message for each port or address that could not be allocated
 }
 
 // allocator tracks which Service owns each port and address.
@@ -85,6 +86,7 @@ func (al *allocator) assignFree(svc *corev1.Service, g *grant) {
 		}
 		return
 	}
+	g.onNodes = true
 	for i := range svc.Spec.Ports {
 		port := object.PortText(&svc.Spec.Ports[i])
 		if al.ports[port] == nil {

@@ -140,7 +140,7 @@ func settle(tx *state.Txn, svc *corev1.Service, got grant, hosts []host, now tim
 		lacks = append(lacks, portConflicts(got.Ports, hosts)...)
 	}
 	reason := reasonAddress
-	if len(got.Ports) > 0 {
+	if got.onNodes {
 		reason = reasonPorts
 	}
 	reportProblems(tx, after, reason, lacks, now)
