@@ -40,7 +40,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 }
 
 // longRunning lists the resources whose requests stay open until something happens.
-var longRunning = []string{"node/pods", "node/network", "log"}
+var longRunning = []string{"node/pods", "node/files", "node/network", "log"}
 
 // start records the start of a request. The returned function records its end.
 func (m *metrics) start(r *http.Request) func(code int) {

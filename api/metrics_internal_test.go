@@ -2,7 +2,10 @@ package api
 
 import (
 	"net/http/httptest"
+	"slices"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/node/link"
 )
 
 // Clients cannot add time series by asking for made-up paths.
@@ -19,6 +22,16 @@ func TestRequestsAreCountedUnderAFixedSetOfLabels(t *testing.T) {
 	} {
 		if verb, resource := labelsOf(httptest.NewRequest("GET", path, nil)); verb+" "+resource != want {
 			t.Errorf("%s is counted as %s %s, want %s", path, verb, resource, want)
+		}
+	}
+}
+
+// A long poll would distort the histogram of response times.
+func TestLongPollsOfNodesAreNamedAndNotTimed(t *testing.T) {
+	for _, path := range []string{link.PathPods, link.PathNetwork, link.PathFiles} {
+		_, resource := labelsOf(httptest.NewRequest("POST", path, nil))
+		if mainstayPrefix+resource != path || !slices.Contains(longRunning, resource) {
+			t.Errorf("%s is counted as %s, and the long-running resources are %v", path, resource, longRunning)
 		}
 	}
 }

@@ -27,7 +27,7 @@ const mainstayPrefix = "/mainstay/v1/"
 var endpoints = []string{
 	"plan", "trace", "servers", "hosts", "join",
 	"node/register", "node/renew", "node/pods", "node/report",
-	"node/config", "node/pull", "node/network", "node/events",
+	"node/config", "node/files", "node/pull", "node/network", "node/events",
 }
 
 // kubernetesMajor and kubernetesMinor are the version of the types and defaults that Mainstay shares with Kubernetes.
