@@ -18,27 +18,30 @@ import (
 const finishedKept = 3
 
 // finished returns the controller that deletes a ReplicaSet's oldest finished Pods, which it has already replaced.
-func finished() engine.Controller {
-	owner := engine.Owner[*corev1.Pod]("ReplicaSet")
+func finished() engine.Controller { return finishedOf[*appsv1.ReplicaSet]("garbage-finished") }
+
+// finishedOf is like finished for any kind that replaces its finished Pods.
+func finishedOf[T object.Object](name string) engine.Controller {
+	owner := engine.Owner[*corev1.Pod](object.KindFor[T]().Kind)
 	return engine.Controller{
-		Name: "garbage-finished",
+		Name: name,
 		Triggers: []engine.Trigger{
 			engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 				key, ok := owner(pod)
 				return key, ok && object.PodFinished(pod) && pod.DeletionTimestamp == nil
 			}),
 		},
-		Reconcile: deleteFinished,
+		Reconcile: deleteFinished[T],
 	}
 }
 
-func deleteFinished(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
-	rs, ok := state.Get[*appsv1.ReplicaSet](tx, key)
+func deleteFinished[T object.Object](tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+	rs, ok := state.Get[T](tx, key)
 	if !ok {
 		return 0, nil
 	}
 	var pods []*corev1.Pod
-	for pod := range state.ListBy(tx, tables.PodsByOwner, string(rs.UID)) {
+	for pod := range state.ListBy(tx, tables.PodsByOwner, string(rs.GetUID())) {
 		if object.PodFinished(pod) && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod)
 		}

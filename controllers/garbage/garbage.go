@@ -5,6 +5,8 @@
 package garbage
 
 import (
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -23,6 +25,7 @@ func Controllers() []engine.Controller {
 		namespaces(),
 		orphans(),
 		finished(),
+		finishedOf[*corev1.ReplicationController]("garbage-finished-rc"),
 		events(),
 		tokens(),
 	}
