@@ -72,7 +72,7 @@ func TestATakenNameCountsAsACollision(t *testing.T) {
 	}
 }
 
-func TestAnOrphanedReplicaSetIsAdoptedUnlessItIsDeclared(t *testing.T) {
+func TestARunningDeploymentAdoptsAReplicaSetUnlessItIsDeclared(t *testing.T) {
 	orphan := replicaSetOf("orphan", 1)
 	orphan.Labels = map[string]string{"app": "web"}
 	orphan.Spec.Template.Labels = orphan.Labels
@@ -80,7 +80,9 @@ func TestAnOrphanedReplicaSetIsAdoptedUnlessItIsDeclared(t *testing.T) {
 	for name, declared := range map[string]bool{"orphan": false, "declared": true} {
 		t.Run(name, func(t *testing.T) {
 			s := newSim(t, deployment.Controller())
-			s.put(orphan, deploymentOf("web", 1, strategy("1", "0")))
+			web := deploymentOf("web", 1, strategy("1", "0"))
+			web.Status.ObservedGeneration = 1
+			s.put(orphan, web)
 			wantSets := 1
 			if declared {
 				s.put(sourceOf(t, orphan))

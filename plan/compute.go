@@ -95,7 +95,7 @@ func (c *computation) decide(d *Desired, was *object.Source, live object.Object)
 		return
 	case !exists:
 		change.Action, change.After = Create, d.Object
-	case !known && metav1.GetControllerOf(live) != nil:
+	case !known && madeByController(live):
 		c.refuseTakenName(d, metav1.GetControllerOf(live))
 		return
 	case sameText, live.GetDeletionTimestamp() != nil: // an object that is being deleted is recreated from its Source
@@ -247,6 +247,11 @@ func (c *computation) prune() {
 		}
 		if change.Before != nil && (kind.Singleton || kind.Keep != nil && kind.Keep(change.Before)) {
 			c.undeclare(change)
+			continue
+		}
+		if c.handedOver(change.Before) {
+			change.Action = Record
+			c.plan.Changes = append(c.plan.Changes, change)
 			continue
 		}
 		c.plan.Counts.Deleted++

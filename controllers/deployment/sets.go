@@ -34,7 +34,7 @@ func ofReplicaSet(r state.Reader, rs *appsv1.ReplicaSet, add func(state.Key)) {
 }
 
 // claim releases owned ReplicaSets that the selector no longer matches, and adopts those without a controller that it
-// matches. It leaves ReplicaSets alone that the repository declares.
+// matches.
 func (r *rollout) claim() {
 	for _, rs := range slices.Collect(state.ListBy(r.tx, tables.ReplicaSetsByOwner, string(r.d.UID))) {
 		if !podcontrol.Selects(r.d.Spec.Selector, rs.Labels) {
@@ -43,10 +43,7 @@ func (r *rollout) claim() {
 	}
 	for _, rs := range slices.Collect(state.ListBy(r.tx, tables.ReplicaSetsByOwner, "")) {
 		if r.adopts(rs) {
-			adopted := rs.DeepCopy()
-			gvk := object.KindOf(r.d).GroupVersionKind
-			adopted.OwnerReferences = append(adopted.OwnerReferences, *metav1.NewControllerRef(r.d, gvk))
-			r.tx.Update(adopted)
+			r.adopt(rs)
 		}
 	}
 }
@@ -58,13 +55,6 @@ func (r *rollout) release(rs *appsv1.ReplicaSet) {
 		return ref.UID == r.d.UID
 	})
 	r.tx.Update(released)
-}
-
-// adopts reports whether the Deployment takes over a ReplicaSet without a controller.
-func (r *rollout) adopts(rs *appsv1.ReplicaSet) bool {
-	return rs.Namespace == r.d.Namespace &&
-		podcontrol.Selects(r.d.Spec.Selector, rs.Labels) &&
-		!podcontrol.Declared(r.tx, rs)
 }
 
 // find reads the Deployment's ReplicaSets and finds the current one: the oldest that has the Deployment's template.
@@ -171,7 +161,7 @@ func (r *rollout) cleanUp() {
 		return cmp.Compare(revisionOf(a), revisionOf(b))
 	})
 	for _, rs := range history[:max(len(history)-int(*r.d.Spec.RevisionHistoryLimit), 0)] {
-		if r.unused(rs) {
+		if r.unused(rs) && !podcontrol.Declared(r.tx, rs) { // a declared one would be created again
 			r.tx.Delete(rs)
 		}
 	}
