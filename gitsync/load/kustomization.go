@@ -151,10 +151,10 @@ func (c *kustomizations) parse(id string, data []byte) *kustomization {
 	return k
 }
 
-// has reports whether the content with this id is cached.
-func (c *kustomizations) has(id string) bool {
+// get returns the cached result of parse for the content with this id, and whether there is one.
+func (c *kustomizations) get(id string) (*kustomization, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, ok := c.known[id]
-	return ok
+	k, ok := c.known[id]
+	return k, ok
 }

@@ -143,8 +143,8 @@ func (r *repository) read(ctx context.Context, file Entry) (text []byte, why str
 
 // kustomization returns the kustomization in a file, nil if it holds something else.
 func (r *repository) kustomization(ctx context.Context, file Entry) (*kustomization, error) {
-	if file.ID != "" && r.parsed.has(file.ID) {
-		return r.parsed.parse(file.ID, nil), nil
+	if k, cached := r.parsed.get(file.ID); cached {
+		return k, nil
 	}
 	text, why, err := r.read(ctx, file)
 	if err != nil {
