@@ -8,6 +8,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	nodev1 "k8s.io/api/node/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -31,6 +32,9 @@ func Controller() engine.Controller {
 			engine.EachButStatus(engine.Self[*appsv1.DaemonSet]),
 			engine.EachMany(podcontrol.Controlling[*appsv1.DaemonSet]),
 			engine.EachMany(allDaemonSets),
+			engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
+				allDaemonSets(r, nil, add)
+			}),
 		},
 		Reconcile: reconcile,
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -32,7 +33,10 @@ func (s *slot) main() *corev1.Pod { return cmp.Or(s.outdated, s.newest) }
 // survey sorts the nodes into r.open, r.closed and r.away, and deletes the Pods that belong on none of them.
 func (r *rollout) survey() {
 	byNode := r.podsByNode()
-	allowed := placementOf(&r.set.Spec.Template.Spec)
+	sample := &corev1.Pod{Spec: r.set.Spec.Template.Spec}
+	sample.Namespace = r.set.Namespace
+	admit.Pod(r.tx, sample) // A RuntimeClass adds a node selector and tolerations.
+	allowed := placementOf(&sample.Spec)
 	r.open = make([]slot, 0, r.set.Status.DesiredNumberScheduled)
 	for node := range state.List[*corev1.Node](r.tx, "") {
 		pods := byNode[node.Name]

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
 )
 
 const workers = 4
@@ -77,6 +78,7 @@ func restore(tx *state.Txn, key state.Key, setDefaults func(object.Object)) erro
 	setDefaults(o)
 	if pod, ok := o.(*corev1.Pod); ok {
 		pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
+		admit.Pod(tx, pod)
 	}
 	tx.Require(source) // A new commit may no longer declare it.
 	tx.Create(o)

@@ -39,6 +39,7 @@ func (c *cross) checkMissing(all []located, missed *unread) {
 	c.classTargets(missed)
 	c.ingresses(all, missed)
 	c.gateways(all, missed)
+	c.admission(all, missed)
 }
 
 // cross collects the problems between the objects of a tree.

@@ -34,6 +34,8 @@ type declaration struct {
 	id    identity
 	rank  int // the index of its kind in object.Kinds
 	facts facts
+
+	admission admissionFacts
 }
 
 // manifest is one parsed file. All loads that meet the same content share it, so it must not be modified.
@@ -171,6 +173,7 @@ func (r *reader) object(v *value) {
 		r.fieldProblem(kind, v, err)
 		wrong = append(wrong, err.Field)
 	}
+	admission := admissionOf(obj, v)
 	if len(idle) > 0 {
 		v = v.without(idle, "")
 	}
@@ -197,6 +200,8 @@ func (r *reader) object(v *value) {
 		id:       identityOf(kind, obj),
 		rank:     ranks()[kind.GroupVersionKind],
 		facts:    factsOf(obj, v),
+
+		admission: admission,
 	})
 }
 

@@ -17,6 +17,7 @@ var referable = []string{
 	"Namespace", "ConfigMap", "Secret",
 	"PersistentVolumeClaim", "PersistentVolume", "StorageClass", "StatefulSet",
 	"Service", "IngressClass", "Gateway", "ReferenceGrant",
+	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
 }
 
 // mayDeclare reports whether an unread part may declare an object, in any namespace.

@@ -11,20 +11,15 @@ import (
 	"k8s.io/utils/ptr"
 )
 
+// createPriorityClass also validates changes. Kubernetes forbids a new value, but here nobody could delete the class
+// and create it again: the loader rejects a commit without it while Pods name it.
 func createPriorityClass(c *scheduling.PriorityClass) field.ErrorList {
 	return schedulingvalidation.ValidatePriorityClass(c)
 }
 
-func updatePriorityClass(c, old *scheduling.PriorityClass) field.ErrorList {
-	return append(createPriorityClass(c), schedulingvalidation.ValidatePriorityClassUpdate(c, old)...)
-}
-
+// createRuntimeClass also validates changes. The plan refuses a new handler while Pods run with the old one.
 func createRuntimeClass(c *nodeapi.RuntimeClass) field.ErrorList {
 	return nodevalidation.ValidateRuntimeClass(c)
-}
-
-func updateRuntimeClass(c, old *nodeapi.RuntimeClass) field.ErrorList {
-	return append(createRuntimeClass(c), nodevalidation.ValidateRuntimeClassUpdate(c, old)...)
 }
 
 var priorityClassPrinter = columns(priorityClassCells,

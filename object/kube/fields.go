@@ -19,6 +19,7 @@ type node struct {
 	oneOf  bool     // a union: the field that is set matters even if it is empty
 	values []string // the supported values; nil if any
 	idle   []string // values that have no effect; empty but not nil means all values
+	blank  bool     // the field is supported, but dropped if it is empty
 	note   string
 	refuse string
 	copied bool              // refused because only a cluster writes it
@@ -80,9 +81,10 @@ func (n *node) parse(line string, links map[*node]string) {
 		n.at(rest).oneOf = true
 		return
 	}
-	path, text, _ := strings.Cut(strings.TrimPrefix(line, "~ "), " = ")
+	path, text, _ := strings.Cut(strings.TrimLeft(line, "~? "), " = ")
 	values := strings.FieldsFunc(text, func(r rune) bool { return r == '|' || r == ' ' })
 	field := n.at(strings.TrimSpace(path))
+	field.blank = field.blank || mark == "?"
 	if note != "" {
 		field.note = note
 	}

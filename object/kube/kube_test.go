@@ -211,7 +211,7 @@ func TestReviewRefusesUnsupportedFields(t *testing.T) {
 		"spec": map[string]any{
 			"setHostnameAsFQDN": true,
 			"priorityClassName": nil,
-			"runtimeClassName":  "x",
+			"resourceClaims":    []any{1},
 			"serviceAccount":    "web",
 			"containers": []any{
 				map[string]any{
@@ -229,7 +229,7 @@ func TestReviewRefusesUnsupportedFields(t *testing.T) {
 	want := []string{
 		"spec.containers[0].ports[0].protocol",
 		"spec.containers[0].volumeDevices",
-		"spec.runtimeClassName",
+		"spec.resourceClaims",
 		"spec.serviceAccount",
 		"spec.volumes[1].nfs",
 	}

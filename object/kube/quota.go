@@ -21,6 +21,19 @@ func createLimitRange(l *core.LimitRange) field.ErrorList {
 	return corevalidation.ValidateLimitRange(l)
 }
 
+// strictLimitRange refuses defaults with which no engine would start a container.
+func strictLimitRange(l *corev1.LimitRange) field.ErrorList {
+	errs := strictMeta(l)
+	for i, item := range l.Spec.Limits {
+		limit := item.Default[corev1.ResourceMemory]
+		if limit.Sign() > 0 && limit.Value() < leastMemory {
+			at := field.NewPath("spec", "limits").Index(i).Child("default").Key("memory")
+			errs = append(errs, field.Invalid(at, limit.String(), tooLittleMemory(limit)))
+		}
+	}
+	return errs
+}
+
 var quotaPrinter = columns(quotaCells,
 	nameColumn,
 	text("Request", "Used and allowed requests and numbers of objects."),

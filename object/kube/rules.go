@@ -156,12 +156,10 @@ var rulesByType = map[reflect.Type]rules{
 	},
 	reflect.TypeFor[*schedulingv1.PriorityClass](): {
 		create: only(createPriorityClass),
-		update: pair(updatePriorityClass),
 		strict: ofType(strictMeta[*schedulingv1.PriorityClass]),
 	},
 	reflect.TypeFor[*nodev1.RuntimeClass](): {
 		create: only(createRuntimeClass),
-		update: pair(updateRuntimeClass),
 		strict: ofType(strictMeta[*nodev1.RuntimeClass]),
 	},
 	reflect.TypeFor[*corev1.ResourceQuota](): {
@@ -170,7 +168,7 @@ var rulesByType = map[reflect.Type]rules{
 	},
 	reflect.TypeFor[*corev1.LimitRange](): {
 		create: only(createLimitRange),
-		strict: ofType(strictMeta[*corev1.LimitRange]),
+		strict: ofType(strictLimitRange),
 	},
 	reflect.TypeFor[*object.Cluster](): {create: only(validateCluster), update: pair(updateCluster)},
 }

@@ -81,7 +81,7 @@ func (r *review) fields(n *node, at *field.Path, fields map[string]any) {
 		carried := below != nil && below.refuse == ""
 		switch {
 		case value == nil:
-		case !carried && !n.keyed && !n.oneOf && isEmpty(value):
+		case (!carried || below.blank) && !n.keyed && !n.oneOf && isEmpty(value):
 			r.idle[child.String()] = true
 		case below != nil:
 			r.value(below, child, value)

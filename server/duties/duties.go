@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/balancer"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
+	"github.com/mainstay-cluster/mainstay/controllers/classes"
 	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/declared"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
@@ -29,6 +30,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/nodelife"
 	"github.com/mainstay-cluster/mainstay/controllers/ownservice"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
+	"github.com/mainstay-cluster/mainstay/controllers/quota"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/controllers/service"
@@ -79,7 +81,9 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			disruption.Controller(),
 			revision.Controller(takeBack),
 			certificate.Controller(),
+			quota.Controller(),
 		},
+		classes.Controllers(),
 		ownservice.Controllers(),
 		ingress.Controllers(),
 		gateway.Controllers(),

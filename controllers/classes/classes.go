@@ -1,0 +1,96 @@
+// Package classes creates the built-in PriorityClasses, and updates existing Pods when a class or a LimitRange changes.
+// It never causes a container to restart. Start at Controllers.
+package classes
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	nodev1 "k8s.io/api/node/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// Controllers returns the controller for the built-in PriorityClasses, and the one for Pods.
+func Controllers() []engine.Controller {
+	builtIn := state.Key{Name: "system"}
+	return []engine.Controller{
+		{
+			Name: "priority-classes",
+			Triggers: []engine.Trigger{
+				engine.Each(engine.To[*object.Cluster](builtIn)),
+				engine.Each(engine.To[*schedulingv1.PriorityClass](builtIn)),
+			},
+			Reconcile: createSystemClasses,
+		},
+		{
+			Name: "readmit",
+			Triggers: []engine.Trigger{
+				engine.EachMany(addIfOutdated), // finds Pods that were admitted just before a change, or adopted
+				engine.EachMany(podsOfClass),
+				engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
+					waitingPods(r, "", add)
+				}),
+				engine.EachMany(func(r state.Reader, l *corev1.LimitRange, add func(state.Key)) {
+					waitingPods(r, l.Namespace, add)
+				}),
+			},
+			Reconcile: readmit,
+		},
+	}
+}
+
+// createSystemClasses stores the built-in classes, so that API clients see them. Admission knows them anyway.
+func createSystemClasses(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error) {
+	if tables.Level(tx) < object.KindFor[*schedulingv1.PriorityClass]().Since {
+		return 0, nil
+	}
+	for _, class := range admit.SystemClasses() {
+		if _, exists := state.Get[*schedulingv1.PriorityClass](tx, state.KeyOf(class)); !exists {
+			tx.Create(class)
+		}
+	}
+	return 0, nil
+}
+
+func addIfOutdated(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
+	if _, outdated := admit.Refresh(r, pod); outdated {
+		add(state.KeyOf(pod))
+	}
+}
+
+// podsOfClass adds the Pods that have a class, or would get it as the default, unless they are up to date.
+func podsOfClass(r state.Reader, class *schedulingv1.PriorityClass, add func(state.Key)) {
+	for pod := range state.List[*corev1.Pod](r, "") {
+		if name := pod.Spec.PriorityClassName; name == class.Name || name == "" && class.GlobalDefault {
+			addIfOutdated(r, pod, add)
+		}
+	}
+}
+
+// waitingPods adds the Pods without a node in a namespace, or in all namespaces if it is "".
+func waitingPods(r state.Reader, namespace string, add func(state.Key)) {
+	for pod := range state.ListBy(r, tables.PodsByNode, "") {
+		if namespace == "" || pod.Namespace == namespace {
+			add(state.KeyOf(pod))
+		}
+	}
+}
+
+func readmit(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
+	pod, ok := state.Get[*corev1.Pod](tx, key)
+	if !ok || !podcontrol.Active(pod) {
+		return 0, nil
+	}
+	if fresh, outdated := admit.Refresh(tx, pod); outdated {
+		tx.Update(fresh)
+		tx.SetStatus(fresh) // defaults decide the QoS class
+	}
+	return 0, nil
+}

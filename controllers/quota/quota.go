@@ -1,0 +1,44 @@
+// Package quota keeps the status of ResourceQuotas up to date. It enforces nothing: quotas are checked when a commit is
+// planned. Start at Controller.
+package quota
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
+)
+
+// Controller returns the controller that writes status.hard and status.used.
+func Controller() engine.Controller {
+	var triggers []engine.Trigger
+	for _, kind := range admit.Counted() { // these include ResourceQuotas
+		triggers = append(triggers, engine.EachKind(kind, quotasBeside))
+	}
+	return engine.Controller{Name: "quota", Triggers: triggers, Reconcile: reconcile}
+}
+
+// quotasBeside adds the quotas in an object's namespace.
+func quotasBeside(r state.Reader, obj object.Object, add func(state.Key)) {
+	if state.Len[*corev1.ResourceQuota](r) == 0 {
+		return
+	}
+	for quota := range state.List[*corev1.ResourceQuota](r, obj.GetNamespace()) {
+		add(state.KeyOf(quota))
+	}
+}
+
+func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
+	quota, ok := state.Get[*corev1.ResourceQuota](tx, key)
+	if !ok {
+		return 0, nil
+	}
+	quota = quota.DeepCopy()
+	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: admit.Used(tx, quota)}
+	tx.SetStatus(quota)
+	return 0, nil
+}

@@ -1,0 +1,217 @@
+package admit
+
+import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/kubectl/pkg/util/qos"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// recordAnnotation holds, as JSON, what admission has added to a Pod. It tells those fields from the declared ones,
+// even in a cluster that was rebuilt from what its nodes run.
+const recordAnnotation = "mainstay.dev/admitted"
+
+// Rank is what a Pod gets from its PriorityClass.
+type Rank struct {
+	PriorityClassName string                   `json:"priorityClassName,omitempty"`
+	Priority          *int32                   `json:"priority,omitempty"`
+	PreemptionPolicy  *corev1.PreemptionPolicy `json:"preemptionPolicy,omitempty"`
+}
+
+// additions are the values that admission adds to a Pod. They never replace a value that the Pod has.
+type additions struct {
+	Rank
+	Handler      string                                 `json:"handler,omitempty"`
+	Overhead     corev1.ResourceList                    `json:"overhead,omitempty"`
+	NodeSelector map[string]string                      `json:"nodeSelector,omitempty"`
+	Tolerations  []corev1.Toleration                    `json:"tolerations,omitempty"`
+	Resources    map[string]corev1.ResourceRequirements `json:"resources,omitempty"` // by container
+}
+
+func (a additions) empty() bool {
+	return a.Rank == Rank{} && a.Handler == "" &&
+		len(a.Overhead)+len(a.NodeSelector)+len(a.Tolerations)+len(a.Resources) == 0
+}
+
+// recorded returns what admission has added to a Pod. A record that cannot be read counts as empty.
+func recorded(pod *corev1.Pod) additions {
+	text, admitted := pod.Annotations[recordAnnotation]
+	if !admitted {
+		return additions{}
+	}
+	var a additions
+	if json.Unmarshal([]byte(text), &a) != nil {
+		return additions{}
+	}
+	return a
+}
+
+// missingIn returns the part of a that the Pod does not set itself.
+func (a additions) missingIn(pod *corev1.Pod) additions {
+	spec := &pod.Spec
+	if spec.PriorityClassName != "" {
+		a.PriorityClassName = ""
+	}
+	if spec.Priority != nil {
+		a.Priority = nil
+	}
+	if spec.PreemptionPolicy != nil {
+		a.PreemptionPolicy = nil
+	}
+	a.Overhead = without(a.Overhead, spec.Overhead)
+	a.NodeSelector = without(a.NodeSelector, spec.NodeSelector)
+	a.Tolerations = withoutTolerations(a.Tolerations, spec.Tolerations)
+	offered := a.Resources
+	a.Resources = nil
+	for _, c := range containers(spec) {
+		missing := corev1.ResourceRequirements{
+			Requests: without(offered[c.Name].Requests, c.Resources.Requests),
+			Limits:   without(offered[c.Name].Limits, c.Resources.Limits),
+		}
+		if len(missing.Requests)+len(missing.Limits) > 0 {
+			put(&a.Resources, c.Name, missing)
+		}
+	}
+	return a
+}
+
+// addTo adds a to the Pod and records it there. It replaces the Pod's maps and slices instead of changing them.
+func (a additions) addTo(pod *corev1.Pod) {
+	if a.empty() {
+		return
+	}
+	spec := &pod.Spec
+	if a.PriorityClassName != "" {
+		spec.PriorityClassName = a.PriorityClassName
+	}
+	if a.Priority != nil {
+		spec.Priority = a.Priority
+	}
+	if a.PreemptionPolicy != nil {
+		spec.PreemptionPolicy = a.PreemptionPolicy
+	}
+	spec.Overhead = with(spec.Overhead, a.Overhead)
+	spec.NodeSelector = with(spec.NodeSelector, a.NodeSelector)
+	spec.Tolerations = slices.Concat(spec.Tolerations, a.Tolerations)
+	a.combineResources(spec, with)
+	pod.Status.QOSClass = qos.ComputePodQOS(pod)
+
+	record, err := json.Marshal(a)
+	if err != nil {
+		panic(fmt.Sprintf("admit: the fields of a Pod cannot be encoded: %v", err))
+	}
+	annotations := map[string]string{recordAnnotation: string(record)}
+	if a.Handler != "" {
+		annotations[object.RuntimeHandlerAnnotation] = a.Handler
+	}
+	pod.Annotations = with(pod.Annotations, annotations)
+}
+
+// removeFrom returns a shallow copy of the Pod without a and its record.
+func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
+	bare := *pod
+	spec := &bare.Spec
+	if a.PriorityClassName != "" {
+		spec.PriorityClassName = ""
+	}
+	if a.Priority != nil {
+		spec.Priority = nil
+	}
+	if a.PreemptionPolicy != nil {
+		spec.PreemptionPolicy = nil
+	}
+	spec.Overhead = without(spec.Overhead, a.Overhead)
+	spec.NodeSelector = without(spec.NodeSelector, a.NodeSelector)
+	spec.Tolerations = withoutTolerations(spec.Tolerations, a.Tolerations)
+	a.combineResources(spec, without)
+	if _, admitted := pod.Annotations[recordAnnotation]; admitted {
+		bare.Annotations = maps.Clone(pod.Annotations)
+		delete(bare.Annotations, recordAnnotation)
+		if a.Handler != "" {
+			delete(bare.Annotations, object.RuntimeHandlerAnnotation)
+		}
+	}
+	return &bare
+}
+
+// combineResources replaces the requests and limits of each container with the result of combine.
+func (a additions) combineResources(
+	spec *corev1.PodSpec, combine func(own, added corev1.ResourceList) corev1.ResourceList,
+) {
+	if len(a.Resources) == 0 {
+		return
+	}
+	spec.InitContainers, spec.Containers = slices.Clone(spec.InitContainers), slices.Clone(spec.Containers)
+	for _, c := range containers(spec) {
+		c.Resources.Requests = combine(c.Resources.Requests, a.Resources[c.Name].Requests)
+		c.Resources.Limits = combine(c.Resources.Limits, a.Resources[c.Name].Limits)
+	}
+}
+
+// containerAt is the position of a container in a Pod's spec.
+type containerAt struct {
+	list  string
+	index int
+}
+
+func (at containerAt) String() string { return fmt.Sprintf("%s[%d]", at.list, at.index) }
+
+// containers yields the init containers and the containers of a Pod.
+func containers(spec *corev1.PodSpec) iter.Seq2[containerAt, *corev1.Container] {
+	return func(yield func(containerAt, *corev1.Container) bool) {
+		for i := range spec.InitContainers {
+			if !yield(containerAt{"initContainers", i}, &spec.InitContainers[i]) {
+				return
+			}
+		}
+		for i := range spec.Containers {
+			if !yield(containerAt{"containers", i}, &spec.Containers[i]) {
+				return
+			}
+		}
+	}
+}
+
+// with returns m with the entries of more. It changes neither.
+func with[M ~map[K]V, K comparable, V any](m, more M) M {
+	if len(more) == 0 {
+		return m
+	}
+	all := make(M, len(m)+len(more))
+	maps.Copy(all, m)
+	maps.Copy(all, more)
+	return all
+}
+
+// without returns m without the keys of other. It changes neither.
+func without[M ~map[K]V, K comparable, V any](m, other M) (rest M) {
+	if len(other) == 0 {
+		return m
+	}
+	for key, value := range m {
+		if _, found := other[key]; !found {
+			put(&rest, key, value)
+		}
+	}
+	return rest
+}
+
+// withoutTolerations returns the tolerations of list that are not in other. It changes neither.
+func withoutTolerations(list, other []corev1.Toleration) (rest []corev1.Toleration) {
+	if len(other) == 0 {
+		return list
+	}
+	for _, t := range list {
+		if !slices.ContainsFunc(other, func(o corev1.Toleration) bool { return apiequality.Semantic.DeepEqual(t, o) }) {
+			rest = append(rest, t)
+		}
+	}
+	return rest
+}
