@@ -87,7 +87,21 @@ func (a additions) addTo(pod *corev1.Pod) {
 	if a.empty() {
 		return
 	}
-	spec := &pod.Spec
+	a.fill(&pod.Spec)
+	pod.Status.QOSClass = qos.ComputePodQOS(pod)
+	record, err := json.Marshal(a)
+	if err != nil {
+		panic(fmt.Sprintf("admit: the fields of a Pod cannot be encoded: %v", err))
+	}
+	annotations := map[string]string{recordAnnotation: string(record)}
+	if a.Handler != "" {
+		annotations[object.RuntimeHandlerAnnotation] = a.Handler
+	}
+	pod.Annotations = with(pod.Annotations, annotations)
+}
+
+// fill adds a to a spec, without a record.
+func (a additions) fill(spec *corev1.PodSpec) {
 	if a.PriorityClassName != "" {
 		spec.PriorityClassName = a.PriorityClassName
 	}
@@ -101,17 +115,6 @@ func (a additions) addTo(pod *corev1.Pod) {
 	spec.NodeSelector = with(spec.NodeSelector, a.NodeSelector)
 	spec.Tolerations = slices.Concat(spec.Tolerations, a.Tolerations)
 	a.combineResources(spec, with)
-	pod.Status.QOSClass = qos.ComputePodQOS(pod)
-
-	record, err := json.Marshal(a)
-	if err != nil {
-		panic(fmt.Sprintf("admit: the fields of a Pod cannot be encoded: %v", err))
-	}
-	annotations := map[string]string{recordAnnotation: string(record)}
-	if a.Handler != "" {
-		annotations[object.RuntimeHandlerAnnotation] = a.Handler
-	}
-	pod.Annotations = with(pod.Annotations, annotations)
 }
 
 // removeFrom returns a shallow copy of the Pod without a and its record.

@@ -107,12 +107,13 @@ func (r *repository) cite(obj object.Object) string {
 
 // podOf returns a Pod like those that an object will create, after admission.
 func (r *repository) podOf(obj object.Object, spec *corev1.PodSpec) *corev1.Pod {
-	pod := &corev1.Pod{Spec: *spec.DeepCopy()}
+	pod := &corev1.Pod{Spec: *spec}
+	pod.Spec.InitContainers, pod.Spec.Containers = slices.Clone(spec.InitContainers), slices.Clone(spec.Containers)
 	pod.Namespace = obj.GetNamespace()
 	for _, c := range containers(&pod.Spec) { // a missing request is the container's own limit, not the default
 		c.Resources.Requests = with(c.Resources.Limits, c.Resources.Requests)
 	}
-	r.policy.Admit(pod)
+	r.policy.offer(pod).missingIn(pod).fill(&pod.Spec)
 	return pod
 }
 
@@ -173,7 +174,7 @@ func (c *checker) checkPods(i int) {
 		return
 	}
 	pod := c.podOf(obj, spec)
-	c.checkDefaults(i, at, spec, pod)
+	c.checkDefaults(i, at, spec)
 	for _, l := range ranges {
 		c.checkBounds(i, at, pod, l)
 	}

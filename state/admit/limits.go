@@ -42,17 +42,20 @@ func (c *checker) checkLimitRange(i int, l *corev1.LimitRange) {
 	}
 }
 
-// checkDefaults reports containers that request more than the default limit that they get. spec is the declared spec,
-// and pod the admitted Pod.
-func (c *checker) checkDefaults(i int, at string, spec *corev1.PodSpec, pod *corev1.Pod) {
-	added := c.policy.offer(pod).missingIn(&corev1.Pod{Spec: *spec}).Resources
-	for where, container := range containers(&pod.Spec) {
-		for _, name := range namesIn(added[container.Name].Limits) {
-			request, limit := container.Resources.Requests[name], container.Resources.Limits[name]
-			if request.Cmp(limit) > 0 {
+// checkDefaults reports containers that request more than the default limit that they get.
+func (c *checker) checkDefaults(i int, at string, spec *corev1.PodSpec) {
+	namespace := c.all[i].Object.GetNamespace()
+	defaults := defaultsOf(c.policy.ranges[namespace])
+	for where, container := range containers(spec) {
+		for _, name := range namesIn(without(defaults.Limits, container.Resources.Limits)) {
+			request, set := container.Resources.Requests[name]
+			if !set {
+				request = defaults.Requests[name] // it may come from another LimitRange than the limit
+			}
+			if limit := defaults.Limits[name]; request.Cmp(limit) > 0 {
 				const text = "%s is more than the default limit of %s from %s: set a limit here, or request less"
 				field := fmt.Sprintf("%s.%s.resources.requests[%s]", at, where, name)
-				c.add(i, field, text, &request, &limit, c.cite(c.defaultLimitFrom(pod.Namespace, name)))
+				c.add(i, field, text, &request, &limit, c.cite(c.defaultLimitFrom(namespace, name)))
 			}
 		}
 	}
