@@ -40,6 +40,7 @@ func (c *computation) compute() (Plan, []object.Problem) {
 	c.ownNamespaces()
 	c.prune()
 	c.rollOnConfig()
+	c.admit()
 	if len(c.problems) > 0 {
 		slices.SortStableFunc(c.problems, byPlace)
 		return Plan{}, c.problems
@@ -100,7 +101,7 @@ func (c *computation) decide(d *Desired, was *object.Source, live object.Object)
 		return
 	case sameText, live.GetDeletionTimestamp() != nil: // an object that is being deleted is recreated from its Source
 	default:
-		c.compare(d, &change)
+		c.compareAdmitted(d, &change)
 	}
 	c.add(change)
 }
