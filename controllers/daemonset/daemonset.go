@@ -99,8 +99,8 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 
 // requeueAfter schedules another reconcile after wait at the latest. It ignores a wait of 0 or less.
 func (r *rollout) requeueAfter(wait time.Duration) {
-	if wait > 0 && (r.again == 0 || wait < r.again) {
-		r.again = wait
+	if wait > 0 && r.again != engine.Soon && (r.again == 0 || wait < r.again) {
+		r.again = max(wait, 2*engine.Soon) // A simulation takes Soon to mean now, and its clock stands still.
 	}
 }
 
@@ -109,6 +109,6 @@ func (r *rollout) full() bool {
 	if len(r.started)+len(r.stopped) < burst {
 		return false
 	}
-	r.requeueAfter(engine.Soon)
+	r.again = engine.Soon
 	return true
 }
