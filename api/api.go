@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -53,6 +54,8 @@ type Config struct {
 	Members func(ctx context.Context) (any, error)
 	// Seen is called each time a node shows that it is alive. It must not block.
 	Seen func(node string)
+	// Usage receives the agents' usage reports while this server leads. If nil, metrics.k8s.io is not served.
+	Usage *usage.Table
 	// Authority returns the fingerprint of the cluster's CA for agents. If nil, agents get none.
 	Authority func() string
 	// Metrics registers the API's metrics. If nil, they are not exported.
@@ -71,6 +74,7 @@ type API struct {
 	encodings  encodings
 	reports    departures
 	admissions chan admission // read by runAdmissions
+	relay      relay
 	pages      pages
 	limits     limits
 	caughtUp   atomic.Bool // the store has been up to date at least once
@@ -113,6 +117,7 @@ func (a *API) Run(ctx context.Context) error {
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, relabelled) })
 	g.Go(func() error { return a.network.run(ctx, a.Store) })
 	g.Go(func() error { return a.runAdmissions(ctx) })
+	g.Go(func() error { return a.runUsage(ctx) })
 	g.Go(func() error { return a.becomeCurrent(ctx) })
 	return g.Wait()
 }

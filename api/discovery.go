@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// verbs are the verbs that discovery lists for every kind.
+// verbs are the verbs that discovery lists for every kind in the store.
 var verbs = metav1.Verbs{"get", "list", "watch"}
 
 // discovery answers requests about what the API serves. It returns false for any other request.
@@ -41,7 +41,7 @@ func (a *API) discovery(w http.ResponseWriter, r *http.Request) bool {
 
 // listed returns the kinds that can be read, in the order in which kubectl shows them.
 func (a *API) listed() []object.Kind {
-	return slices.SortedFunc(slices.Values(served(a.Store)), object.ByResource)
+	return slices.SortedFunc(slices.Values(append(served(a.Store), a.usageKinds()...)), object.ByResource)
 }
 
 // groupDiscovery answers /api/v1, /apis/<group> and /apis/<group>/<version>.
@@ -108,7 +108,7 @@ func resourceList(kinds []object.Kind) metav1.APIResourceList {
 			SingularName: k.Singular(),
 			Namespaced:   k.Namespaced,
 			Kind:         k.Kind,
-			Verbs:        verbs,
+			Verbs:        verbsOf(k),
 			ShortNames:   k.ShortNames,
 			Categories:   k.Categories,
 		})
@@ -175,7 +175,7 @@ func resourceOf(k object.Kind) apidiscoveryv2.APIResourceDiscovery {
 		ResponseKind:     &gvk,
 		Scope:            apidiscoveryv2.ScopeCluster,
 		SingularResource: k.Singular(),
-		Verbs:            verbs,
+		Verbs:            verbsOf(k),
 		ShortNames:       k.ShortNames,
 		Categories:       k.Categories,
 	}

@@ -74,6 +74,8 @@ func (a *API) answerNode(w http.ResponseWriter, r *http.Request, id Identity, en
 		return answer(w, r, func(ctx context.Context, req link.Events) (any, error) {
 			return nil, a.nodeEvents(ctx, id, req)
 		})
+	case "usage":
+		return a.nodeUsage(w, r, id)
 	case "renew":
 		return a.renew(w, r, id)
 	}

@@ -27,7 +27,7 @@ const mainstayPrefix = "/mainstay/v1/"
 var endpoints = []string{
 	"plan", "trace", "servers", "hosts", "join",
 	"node/register", "node/renew", "node/pods", "node/report",
-	"node/config", "node/files", "node/pull", "node/network", "node/events",
+	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage",
 }
 
 // kubernetesMajor and kubernetesMinor are the version of the types and defaults that Mainstay shares with Kubernetes.
@@ -82,6 +82,9 @@ func (a *API) server(w http.ResponseWriter, r *http.Request, id Identity) error 
 	if !id.in(GroupServers) {
 		return forbidden(id.Name + " is not a server: the endpoints under " + ServerPrefix + " are for servers")
 	}
+	if r.URL.Path == usagePath && a.Usage != nil {
+		return a.relayedUsage(w, r)
+	}
 	if a.Servers == nil {
 		return notFound(r.URL.Path)
 	}
@@ -126,6 +129,9 @@ func (a *API) read(w http.ResponseWriter, r *http.Request) error {
 	at, ok := parsePath(r.URL.Path)
 	if !ok {
 		return notFound(r.URL.Path)
+	}
+	if kind, ok := at.kind(a.usageKinds()); ok && at.sub == "" {
+		return a.top(w, r, kind, at.key)
 	}
 	kind, ok := at.kind(served(a.Store))
 	if !ok {

@@ -56,7 +56,6 @@ var habits = []habit{
 		"`mainstay get pod NAME -o wide` shows the Pod's address and node; `ssh -L 8080:ADDRESS:PORT NODE` leads " +
 			"localhost:8080 there",
 	},
-	{"top", "`mainstay status` shows what Pods have asked for, and `docker stats` on a node what they use"},
 	{
 		"why, trace, tree",
 		"`mainstay describe KIND NAME` says which commit, author, file and line it comes from, and what it belongs" +

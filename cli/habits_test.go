@@ -16,7 +16,6 @@ func TestCommandsOfOtherToolsAreAnsweredWithWhatToDoHere(t *testing.T) {
 		"rollout restart deploy/web":        "change anything in spec.template",
 		"rollout status deploy/web":         "`mainstay wait` waits until it runs",
 		"exec -it -n shop web-1 -- sh":      "label=mainstay.dev/pod-name=web-1`",
-		"top pods":                          "`docker stats`",
 		"delete pod web-1":                  "remove the manifest from the repository and push",
 		"scale deploy/web --replicas=3":     "edit the manifest and push",
 		"edit deploy web":                   "edit the manifest and push",

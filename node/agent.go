@@ -125,6 +125,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.watchNode,
 		a.watchImages,
 		a.watchDisk,
+		a.reportUsage,
 		a.keepNetwork,
 		a.actAlone,
 	} {

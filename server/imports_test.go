@@ -49,7 +49,7 @@ var allowed = map[string]string{
 	"simulate": "object plan state state/tables state/volumes controllers/engine " +
 		"controllers/podcontrol sched",
 	"review":                   "forge gitsync gitsync/load gitsync/merge object plan simulate state state/tables",
-	"node/link":                "ingress node/link/calls",
+	"node/link":                "ingress node/link/calls node/usage",
 	"node/link/calls":          "",
 	"node/link/linktest":       "node/link",
 	"node/usage":               "",
@@ -94,7 +94,7 @@ var allowed = map[string]string{
 		"state/tables",
 	"server/admin": "durable server/backup server/join server/members server/peers server/trust socket",
 	"api": "ingress ingress/gateway ingress/rules object object/kube state state/hosts state/tables state/volumes " +
-		"node/link api/netpolicy",
+		"node/link node/usage api/netpolicy",
 	"server/recovery": "durable gitsync/origin object server/backup server/datadir server/members server/peers " +
 		"server/pki server/trust state state/event state/raftlog state/tables state/volumes",
 	"server/agent": "durable ingress node node/announce node/dns node/docker node/firewall node/link node/loopback " +

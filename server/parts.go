@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/announce"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
+	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/agent"
 	"github.com/mainstay-cluster/mainstay/server/duties"
@@ -50,6 +51,7 @@ type server struct {
 	gate       *join.Gate
 	trust      *trust.Trust
 	beats      *heartbeats.Heartbeats
+	usage      usage.Table // what nodes and Pods use; filled while this server leads
 	duties     *duties.Duties
 	admin      *admin.Server
 	kubeconfig *kubeconfig.File
@@ -232,6 +234,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 		Metrics:   s.registry,
 		Version:   s.cfg.Version,
 		Seen:      s.beats.Seen,
+		Usage:     &s.usage,
 		Agents:    s.agents(),
 		Join:      s.letIn,
 		Renew:     s.gate.Renew,

@@ -1,0 +1,223 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+const metricsPath = "/apis/metrics.k8s.io/v1beta1/"
+
+// topOptions are the flags of `top`.
+type topOptions struct {
+	connection
+	output        *Output
+	allNamespaces bool
+	containers    bool
+	selector      string
+	sortBy        string
+}
+
+// usageRow is what one node, Pod or container uses.
+type usageRow struct {
+	Namespace  string `json:"namespace,omitempty"`
+	Name       string `json:"name"`
+	Container  string `json:"container,omitempty"`
+	Millicores int64  `json:"millicores"`
+	Memory     int64  `json:"memoryBytes"`
+}
+
+func (r *usageRow) add(used corev1.ResourceList) {
+	r.Millicores += used.Cpu().MilliValue()
+	r.Memory += used.Memory().Value()
+}
+
+func (r *usageRow) cpuText() string    { return fmt.Sprintf("%dm", r.Millicores) }
+func (r *usageRow) memoryText() string { return fmt.Sprintf("%dMi", r.Memory>>20) }
+
+func topCommand() *cobra.Command {
+	o := &topOptions{}
+	cmd := &cobra.Command{
+		Use:     "top [pods|nodes] [NAME]",
+		GroupID: GroupCluster,
+		Short:   "Show how much cpu and memory Pods or nodes use",
+		Long: `Shows the average cpu usage of the last ten seconds, in thousandths of a core, and the memory in use
+without the file cache that can be reclaimed. Autoscalers and kubectl top use the same figures.`,
+		Example: `  mainstay top
+  mainstay top pods -A --sort-by memory
+  mainstay top pods -l app=web --containers
+  mainstay top nodes`,
+		ValidArgs: []string{"pods", "nodes"},
+		Args:      cobra.ArbitraryArgs,
+		RunE:      o.run,
+	}
+	o.addFlags(cmd)
+	o.addNamespace(cmd)
+	o.output = AddOutput(cmd)
+	f := cmd.Flags()
+	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Pods of all namespaces")
+	f.BoolVar(&o.containers, "containers", false, "a row for each container")
+	f.StringVarP(&o.selector, "selector", "l", "", "only those with these `LABELS`, such as app=web")
+	f.StringVar(&o.sortBy, "sort-by", "", "list the highest users of this `RESOURCE` first: cpu or memory")
+	return cmd
+}
+
+// parse checks the arguments and flags. It returns "pods" or "nodes", and the query that selects from them.
+func (o *topOptions) parse(args []string) (resource string, query url.Values, err error) {
+	resource = "pods"
+	if len(args) > 0 {
+		kind, _ := object.ByName(args[0])
+		resource = kind.Resource
+	}
+	if resource != "pods" && resource != "nodes" || len(args) > 2 {
+		return "", nil, fmt.Errorf("`mainstay top` takes pods or nodes and at most one name, not %q", args)
+	}
+	if !slices.Contains([]string{"", "cpu", "memory"}, o.sortBy) {
+		return "", nil, fmt.Errorf("--sort-by must be cpu or memory, not %q", o.sortBy)
+	}
+	query = url.Values{"labelSelector": {o.selector}}
+	if len(args) == 2 {
+		query.Set("fieldSelector", "metadata.name="+args[1])
+	}
+	return resource, query, nil
+}
+
+func (o *topOptions) run(cmd *cobra.Command, args []string) error {
+	resource, query, err := o.parse(args)
+	if err != nil {
+		return usageError(cmd, err)
+	}
+	c, err := o.open()
+	if err != nil {
+		return err
+	}
+	read, grid := o.readPods, o.podGrid
+	if resource == "nodes" {
+		read, grid = readNodeUsage, nodeGrid
+	}
+	rows, err := read(cmd.Context(), c, query)
+	switch {
+	case isNotFound(err):
+		return advice{"the servers are too old to know what Pods and nodes use: upgrade all of them", err}
+	case err != nil:
+		return err
+	case len(rows) == 0 && len(args) == 2:
+		return no("no usage is known for %s %q: it must exist and have run for 20 seconds", args[0], args[1])
+	}
+	o.sort(rows)
+	if o.output.isData() {
+		return o.output.write(cmd.OutOrStdout(), rows)
+	}
+	if len(rows) == 0 {
+		const text = "No %s found that have been measured. The first figures take 20 seconds.\n"
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), text, resource)
+		return err
+	}
+	cells, err := grid(cmd.Context(), c, rows)
+	if err != nil {
+		return err
+	}
+	return writeGrid(cmd.OutOrStdout(), "", cells)
+}
+
+func (o *topOptions) sort(rows []usageRow) {
+	switch o.sortBy {
+	case "cpu":
+		slices.SortStableFunc(rows, func(a, b usageRow) int { return cmp.Compare(b.Millicores, a.Millicores) })
+	case "memory":
+		slices.SortStableFunc(rows, func(a, b usageRow) int { return cmp.Compare(b.Memory, a.Memory) })
+	}
+}
+
+func (o *topOptions) readPods(ctx context.Context, c *client, query url.Values) ([]usageRow, error) {
+	path := metricsPath + "pods"
+	if !o.allNamespaces {
+		if err := c.checkNamespace(ctx); err != nil {
+			return nil, err
+		}
+		path = metricsPath + "namespaces/" + c.namespace + "/pods"
+	}
+	var answer metricsv1beta1.PodMetricsList
+	if err := c.get(ctx, request{path: path, query: query}, &answer); err != nil {
+		return nil, err
+	}
+	rows := []usageRow{}
+	for _, pod := range answer.Items {
+		for i, container := range pod.Containers {
+			if o.containers {
+				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name, Container: container.Name})
+			} else if i == 0 {
+				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name})
+			}
+			rows[len(rows)-1].add(container.Usage)
+		}
+	}
+	return rows, nil
+}
+
+func (o *topOptions) podGrid(_ context.Context, _ *client, rows []usageRow) ([][]cell, error) {
+	line := func(namespace, name, container, cpu, memory string) []cell {
+		texts := []string{name}
+		if o.allNamespaces {
+			texts = []string{namespace, name}
+		}
+		if o.containers {
+			texts = append(texts, container)
+		}
+		return plain(append(texts, cpu, memory)...)
+	}
+	grid := [][]cell{line("NAMESPACE", "NAME", "CONTAINER", "CPU", "MEMORY")}
+	for _, r := range rows {
+		grid = append(grid, line(r.Namespace, r.Name, oneLine(r.Container), r.cpuText(), r.memoryText()))
+	}
+	return grid, nil
+}
+
+func readNodeUsage(ctx context.Context, c *client, query url.Values) ([]usageRow, error) {
+	var answer metricsv1beta1.NodeMetricsList
+	if err := c.get(ctx, request{path: metricsPath + "nodes", query: query}, &answer); err != nil {
+		return nil, err
+	}
+	rows := make([]usageRow, len(answer.Items))
+	for i, node := range answer.Items {
+		rows[i].Name = node.Name
+		rows[i].add(node.Usage)
+	}
+	return rows, nil
+}
+
+// nodeGrid also shows each node's usage as a share of what it can allocate to Pods, as kubectl does.
+func nodeGrid(ctx context.Context, c *client, rows []usageRow) ([][]cell, error) {
+	nodes, _, err := list[*corev1.Node](ctx, c, "", nil)
+	if err != nil {
+		return nil, err
+	}
+	allocatable := map[string]usageRow{}
+	for _, node := range nodes {
+		var all usageRow
+		all.add(node.Status.Allocatable)
+		allocatable[node.Name] = all
+	}
+	grid := [][]cell{plain("NAME", "CPU", "CPU%", "MEMORY", "MEMORY%")}
+	for _, r := range rows {
+		all := allocatable[r.Name]
+		cpu, memory := percentText(r.Millicores, all.Millicores), percentText(r.Memory, all.Memory)
+		grid = append(grid, plain(r.Name, r.cpuText(), cpu, r.memoryText(), memory))
+	}
+	return grid, nil
+}
+
+func percentText(part, whole int64) string {
+	if whole <= 0 {
+		return "<unknown>"
+	}
+	return fmt.Sprintf("%d%%", 100*part/whole)
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/usage"
+)
+
+var errUsageOverdue = errors.New("the next measurement is due")
+
+// reportUsage measures the node and its Pods at regular intervals and reports to a server, until ctx ends.
+func (a *agent) reportUsage(ctx context.Context) error {
+	// Agents that start together, such as after an upgrade, must not all report at the same moment.
+	if !pause(ctx, rand.N(usage.Every)) {
+		return nil
+	}
+	s := &sampler{meter: a.cfg.Runtime, log: a.cfg.Log}
+	regular := time.NewTicker(usage.Every)
+	defer regular.Stop()
+	for {
+		a.reportUsageOnce(ctx, s)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-regular.C:
+		}
+	}
+}
+
+func (a *agent) reportUsageOnce(ctx context.Context, s *sampler) {
+	ctx, cancel := context.WithTimeoutCause(ctx, usage.Every, errUsageOverdue)
+	defer cancel()
+	var pods []*corev1.Pod
+	for _, w := range a.all() {
+		pods = append(pods, w.snapshot())
+	}
+	report := s.measure(ctx, pods)
+	if report.Total == nil && len(report.Pods) == 0 {
+		return
+	}
+	report.Node = a.cfg.Name
+	if err := a.cfg.Client.Usage(ctx, report); err != nil {
+		a.cfg.Log.Debug("usage not reported", "err", err)
+	}
+}
+
+// sampler turns counters into rates by comparing each measurement with the previous one.
+type sampler struct {
+	meter runtime.Meter
+	log   *slog.Logger
+
+	at         time.Time // of the previous measurement
+	node       usage.Sample
+	containers map[string]usage.Sample // by ID
+	warned     bool                    // it has logged that the node cannot be measured
+}
+
+// measure returns the usage since its previous call. A Pod is left out until each of its running containers has been
+// measured twice.
+func (s *sampler) measure(ctx context.Context, pods []*corev1.Pod) *usage.Report {
+	now := time.Now()
+	report := &usage.Report{At: now, Window: now.Sub(s.at).Round(time.Millisecond), Total: s.measureNode()}
+	previous := s.containers
+	s.at = now
+	s.containers = make(map[string]usage.Sample, len(previous))
+	for _, pod := range pods {
+		if containers := s.measurePod(ctx, pod, previous); len(containers) > 0 {
+			report.Pods = append(report.Pods, usage.Pod{UID: string(pod.UID), Containers: containers})
+		}
+	}
+	return report
+}
+
+func (s *sampler) measureNode() *usage.Amount {
+	previous := s.node
+	var err error
+	if s.node, err = s.meter.NodeUsage(); err != nil && !s.warned {
+		s.warned = true
+		s.log.Warn("the node's cpu and memory usage cannot be measured", "err", err)
+	}
+	if amount, ok := amountBetween(previous, s.node); ok {
+		return &amount
+	}
+	return nil
+}
+
+// measurePod returns the usage of a Pod's running containers, or nil if that of any is unknown.
+func (s *sampler) measurePod(ctx context.Context, pod *corev1.Pod, previous map[string]usage.Sample) []usage.Container {
+	var containers []usage.Container
+	complete := true
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if c.State.Running == nil {
+			continue
+		}
+		id := strings.TrimPrefix(c.ContainerID, containerIDPrefix)
+		sample, err := s.meter.ContainerUsage(ctx, id)
+		if err != nil {
+			s.log.Debug("container not measured", "pod", pod.Namespace+"/"+pod.Name, "container", c.Name, "err", err)
+		}
+		s.containers[id] = sample
+		amount, ok := amountBetween(previous[id], sample)
+		complete = complete && ok
+		containers = append(containers, usage.Container{Name: c.Name, Amount: amount})
+	}
+	if !complete {
+		return nil
+	}
+	return containers
+}
+
+// amountBetween returns the usage between two samples. ok is false if either is missing.
+func amountBetween(earlier, later usage.Sample) (amount usage.Amount, ok bool) {
+	millicores, ok := later.Millicores(earlier)
+	return usage.Amount{Millicores: millicores, Memory: int64(later.Memory)}, ok
+}
