@@ -108,7 +108,7 @@ var rulesByType = map[reflect.Type]rules{
 	reflect.TypeFor[*gatewayv1.GRPCRoute]():      {create: only(createGRPCRoute)},
 	reflect.TypeFor[*gatewayv1.ReferenceGrant](): {create: only(createGrant)},
 	reflect.TypeFor[*corev1.Node](): {
-		create: only(createNode),
+		create: only(createDeclaredNode),
 		update: pair(corevalidation.ValidateNodeUpdate),
 	},
 	reflect.TypeFor[*policyv1.PodDisruptionBudget](): {

@@ -104,6 +104,7 @@ func strictPodSpec(at *field.Path, spec *corev1.PodSpec) (errs field.ErrorList) 
 	errs = append(errs, strictDNS(at, spec)...)
 	errs = append(errs, strictSysctls(at, spec.SecurityContext)...)
 	errs = append(errs, strictHostPaths(at, spec)...)
+	errs = append(errs, strictHugePages(at, spec)...)
 	for i := range spec.InitContainers {
 		errs = append(errs, strictContainer(at.Child("initContainers").Index(i), spec, &spec.InitContainers[i])...)
 	}

@@ -73,7 +73,7 @@ func (r *review) value(n *node, at *field.Path, value any) {
 func (r *review) fields(n *node, at *field.Path, fields map[string]any) {
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		child := at.Child(key)
-		below := n.below[key]
+		below := n.field(key)
 		value := fields[key]
 		if n.keyed {
 			child = at.Key(key)
