@@ -76,6 +76,8 @@ func (w *worker) takeIn(now time.Time) {
 	o.Now = now
 	if in.pod != nil {
 		w.takePod(in.pod)
+	} else {
+		w.retryResize()
 	}
 	if in.gone && !w.desired.Gone {
 		w.desired.Gone = true
@@ -113,7 +115,7 @@ func (w *worker) takePod(pod *corev1.Pod) {
 	}
 	old := w.desired.Pod
 	w.stale = w.stale || !maps.Equal(old.Labels, pod.Labels) || !maps.Equal(old.Annotations, pod.Annotations)
-	w.desired = desired{Pod: pod}
+	w.desired = w.allocate(pod)
 	if w.assigned {
 		keepForeign(&w.known.Last, &pod.Status)
 		return

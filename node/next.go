@@ -25,6 +25,7 @@ const (
 	killAll     verb = "kill-all"   // stop every container, gracefully
 	unpause     verb = "unpause"    // unfreeze attempt ID
 	relimit     verb = "limits"     // restore the limits of attempt ID
+	resize      verb = "resize"     // give attempt ID the cpu and memory of Container
 	prune       verb = "prune"      // remove the stopped attempt ID
 	removePod   verb = "remove-pod" // remove all that is left of the Pod
 )
@@ -72,9 +73,7 @@ func next(d desired, o *observed) action {
 	}
 	a := nextStart(d, o)
 	if a.Verb == idle { // last, so that a failure holds up nothing else
-		if altered := o.altered(d.Pod); altered != nil {
-			return action{Verb: relimit, Container: altered.Name, ID: altered.ID}
-		}
+		return nextLimits(d, o, a)
 	}
 	return a
 }
@@ -186,7 +185,7 @@ func repair(d desired, o *observed, c *corev1.Container, a *attempt) (action, bo
 	case !newest:
 		kill.Message = fmt.Sprintf("Stopping superseded attempt of container %s", c.Name)
 		return kill, true
-	case outdated(a, c):
+	case outdated(a, c) && !a.resizable(c):
 		kill.Message = fmt.Sprintf("Container %s definition changed, will be restarted", c.Name)
 		return kill, true
 	case sick != nil:

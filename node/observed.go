@@ -21,6 +21,8 @@ const (
 type desired struct {
 	Pod  *corev1.Pod
 	Gone bool // a server has said that it no longer knows the Pod
+	// Pending is a resize that waits for room on the node. Until then, Pod has the old size.
+	Pending pendingResize
 }
 
 // stop reports whether a server has told the node to stop the Pod.
@@ -119,6 +121,7 @@ type observed struct {
 	Config      *link.ConfigResponse // last fetched ConfigMaps and Secrets; nil before the first fetch
 	Last        corev1.PodStatus     // the last status reported; at first the server's
 	Evicted     string               // why the Pod was evicted by this node; "" if it was not
+	ResizeError string               // why the last resize failed; "" if it did not
 	Removed     bool                 // nothing of the Pod is left on the engine
 }
 

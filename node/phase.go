@@ -113,13 +113,14 @@ func setConditions(s *corev1.PodStatus, d desired, o *observed) {
 	ready := containersReady(s, d)
 	podReady := ready
 	podReady.Type = corev1.PodReady
-	for _, c := range []corev1.PodCondition{
+	own := []corev1.PodCondition{
 		{Type: corev1.PodReadyToStartContainers, Status: truth(o.Sandbox.Running)},
 		podInitialized(s, d, o),
 		podReady,
 		ready,
 		{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, // or it would not be here
-	} {
+	}
+	for _, c := range append(own, resizeConditions(d, o)...) {
 		c.ObservedGeneration = d.Pod.Generation
 		c.LastTransitionTime = transition(o, c)
 		s.Conditions = append(s.Conditions, c)
@@ -130,7 +131,7 @@ func setConditions(s *corev1.PodStatus, d desired, o *observed) {
 func ours(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
-		corev1.ContainersReady, corev1.PodReady:
+		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress:
 		return true
 	default:
 		return false

@@ -78,6 +78,9 @@ func nodeStatus(cfg *Config, ips []string, v vitals, now time.Time) corev1.NodeS
 			Architecture:            v.Info.Architecture,
 		},
 	}
+	for _, name := range v.Info.Runtimes {
+		s.RuntimeHandlers = append(s.RuntimeHandlers, corev1.NodeRuntimeHandler{Name: name})
+	}
 	for _, ip := range ips {
 		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip})
 	}
@@ -100,12 +103,17 @@ func capacity(info runtime.Info) corev1.ResourceList {
 	return list
 }
 
-// allocatable returns the capacity without the memory that the engine itself needs.
+// allocatable returns the capacity without the memory that the engine itself needs, or that is set aside as huge pages.
 func allocatable(info runtime.Info) corev1.ResourceList {
 	list := capacity(info)
 	delete(list, object.VolumesDisk) // Pods cannot ask for it
 	memory, ok := list[corev1.ResourceMemory]
-	reserved := info.ReservedOverhead
+	reserved := info.ReservedOverhead.DeepCopy()
+	for name, pool := range list {
+		if object.HugePageSize(name) > 0 {
+			reserved.Add(pool)
+		}
+	}
 	if ok && reserved.Sign() > 0 && reserved.Cmp(memory) < 0 {
 		memory.Sub(reserved)
 		list[corev1.ResourceMemory] = memory

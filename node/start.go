@@ -116,6 +116,9 @@ func (w *worker) notStarted(ctx context.Context, s start, err error) (effect, er
 		return nil, stopped
 	}
 	p := problem{Reason: reasonCreateError, Message: err.Error()}
+	if invalid := new(runtime.ConfigError); errors.As(err, &invalid) {
+		p.Reason = reasonConfigError
+	}
 	if failed := new(runtime.MountError); errors.As(err, &failed) {
 		p = problem{Reason: notYetStarted(s.pod), Message: failed.Error()}
 		w.recorder.warning(s.pod, "", "FailedMount", p.Message)

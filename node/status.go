@@ -120,6 +120,7 @@ func containerStatus(d desired, o *observed, c *corev1.Container) corev1.Contain
 		return s
 	}
 	fill(&s, last)
+	fillResources(&s, c, last)
 	if before := o.previous(c.Name); before != nil && before.State == runtime.Exited {
 		s.LastTerminationState.Terminated = terminated(before)
 	}

@@ -58,10 +58,15 @@ func (w *worker) end(s step) {
 		return
 	}
 	if s.effect == nil { // otherwise the effect says when to try again
-		w.delay = double(w.delay, firstRetry, maxRetry)
-		w.retry = time.Now().Add(w.delay)
+		w.retryLater()
 	}
 	w.log.Debug("step not done", "action", s.action.Verb, "container", s.action.Container, "err", s.err)
+}
+
+// retryLater delays the next step, for longer after each failure.
+func (w *worker) retryLater() {
+	w.delay = double(w.delay, firstRetry, maxRetry)
+	w.retry = time.Now().Add(w.delay)
 }
 
 // lookFirst forbids steps until a new look has shown the outcome of the last one.
@@ -101,6 +106,8 @@ func (w *worker) prepare(a action) func(context.Context) (effect, error) {
 		return w.thenLook(func(ctx context.Context) error { return w.rt.UnpauseContainer(ctx, a.ID) })
 	case relimit:
 		return w.thenLook(func(ctx context.Context) error { return w.restoreLimits(ctx, pod, c, a.ID) })
+	case resize:
+		return func(ctx context.Context) (effect, error) { return w.resize(ctx, pod, c, a.ID) }
 	case prune:
 		return w.thenLook(func(ctx context.Context) error { return w.rt.RemoveContainer(ctx, a.ID) })
 	case removePod:

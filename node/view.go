@@ -76,6 +76,7 @@ func sameLook(a, b *runtime.Pod) bool {
 			x.Finished.Equal(y.Finished) &&
 			x.ExitCode == y.ExitCode &&
 			x.OOMKilled == y.OOMKilled &&
+			x.SpecHash == y.SpecHash &&
 			x.Altered == y.Altered &&
 			x.Message == y.Message
 	})

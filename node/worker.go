@@ -37,6 +37,7 @@ type tools struct {
 	workers     func() []*worker // of all Pods on the node
 	mounted     chan struct{}    // capacity 1: a container has started with a volume that outlives it
 	released    chan struct{}    // closed once workers may act: a server has answered, or none did in time
+	allocating  sync.Mutex       // held while a worker looks for room for a resize
 }
 
 // worker brings one Pod to the desired state, one step at a time. run owns the worker's state; other goroutines

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
@@ -73,25 +72,6 @@ func TestResourcesAreKubernetes(t *testing.T) {
 				t.Error(diff)
 			}
 		})
-	}
-}
-
-func TestOOMScoresFollowTheQualityOfService(t *testing.T) {
-	score := func(requests, limits corev1.ResourceList) int {
-		p := pod("p")
-		p.Spec.Containers[0].Resources = corev1.ResourceRequirements{Requests: requests, Limits: limits}
-		return oomScore(p, &p.Spec.Containers[0])
-	}
-	scores := []int{
-		score(nil, nil),
-		score(list("1", ""), nil),
-		score(list("", "100Mi"), nil),
-		score(list("", "10Gi"), nil),
-		score(list("1", "1Gi"), list("1", "1Gi")),
-	}
-	falling := slices.IsSortedFunc(scores, func(a, b int) int { return b - a })
-	if !falling || scores[0] != bestEffortOOM || scores[4] != guaranteedOOM {
-		t.Errorf("from BestEffort to Guaranteed: %v", scores)
 	}
 }
 

@@ -3,11 +3,9 @@ package docker
 import (
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -40,6 +38,12 @@ func (r *Runtime) startContainer(ctx context.Context, s runtime.Sandbox, cfg run
 		return err
 	}
 	config.User = user
+	if err := r.giveGPUs(ctx, s.ID, cfg, config, host); err != nil {
+		return err
+	}
+	if err := r.useHandler(ctx, s.ID, cfg.Pod, config, host); err != nil {
+		return err
+	}
 	name := containerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
 	id, adopted, err := r.create(ctx, name, config, host)
 	if err != nil {
@@ -52,6 +56,7 @@ func (r *Runtime) startContainer(ctx context.Context, s runtime.Sandbox, cfg run
 	if err := r.startByID(ctx, id); err != nil {
 		return startError(cfg, err)
 	}
+	r.tuneStarted(ctx, id, cfg.Container)
 	return nil
 }
 
@@ -92,7 +97,7 @@ func (r *Runtime) containerConfig(
 		Mounts:        mounts,
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		Resources:     resources(c.Resources),
-		OomScoreAdj:   oomScore(cfg.Pod, c),
+		OomScoreAdj:   r.oom.score(cfg.Pod, c),
 	}
 	switch {
 	case cfg.Pod.Spec.HostPID:
@@ -110,39 +115,5 @@ func logConfig() container.LogConfig {
 	return container.LogConfig{
 		Type:   "json-file",
 		Config: map[string]string{"max-size": logMaxSize, "max-file": logMaxFiles},
-	}
-}
-
-// Bounds of the OOM score, by which the kernel chooses what to kill first when memory runs out. Kubernetes gives
-// Guaranteed Pods -997. Some engines, such as many that run in containers on virtual machines, cannot set a negative
-// score, and a container with that score would not even start there.
-const (
-	guaranteedOOM = 0
-	bestEffortOOM = 1000
-)
-
-// oomScore returns a container's OOM score. Guaranteed Pods are killed last and BestEffort Pods first; the others are
-// ranked by the memory that they request.
-func oomScore(p *corev1.Pod, c *corev1.Container) int {
-	guaranteed, asked := true, false
-	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
-		for _, c := range list {
-			for _, name := range []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory} {
-				limit, limited := c.Resources.Limits[name]
-				request, requested := c.Resources.Requests[name]
-				asked = asked || limited || requested
-				guaranteed = guaranteed && limited && (!requested || request.Cmp(limit) == 0)
-			}
-		}
-	}
-	switch request := c.Resources.Requests[corev1.ResourceMemory]; {
-	case !asked:
-		return bestEffortOOM
-	case guaranteed:
-		return guaranteedOOM
-	default:
-		// One step per MiB requested gives the same order as Kubernetes, without knowing the host's memory size.
-		steps := int(math.Min(float64(request.Value()>>20), bestEffortOOM-3))
-		return max(2, bestEffortOOM-1-steps)
 	}
 }

@@ -9,19 +9,25 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// emptyDir creates the directory of an emptyDir volume, or a tmpfs if the medium is Memory. An existing directory keeps
-// the mode that containers gave it, so a new one must have the right mode from the moment it appears.
+// emptyDir creates the directory of an emptyDir volume, or mounts a file system in memory if its medium says so. An
+// existing directory keeps the mode that containers gave it, so a new one must appear with the right mode.
 func (v volumes) emptyDir(name string, e *corev1.EmptyDirVolumeSource) (string, error) {
 	path := filepath.Join(v.dir, volumesDir, name)
-	inMemory := e.Medium == corev1.StorageMediumMemory
+	huge := object.IsHugePages(e.Medium)
+	inMemory := e.Medium == corev1.StorageMediumMemory || huge
 	if _, err := os.Stat(path); err == nil && (!inMemory || isMountPoint(path)) {
 		return path, nil
 	}
 	group, mode := -1, os.FileMode(publicDirMode)
 	if security := v.pod.Spec.SecurityContext; security != nil && security.FSGroup != nil {
 		group, mode = int(*security.FSGroup), publicDirMode|os.ModeSetgid
+	}
+	if huge {
+		return path, v.mountHugePages(path, group, e)
 	}
 	if inMemory {
 		return path, mountMemory(path, group, e.SizeLimit)

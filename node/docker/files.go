@@ -21,12 +21,9 @@ const (
 	publicDirMode = 0o777
 )
 
-// writeHosts writes the Pod's /etc/hosts and returns its path, or "" if the Pod uses the host's. Docker cannot write
-// it, because it does not know the Pod's address.
+// writeHosts writes the Pod's /etc/hosts and returns its path. Docker cannot write it, because it does not know the
+// Pod's address.
 func (r *Runtime) writeHosts(p *corev1.Pod, ip netip.Addr) (string, error) {
-	if p.Spec.HostNetwork && len(p.Spec.HostAliases) == 0 {
-		return "", nil
-	}
 	content, err := hosts(p, ip)
 	if err != nil {
 		return "", err
@@ -91,7 +88,13 @@ func writeWhole(path string, content []byte) error {
 	return nil
 }
 
-// localHosts are the first lines of every Pod's /etc/hosts, as in Kubernetes.
+// Tools tell by these first lines that a hosts file was written for a Pod.
+const (
+	hostsMarker            = "# Kubernetes-managed hosts file.\n"
+	hostNetworkHostsMarker = "# Kubernetes-managed hosts file (host network).\n"
+)
+
+// localHosts are the first entries of every Pod's /etc/hosts, as in Kubernetes.
 const localHosts = "127.0.0.1\tlocalhost\n" +
 	"::1\tlocalhost ip6-localhost ip6-loopback\n" +
 	"fe00::0\tip6-localnet\n" +
@@ -104,17 +107,21 @@ func hosts(p *corev1.Pod, ip netip.Addr) ([]byte, error) {
 	var b bytes.Buffer
 	if p.Spec.HostNetwork {
 		own, err := os.ReadFile(hostsPath)
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
+		b.WriteString(hostNetworkHostsMarker)
 		b.Write(own)
 	} else {
-		b.WriteString(localHosts)
+		b.WriteString(hostsMarker + localHosts)
 		names := hostname(p)
 		if domain := hostDomain(p); domain != "" {
 			names = names + "." + domain + "\t" + names
 		}
 		fmt.Fprintf(&b, "%s\t%s\n", ip, names)
+	}
+	if len(p.Spec.HostAliases) > 0 {
+		b.WriteString("\n# Entries added by HostAliases.\n")
 	}
 	for _, alias := range p.Spec.HostAliases {
 		fmt.Fprintf(&b, "%s\t%s\n", alias.IP, strings.Join(alias.Hostnames, "\t"))

@@ -3,10 +3,12 @@ package docker
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/system"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
@@ -14,13 +16,21 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Info implements runtime.Runtime.
-func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
+func (r *Runtime) engineInfo(ctx context.Context) (system.Info, error) {
 	ctx, cancel := within(ctx, readTimeout, "docker info")
 	defer cancel()
 	engine, err := r.cli().Info(ctx)
 	if err != nil {
-		return runtime.Info{}, fmt.Errorf("docker info: %w", because(ctx, err))
+		return system.Info{}, fmt.Errorf("docker info: %w", because(ctx, err))
+	}
+	return engine, nil
+}
+
+// Info implements runtime.Runtime.
+func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
+	engine, err := r.engineInfo(ctx)
+	if err != nil {
+		return runtime.Info{}, err
 	}
 	info := runtime.Info{
 		Engine:          "docker://" + engine.ServerVersion,
@@ -28,11 +38,13 @@ func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
 		Architecture:    goArch(engine.Architecture),
 		KernelVersion:   engine.KernelVersion,
 		LiveRestore:     engine.LiveRestoreEnabled,
+		Runtimes:        slices.Sorted(maps.Keys(engine.Runtimes)),
 		Capacity: corev1.ResourceList{
 			corev1.ResourceCPU:    *resource.NewQuantity(int64(engine.NCPU), resource.DecimalSI),
 			corev1.ResourceMemory: *resource.NewQuantity(engine.MemTotal, resource.BinarySI),
 		},
 	}
+	addDevices(info.Capacity, r.config.Root)
 	own, err := diskAt(engine.DockerRootDir)
 	if err != nil {
 		return runtime.Info{}, fmt.Errorf("size of the engine's disk at %s: %w", engine.DockerRootDir, err)

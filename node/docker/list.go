@@ -50,6 +50,7 @@ func (r *Runtime) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		slices.SortFunc(p.Containers, func(a, b runtime.Container) int {
 			return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Attempt, b.Attempt))
 		})
+		p.Pod = withCurrentSizes(p)
 		r.known.setSandbox(p.Pod.UID, p.Sandbox.ID)
 		sorted = append(sorted, *p)
 	}
@@ -104,7 +105,11 @@ func (r *Runtime) isCopy(c container.Summary) bool {
 		return false // a container with damaged labels may still be ours
 	}
 	late := time.Unix(c.Created, 0).Sub(id.created)
-	if late <= createdWithin || slices.Contains(c.Names, "/"+nameByLabels(c.Labels)) {
+	ownName := func(name string) bool {
+		_, resized := sizeInName(name, c.Labels)
+		return resized || name == "/"+nameByLabels(c.Labels)
+	}
+	if late <= createdWithin || slices.ContainsFunc(c.Names, ownName) {
 		return false
 	}
 	if r.known.noteCopy(c.ID) {
@@ -182,7 +187,7 @@ func (r *Runtime) attempt(
 	details.ID = c.ID
 	details.Name = id.container
 	details.Attempt = id.attempt
-	details.SpecHash = id.specHash
+	details.SpecHash = cmp.Or(details.SpecHash, id.specHash)
 	details.ImageID = c.ImageID
 	details.Image = c.Image
 	details.Created = id.created
@@ -210,7 +215,8 @@ func (r *Runtime) details(
 	d := describe(inspected)
 	spec := containerOf(p, id.container)
 	if spec != nil {
-		d.Altered = altered(inspected.HostConfig, spec)
+		describeLimits(&d, &inspected, spec)
+		r.tune(&inspected, spec)
 	}
 	config := inspected.Config
 	if d.Message != "" && config != nil && programExpanded(spec, config.Entrypoint, config.Cmd) {

@@ -44,6 +44,8 @@ type Config struct {
 	// RegistryConfig is a file with the node's credentials for registries; see logins.Node.
 	RegistryConfig string
 	Program        string // the static executable that routers run; defaults to this program
+	// Root is the directory in whose proc and sys GPUs, huge pages and their limits are found. It defaults to /.
+	Root string
 }
 
 // Runtime implements runtime.Runtime.
@@ -54,6 +56,8 @@ type Runtime struct {
 	known   *memory
 	meter   *usage.Meter
 	pods    keyedMutex // by uid: only one call at a time changes a Pod's sandbox
+	devices keyedMutex // by resource name: only one Pod at a time reserves devices
+	oom     oomHost
 	volumes *storage.Store
 	// volumeLocks has a lock for each volume, so that none is mounted and erased at the same time.
 	volumeLocks keyedMutex
@@ -82,6 +86,13 @@ func New(config Config) (*Runtime, error) {
 	if config.Program == "" {
 		config.Program = ownProgram
 	}
+	if config.Root == "" {
+		config.Root = "/"
+	}
+	oom, err := findOOMHost()
+	if err != nil {
+		return nil, err
+	}
 	engine, err := openEngine(config.Host)
 	if err != nil {
 		return nil, err
@@ -100,6 +111,7 @@ func New(config Config) (*Runtime, error) {
 		pause:   pause,
 		network: network,
 		known:   newMemory(),
+		oom:     oom,
 		meter:   usage.New("/"),
 		volumes: storage.New(filepath.Join(dir, VolumesDir, config.Cluster)),
 		program: sync.OnceValues(func() (string, error) { return hashOf(config.Program) }),

@@ -11,17 +11,13 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/node/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/object"
 )
 
 const (
 	sandboxShares = 2
-	maxHostname   = 63
-	maxFQDN       = 64
 	hostMode      = "host"
 )
 
@@ -224,6 +220,9 @@ func (r *Runtime) clearBefore(ctx context.Context, p *corev1.Pod, old *container
 
 // createSandbox creates the sandbox container, or adopts the one that an earlier try left, and returns its ID.
 func (r *Runtime) createSandbox(ctx context.Context, p *corev1.Pod) (string, error) {
+	if _, err := r.handlerOf(ctx, p); err != nil {
+		return "", err
+	}
 	config, host, err := r.sandboxConfig(p)
 	if err != nil {
 		return "", err
@@ -235,6 +234,11 @@ func (r *Runtime) createSandbox(ctx context.Context, p *corev1.Pod) (string, err
 	// Use the ID rather than the name: engines with containerd's image store resolve the name of each container's image
 	// whenever they list containers, which takes longer than everything else.
 	config.Image = image.ID
+	done, err := r.reserveGPUs(ctx, p, config.Labels)
+	defer done()
+	if err != nil {
+		return "", err
+	}
 	id, _, err := r.create(ctx, containerName(p, sandboxName, 0), config, host)
 	return id, err
 }
@@ -256,6 +260,7 @@ func (r *Runtime) sandboxConfig(p *corev1.Pod) (*container.Config, *container.Ho
 		// take a tenth of the time of a start.
 		SecurityOpt: []string{"no-new-privileges", "seccomp=unconfined"},
 		Resources:   container.Resources{CPUShares: sandboxShares},
+		OomScoreAdj: max(r.oom.lowest, sandboxOOM),
 	}
 	if p.Spec.HostNetwork {
 		host.NetworkMode = hostMode
@@ -275,40 +280,6 @@ func (r *Runtime) sandboxConfig(p *corev1.Pod) (*container.Config, *container.Ho
 		}
 	}
 	return config, host, nil
-}
-
-// hostname returns the hostname of the Pod's containers, as in Kubernetes.
-func hostname(p *corev1.Pod) string {
-	if p.Spec.HostnameOverride != nil {
-		return *p.Spec.HostnameOverride
-	}
-	name := p.Spec.Hostname
-	if name == "" {
-		name = p.Name
-	}
-	return strings.TrimRight(name[:min(len(name), maxHostname)], "-.")
-}
-
-// hostDomain returns the domain of a Pod that has a subdomain, and "" for other Pods.
-func hostDomain(p *corev1.Pod) string {
-	if p.Spec.Subdomain == "" || p.Spec.HostnameOverride != nil {
-		return ""
-	}
-	return p.Spec.Subdomain + "." + p.Namespace + ".svc." + object.ClusterDomain
-}
-
-// kernelName returns the hostname to set in the kernel: the Pod's hostname, or its full DNS name with
-// setHostnameAsFQDN.
-func kernelName(p *corev1.Pod) (string, error) {
-	name, domain := hostname(p), hostDomain(p)
-	if domain == "" || !ptr.Deref(p.Spec.SetHostnameAsFQDN, false) {
-		return name, nil
-	}
-	if name += "." + domain; len(name) > maxFQDN {
-		return "", fmt.Errorf("setHostnameAsFQDN: %s has %d characters and the kernel takes %d: "+
-			"shorten hostname or subdomain", name, len(name), maxFQDN)
-	}
-	return name, nil
 }
 
 // create creates a container, or adopts the one that has the same name and labels, left by an earlier try whose answer
@@ -341,7 +312,7 @@ func idOf(c *container.InspectResponse) string {
 }
 
 // adopt returns the existing container of that name if it is the one that create would make. If that container was
-// created for a sandbox that is gone, adopt removes it and returns nil.
+// created for a sandbox that is gone, or with other GPUs, adopt removes it and returns nil.
 func (r *Runtime) adopt(
 	ctx context.Context, name string, config *container.Config, host *container.HostConfig,
 ) (*container.InspectResponse, error) {
@@ -358,7 +329,9 @@ func (r *Runtime) adopt(
 				"rename or remove that one", name, present.ID)
 		}
 	}
-	if present.HostConfig.NetworkMode == host.NetworkMode || present.State.Status != container.StateCreated {
+	same := present.HostConfig.NetworkMode == host.NetworkMode &&
+		present.Config.Labels[labelGPUs] == config.Labels[labelGPUs]
+	if same || present.State.Status != container.StateCreated {
 		return &present, nil
 	}
 	return nil, r.removeByID(ctx, present.ID)

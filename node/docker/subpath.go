@@ -20,12 +20,12 @@ const subPathsDir = "subpaths" // in the directory of a Pod
 // it is removed from err.
 func subPathError(m *corev1.VolumeMount, err error) error {
 	if m.SubPathExpr == "" {
-		return fmt.Errorf("volume %s: subPath %q: %w", m.Name, m.SubPath, err)
+		return &runtime.ConfigError{Err: fmt.Errorf("volume %s: subPath %q: %w", m.Name, m.SubPath, err)}
 	}
 	if failed := new(fs.PathError); errors.As(err, &failed) {
 		err = failed.Err
 	}
-	return fmt.Errorf("volume %s: subPathExpr %q: %w", m.Name, m.SubPathExpr, err)
+	return &runtime.ConfigError{Err: fmt.Errorf("volume %s: subPathExpr %q: %w", m.Name, m.SubPathExpr, err)}
 }
 
 // bindSubPath mounts the file or directory at sub inside a volume on target, and returns target. A symbolic link that a
@@ -106,6 +106,9 @@ func expandSubPath(expr string, env []string) (string, error) {
 	})
 	if len(missing) > 0 {
 		return "", fmt.Errorf("missing value for %s: set it in the container's env", strings.Join(missing, ", "))
+	}
+	if !filepath.IsLocal(sub) {
+		return "", errors.New(`it leads out of the volume: the result must be a relative path without ".."`)
 	}
 	return sub, nil
 }

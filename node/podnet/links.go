@@ -120,6 +120,23 @@ func (n *Network) setUpPort(link netlink.Link, address netip.Addr) error {
 	return n.routePort(link, address)
 }
 
+// Reconfigure restores the address and the route inside a connected sandbox, after a program there has removed them.
+func (n *Network) Reconfigure(s Sandbox) error {
+	address, plugged, err := n.plugged(s.Key)
+	if err != nil {
+		return err
+	}
+	if !plugged {
+		return fmt.Errorf("sandbox %s is not connected to the network", s.Key)
+	}
+	ns, err := netns.GetFromPath(s.NetNS)
+	if err != nil {
+		return fmt.Errorf("open network namespace %s: %w", s.NetNS, err)
+	}
+	defer ns.Close()
+	return n.configure(ns, address)
+}
+
 // configure sets up the sandbox's end of the link. All packets go to the host, which routes them. The gateway's
 // hardware address is set permanently, so nothing depends on how the host answers ARP.
 func (n *Network) configure(ns netns.NsHandle, address netip.Addr) error {
@@ -140,7 +157,7 @@ func (n *Network) configure(ns netns.NsHandle, address netip.Addr) error {
 	index := eth.Attrs().Index
 	for _, step := range []func() error{
 		func() error { return inside.LinkSetUp(lo) },
-		func() error { return inside.AddrAdd(eth, &netlink.Addr{IPNet: ipNet(single(address))}) },
+		func() error { return inside.AddrReplace(eth, &netlink.Addr{IPNet: ipNet(single(address))}) },
 		func() error { return inside.LinkSetUp(eth) },
 		func() error {
 			return inside.NeighSet(&netlink.Neigh{
@@ -151,7 +168,8 @@ func (n *Network) configure(ns netns.NsHandle, address netip.Addr) error {
 			})
 		},
 		func() error {
-			return inside.RouteAdd(&netlink.Route{LinkIndex: index, Gw: hop.AsSlice(), Flags: int(netlink.FLAG_ONLINK)})
+			route := netlink.Route{LinkIndex: index, Gw: hop.AsSlice(), Flags: int(netlink.FLAG_ONLINK)}
+			return inside.RouteReplace(&route)
 		},
 	} {
 		if err := step(); err != nil {

@@ -70,6 +70,10 @@ type Runtime interface {
 	// container uses more than that now.
 	RestoreLimits(ctx context.Context, id string, c *corev1.Container) error
 
+	// Resize gives a running container the cpu and memory of c, without a restart. From then on, Pods lists it as if it
+	// had been started from c. It fails if the container uses more memory than c allows.
+	Resize(ctx context.Context, id string, c *corev1.Container) error
+
 	// RemoveContainer removes a container that is not running.
 	RemoveContainer(ctx context.Context, id string) error
 
@@ -119,6 +123,12 @@ var ErrProbeTimeout = errors.New("the command timed out")
 // ErrImageNeverPull is returned if imagePullPolicy is Never and the image is not on the node.
 var ErrImageNeverPull = errors.New("image is not present and its pull policy is Never")
 
+// ConfigError is returned by StartContainer if the container's spec cannot be carried out as it is written.
+type ConfigError struct{ Err error }
+
+func (e *ConfigError) Error() string { return e.Err.Error() }
+func (e *ConfigError) Unwrap() error { return e.Err }
+
 // ImageError is a failed pull.
 type ImageError struct {
 	Image string
@@ -142,7 +152,8 @@ type Info struct {
 	OperatingSystem  string
 	Architecture     string // a value of GOARCH
 	KernelVersion    string
-	Capacity         corev1.ResourceList // cpu, memory, ephemeral-storage, and object.VolumesDisk if it is known
+	Capacity         corev1.ResourceList // cpu, memory, ephemeral-storage, and any GPUs, huge pages and VolumesDisk
+	Runtimes         []string            // the names of the engine's runtimes, sorted
 	LiveRestore      bool
 	ReservedOverhead resource.Quantity // memory the engine itself needs; zero if unknown
 	Room             Room
@@ -162,7 +173,7 @@ type Share struct{ Free, All uint64 }
 
 // Pod is a Pod as recovered from labels.
 type Pod struct {
-	Pod        *corev1.Pod // metadata and spec as given to EnsureSandbox; no status
+	Pod        *corev1.Pod // as given to EnsureSandbox, but with the current sizes and without a status
 	Sandbox    Sandbox     // zero if its container is gone
 	Containers []Container // every attempt that still exists, oldest first
 }
@@ -204,6 +215,8 @@ type Container struct {
 	Created   time.Time
 	Started   time.Time
 	Finished  time.Time
+	// Resources are the requests and limits in force. They are nil if the container cannot be resized.
+	Resources *corev1.ResourceRequirements
 }
 
 // ContainerConfig describes the attempt that StartContainer starts.

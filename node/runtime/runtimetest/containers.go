@@ -156,6 +156,7 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 			Created:  time.Now(),
 		},
 	}
+	pod.setSize(c, cfg.Container)
 	pod.containers = append(pod.containers, c)
 	f.changed(c.uid)
 	return f.start(c)

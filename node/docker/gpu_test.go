@@ -1,0 +1,237 @@
+package docker
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// These tests use a stand-in for the engine and for the driver's files. They show what the engine is asked to do.
+
+// tree returns a directory with the given files.
+func tree(t *testing.T, files map[string]string) string {
+	t.Helper()
+	root := t.TempDir()
+	for name, content := range files {
+		check(t, os.MkdirAll(filepath.Dir(filepath.Join(root, name)), dirMode))
+		check(t, os.WriteFile(filepath.Join(root, name), []byte(content), fileMode))
+	}
+	return root
+}
+
+// hostWithGPUs returns a root with the usable GPUs GPU-0 to GPU-3, and two that cannot be used.
+func hostWithGPUs(t *testing.T) string {
+	files := map[string]string{}
+	for i, uuid := range []string{"GPU-0", "GPU-1", "GPU-????????", "GPU-2", "GPU-excluded", "GPU-3"} {
+		excluded := "No"
+		if uuid == "GPU-excluded" {
+			excluded = "Yes"
+		}
+		const format = "Model: \t\t NVIDIA L4\nGPU UUID: \t %s\nBus Location: \t 0000:0%d:00.0\nGPU Excluded:\t %s\n"
+		files[fmt.Sprintf("%s/0000:0%d:00.0/information", gpuDir, i)] = fmt.Sprintf(format, uuid, i, excluded)
+	}
+	return tree(t, files)
+}
+
+// creation is a request to create a container, and that container's state.
+type creation struct {
+	container.Config
+	HostConfig container.HostConfig
+	state      container.ContainerState
+}
+
+// recordingEngine keeps the containers that it is asked to create. Their IDs are their names.
+type recordingEngine struct {
+	mu      sync.Mutex
+	created map[string]*creation
+}
+
+// connect returns a new Runtime for the engine, as after a restart of the agent.
+func (e *recordingEngine) connect(t *testing.T, root string) *Runtime {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /images/", func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, image.InspectResponse{ID: "sha256:11"})
+	})
+	mux.HandleFunc("POST /containers/create", func(w http.ResponseWriter, r *http.Request) {
+		c := &creation{state: container.StateCreated}
+		check(t, json.NewDecoder(r.Body).Decode(c))
+		e.created[r.FormValue("name")] = c
+		answer(w, container.CreateResponse{ID: r.FormValue("name")})
+	})
+	mux.HandleFunc("POST /containers/{id}/start", func(_ http.ResponseWriter, r *http.Request) {
+		e.created[r.PathValue("id")].state = container.StateRunning
+	})
+	mux.HandleFunc("GET /containers/{id}/json", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, container.InspectResponse{Config: &e.created[r.PathValue("id")].Config})
+	})
+	mux.HandleFunc("GET /containers/json", func(w http.ResponseWriter, r *http.Request) {
+		filter, err := filters.FromJSON(r.FormValue("filters"))
+		check(t, err)
+		list := []container.Summary{}
+		for id, c := range e.created {
+			if filter.MatchKVList("label", c.Labels) {
+				list = append(list, container.Summary{ID: id, Labels: c.Labels, State: c.state})
+			}
+		}
+		answer(w, list)
+	})
+	r := standIn(t, newest, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		mux.ServeHTTP(w, r)
+	}))
+	r.config.Root = root
+	configured(r)
+	return r
+}
+
+// start starts an attempt of one of the Pod's containers, and returns what the engine was asked for.
+func (e *recordingEngine) start(t *testing.T, r *Runtime, p *corev1.Pod, name string, attempt int) creation {
+	t.Helper()
+	s := runtime.Sandbox{ID: containerName(p, sandboxName, 0), IP: netip.MustParseAddr("10.244.3.7")}
+	check(t, r.StartContainer(t.Context(), s, runtime.ContainerConfig{
+		Pod:       p,
+		Container: containerOf(p, name),
+		Attempt:   attempt,
+		Env:       []string{visibleDevices + "=all"},
+	}))
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return *e.created[containerName(p, name, attempt)]
+}
+
+func (e *recordingEngine) exit(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.created[id].state = container.StateExited
+}
+
+func withGPUs(name string, n int64) corev1.Container {
+	limits := corev1.ResourceList{object.GPU: *resource.NewQuantity(n, resource.DecimalSI)}
+	return corev1.Container{Name: name, Image: busybox, Resources: corev1.ResourceRequirements{Limits: limits}}
+}
+
+func gpuPod(name string, n int64) *corev1.Pod {
+	p := pod(name)
+	p.Spec.Containers[0] = withGPUs("main", n)
+	return p
+}
+
+func TestContainersOfAPodShareGPUsOnlyInTurn(t *testing.T) {
+	p := pod("train")
+	p.Spec.InitContainers = []corev1.Container{withGPUs("first", 2), withGPUs("sidecar", 1), withGPUs("second", 3)}
+	p.Spec.InitContainers[1].RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways)
+	p.Spec.Containers = []corev1.Container{withGPUs("a", 1), {Name: "none"}, withGPUs("b", 1)}
+	engine := &recordingEngine{created: map[string]*creation{}}
+	r := engine.connect(t, hostWithGPUs(t))
+	_, err := r.createSandbox(t.Context(), p)
+	check(t, err)
+	for name, want := range map[string]string{
+		"first":   "GPU-0,GPU-1",
+		"sidecar": "GPU-0",
+		"second":  "GPU-1,GPU-2,GPU-3",
+		"a":       "GPU-1",
+		"b":       "GPU-2",
+		"none":    "void",
+	} {
+		got := engine.start(t, r, p, name, 0)
+		if !slices.Equal(got.Env, []string{visibleDevices + "=" + want}) {
+			t.Errorf("%s: env = %v, want only %s", name, got.Env, want)
+		}
+		var requests []container.DeviceRequest
+		if want != "void" {
+			ids := strings.Split(want, ",")
+			requests = []container.DeviceRequest{{Driver: "nvidia", DeviceIDs: ids, Capabilities: [][]string{{"gpu"}}}}
+		}
+		if diff := cmp.Diff(requests, got.HostConfig.DeviceRequests); diff != "" {
+			t.Errorf("%s: device requests (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestAGPUStaysWithItsPodUntilNothingOfItRuns(t *testing.T) {
+	engine, root := &recordingEngine{created: map[string]*creation{}}, hostWithGPUs(t)
+	first, second := gpuPod("first", 3), gpuPod("second", 2)
+	reserve := func(p *corev1.Pod) error {
+		_, err := engine.connect(t, root).createSandbox(t.Context(), p)
+		return err
+	}
+	refused := func(when string) {
+		t.Helper()
+		if err := reserve(second); err == nil || !strings.Contains(err.Error(), "needs 2, and 1 of the node's 4") {
+			t.Fatalf("%s: error = %v, want a lack of GPUs", when, err)
+		}
+	}
+	check(t, reserve(first))
+	before := engine.start(t, engine.connect(t, root), first, "main", 0)
+	engine.exit(containerName(first, "main", 0))
+	refused("between two attempts")
+	after := engine.start(t, engine.connect(t, root), first, "main", 1)
+	if diff := cmp.Diff(before.HostConfig.DeviceRequests, after.HostConfig.DeviceRequests); diff != "" {
+		t.Errorf("GPUs of the next attempt (-before +after):\n%s", diff)
+	}
+	engine.exit(containerName(first, sandboxName, 0))
+	refused("while a container outlives its sandbox")
+	engine.exit(containerName(first, "main", 1))
+	check(t, reserve(second))
+}
+
+func TestPodsThatStartTogetherGetDifferentGPUs(t *testing.T) {
+	engine := &recordingEngine{created: map[string]*creation{}}
+	r := engine.connect(t, hostWithGPUs(t))
+	var starting sync.WaitGroup
+	for i := range 8 {
+		starting.Go(func() { _, _ = r.createSandbox(t.Context(), gpuPod(fmt.Sprint("p", i), 1)) }) // half must fail
+	}
+	starting.Wait()
+	engine.mu.Lock()
+	defer engine.mu.Unlock()
+	var given []string
+	for _, c := range engine.created {
+		given = append(given, c.Labels[labelGPUs])
+	}
+	slices.Sort(given)
+	if want := []string{"GPU-0", "GPU-1", "GPU-2", "GPU-3"}; !slices.Equal(given, want) {
+		t.Errorf("GPUs of the sandboxes = %v, want %v", given, want)
+	}
+}
+
+func TestTheEnvironmentIsUntouchedOnAHostWithoutGPUs(t *testing.T) {
+	engine := &recordingEngine{created: map[string]*creation{}}
+	got := engine.start(t, engine.connect(t, t.TempDir()), pod("web"), "main", 0)
+	if !slices.Equal(got.Env, []string{visibleDevices + "=all"}) {
+		t.Errorf("env = %v", got.Env)
+	}
+}
+
+func TestCapacityIncludesGPUsAndHugePages(t *testing.T) {
+	capacity := corev1.ResourceList{}
+	addDevices(capacity, t.TempDir())
+	addDevices(capacity, hostWithGPUs(t))
+	addDevices(capacity, tree(t, map[string]string{
+		hugePagesDir + "/hugepages-2048kB/nr_hugepages":    "512\n",
+		hugePagesDir + "/hugepages-1048576kB/nr_hugepages": "0\n",
+	}))
+	want := corev1.ResourceList{object.GPU: resource.MustParse("4"), "hugepages-2Mi": resource.MustParse("1Gi")}
+	if diff := cmp.Diff(want, capacity); diff != "" {
+		t.Errorf("capacity (-want +got):\n%s", diff)
+	}
+}

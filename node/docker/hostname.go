@@ -1,0 +1,50 @@
+package docker
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+const (
+	maxHostname = 63
+	maxFQDN     = 64
+)
+
+// hostname returns the hostname of the Pod's containers, as in Kubernetes.
+func hostname(p *corev1.Pod) string {
+	if p.Spec.HostnameOverride != nil {
+		return *p.Spec.HostnameOverride
+	}
+	name := p.Spec.Hostname
+	if name == "" {
+		name = p.Name
+	}
+	return strings.TrimRight(name[:min(len(name), maxHostname)], "-.")
+}
+
+// hostDomain returns the domain of a Pod that has a subdomain, and "" for other Pods.
+func hostDomain(p *corev1.Pod) string {
+	if p.Spec.Subdomain == "" || p.Spec.HostnameOverride != nil {
+		return ""
+	}
+	return p.Spec.Subdomain + "." + p.Namespace + ".svc." + object.ClusterDomain
+}
+
+// kernelName returns the hostname to set in the kernel: the Pod's hostname, or its full DNS name with
+// setHostnameAsFQDN.
+func kernelName(p *corev1.Pod) (string, error) {
+	name, domain := hostname(p), hostDomain(p)
+	if domain == "" || !ptr.Deref(p.Spec.SetHostnameAsFQDN, false) {
+		return name, nil
+	}
+	if name += "." + domain; len(name) > maxFQDN {
+		return "", fmt.Errorf("setHostnameAsFQDN: %s has %d characters and the kernel takes %d: "+
+			"shorten hostname or subdomain", name, len(name), maxFQDN)
+	}
+	return name, nil
+}

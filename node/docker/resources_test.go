@@ -1,0 +1,196 @@
+package docker
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/system"
+	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// The engine has two more names for runc. One of them is taken for gVisor.
+func TestResourcesOnARealEngine(t *testing.T) {
+	f := newFixture(t)
+	f.host.StopEngine(t)
+	f.host.StartEngine(t, "--add-runtime", "second=runc", "--add-runtime", "gvisor=runc")
+	t.Run("resizing", f.testResizing)
+	t.Run("a second runtime", f.testSecondRuntime)
+	t.Run("a runtime that takes the address", f.testTakenAddress)
+	t.Run("a volume of huge pages", f.testHugePages)
+}
+
+func (f *fixture) shell(t *testing.T, c runtime.Container, script string) string {
+	t.Helper()
+	_, out, err := f.Exec(t.Context(), c.ID, []string{"sh", "-c", script})
+	check(t, err)
+	return string(out)
+}
+
+func (f *fixture) testResizing(t *testing.T) {
+	p := pod("resized", "sleep", "600")
+	p.Spec.Containers[0].Resources = corev1.ResourceRequirements{Limits: list("500m", "64Mi")}
+	was := f.run(t, p)
+	for name, size := range map[string]corev1.ResourceRequirements{
+		"larger":   {Requests: list("250m", "32Mi"), Limits: list("1", "128Mi")},
+		"no limit": {Requests: list("100m", "")},
+	} {
+		model := pod(strings.ReplaceAll(name, " ", "-"), "sleep", "600")
+		model.Spec.Containers[0].Resources = size
+		want := f.limitsInForce(t, f.run(t, model))
+		p.Spec.Containers[0].Resources = size
+		check(t, f.Resize(t.Context(), was.ID, &p.Spec.Containers[0]))
+		check(t, f.Resize(t.Context(), was.ID, &p.Spec.Containers[0]))
+		if got := f.limitsInForce(t, was); got != want {
+			t.Errorf("%s: in force are\n%s, want\n%s", name, got, want)
+		}
+		found := f.look(t, open(t, f.host.DockerHost(), t.TempDir()), p) // an agent that has lost its data
+		if diff := cmp.Diff(p.Spec, found.Pod.Spec); diff != "" {
+			t.Errorf("%s: the recovered Pod (-want +got):\n%s", name, diff)
+		}
+		now := found.Containers[0]
+		hash := runtime.ContainerHash(&p.Spec.Containers[0])
+		if now.Altered || !now.Started.Equal(was.Started) || now.SpecHash != hash {
+			t.Errorf("%s: the container is %+v, was %+v", name, now, was)
+		}
+	}
+	f.update(t, was.ID, map[string]any{"CpuShares": 7})
+	if !f.container(t, p).Altered {
+		t.Error("a change by hand after a resize is not noticed")
+	}
+}
+
+func withHandler(p *corev1.Pod, name string) *corev1.Pod {
+	p.Annotations = map[string]string{object.RuntimeHandlerAnnotation: name}
+	return p
+}
+
+func (f *fixture) testSecondRuntime(t *testing.T) {
+	info, err := f.Info(t.Context())
+	check(t, err)
+	if !slices.Contains(info.Runtimes, "second") {
+		t.Errorf("runtimes = %v", info.Runtimes)
+	}
+	c := f.run(t, withHandler(pod("second", "sleep", "600"), "second"))
+	inspected, err := f.inspect(t.Context(), c.ID)
+	check(t, err)
+	if inspected.HostConfig.Runtime != "second" || c.State != runtime.Running || c.Resources == nil {
+		t.Errorf("runtime %s runs %+v", inspected.HostConfig.Runtime, c)
+	}
+	_, err = f.EnsureSandbox(t.Context(), withHandler(pod("third"), "third"))
+	if err == nil || !strings.Contains(err.Error(), "has no runtime third") {
+		t.Errorf("with a runtime that the engine lacks: %v", err)
+	}
+}
+
+func (f *fixture) testTakenAddress(t *testing.T) {
+	p := withHandler(pod("isolated", "sleep", "600"), "gvisor")
+	first := f.run(t, p)
+	const network = "ip -4 -o address; ip route"
+	want := f.shell(t, first, network)
+	inspected, err := f.inspect(t.Context(), first.ID)
+	check(t, err)
+	ns, err := netns.GetFromPid(inspected.State.Pid)
+	check(t, err)
+	defer ns.Close()
+	inside, err := netlink.NewHandleAt(ns)
+	check(t, err)
+	defer inside.Close()
+	link, err := inside.LinkByName("eth0")
+	check(t, err)
+	addresses, err := inside.AddrList(link, netlink.FAMILY_V4)
+	check(t, err)
+	check(t, inside.AddrDel(link, &addresses[0])) // as gVisor does
+	check(t, f.start(t, p, 1))
+	second := f.container(t, p)
+	if got := f.shell(t, second, network); got != want || !strings.Contains(got, "default via") {
+		t.Errorf("the next attempt has\n%s, want\n%s", got, want)
+	}
+	if second.Resources != nil {
+		t.Error("the container counts as resizable")
+	}
+}
+
+func (f *fixture) testHugePages(t *testing.T) {
+	p := pod("huge", "sleep", "600")
+	p.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: ptr.To(int64(9))}
+	p.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"hugepages-2Mi": resource.MustParse("4Mi")}
+	p.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/huge"}}
+	dir := &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumHugePages}
+	p.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{EmptyDir: dir}}}
+	got := f.shell(t, f.run(t, p), "grep /huge /proc/mounts; stat -c '%a %g' /huge")
+	for _, want := range []string{"/huge hugetlbfs", "pagesize=2M", "2777 9"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in\n%s", want, got)
+		}
+	}
+}
+
+func TestRuntimesWithTheirOwnKernelRefuseWhatTheyCannotDo(t *testing.T) {
+	runsc := system.Runtime{Path: "/usr/bin/runsc"}
+	passthrough := system.Runtime{Path: "/usr/bin/runsc", Args: []string{"--network", "host"}}
+	kata := system.Runtime{Type: "io.containerd.kata.v2"}
+	two := corev1.PodSpec{Containers: make([]corev1.Container, 2)}
+	sidecar := corev1.Container{RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)}
+	for name, tc := range map[string]struct {
+		runtime system.Runtime
+		spec    corev1.PodSpec
+		want    string // part of the error; "" for none
+	}{
+		"nvidia":               {system.Runtime{Path: "nvidia-container-runtime"}, two, ""},
+		"an init container":    {runsc, corev1.PodSpec{InitContainers: make([]corev1.Container, 1)}, ""},
+		"two containers":       {runsc, two, "use one container"},
+		"a sidecar":            {kata, corev1.PodSpec{InitContainers: []corev1.Container{sidecar}}, "no sidecars"},
+		"the host's network":   {kata, corev1.PodSpec{HostNetwork: true}, "remove hostNetwork"},
+		"network passthrough":  {passthrough, two, ""},
+		"the host's processes": {passthrough, corev1.PodSpec{HostPID: true}, "remove hostPID"},
+	} {
+		err := classify("safe", tc.runtime).check(&corev1.Pod{Spec: tc.spec})
+		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%s: error = %v, want %q", name, err, tc.want)
+		}
+	}
+}
+
+func TestHostsFilesBeginWithKubernetesMarker(t *testing.T) {
+	own, err := os.ReadFile(hostsPath)
+	check(t, err)
+	for hostNetwork, want := range map[bool]string{
+		false: "# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n",
+		true:  "# Kubernetes-managed hosts file (host network).\n" + string(own),
+	} {
+		p := pod("p")
+		p.Spec.HostNetwork = hostNetwork
+		path, err := (&Runtime{config: Config{DataDir: t.TempDir()}}).writeHosts(p, netip.MustParseAddr("10.244.3.7"))
+		check(t, err)
+		if got, err := os.ReadFile(path); err != nil || !strings.HasPrefix(string(got), want) {
+			t.Errorf("hosts file (%v):\n%s\nwant it to begin with\n%s", err, got, want)
+		}
+	}
+}
+
+func TestASubPathExprThatLeadsOutsideIsAConfigError(t *testing.T) {
+	for _, value := range []string{"..", "/secret", "a/../../secret"} {
+		p := pod("p")
+		p.Spec.Volumes = []corev1.Volume{{Name: "v"}}
+		p.Spec.Volumes[0].EmptyDir = &corev1.EmptyDirVolumeSource{}
+		c := &p.Spec.Containers[0]
+		c.VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/v", SubPathExpr: "$(SUB)"}}
+		cfg := runtime.ContainerConfig{Pod: p, Container: c, Env: []string{"SUB=" + value}}
+		_, err := volumes{pod: p, dir: t.TempDir()}.mount(cfg, 0)
+		if !errors.As(err, new(*runtime.ConfigError)) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: error = %v, want a ConfigError without the value", value, err)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// sized gives a Pod's container these requests, and equal limits.
+func sized(cpu, memory string) func(*corev1.Pod) {
+	return func(p *corev1.Pod) {
+		list := corev1.ResourceList{"cpu": resource.MustParse(cpu), "memory": resource.MustParse(memory)}
+		p.Spec.Containers[0].Resources = corev1.ResourceRequirements{Requests: list, Limits: list}
+	}
+}
+
+// wantsSize checks the cpu and memory limits that a Pod's status reports, followed by its resize conditions.
+func (c *cluster) wantsSize(uid types.UID, want string) {
+	c.t.Helper()
+	status := c.server.status(uid)
+	limits := status.ContainerStatuses[0].Resources.Limits
+	got := limits.Cpu().String() + " " + limits.Memory().String()
+	for _, condition := range status.Conditions {
+		if condition.Type == corev1.PodResizePending || condition.Type == corev1.PodResizeInProgress {
+			got += " " + string(condition.Type) + ":" + condition.Reason
+		}
+	}
+	if got != want {
+		c.t.Errorf("size = %q, want %q", got, want)
+	}
+}
+
+// failing makes every call of one of the engine's methods fail.
+func (c *cluster) failing(method string, err error) {
+	c.engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
+		if call.Method == method {
+			return err
+		}
+		return nil
+	})
+}
+
+func TestAResizeLastsAndRestartsNothing(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.bind(aPod("web", sized("1", "1Gi")))
+		c.settle()
+		c.wantsSize("uid-web", "1 1Gi")
+		c.server.bind(aPod("web", sized("2", "512Mi")))
+		c.settle()
+		c.wantsSize("uid-web", "2 512Mi")
+		if reasons := c.server.eventReasons("web"); !slices.Contains(reasons, "ResizeCompleted") {
+			t.Errorf("events = %v", reasons)
+		}
+		c.stop()
+		c.server.forget()
+		c.start()
+		c.after(15 * time.Second)
+		c.wantsSize("uid-web", "2 512Mi")
+		c.wants("uid-web", "Running app#0:Ready")
+		if n := c.starts("app"); n != 1 {
+			t.Errorf("the container was started %d times", n)
+		}
+	})
+}
+
+func TestResizePolicyDecidesAboutARestart(t *testing.T) {
+	restartForMemory := func(p *corev1.Pod) {
+		p.Spec.Containers[0].ResizePolicy = []corev1.ContainerResizePolicy{
+			{ResourceName: "cpu", RestartPolicy: corev1.NotRequired},
+			{ResourceName: "memory", RestartPolicy: corev1.RestartContainer},
+		}
+	}
+	inCluster(t, func(c *cluster) {
+		for _, step := range []struct{ cpu, memory, want string }{
+			{"1", "1Gi", "Running app#0:Ready"},
+			{"2", "1Gi", "Running app#0:Ready"},
+			{"2", "2Gi", "Running app#1:Ready"},
+		} {
+			c.server.bind(aPod("web", sized(step.cpu, step.memory), restartForMemory))
+			c.settle()
+			c.wants("uid-web", step.want)
+			c.wantsSize("uid-web", step.cpu+" "+step.memory)
+		}
+	})
+}
+
+// The node has four cores.
+func TestAResizeWaitsForRoom(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.bind(aPod("web", sized("1", "1Gi")), aPod("other", sized("2", "1Gi")))
+		c.settle()
+		c.server.bind(aPod("web", sized("5", "1Gi")))
+		c.settle()
+		c.wantsSize("uid-web", "1 1Gi PodResizePending:Infeasible")
+		c.server.bind(aPod("web", sized("3", "1Gi")))
+		c.settle()
+		c.restart()
+		c.engine.Kill(c.id("uid-web", "app"), 137)
+		c.settle()
+		c.wantsSize("uid-web", "1 1Gi PodResizePending:Deferred")
+		c.server.delete("uid-other", 1)
+		c.after(2 * roomRetry)
+		c.wantsSize("uid-web", "3 1Gi")
+		c.wants("uid-web", "Running app#1:Ready")
+	})
+}
+
+func TestTwoResizesDoNotGetTheSameRoom(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.bind(aPod("a", sized("1", "1Gi")), aPod("b", sized("1", "1Gi")))
+		c.settle()
+		c.server.bind(aPod("a", sized("3", "1Gi")), aPod("b", sized("3", "1Gi")))
+		c.settle()
+		var cores int64
+		for _, uid := range []types.UID{"uid-a", "uid-b"} {
+			cores += c.server.status(uid).ContainerStatuses[0].AllocatedResources.Cpu().Value()
+		}
+		if cores != 4 {
+			t.Errorf("%d cores are allocated, want 4", cores)
+		}
+	})
+}
+
+func TestAFailedResizeIsReportedAndRetried(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.bind(aPod("web", sized("1", "1Gi")))
+		c.settle()
+		c.failing("Resize", errors.New("it uses more memory"))
+		c.server.bind(aPod("web", sized("1", "64Mi")))
+		c.settle()
+		c.wantsSize("uid-web", "1 1Gi PodResizeInProgress:Error")
+		c.engine.Intercept(nil)
+		c.after(maxRetry)
+		c.wantsSize("uid-web", "1 64Mi")
+		c.wants("uid-web", "Running app#0:Ready")
+	})
+}
+
+func TestABadSubPathIsAConfigError(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.failing("StartContainer", &runtime.ConfigError{Err: errors.New("it leads out of the volume")})
+		c.server.bind(aPod("web"))
+		c.settle()
+		c.wants("uid-web", "Pending app#0:CreateContainerConfigError")
+	})
+}
+
+func TestANodeReportsItsHugePagesAndRuntimes(t *testing.T) {
+	info := runtime.Info{Runtimes: []string{"runsc"}, Capacity: corev1.ResourceList{
+		"memory":        resource.MustParse("8Gi"),
+		"hugepages-2Mi": resource.MustParse("1Gi"),
+		"hugepages-1Gi": resource.MustParse("2Gi"),
+		object.GPU:      resource.MustParse("2"),
+	}}
+	s := nodeStatus(&Config{}, nil, vitals{Info: info}, t0)
+	plain := nodeStatus(&Config{}, nil, vitals{Info: runtime.Info{Capacity: corev1.ResourceList{
+		"memory": resource.MustParse("8Gi"),
+	}}}, t0)
+	if less := plain.Allocatable.Memory().Value() - s.Allocatable.Memory().Value(); less != 3<<30 {
+		t.Errorf("huge pages take %d bytes of allocatable memory, want 3Gi", less)
+	}
+	for _, name := range []corev1.ResourceName{"hugepages-2Mi", object.GPU} {
+		if !s.Allocatable[name].Equal(info.Capacity[name]) {
+			t.Errorf("allocatable = %v, want all of %s", s.Allocatable, name)
+		}
+	}
+	if len(s.RuntimeHandlers) != 1 || s.RuntimeHandlers[0].Name != "runsc" {
+		t.Errorf("runtime handlers = %v", s.RuntimeHandlers)
+	}
+}
