@@ -223,8 +223,8 @@ func updatePods(tx *state.Txn, req link.Registration, before, node *corev1.Node)
 }
 
 // agentLabels are the labels that an agent may set on its own node, each with Kubernetes' older name for it. Nodes have
-// both, since published manifests still use the older ones. All other labels come from Git: they decide where Pods run,
-// and a node that could set them could attract Pods that are not meant for it.
+// both, since published manifests still use the older ones. Except for the labels of runtimes, all others come from
+// Git: they decide where Pods run, and a node that could set them could attract Pods that are not meant for it.
 var agentLabels = map[string]string{
 	corev1.LabelOSStable:   "beta.kubernetes.io/os",
 	corev1.LabelArchStable: "beta.kubernetes.io/arch",
@@ -252,6 +252,7 @@ func nodeFrom(before *corev1.Node, req link.Registration) *corev1.Node {
 		node.Annotations[object.MachineAnnotation] = machine
 	}
 	node.Status = req.Node.Status
+	completeNode(node)
 	return node
 }
 

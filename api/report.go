@@ -33,10 +33,7 @@ func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) erro
 			return err
 		}
 		if req.NodeStatus != nil {
-			changed := *node
-			changed.Status = nodeStatus(&node.Status, req.NodeStatus)
-			tx.SetStatus(&changed)
-			node = &changed
+			node = reportNode(tx, node, req.NodeStatus)
 		}
 		for _, s := range req.Statuses {
 			reportPod(tx, node, s)
