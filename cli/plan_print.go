@@ -71,6 +71,9 @@ func printChanges(w io.Writer, changes []plan.ObjectChange, rowsOf func(i int) [
 	var heads [][]cell
 	for _, c := range changes {
 		m := markOf(c.Action)
+		if c.Resized {
+			m.word = " (resized in place)"
+		}
 		name := c.Kind + " " + strings.TrimPrefix(c.Namespace+"/"+c.Name, "/")
 		heads = append(heads, []cell{{m.sign + " " + oneLine(name) + m.word, m.colour}, {whereOf(c), faint}})
 	}

@@ -49,6 +49,7 @@ func (c *Change) writeObject(tx *state.Txn, now time.Time) {
 		tx.Create(created)
 	case Update:
 		tx.Update(c.After)
+		c.offerResources(tx)
 	case Replace:
 		replace(tx, c.Before.(*corev1.Pod), c.After.(*corev1.Pod), now)
 	case Delete:

@@ -66,6 +66,7 @@ type computation struct {
 	// returning is set when going back to declarations that were in force before. They are known to be valid, so
 	// updates are not validated: Kubernetes would refuse to change an immutable ConfigMap back, for example.
 	returning bool
+	resized   map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size
 }
 
 // decide adds the change that one declared object needs. Its Source and its live object are nil if there is none.
@@ -102,6 +103,7 @@ func (c *computation) decide(d *Desired, was *object.Source, live object.Object)
 	case sameText, live.GetDeletionTimestamp() != nil: // an object that is being deleted is recreated from its Source
 	default:
 		c.compareAdmitted(d, &change)
+		c.resizeInstead(&change)
 	}
 	c.add(change)
 }

@@ -39,8 +39,8 @@ type Action string
 const (
 	Create Action = "create"
 	Update Action = "update"
-	// Replace is for a Pod whose spec changes, because the spec of a live Pod is immutable. The Pod is stopped once the
-	// new images are on its node, and then created again.
+	// Replace is for a Pod whose spec changes in a way that a live Pod cannot follow. The Pod is stopped once the new
+	// images are on its node, and then created again.
 	Replace Action = "replace"
 	Delete  Action = "delete"
 	Record  Action = "record" // the object stays as it is; only its Source changes

@@ -32,6 +32,7 @@ func describeChange(c *Change) ObjectChange {
 	}
 	if c.Before != nil && c.After != nil {
 		out.Fields = Diff(c.Before, c.After)
+		out.Resized = c.resized()
 	}
 	return out
 }
@@ -79,7 +80,8 @@ type ObjectChange struct {
 	Name       string        `json:"name"`
 	Path       string        `json:"path,omitempty"` // where it is declared, or was before it is deleted
 	Line       int           `json:"line,omitempty"`
-	Fields     []FieldChange `json:"fields,omitempty"` // only for a changed or replaced object
+	Fields     []FieldChange `json:"fields,omitempty"`  // only for a changed or replaced object
+	Resized    bool          `json:"resized,omitempty"` // a Pod gets other cpu or memory in place
 }
 
 // FieldChange is one field before and after. Old and New are compact JSON, or "" if the field is absent. If a value may

@@ -30,6 +30,9 @@ func actionOf(c *plan.ObjectChange) string {
 	case plan.Replace:
 		return "stopped and recreated: " + name
 	}
+	if c.Resized {
+		return "resized in place: " + name
+	}
 	return name
 }
 

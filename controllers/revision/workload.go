@@ -115,6 +115,8 @@ func bare(r state.Reader, pod *corev1.Pod) *lagging {
 		return laggingWith("%s: the one before it is stopping", name)
 	case replaced(pod):
 		return &lagging{message: func() string { return name + ": " + imagesMissing(r, pod) }}
+	case object.Resizing(pod) != "":
+		return laggingWith("%s: %s", name, object.Resizing(pod))
 	case pod.Status.Phase == corev1.PodSucceeded || object.PodReady(pod):
 		return nil
 	case pod.Status.Phase == corev1.PodFailed:
