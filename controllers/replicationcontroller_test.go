@@ -31,7 +31,7 @@ func (s *sim) replicationController() *corev1.ReplicationController {
 	return rc
 }
 
-func TestAReplicationControllerRunsScalesAndRemovesItsPods(t *testing.T) {
+func TestAReplicationControllerRunsScalesAndReplacesItsPods(t *testing.T) {
 	s := newSim(t, append(all(), replicaset.ReplicationController())...)
 	s.put(upToDate())
 	s.activate("one", replicationControllerOf("web", 3))
