@@ -37,6 +37,7 @@ func (c *cross) checkMissing(all []located, missed *unread) {
 		c.storage(d, missed)
 	}
 	c.classTargets(missed)
+	c.order(all, missed)
 	c.ingresses(all, missed)
 	c.gateways(all, missed)
 	c.admission(all, missed)

@@ -162,6 +162,7 @@ func (r *reader) object(v *value) {
 	if !ok {
 		return
 	}
+	v = nameHook(kind, v)
 	status := v.get("status")
 	if status != nil { // the cluster writes it, so what the manifest says is ignored
 		v = cloneOf(v)

@@ -16,6 +16,7 @@ type facts struct {
 	volumes   []storageRef
 	ports     []openPort
 	class     position // of spec.loadBalancerClass
+	before    position // of object.BeforeAnnotation
 }
 
 // reference names an object that a container needs to start, so it must be declared.
@@ -50,6 +51,9 @@ func factsOf(obj object.Object, v *value) facts {
 	if svc, ok := obj.(*corev1.Service); ok {
 		f.service(svc, v)
 		f.balancer(svc, v)
+	}
+	if obj.GetAnnotations()[object.BeforeAnnotation] != "" {
+		_, f.before, _ = v.place(beforeField)
 	}
 	f.storage(obj, v)
 	return f

@@ -17,6 +17,7 @@ var referable = []string{
 	"Namespace", "ConfigMap", "Secret",
 	"PersistentVolumeClaim", "PersistentVolume", "StorageClass", "StatefulSet",
 	"Service", "IngressClass", "Gateway", "ReferenceGrant",
+	"Job", "Deployment", "DaemonSet", "ReplicaSet", "ReplicationController",
 	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
 }
 

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -24,15 +25,20 @@ func createJob(j *batch.Job) field.ErrorList {
 		j.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{batch.JobNameLabel: j.Name}}
 		metav1.SetMetaDataLabel(&j.Spec.Template.ObjectMeta, batch.JobNameLabel, j.Name)
 	}
-	opts := pod.GetValidationOptionsFromPodTemplate(&j.Spec.Template, nil)
-	return batchvalidation.ValidateJob(j, batchvalidation.JobValidationOptions{PodValidationOptions: opts})
+	return batchvalidation.ValidateJob(j, batchvalidation.JobValidationOptions{
+		PodValidationOptions:  pod.GetValidationOptionsFromPodTemplate(&j.Spec.Template, nil),
+		RequirePrefixedLabels: true,
+	})
 }
 
-// updateJob allows every change, because a changed Job is replaced.
+// updateJob allows every change, because a plan replaces a Job whose immutable fields change.
 func updateJob(j, _ *batch.Job) field.ErrorList { return createJob(j) }
 
 func strictJob(j *batchv1.Job) field.ErrorList {
-	return append(strictMeta(j), strictTemplate(&j.Spec.Template)...)
+	annotations := maps.Clone(j.Annotations)
+	delete(annotations, object.BeforeAnnotation) // the only one of Mainstay's own that a repository may set
+	errs := append(reservedKeys(field.NewPath("metadata"), j.Labels, annotations), strictOrder(j.Annotations)...)
+	return append(errs, strictTemplate(&j.Spec.Template)...)
 }
 
 var jobPrinter = columns(jobCells,

@@ -48,6 +48,9 @@ func reservedIn(at *field.Path, keys map[string]string) (errs field.ErrorList) {
 			if key == object.RollOnConfigAnnotation {
 				detail = "has an effect only in the metadata of a Deployment: remove it"
 			}
+			if key == object.BeforeAnnotation {
+				detail = "has an effect only in the annotations of a Job that Git declares: move it there, or remove it"
+			}
 			errs = append(errs, field.Forbidden(at.Key(key), detail))
 		}
 		if key == corev1.LastAppliedConfigAnnotation {
