@@ -53,6 +53,7 @@ func daemonSetRollout(obj Object) Rollout {
 	}
 	r.Done = r.Observed && r.allAvailable()
 	progressing := DaemonSetCondition(d, DaemonSetProgressing)
+	r.Done = r.Done && progressing.Reason != ReasonHeld
 	r.Message = progressing.Message
 	r.Awaits = cmp.Or(awaitedImages(r.Message), r.Message) // it may also wait for a node, or for a back-off to end
 	if progressing.Reason == ReasonTimedOut {

@@ -37,6 +37,11 @@ func replicationControllerRollout(obj Object) Rollout {
 		MinReady:  time.Duration(rc.Spec.MinReadySeconds) * time.Second,
 		Observed:  rc.Status.ObservedGeneration >= rc.Generation,
 	}
+	for _, c := range rc.Status.Conditions {
+		if c.Type == ReasonHeld {
+			r.Message = c.Message
+		}
+	}
 	r.Done = r.Observed && r.allAvailable()
 	return r
 }

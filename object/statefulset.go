@@ -39,6 +39,7 @@ func statefulSetRollout(obj Object) Rollout {
 		if c.Type != StatefulSetProgressing {
 			continue
 		}
+		r.Done = r.Done && c.Reason != ReasonHeld
 		r.Message = c.Message
 		r.Awaits = awaitedImages(c.Message)
 		if c.Reason == ReasonTimedOut {

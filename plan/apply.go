@@ -40,6 +40,10 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 }
 
 func (c *Change) writeObject(tx *state.Txn, now time.Time) {
+	if c.newRun {
+		replaceJob(tx, c.After)
+		return
+	}
 	switch c.Action {
 	case Create:
 		created := object.Shallow(c.After)
@@ -118,6 +122,9 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 		} else {
 			to.Commit, to.Author = commit.lastChange(c.Source)
 			source.Change(to)
+		}
+		if run := c.Source.Run(); run != "" {
+			source.SetJob(run, c.Source.Order())
 		}
 		tx.Update(source)
 	}

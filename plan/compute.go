@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -95,6 +94,7 @@ func (c *computation) decide(d *Desired, was *object.Source, live object.Object)
 	switch {
 	case d.Kind.Singleton && !c.keepsClusterName(d):
 		return
+	case c.decideJob(d, &change):
 	case !exists:
 		change.Action, change.After = Create, d.Object
 	case !known && madeByController(live):
@@ -321,48 +321,8 @@ func sourceOf(d *Desired, key state.Key) *object.Source {
 		Declared:   d.Declared,
 	}}
 	source.Namespace, source.Name = key.Namespace, object.SourceName(d.Kind, key.Name)
+	if job, ok := d.Object.(*batchv1.Job); ok {
+		source.SetJob(object.JobHash(job), object.OrderOf(job))
+	}
 	return source
-}
-
-// refuse adds a problem for a change that validation forbids, and says what to do instead.
-func (c *computation) refuse(d *Desired, err *field.Error) {
-	message := c.rules.Message(d.Kind.Kind, err)
-	if err.Type == field.ErrorTypeForbidden || err.Type == field.ErrorTypeInvalid {
-		message += "; where a field cannot change, give the object another name, " +
-			"or remove it in one commit and add it in the next"
-	}
-	c.problem(d, err.Field, message)
-}
-
-// refuseTakenName adds a problem if a controller has already made an object of the same name.
-func (c *computation) refuseTakenName(d *Desired, owner *metav1.OwnerReference) {
-	const format = "the name is taken by a %s that %s %s made: choose another name"
-	c.problem(d, "metadata.name", fmt.Sprintf(format, d.Kind.Kind, owner.Kind, owner.Name))
-}
-
-func (c *computation) problem(d *Desired, at, message string) {
-	problem := object.Problem{
-		Path:    d.Path,
-		Line:    d.Line,
-		Column:  1,
-		Object:  describe(d.Kind, state.KeyOf(d.Object)),
-		Field:   at,
-		Message: message,
-	}
-	if d.Position != nil {
-		problem.Path, problem.Line, problem.Column = d.Position(at)
-	}
-	c.problems = append(c.problems, problem)
-}
-
-// describe returns "Kind namespace/name", for messages.
-func describe(kind object.Kind, key state.Key) string { return kind.Kind + " " + key.String() }
-
-func byPlace(a, b object.Problem) int {
-	return cmp.Or(
-		cmp.Compare(a.Path, b.Path),
-		cmp.Compare(a.Line, b.Line),
-		cmp.Compare(a.Column, b.Column),
-		cmp.Compare(a.Field, b.Field),
-	)
 }

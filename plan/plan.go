@@ -40,7 +40,7 @@ const (
 	Create Action = "create"
 	Update Action = "update"
 	// Replace is for a Pod whose spec changes in a way that a live Pod cannot follow. The Pod is stopped once the new
-	// images are on its node, and then created again.
+	// images are on its node, and then created again. It is also for a Job that runs again.
 	Replace Action = "replace"
 	Delete  Action = "delete"
 	Record  Action = "record" // the object stays as it is; only its Source changes
@@ -57,6 +57,8 @@ type Change struct {
 
 	OldSource  *object.Source // nil if the object was not declared before
 	Undeclared bool           // the repository no longer declares the object, so OldSource is deleted
+
+	newRun bool // a Job is deleted and created again; Before is its previous declaration
 }
 
 // Plan lists everything that one commit changes, in the order in which it is written. Nothing in it may be modified.

@@ -28,14 +28,14 @@ func Controller() engine.Controller {
 	return engine.Controller{
 		Name:    "daemonset",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.OrderTriggers[*appsv1.DaemonSet](),
 			engine.EachButStatus(engine.Self[*appsv1.DaemonSet]),
 			engine.EachMany(podcontrol.Controlling[*appsv1.DaemonSet]),
 			engine.EachMany(allDaemonSets),
 			engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
 				allDaemonSets(r, nil, add)
 			}),
-		},
+		),
 		Reconcile: reconcile,
 	}
 }
@@ -51,7 +51,7 @@ func allDaemonSets(r state.Reader, _ *corev1.Node, add func(state.Key)) {
 type rollout struct {
 	tx      *state.Txn
 	now     time.Time
-	set     *appsv1.DaemonSet // as it was read; never changed
+	set     *appsv1.DaemonSet // as it was read, except that holdBack may give it an earlier template
 	history *podcontrol.History
 
 	// The nodes that the template allows, by name:
@@ -66,6 +66,7 @@ type rollout struct {
 	stopped []string      // names of the Pods deleted, for one Event
 	failed  []string      // descriptions of the failed Pods that were replaced, for one Event
 	waits   string        // why the rollout is waiting, if the statuses of running Pods do not show it; else ""
+	held    string        // which Job the template in Git waits for; "" if none
 	again   time.Duration // delay until the next reconcile; 0 means wait for a change
 }
 
@@ -74,16 +75,15 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	if !ok || set.DeletionTimestamp != nil {
 		return 0, nil
 	}
-	history, err := podcontrol.RecordTemplate(tx, set, set.Status.CollisionCount)
+	r := &rollout{tx: tx, now: now, set: set}
+	if idle, err := r.holdBack(); idle || err != nil {
+		return 0, err
+	}
+	history, err := podcontrol.RecordTemplate(tx, r.set, set.Status.CollisionCount)
 	if err != nil {
 		return 0, err
 	}
-	r := &rollout{
-		tx:      tx,
-		now:     now,
-		set:     set,
-		history: history,
-	}
+	r.history = history
 	podcontrol.Adopt(tx, set)
 	r.survey()
 	r.update()

@@ -41,7 +41,7 @@ func (r *rollout) count() appsv1.DaemonSetStatus {
 			continue
 		}
 		status.CurrentNumberScheduled++
-		if pod == s.newest {
+		if pod == s.newest && r.held == "" {
 			status.UpdatedNumberScheduled++
 		}
 		if podcontrol.Healthy(pod) {
@@ -61,6 +61,7 @@ func (r *rollout) progressing(after *appsv1.DaemonSet) appsv1.DaemonSetCondition
 	before := object.DaemonSetCondition(r.set, object.DaemonSetProgressing)
 	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
 	progress, left := progress.After(podcontrol.Step{
+		Held:    r.held != "",
 		Done:    object.KindOf(after).Workload.Rollout(after).Done,
 		Changed: was.ObservedGeneration != is.ObservedGeneration,
 		Advanced: is.UpdatedNumberScheduled > was.UpdatedNumberScheduled ||
@@ -71,7 +72,7 @@ func (r *rollout) progressing(after *appsv1.DaemonSet) appsv1.DaemonSetCondition
 		Type:               object.DaemonSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            cmp.Or(r.waits, r.awayMessage()),
+		Message:            cmp.Or(r.held, r.waits, r.awayMessage()),
 		LastTransitionTime: progress.Since,
 	}
 }

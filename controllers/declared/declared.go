@@ -1,12 +1,13 @@
 // Package declared creates declared objects that are missing in the store. Mostly this is a Pod whose spec has changed
 // in Git, after its predecessor has stopped. The package also stops such predecessors, once the new images are on the
-// node. It changes nothing else that exists. Start at Controller and Replacer.
+// node. Finally, it looks after the results of declared Jobs. Start at Controller, Replacer and Results.
 package declared
 
 import (
 	"fmt"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/json"
@@ -15,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/admit"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const workers = 4
@@ -39,8 +41,8 @@ func Controller(setDefaults func(object.Object)) engine.Controller {
 		Name:     "declared",
 		Workers:  workers,
 		Triggers: triggers,
-		Reconcile: func(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
-			return 0, restore(tx, key, setDefaults)
+		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+			return 0, restore(tx, key, setDefaults, now)
 		},
 	}
 }
@@ -55,8 +57,8 @@ func sourceOf(kind object.Kind) engine.KeysOf[object.Object] {
 	}
 }
 
-// restore creates the object that a Source declares, unless it exists.
-func restore(tx *state.Txn, key state.Key, setDefaults func(object.Object)) error {
+// restore creates the object that a Source declares, unless it exists, or is a finished Job that has expired.
+func restore(tx *state.Txn, key state.Key, setDefaults func(object.Object), now time.Time) error {
 	source, ok := state.Get[*object.Source](tx, key)
 	if !ok {
 		return nil
@@ -79,6 +81,11 @@ func restore(tx *state.Txn, key state.Key, setDefaults func(object.Object)) erro
 	if pod, ok := o.(*corev1.Pod); ok {
 		pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
 		admit.Pod(tx, pod)
+	}
+	if job, ok := o.(*batchv1.Job); ok {
+		if result := tables.ResultOf(tx, source); result != nil && result.Expired(job, now) {
+			return nil
+		}
 	}
 	tx.Require(source) // A new commit may no longer declare it.
 	tx.Create(o)

@@ -99,7 +99,7 @@ func TestAnObjectThatIsNoLongerDeclaredIsNotCreated(t *testing.T) {
 	s := statetest.New(t, source)
 	tries := 0
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if err := restore(tx, state.KeyOf(source), setHostname); err != nil {
+		if err := restore(tx, state.KeyOf(source), setHostname, time.Now()); err != nil {
 			t.Error(err)
 		}
 		if tries++; tries == 1 { // A commit removes the Source after this transaction's snapshot.
@@ -120,7 +120,7 @@ func TestAnExistingObjectStaysAsItIs(t *testing.T) {
 	s := statetest.New(t, source, pod)
 	before := s.View().Version
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if err := restore(tx, state.KeyOf(source), setHostname); err != nil {
+		if err := restore(tx, state.KeyOf(source), setHostname, time.Now()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -155,7 +155,7 @@ func TestAnUnreadableDeclarationIsNamedByItsPlace(t *testing.T) {
 	source.Spec.Declared = []byte("{")
 	s := statetest.New(t, source)
 	statetest.Update(t, s, func(tx *state.Txn) {
-		err := restore(tx, state.KeyOf(source), setHostname)
+		err := restore(tx, state.KeyOf(source), setHostname, time.Now())
 		if err == nil || !strings.Contains(err.Error(), "Pod default/p at apps/p.yaml:3") {
 			t.Errorf("err = %v, want one that names the Pod and its place", err)
 		}

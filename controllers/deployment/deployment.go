@@ -25,11 +25,11 @@ func Controller() engine.Controller {
 	return engine.Controller{
 		Name:    "deployment",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.OrderTriggers[*appsv1.Deployment](),
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(ofReplicaSet),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
-		},
+		),
 		Reconcile: reconcile,
 	}
 }
@@ -44,6 +44,7 @@ type rollout struct {
 	status  *appsv1.DeploymentStatus // to be written
 	scaled  []string                 // messages about what was scaled, for one Event
 	waits   string                   // which images are missing on which nodes; "" if none are
+	held    string                   // which Job the rollout waits for; "" if none
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
@@ -63,6 +64,8 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	}
 	r.claim()
 	r.find()
+	r.held = r.heldBy()
+	r.noteHold()
 	r.notePause()
 	if err := r.act(); err != nil {
 		return 0, err
@@ -83,6 +86,8 @@ func (r *rollout) act() error {
 	case r.d.Spec.Paused:
 		r.rescale()
 		r.cleanUp()
+	case r.held != "":
+		r.hold()
 	case r.current != nil && r.scaleChanged():
 		r.rescale()
 	case r.d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType, r.writesAlone():

@@ -100,6 +100,9 @@ func (r *rollout) complete() bool {
 
 // judgeProgress sets the condition Progressing, which a Deployment without a progress deadline does not have.
 func (r *rollout) judgeProgress() {
+	if r.held != "" {
+		return // noteHold has set it
+	}
 	if !r.hasDeadline() {
 		r.remove(appsv1.DeploymentProgressing)
 		return
@@ -170,7 +173,7 @@ func (r *rollout) dueAt(c *appsv1.DeploymentCondition) time.Time {
 // deadline returns how long until the rollout is overdue, or 0 if it cannot become overdue.
 func (r *rollout) deadline() time.Duration {
 	c := r.lookUp(appsv1.DeploymentProgressing)
-	if c == nil || r.d.Spec.Paused || c.Reason == reasonTimedOut || c.Reason == reasonAvailable {
+	if c == nil || r.d.Spec.Paused || r.held != "" || c.Reason == reasonTimedOut || c.Reason == reasonAvailable {
 		return 0
 	}
 	// Times are stored in whole seconds. A second too late is better than too early, which would need another try.

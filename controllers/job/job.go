@@ -1,5 +1,5 @@
 // Package job runs the Pods of Jobs until enough of them have succeeded or too many have failed, and deletes finished
-// Jobs after their time to live. It does not know whether Git or a CronJob created a Job.
+// Jobs after their time to live. The rules for Jobs that Git declares are in declared.go.
 //
 // Every Pod is counted exactly once. It has Kubernetes' tracking finalizer until the transaction that adds it to the
 // Job's status, and tables.RemovePod keeps a Pod that still has it. Start at reconcile.
@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/event"
@@ -31,10 +32,10 @@ func Controller() engine.Controller {
 	return engine.Controller{
 		Name:    "job",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.OrderTriggers[*batchv1.Job](),
 			engine.EachButStatus(engine.Self[*batchv1.Job]),
 			engine.Each(ofPod),
-		},
+		),
 		Reconcile: reconcile,
 	}
 }
@@ -76,13 +77,21 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	}
 	r := newRun(tx, stored, now)
 	r.generateSelector()
+	if r.recall() {
+		r.save(stored)
+		return engine.Soon, nil // to adopt its Pods
+	}
 	r.count(r.claim())
+	if r.hold() {
+		r.save(stored)
+		return 0, nil
+	}
 	r.followSuspend()
 	r.decide()
 	if r.verdict() == nil {
 		r.scale()
 	} else {
-		r.conclude()
+		r.concludeAndRecord()
 	}
 	r.prune()
 	r.save(stored)

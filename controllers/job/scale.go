@@ -175,6 +175,7 @@ func (r *run) newPod(hash string) *corev1.Pod {
 	pod.Labels = labels.Merge(pod.Labels, labels.Set{object.JobHashLabel: hash})
 	pod.Annotations = labels.Merge(pod.Annotations, labels.Set{object.JobAnnotation: r.job.Name})
 	pod.Finalizers = []string{batchv1.JobTrackingFinalizer}
+	r.askForLastLines(pod)
 	return pod
 }
 

@@ -18,6 +18,7 @@ type Progress struct {
 
 // Step describes the outcome of one reconcile.
 type Step struct {
+	Held     bool // the rollout waits for a Job, so its deadline does not run
 	Done     bool // the rollout is complete
 	Changed  bool // the workload has a new spec
 	Advanced bool // more Pods are up to date, ready or available than before
@@ -29,11 +30,15 @@ func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
 	stamp := metav1.NewTime(now.Truncate(time.Second))
 	left := p.Since.Add(object.ProgressDeadline).Sub(now)
 	switch {
+	case step.Held && p.Reason == object.ReasonHeld:
+		return p, 0
+	case step.Held:
+		return Progress{Reason: object.ReasonHeld, Since: stamp}, 0
 	case p.Reason == object.ReasonComplete && (step.Done || !step.Changed):
 		return p, 0 // A Pod that fails after the rollout does not reopen it.
 	case step.Done:
 		return Progress{Reason: object.ReasonComplete, Since: stamp}, 0
-	case p.Reason == "" || step.Changed || step.Advanced:
+	case p.Reason == "" || p.Reason == object.ReasonHeld || step.Changed || step.Advanced:
 		return Progress{Reason: updating, Since: stamp}, object.ProgressDeadline
 	case left <= 0:
 		return Progress{Reason: object.ReasonTimedOut, Since: p.Since}, 0
@@ -43,8 +48,11 @@ func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
 
 // Status returns the status of the condition.
 func (p Progress) Status() corev1.ConditionStatus {
-	if p.Reason == object.ReasonTimedOut {
+	switch p.Reason {
+	case object.ReasonTimedOut:
 		return corev1.ConditionFalse
+	case object.ReasonHeld:
+		return corev1.ConditionUnknown
 	}
 	return corev1.ConditionTrue
 }

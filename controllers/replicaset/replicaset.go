@@ -38,10 +38,10 @@ func controller[T object.Object](name string, setOf func(T) *set) engine.Control
 	return engine.Controller{
 		Name:    name,
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.OrderTriggers[T](),
 			engine.EachButStatus(engine.Self[T]),
 			engine.EachMany(podcontrol.Controlling[T]),
-		},
+		),
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			owner, ok := state.Get[T](tx, key)
 			if !ok || owner.GetDeletionTimestamp() != nil {
@@ -55,7 +55,7 @@ func controller[T object.Object](name string, setOf func(T) *set) engine.Control
 func reconcile(tx *state.Txn, rs *set, now time.Time) (time.Duration, error) {
 	active := claim(tx, rs)
 	before := tx.Writes()
-	missing := scale(tx, rs, active, now)
+	missing := !holdBack(tx, rs, now) && scale(tx, rs, active, now)
 	if tx.Writes() > before {
 		tx.Require(rs.owner) // A new scale makes this transaction a conflict.
 	}

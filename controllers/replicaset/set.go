@@ -34,7 +34,7 @@ func fromReplicaSet(rs *appsv1.ReplicaSet) *set {
 }
 
 func fromReplicationController(rc *corev1.ReplicationController) *set {
-	status := &appsv1.ReplicaSetStatus{Replicas: rc.Status.Replicas}
+	status := &appsv1.ReplicaSetStatus{Replicas: rc.Status.Replicas, ObservedGeneration: rc.Status.ObservedGeneration}
 	for _, c := range rc.Status.Conditions {
 		status.Conditions = append(status.Conditions, appsv1.ReplicaSetCondition{
 			Type:               appsv1.ReplicaSetConditionType(c.Type),

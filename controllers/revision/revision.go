@@ -1,6 +1,7 @@
 // Package revision reports the rollout progress of the active revision. The revision is Converged when all declared
-// workloads are up to date and available, and Failed when one has missed its deadline. Until then, its message says
-// what it is waiting for. The package also decides whether a failed revision is taken back. Start at reconcile.
+// workloads are up to date and available, and all declared Jobs have succeeded. It is Failed when a workload has missed
+// its deadline or a Job has failed. Until then, its message says what it is waiting for. The package also decides
+// whether a failed revision is taken back. Start at reconcile.
 package revision
 
 import (
@@ -34,6 +35,7 @@ func Controller(takeBack TakeBack) engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.To[*object.Cluster](current)),
 		engine.Each(engine.To[*object.Revision](current)),
+		engine.Each(engine.To[*object.JobResult](current)),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			return current, metav1.GetControllerOfNoCopy(pod) == nil || stuck(pod) != ""
 		}),
@@ -121,7 +123,12 @@ func judge(status *object.RevisionStatus, open []lagging, now metav1.Time) {
 		status.Message = open[failed].message()
 	default:
 		status.Message = open[0].message()
-		if more := len(open) - 1; more > 0 {
+		more := len(open) - 1
+		if held := slices.IndexFunc(open[1:], func(l lagging) bool { return l.held }); held >= 0 {
+			status.Message += "; " + open[1+held].message()
+			more--
+		}
+		if more > 0 {
 			status.Message += fmt.Sprintf(" (and %d more)", more)
 		}
 	}

@@ -3,6 +3,7 @@ package revision
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +21,7 @@ type lagging struct {
 	// one object that the revision's message is about.
 	message func() string
 	failed  bool          // its controller has given up
+	held    bool          // it waits for another workload
 	object  object.Object // always set if failed is true; otherwise it may be nil
 }
 
@@ -30,10 +32,16 @@ func laggingWith(format string, args ...any) *lagging {
 
 // unfinished returns the declared workloads and Pods that are not up to date and available, in a fixed order.
 func unfinished(r state.Reader) []lagging {
-	var open []lagging
+	var open, jobs []lagging
 	var kind object.Kind
 	var keys []state.Key // of that kind; reading them together is faster
 	for source := range state.List[*object.Source](r, "") {
+		if source.Run() != "" {
+			if found := declaredJob(r, source); found != nil {
+				jobs = append(jobs, *found)
+			}
+			continue
+		}
 		if source.Spec.Kind != kind.Kind {
 			open = append(open, unfinishedOf(r, kind, keys)...)
 			kind, _ = object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
@@ -41,7 +49,12 @@ func unfinished(r state.Reader) []lagging {
 		}
 		keys = append(keys, state.Key{Namespace: source.Namespace, Name: source.Spec.Name})
 	}
-	return append(open, unfinishedOf(r, kind, keys)...)
+	open = slices.Concat(open, unfinishedOf(r, kind, keys), jobs)
+	// The revision's message is about the first one, which should be one that the others wait for.
+	if first := slices.IndexFunc(open, func(l lagging) bool { return !l.held }); first > 0 {
+		open[0], open[first] = open[first], open[0]
+	}
+	return open
 }
 
 // unfinishedOf is like unfinished for the declared objects of one kind.
@@ -77,6 +90,9 @@ func workload(r state.Reader, obj object.Object) *lagging {
 		return nil
 	case !rollout.Observed:
 		return laggingWith("%s: not looked at yet", name)
+	}
+	if why := podcontrol.Held(r, obj); why != "" && why == rollout.Message {
+		return &lagging{held: true, message: func() string { return name + " " + why }}
 	}
 	return &lagging{failed: rollout.Failed != "", object: obj, message: func() string {
 		message := join(name+": "+shortfall(&rollout), cmp.Or(worst(r, obj), rollout.Awaits))

@@ -1,6 +1,7 @@
 package statefulset
 
 import (
+	"cmp"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -24,6 +25,9 @@ func (r *rollout) report() {
 	if s.UpdatedReplicas == wanted && s.Replicas == wanted && s.ReadyReplicas == wanted && !r.onDelete() {
 		s.CurrentRevision = s.UpdateRevision
 		s.CurrentReplicas = s.UpdatedReplicas
+	}
+	if r.held != "" {
+		s.UpdatedReplicas = 0 // No Pod has the template in Git.
 	}
 	r.judgeProgress()
 	reported := *r.set
@@ -71,6 +75,7 @@ func (r *rollout) judgeProgress() {
 	before := r.progressing()
 	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
 	progress, left := progress.After(podcontrol.Step{
+		Held:     r.held != "",
 		Done:     object.KindOf(r.set).Workload.Rollout(&after).Done,
 		Changed:  r.set.Status.ObservedGeneration != r.set.Generation,
 		Advanced: r.progressed(),
@@ -80,7 +85,7 @@ func (r *rollout) judgeProgress() {
 		Type:               object.StatefulSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            r.waits,
+		Message:            cmp.Or(r.held, r.waits),
 		LastTransitionTime: progress.Since,
 	}
 	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, isProgressing), c)

@@ -29,12 +29,12 @@ func Controller() engine.Controller {
 	return engine.Controller{
 		Name:    "statefulset",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.OrderTriggers[*appsv1.StatefulSet](),
 			engine.EachButStatus(engine.Self[*appsv1.StatefulSet]),
 			engine.Each(ofPod),
 			engine.EachMany(ofClaim),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.StatefulSet]),
-		},
+		),
 		Reconcile: reconcile,
 	}
 }
@@ -50,7 +50,7 @@ func ofPod(pod *corev1.Pod) (state.Key, bool) {
 type rollout struct {
 	tx     *state.Txn
 	now    time.Time
-	set    *appsv1.StatefulSet       // as it was read; never changed
+	set    *appsv1.StatefulSet       // as it was read, except that holdBack may give it an earlier template
 	status *appsv1.StatefulSetStatus // to be written
 
 	history *podcontrol.History
@@ -63,6 +63,7 @@ type rollout struct {
 	started []string      // names of the Pods created, for one Event
 	stopped []string      // names of the Pods deleted, for one Event
 	waits   string        // why the rollout is waiting, if the Pods' statuses do not show it; else ""
+	held    string        // which Job the template in Git waits for; "" if none
 	again   time.Duration // delay until the next reconcile; 0 means wait for a change
 }
 
@@ -76,6 +77,9 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		now:    now,
 		set:    set,
 		status: set.Status.DeepCopy(),
+	}
+	if idle, err := r.holdBack(); idle || err != nil {
+		return 0, err
 	}
 	if err := r.findRevisions(); err != nil {
 		return 0, err

@@ -67,6 +67,7 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 		[]engine.Controller{
 			declared.Controller(kube.Default),
 			declared.Replacer(),
+			declared.Results(),
 			deployment.Controller(),
 			prepull.Controller(),
 			replicaset.Controller(),

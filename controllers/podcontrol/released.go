@@ -1,0 +1,32 @@
+package podcontrol
+
+import (
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// HeldTemplate is like Held for a StatefulSet or DaemonSet, but returns "" unless its template is new. While the new
+// template is held back, the controller should carry on with the previous one, which is nil if there is none.
+func HeldTemplate(r state.Reader, workload object.Object) (held string, previous *corev1.PodTemplateSpec, err error) {
+	if held = Held(r, workload); held == "" {
+		return "", nil, nil
+	}
+	var last *appsv1.ControllerRevision
+	for revision := range state.ListBy(r, tables.RevisionsByOwner, string(workload.GetUID())) {
+		if last == nil || revision.Revision > last.Revision {
+			last = revision
+		}
+	}
+	if last == nil {
+		return held, nil, nil
+	}
+	previous, err = object.RevisionTemplate(last)
+	if err != nil || SameTemplate(previous, object.KindOf(workload).Workload.Template(workload)) {
+		return "", nil, err
+	}
+	return held, previous, nil
+}
