@@ -108,7 +108,7 @@ func expandSubPath(expr string, env []string) (string, error) {
 		return "", fmt.Errorf("missing value for %s: set it in the container's env", strings.Join(missing, ", "))
 	}
 	if !filepath.IsLocal(sub) {
-		return "", errors.New(`it leads out of the volume: the result must be a relative path without ".."`)
+		return "", errors.New(`path escapes from the volume: it must be a relative path without ".."`)
 	}
 	return sub, nil
 }
