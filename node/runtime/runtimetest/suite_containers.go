@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -170,6 +171,15 @@ func altered(s *suite) {
 	}
 	if err := s.Runtime.RestoreLimits(s.ctx, "0123456789ab", &p.Spec.Containers[0]); err != nil {
 		s.Errorf("of a container that does not exist: %v", err)
+	}
+	larger := p.Spec.Containers[0]
+	larger.Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("2")}
+	if err := s.Runtime.Resize(s.ctx, c.ID, &larger); err != nil {
+		s.Fatal(err)
+	}
+	now := s.newest(p.UID)
+	if now.Altered || now.SpecHash != runtime.ContainerHash(&larger) || now.Resources.Requests.Cpu().Value() != 2 {
+		s.Errorf("after Resize it is %+v", now)
 	}
 }
 
