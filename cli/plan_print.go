@@ -71,6 +71,9 @@ func printChanges(w io.Writer, changes []plan.ObjectChange, rowsOf func(i int) [
 	var heads [][]cell
 	for _, c := range changes {
 		m := markOf(c.Action)
+		if c.RunsAgain() {
+			m.word = " (runs again)"
+		}
 		if c.Resized {
 			m.word = " (resized in place)"
 		}

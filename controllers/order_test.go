@@ -109,7 +109,7 @@ func TestAFailedJobFailsEveryRevisionUntilItIsChanged(t *testing.T) {
 	r.mustBe(object.RevisionFailed, "Job default/migrate failed: "+lines)
 
 	r.commit(releaseOf("Deployment", "migrate:1", "web:3")...)
-	r.mustBe(object.RevisionFailed, "failed before this commit; change its template", lines)
+	r.mustBe(object.RevisionFailed, "failed earlier and is unchanged", lines)
 	r.mustHaveStarted("migrate:1", "web:1")
 	r.running("web:1")
 

@@ -27,6 +27,7 @@ func (r *Review) Comment(room Room) string {
 	r.unplanned(p)
 	r.held(p)
 	r.broken(p)
+	r.reruns(p)
 	r.pods(p)
 	r.data(p)
 	p.list("Write this into the message of the merge commit; it counts only there", codes(r.Lines))

@@ -28,6 +28,9 @@ func actionOf(c *plan.ObjectChange) string {
 	case plan.Delete:
 		return "deleted: " + name
 	case plan.Replace:
+		if c.RunsAgain() {
+			return "runs again: " + name
+		}
 		return "stopped and recreated: " + name
 	}
 	if c.Resized {

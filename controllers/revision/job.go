@@ -39,7 +39,7 @@ func declaredJob(r state.Reader, source *object.Source) *lagging {
 // jobFailure says why a Job failed. If that was before the revision came into force, it also says what to do.
 func jobFailure(r state.Reader, job state.Key, result *object.JobResult) string {
 	if result.Spec.FinishedAt.Time.Before(activatedAt(r)) {
-		const format = "Job %s failed before this commit; change its template to run it again, or remove it: %s"
+		const format = "Job %s failed earlier and is unchanged; change its template to run it again, or remove it: %s"
 		return fmt.Sprintf(format, job, result.Spec.Failure)
 	}
 	return fmt.Sprintf("Job %s failed: %s", job, result.Spec.Failure)

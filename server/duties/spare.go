@@ -67,13 +67,14 @@ func unwanted(r state.Reader) losses {
 	found := losses{all: map[string]bool{}, lost: map[string]bool{}}
 	wanted := selectors(r)
 	for pod := range state.List[*corev1.Pod](r, "") {
-		if pod.Spec.NodeName == "" || pod.DeletionTimestamp != nil {
+		if pod.Spec.NodeName == "" || !podcontrol.Active(pod) {
 			continue
 		}
 		workload := pod.Namespace + "/" + workloadOf(pod)
 		found.all[workload] = true
 		matches := func(s *metav1.LabelSelector) bool { return podcontrol.Selects(s, pod.Labels) }
-		if podcontrol.Declared(r, pod) || slices.ContainsFunc(wanted[pod.Namespace], matches) {
+		_, ofCronJob := podcontrol.CronJobOf(r, pod)
+		if ofCronJob || podcontrol.Declared(r, pod) || slices.ContainsFunc(wanted[pod.Namespace], matches) {
 			continue
 		}
 		found.lost[workload] = true
@@ -88,6 +89,9 @@ func unwanted(r state.Reader) losses {
 // workloadOf infers from a Pod the name of the workload that created it. For a standalone Pod, it returns the Pod's
 // name.
 func workloadOf(pod *corev1.Pod) string {
+	if job, ok := pod.Annotations[object.JobAnnotation]; ok {
+		return job
+	}
 	if pod.GenerateName != "" {
 		return strings.TrimSuffix(pod.GenerateName, pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
 	}

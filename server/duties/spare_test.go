@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -52,5 +53,25 @@ func TestARebuiltClusterAsksBeforeItStopsMuch(t *testing.T) {
 				t.Errorf("it asks: %t, since it would stop %s; want %q", asks, lost, tc.want)
 			}
 		})
+	}
+}
+
+func TestARebuiltClusterCountsOnlyRunningJobsThatAreNotDeclared(t *testing.T) {
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+	cluster.Status.Level = object.Level
+	s := statetest.New(t, cluster)
+	statetest.Put(t, s, &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "backup"}})
+	for i, job := range []string{"finished", "backup-29000000", "indexed", "indexed"} {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", GenerateName: fmt.Sprint(job, "-", i)}}
+		pod.Labels = map[string]string{object.JobHashLabel: object.CronRunHash(job)}
+		pod.Annotations = map[string]string{object.JobAnnotation: job}
+		pod.Spec.NodeName = "n1"
+		if job == "finished" {
+			pod.Status.Phase = corev1.PodSucceeded
+		}
+		statetest.Put(t, s, pod)
+	}
+	if lost := unwanted(s.View()).lost; len(lost) != 1 || !lost["default/indexed"] {
+		t.Errorf("it would stop %v, want only default/indexed", lost)
 	}
 }
