@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -95,8 +96,7 @@ func (d *description) allocated(ctx context.Context) error {
 		}
 	}
 	parts := []string{fmt.Sprintf("%d of %s Pods", len(pods), node.Status.Allocatable.Pods())}
-	shown := []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage}
-	for _, name := range shown {
+	for _, name := range requestable(node.Status.Allocatable) {
 		sum, all := used[name], node.Status.Allocatable[name]
 		if !all.IsZero() {
 			percent := 100 * sum.AsApproximateFloat64() / all.AsApproximateFloat64()
@@ -105,6 +105,17 @@ func (d *description) allocated(ctx context.Context) error {
 	}
 	d.row("Requested", "%s", strings.Join(parts, ", "))
 	return nil
+}
+
+// requestable returns the resources that containers can request: the usual ones, then GPUs and others by name.
+func requestable(allocatable corev1.ResourceList) []corev1.ResourceName {
+	names := []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage}
+	for _, name := range slices.Sorted(maps.Keys(allocatable)) {
+		if name != corev1.ResourcePods && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // usedBy names the Pods that use a claim. It prints nothing for other kinds.

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -13,5 +16,13 @@ func TestAPlanSaysThatAPodIsResizedInPlace(t *testing.T) {
 	err := printChanges(&out, changes, func(int) [][]cell { return nil })
 	if want := "~ Pod db (resized in place)"; err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("printed %q (%v), want %q", out.String(), err, want)
+	}
+}
+
+func TestANodesDevicesAreListedAfterItsUsualResources(t *testing.T) {
+	got := requestable(corev1.ResourceList{"pods": {}, "nvidia.com/gpu": {}, "hugepages-2Mi": {}, "memory": {}})
+	want := []corev1.ResourceName{"cpu", "memory", "ephemeral-storage", "hugepages-2Mi", "nvidia.com/gpu"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
