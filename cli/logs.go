@@ -194,6 +194,9 @@ func findPod(ctx context.Context, c *client, arg string) (*corev1.Pod, error) {
 		}
 		return pod, err
 	}
+	if t.kind.Kind == "CronJob" {
+		return podOfNewestRun(ctx, c, name)
+	}
 	selector, err := selectorOf(ctx, c, t.kind, name)
 	if isNotFound(err) {
 		return nil, no("%s", c.notFound(ctx, t.kind, name))

@@ -72,7 +72,7 @@ func podSummary(pods []*corev1.Pod) PodSummary {
 	s := PodSummary{Phases: map[string]int{}}
 	for _, p := range pods {
 		s.Phases[podPhase(p)]++
-		if p.DeletionTimestamp != nil {
+		if p.DeletionTimestamp != nil || object.OfJob(p) && object.PodFinished(p) {
 			continue
 		}
 		s.Total++
@@ -114,8 +114,8 @@ func (f *facts) notReady() []Workload {
 			w.Old = rollout.Pods - *w.Updated
 			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
 		}
-		if w.Ready < w.Desired || outdated {
-			all = append(all, f.explain(w, owned[obj.GetUID()], oneLine(rollout.Message)))
+		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
+			all = append(all, f.explain(w, owned[obj.GetUID()], oneLine(cmp.Or(rollout.Message, rollout.Failed))))
 		}
 	}
 	for _, p := range f.pods {

@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 const (
@@ -339,6 +340,9 @@ func (a *agent) buryPod(w *worker) {
 	if w.desired.Gone {
 		a.tools.reporter.forget(w.ref.UID)
 		return
+	}
+	if object.Uncounted(w.desired.Pod) {
+		a.tools.reporter.setOutcome(link.PodStatus{PodRef: w.ref, Status: w.known.Last})
 	}
 	a.tools.reporter.remove(w.ref)
 }

@@ -43,6 +43,7 @@ type reporter struct {
 	mu       sync.Mutex
 	statuses map[types.UID]link.PodStatus // newest unsent; guarded by mu
 	removed  map[types.UID]link.PodRef    // not yet acknowledged; guarded by mu
+	outcomes map[types.UID]link.PodStatus // sent with the removal of these Pods; guarded by mu
 	volumes  map[string]link.VolumeReport // newest unsent; guarded by mu
 	status   *corev1.NodeStatus           // newest unsent; guarded by mu
 	most     urgency                      // highest among the unsent updates; guarded by mu
@@ -58,6 +59,7 @@ func newReporter(node string, client *link.Client, log *slog.Logger) *reporter {
 		lost:         func(error) {},
 		statuses:     map[types.UID]link.PodStatus{},
 		removed:      map[types.UID]link.PodRef{},
+		outcomes:     map[types.UID]link.PodStatus{},
 		volumes:      map[string]link.VolumeReport{},
 		wake:         make(chan struct{}, 1),
 	}
@@ -66,6 +68,11 @@ func newReporter(node string, client *link.Client, log *slog.Logger) *reporter {
 // set queues the newest status of a Pod.
 func (r *reporter) set(s link.PodStatus, u urgency) {
 	r.change(u, func() { r.statuses[s.UID] = s })
+}
+
+// setOutcome keeps the last status of a Pod that is about to be removed, so that its Job learns how it ended.
+func (r *reporter) setOutcome(s link.PodStatus) {
+	r.change(calm, func() { r.outcomes[s.UID] = s })
 }
 
 // remove queues a report that nothing of a Pod is left on the node.
@@ -92,6 +99,7 @@ func (r *reporter) forget(uid types.UID) {
 	defer r.mu.Unlock()
 	delete(r.statuses, uid)
 	delete(r.removed, uid)
+	delete(r.outcomes, uid)
 }
 
 // change applies fn to the unsent updates and wakes run.
@@ -171,6 +179,9 @@ func (r *reporter) take() link.Report {
 	report := link.Report{Node: r.node, NodeStatus: r.status, Statuses: r.statuses}
 	for _, uid := range slices.Sorted(maps.Keys(r.removed)) {
 		report.Removed = append(report.Removed, r.removed[uid])
+		if outcome, ok := r.outcomes[uid]; ok {
+			report.Statuses[uid] = outcome
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.volumes)) {
 		report.Volumes = append(report.Volumes, r.volumes[name])
@@ -208,6 +219,7 @@ func (r *reporter) putBack(report link.Report) {
 func (r *reporter) done(ref link.PodRef) {
 	r.mu.Lock()
 	delete(r.removed, ref.UID)
+	delete(r.outcomes, ref.UID)
 	r.mu.Unlock()
 	r.acknowledged(ref.UID)
 }

@@ -92,6 +92,9 @@ func shortHash(text string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
+// OfJob reports whether a Pod was created for a Job.
+func OfJob(pod *corev1.Pod) bool { return pod.Labels[JobHashLabel] != "" }
+
 // Uncounted reports whether a Pod's Job has yet to count how the Pod ended.
 func Uncounted(pod *corev1.Pod) bool {
 	return slices.Contains(pod.Finalizers, batchv1.JobTrackingFinalizer)
@@ -100,7 +103,7 @@ func Uncounted(pod *corev1.Pod) bool {
 func jobRollout(obj Object) Rollout {
 	j := obj.(*batchv1.Job)
 	r := Rollout{
-		Wanted:   ptr.Deref(j.Spec.Parallelism, 1),
+		Wanted:   jobWants(j),
 		Pods:     j.Status.Active,
 		Ready:    ptr.Deref(j.Status.Ready, 0),
 		Observed: j.Status.StartTime != nil || len(j.Status.Conditions) > 0,
@@ -115,6 +118,20 @@ func jobRollout(obj Object) Rollout {
 		r.Message = held.Message
 	}
 	return r
+}
+
+// jobWants returns how many Pods the Job should run now.
+func jobWants(j *batchv1.Job) int32 {
+	parallelism := ptr.Deref(j.Spec.Parallelism, 1)
+	switch {
+	case JobFinished(j) || ptr.Deref(j.Spec.Suspend, false):
+		return 0
+	case j.Spec.Completions != nil:
+		return max(min(parallelism, *j.Spec.Completions-j.Status.Succeeded), 0)
+	case j.Status.Succeeded > 0: // The work queue is empty, so the other Pods only finish what they have.
+		return j.Status.Active
+	}
+	return parallelism
 }
 
 // JobCondition returns the Job's condition of the given type if it is true, and otherwise nil.

@@ -77,7 +77,7 @@ func allObserved(r state.Reader) bool {
 
 // selected reports whether a workload will adopt the Pod.
 func selected(r state.Reader, pod *corev1.Pod) bool {
-	if _, ofJob := pod.Labels[object.JobHashLabel]; ofJob {
+	if object.OfJob(pod) {
 		_, adopted := podcontrol.JobOf(r, pod)
 		_, restored := podcontrol.CronJobOf(r, pod)
 		return adopted || restored

@@ -97,7 +97,7 @@ func successorImages(r state.Reader, pod *corev1.Pod) []string {
 		return nil
 	}
 	maker, top := tables.Owners(r, pod)
-	if top == nil {
+	if top == nil || object.OfJob(pod) { // No rollout replaces the Pod of a Job.
 		return nil
 	}
 	workload := object.KindOf(top).Workload

@@ -38,6 +38,7 @@ func strictJob(j *batchv1.Job) field.ErrorList {
 	annotations := maps.Clone(j.Annotations)
 	delete(annotations, object.BeforeAnnotation) // the only one of Mainstay's own that a repository may set
 	errs := append(reservedKeys(field.NewPath("metadata"), j.Labels, annotations), strictOrder(j.Annotations)...)
+	errs = append(errs, strictJobSpec(field.NewPath("spec"), j)...)
 	return append(errs, strictTemplate(&j.Spec.Template)...)
 }
 

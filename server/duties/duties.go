@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/balancer"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
+	"github.com/mainstay-cluster/mainstay/controllers/cronjob"
 	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/declared"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
@@ -60,7 +61,9 @@ const retryRepository = 5 * time.Second
 // Controllers returns the controllers that keep the cluster as declared. Plans run the same ones, with beats nil.
 func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 	var takeBack revision.TakeBack
+	timed := []engine.Controller{cronjob.Frozen()} // in a plan, no Job falls due or expires
 	if beats != nil {
+		timed = []engine.Controller{cronjob.Controller(), job.Expirer()}
 		takeBack = gitsync.TakeBack
 	}
 	return slices.Concat(
@@ -75,7 +78,6 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			daemonset.Controller(),
 			statefulset.Controller(),
 			job.Controller(),
-			job.Expirer(),
 			service.Controller(),
 			balancer.Controller(),
 			endpoints.Controller(),
@@ -85,6 +87,7 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			quota.Controller(),
 		},
 		classes.Controllers(),
+		timed,
 		ownservice.Controllers(),
 		ingress.Controllers(),
 		gateway.Controllers(),

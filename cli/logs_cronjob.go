@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// podOfNewestRun returns a Pod of the newest Job of a CronJob.
+func podOfNewestRun(ctx context.Context, c *client, name string) (*corev1.Pod, error) {
+	cron, err := one[*batchv1.CronJob](ctx, c, c.namespace, name)
+	if isNotFound(err) {
+		return nil, no("%s", c.notFound(ctx, object.KindFor[*batchv1.CronJob](), name))
+	}
+	if err != nil {
+		return nil, err
+	}
+	jobs, _, err := list[*batchv1.Job](ctx, c, c.namespace, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, job := range slices.Backward(jobs) { // They are listed by name, which ends in the scheduled time.
+		if metav1.IsControlledBy(job, cron) {
+			return findPod(ctx, c, "job/"+job.Name)
+		}
+	}
+	return nil, no("cronjob %q has no Jobs now", name)
+}

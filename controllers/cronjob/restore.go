@@ -1,0 +1,44 @@
+package cronjob
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// ofOrphan returns the CronJob that a Pod without a controller may have been created for.
+func ofOrphan(pod *corev1.Pod) (state.Key, bool) {
+	name, _, ok := object.SplitCronRun(pod.Annotations[object.JobAnnotation])
+	return state.Key{Namespace: pod.Namespace, Name: name}, ok && metav1.GetControllerOfNoCopy(pod) == nil
+}
+
+// restore recreates the Jobs whose Pods a rebuilt cluster has found. The Job controller then adopts and counts the
+// Pods. The newest run continues, and so does any run that has an unfinished Pod. The others only return as history.
+func (r *run) restore() {
+	running := map[time.Time]bool{} // by scheduled time
+	for pod := range state.ListBy(r.tx, tables.OrphanJobPods, r.cron.Namespace+"/"+r.cron.Name) {
+		if owner, ok := podcontrol.CronJobOf(r.tx, pod); ok && owner.UID == r.cron.UID {
+			_, scheduled, _ := object.SplitCronRun(pod.Annotations[object.JobAnnotation])
+			running[scheduled] = running[scheduled] || !object.PodFinished(pod)
+		}
+	}
+	for _, scheduled := range slices.Backward(slices.SortedFunc(maps.Keys(running), time.Time.Compare)) {
+		job := r.newJob(scheduled)
+		job.CreationTimestamp = metav1.NewTime(scheduled)
+		if last := r.cron.Status.LastScheduleTime; last == nil || scheduled.After(last.Time) {
+			r.cron.Status.LastScheduleTime = &metav1.Time{Time: scheduled}
+		} else if !running[scheduled] {
+			job.Annotations[object.JobEndedAnnotation] = "true"
+		}
+		r.tx.Create(job)
+		r.emit(corev1.EventTypeNormal, "Restored", "Restored job "+job.Name+" from the Pods that nodes have reported")
+	}
+}
