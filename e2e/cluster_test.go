@@ -183,6 +183,8 @@ func (c *cluster) launch(t testing.TB, args ...string) {
 	defer log.Close()
 	// Not t.Context() itself: it is cancelled before the cleanups run, and those stop the program properly.
 	c.proc = c.host.Command(context.WithoutCancel(t.Context()), c.bin, args...)
+	// All test hosts share this machine's disk and memory. No test may depend on how much of them others have left.
+	c.proc.Env = append(c.proc.Environ(), "MAINSTAY_EVICTION_HARD=", "MAINSTAY_IMAGE_GC_HIGH_THRESHOLD=100")
 	c.proc.Stdout, c.proc.Stderr = log, log
 	if err := c.proc.Start(); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 // Package node is the agent: it runs the Pods that servers have bound to this node and reports their status. It never
-// decides where Pods run, and stops one only when a server says so: without servers everything keeps running. DESIGN.md
-// says how one Pod is driven. Start at Run; all policy about one Pod is in next.
+// decides where Pods run, and stops one only when a server says so or it must be evicted: without servers everything
+// keeps running. DESIGN.md says how one Pod is driven. Start at Run; all policy about one Pod is in next.
 package node
 
 import (
@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -20,11 +19,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/ingress"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/object"
 )
 
 const (
@@ -54,8 +53,10 @@ type Config struct {
 	// Told, if not nil, is called after each poll with the identifier of the servers' CA.
 	Told    func(mark string)
 	Runtime runtime.Runtime
-	Routers []routing.Router // apply the cluster's network on this node
-	Ping    routing.Ping     // see routing.Config
+	// Eviction says when Pods are evicted and the disk is cleaned. With the zero value, that never happens.
+	Eviction eviction.Settings
+	Routers  []routing.Router // apply the cluster's network on this node
+	Ping     routing.Ping     // see routing.Config
 	// PortUsers reports which of the given ports, such as 80/TCP, are in use at an address of this machine. It maps
 	// each to the name of the program that uses it. If nil, no conflicts with LoadBalancers and HTTP routers are
 	// reported.
@@ -73,13 +74,14 @@ type Config struct {
 
 // agent owns the workers.
 type agent struct {
-	cfg   Config
-	tools *tools
-	group *errgroup.Group
-	pull  *puller
-	keep  *keeper
-	act   func() // lets the workers act; may be called repeatedly
-	store string // ID of the servers' store that the node is registered with; belongs to poll
+	cfg    Config
+	tools  *tools
+	group  *errgroup.Group
+	pull   *puller
+	keep   *keeper
+	relief relief
+	act    func() // lets the workers act; may be called repeatedly
+	store  string // ID of the servers' store that the node is registered with; belongs to poll
 	// listed is closed once the images are known; belongs to watchImages.
 	listed chan struct{}
 
@@ -110,6 +112,9 @@ func Run(ctx context.Context, cfg Config) error {
 	g, ctx := errgroup.WithContext(ctx)
 	a.group = g
 	a.deliver(ctx, first)
+	a.tools.ledger.forget(func(uid types.UID) bool {
+		return !slices.ContainsFunc(first.Pods, func(p runtime.Pod) bool { return p.Pod.UID == uid })
+	})
 	a.cfg.Log.Info("agent started", "node", cfg.Name, "engine", a.vitals.Info.Engine, "pods", len(first.Pods))
 	for _, part := range []func(context.Context) error{
 		func(ctx context.Context) error {
@@ -126,6 +131,9 @@ func Run(ctx context.Context, cfg Config) error {
 		a.watchNode,
 		a.watchImages,
 		a.watchDisk,
+		a.relieveMemory,
+		a.relieveDisk,
+		a.tools.ledger.run,
 		a.reportUsage,
 		a.keepNetwork,
 		a.actAlone,
@@ -153,7 +161,8 @@ func newAgent(cfg Config) (*agent, error) {
 		listed:  make(chan struct{}),
 		pull:    newPuller(t),
 		keep:    newKeeper(t),
-		vitals:  vitals{Strain: strain{}},
+		vitals:  vitals{Strain: strain{Watch: eviction.Watch{Settings: cfg.Eviction}}},
+		relief:  newRelief(),
 		workers: map[types.UID]*worker{},
 		have:    map[types.UID]string{},
 		buried:  map[types.UID]uint64{},
@@ -198,6 +207,7 @@ func newTools(cfg *Config) *tools {
 		looker:   newLooker(cfg.Runtime, cfg.Log, m),
 		recorder: newRecorder(cfg.Name, cfg.Client, cfg.Log),
 		reporter: newReporter(cfg.Name, cfg.Client, cfg.Log),
+		ledger:   loadLedger(cfg.DataDir, cfg.Log),
 		slots:    newSlots(startsAtOnce),
 		execs:    make(chan struct{}, maxExecs),
 		metrics:  m,
@@ -216,7 +226,7 @@ func (a *agent) firstLook(ctx context.Context) (got look, ok bool) {
 		info, err := a.info(ctx)
 		if err == nil {
 			a.vitals.Info, a.answered = info, time.Now()
-			a.vitals.Strain.note(info.Room, a.answered)
+			a.notePressure(info.Room, a.answered)
 			a.tools.allocatable = allocatable(info)
 			a.recallNetwork(ctx)
 			if got = a.tools.looker.once(ctx); got.Err == nil {
@@ -247,124 +257,6 @@ func (a *agent) info(ctx context.Context) (runtime.Info, error) {
 	info, err := a.cfg.Runtime.Info(ctx)
 	architecture(&info)
 	return info, err
-}
-
-// deliver hands a look to the workers, and starts a worker for each Pod that has none yet.
-func (a *agent) deliver(ctx context.Context, l look) {
-	a.noteEngine(l.Err)
-	if l.Err != nil {
-		a.cfg.Log.Debug("look at the engine", "err", l.Err)
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	shown := make(map[types.UID]bool, len(l.Pods))
-	for _, p := range l.Pods {
-		uid := p.Pod.UID
-		shown[uid] = true
-		w := a.workers[uid]
-		_, known := a.have[uid] // known but no worker: removed, and no server has been told yet
-		switch {
-		case w != nil:
-			w.see(l.Number, p)
-		case known || l.Number < a.buried[uid]:
-		case p.Sandbox.ID == "" && len(p.Containers) == 0:
-			a.sweep(ctx, uid)
-		default:
-			a.employ(ctx, newAdopter(a.tools, l.Number, p))
-		}
-	}
-	for uid, w := range a.workers {
-		if !shown[uid] {
-			w.see(l.Number, runtime.Pod{})
-		}
-	}
-	maps.DeleteFunc(a.buried, func(_ types.UID, n uint64) bool { return l.Number >= n })
-}
-
-// ended tells a Pod's worker that a container has ended. shown is the first look that shows it.
-func (a *agent) ended(e runtime.Event, shown uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if w := a.workers[e.UID]; w != nil {
-		w.post(func(in *inbox) { in.ended = append(in.ended, end{id: e.Ended, shown: shown}) })
-	}
-}
-
-// sweep removes the files of a Pod that has no containers left, once a server has said which Pods it wants here. The
-// caller holds mu.
-func (a *agent) sweep(ctx context.Context, uid types.UID) {
-	if !a.heard || a.swept[uid] {
-		return
-	}
-	a.swept[uid] = true
-	a.group.Go(func() error {
-		if err := a.cfg.Runtime.RemovePod(ctx, uid); err != nil && ctx.Err() == nil {
-			a.cfg.Log.Warn("files of a pod that is gone cannot be removed", "uid", uid, "err", err)
-		}
-		return nil
-	})
-}
-
-// employ starts a worker. The caller holds mu.
-func (a *agent) employ(ctx context.Context, w *worker) {
-	a.workers[w.ref.UID] = w
-	a.tools.files.Add(w.desired.Pod)
-	if _, known := a.have[w.ref.UID]; !known {
-		a.have[w.ref.UID] = ""
-	}
-	a.tools.metrics.pods.Set(float64(len(a.workers)))
-	a.group.Go(func() error {
-		w.run(ctx)
-		if ctx.Err() == nil {
-			a.buryPod(w)
-		}
-		return nil
-	})
-}
-
-// buryPod forgets the worker of a removed Pod. If a server asked for the removal, the reporter keeps reporting it until
-// the server acknowledges it.
-func (a *agent) buryPod(w *worker) {
-	a.mu.Lock()
-	delete(a.workers, w.ref.UID)
-	a.tools.routes.EndLocal(w.ref.UID)
-	a.tools.metrics.pods.Set(float64(len(a.workers)))
-	a.buried[w.ref.UID] = a.tools.looker.fence()
-	if w.desired.Gone {
-		delete(a.have, w.ref.UID)
-	}
-	a.mu.Unlock()
-	a.tools.files.Remove(w.ref.UID)
-	a.cfg.Log.Info("pod removed", "pod", w.ref.Namespace+"/"+w.ref.Name, "uid", w.ref.UID)
-	if w.desired.Gone {
-		a.tools.reporter.forget(w.ref.UID)
-		return
-	}
-	if object.Uncounted(w.desired.Pod) {
-		a.tools.reporter.setOutcome(link.PodStatus{PodRef: w.ref, Status: w.known.Last})
-	}
-	a.tools.reporter.remove(w.ref)
-}
-
-// acknowledged forgets a Pod whose removal a server has acknowledged.
-func (a *agent) acknowledged(uid types.UID) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.workers[uid] == nil {
-		delete(a.have, uid)
-	}
-}
-
-// all returns the workers, ordered by the uid of their Pods.
-func (a *agent) all() []*worker {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	list := make([]*worker, 0, len(a.workers))
-	for _, uid := range slices.Sorted(maps.Keys(a.workers)) {
-		list = append(list, a.workers[uid])
-	}
-	return list
 }
 
 // actAlone lets the workers act even if no server has answered in time.

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -24,6 +25,8 @@ type cluster struct {
 	engine *runtimetest.Fake
 	dir    string
 	stop   func()
+
+	eviction eviction.Settings // for the next start of the agent
 }
 
 const image1, image2 = "example.com/app:1", "example.com/app:2"
@@ -34,10 +37,11 @@ func inCluster(t *testing.T, test func(c *cluster)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{
-			t:      t,
-			server: newServer(),
-			engine: runtimetest.NewFake(image1, image2),
-			dir:    dir,
+			t:        t,
+			server:   newServer(),
+			engine:   runtimetest.NewFake(image1, image2),
+			dir:      dir,
+			eviction: eviction.Defaults(),
 		}
 		c.answering(nil)
 		c.start()
@@ -59,12 +63,13 @@ func (c *cluster) startOn(engine runtime.Runtime) {
 	done := make(chan error, 1)
 	go func() {
 		done <- Run(ctx, Config{
-			Name:    "n1",
-			Cluster: "c1",
-			Client:  link.NewVia(c.server, "http://server"),
-			Runtime: engine,
-			DataDir: c.dir,
-			Log:     slog.New(slog.NewTextHandler(io.Discard, nil)),
+			Name:     "n1",
+			Cluster:  "c1",
+			Client:   link.NewVia(c.server, "http://server"),
+			Runtime:  engine,
+			DataDir:  c.dir,
+			Eviction: c.eviction,
+			Log:      slog.New(slog.NewTextHandler(io.Discard, nil)),
 		})
 	}()
 	c.stop = func() {

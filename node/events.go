@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -47,7 +48,8 @@ type budget struct {
 	at   time.Time // of the last refill
 }
 
-// recorder sends Events about Pods. It counts repetitions, and keeps one object's Events from crowding out the others'.
+// recorder sends Events about Pods and the node. It counts repetitions, and keeps one object's Events from crowding
+// out the others'.
 type recorder struct {
 	node   string
 	client *link.Client
@@ -76,12 +78,32 @@ func newRecorder(node string, client *link.Client, log *slog.Logger) *recorder {
 
 // normal records that something went as intended. container may be empty.
 func (r *recorder) normal(pod *corev1.Pod, container, reason, message string) {
-	r.record(pod, fieldOf(pod, container), corev1.EventTypeNormal, reason, message)
+	r.record(pod.UID, referTo(pod, container), corev1.EventTypeNormal, reason, message)
 }
 
 // warning records that something did not go as intended. The message must hold nothing secret.
 func (r *recorder) warning(pod *corev1.Pod, container, reason, message string) {
-	r.record(pod, fieldOf(pod, container), corev1.EventTypeWarning, reason, message)
+	r.record(pod.UID, referTo(pod, container), corev1.EventTypeWarning, reason, message)
+}
+
+// aboutNode records an Event about the node itself. Each reason has its own budget, because some are repeated for as
+// long as a disk is full.
+func (r *recorder) aboutNode(kind, reason, message string) {
+	node := corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: r.node}
+	r.record(types.UID("node/"+reason), node, kind, reason, message)
+}
+
+// referTo returns a reference to a Pod, or to one of its containers.
+func referTo(pod *corev1.Pod, container string) corev1.ObjectReference {
+	return corev1.ObjectReference{
+		APIVersion:      "v1",
+		Kind:            "Pod",
+		Namespace:       pod.Namespace,
+		Name:            pod.Name,
+		UID:             pod.UID,
+		ResourceVersion: pod.ResourceVersion,
+		FieldPath:       fieldOf(pod, container),
+	}
 }
 
 // fieldOf returns the path of a container in the Pod, "" for none.
@@ -97,11 +119,11 @@ func fieldOf(pod *corev1.Pod, container string) string {
 	return "spec.containers{" + container + "}"
 }
 
-// record counts an Event, or makes a new one, and queues it.
-func (r *recorder) record(pod *corev1.Pod, field, kind, reason, message string) {
+// record counts an Event, or makes a new one, and queues it. account names the budget that it counts against.
+func (r *recorder) record(account types.UID, about corev1.ObjectReference, kind, reason, message string) {
 	key := eventKey{
-		Object:  pod.UID,
-		Field:   field,
+		Object:  account,
+		Field:   about.FieldPath,
 		Type:    kind,
 		Reason:  reason,
 		Message: message,
@@ -110,12 +132,12 @@ func (r *recorder) record(pod *corev1.Pod, field, kind, reason, message string) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expire(now.Time)
-	if !r.allow(pod.UID, now.Time) {
+	if !r.allow(account, now.Time) {
 		return
 	}
 	e := r.seen[key]
 	if e == nil {
-		e = r.newEvent(pod, key, now)
+		e = r.newEvent(about, key, now)
 		r.seen[key] = e
 	}
 	e.Count++
@@ -132,20 +154,15 @@ func (r *recorder) record(pod *corev1.Pod, field, kind, reason, message string) 
 }
 
 // newEvent returns an Event with a unique name and a count of 0. The caller holds mu.
-func (r *recorder) newEvent(pod *corev1.Pod, key eventKey, now metav1.Time) *corev1.Event {
+func (r *recorder) newEvent(about corev1.ObjectReference, key eventKey, now metav1.Time) *corev1.Event {
 	r.last = max(now.UnixNano(), r.last+1)
 	return &corev1.Event{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Event"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: fmt.Sprintf("%s.%x", pod.Name, r.last)},
-		InvolvedObject: corev1.ObjectReference{
-			APIVersion:      "v1",
-			Kind:            "Pod",
-			Namespace:       pod.Namespace,
-			Name:            pod.Name,
-			UID:             pod.UID,
-			ResourceVersion: pod.ResourceVersion,
-			FieldPath:       key.Field,
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Event"},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: cmp.Or(about.Namespace, metav1.NamespaceDefault),
+			Name:      fmt.Sprintf("%s.%x", about.Name, r.last),
 		},
+		InvolvedObject:      about,
 		Reason:              key.Reason,
 		Message:             key.Message,
 		Type:                key.Type,

@@ -51,7 +51,7 @@ func (w *worker) checkDisk(ctx context.Context) {
 		return
 	}
 	if why := excess(pod, use); why != "" {
-		w.post(func(in *inbox) { in.evicted = why })
+		w.post(func(in *inbox) { in.evicted = evictionOrder{Message: why} })
 	}
 }
 

@@ -16,8 +16,8 @@ type inbox struct {
 	gone    bool        // the server no longer knows the Pod
 	results []result
 	ended   []end
-	evicted string // reason for evicting the Pod; "" if there is none
-	files   bool   // the content of volumes may have changed
+	evicted evictionOrder
+	files   bool // the content of volumes may have changed
 }
 
 // end records that a container has exited. Looks numbered below shown may still list it as running.
@@ -33,7 +33,7 @@ func (w *worker) post(change func(*inbox)) {
 	if w.inbox.gone || w.inbox.pod != nil {
 		w.unwanted = w.inbox.removal()
 	}
-	if w.cancel != nil && w.inbox.removal() {
+	if w.cancel != nil && (w.inbox.removal() || w.inbox.evicted.Message != "") {
 		w.cancel(errSuperseded)
 	}
 	w.mu.Unlock()
@@ -83,9 +83,8 @@ func (w *worker) takeIn(now time.Time) {
 		w.desired.Gone = true
 		w.retry = time.Time{}
 	}
-	if in.evicted != "" && o.Evicted == "" && !finished(w.desired, o) {
-		o.Evicted = in.evicted
-		w.recorder.warning(w.desired.Pod, "", reasonEvicted, o.Evicted)
+	if in.evicted.Message != "" {
+		w.takeEviction(in.evicted)
 	}
 	for _, e := range in.ended {
 		o.Ended[e.id] = true
@@ -101,6 +100,7 @@ func (w *worker) takeIn(now time.Time) {
 	if in.files {
 		w.takeFiles()
 	}
+	w.checkGate()
 }
 
 // takePod applies the Pod as the server has it. The first status received is the baseline for the agent's own reports.

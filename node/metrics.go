@@ -13,6 +13,8 @@ type metrics struct {
 	starts  prometheus.Histogram
 	looks   prometheus.Histogram
 	pods    prometheus.Gauge
+
+	evictions *prometheus.CounterVec // by signal
 }
 
 // newMetrics returns metrics that are registered on reg, unless that is nil.
@@ -36,9 +38,13 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			Name: "mainstay_node_pods",
 			Help: "Pods this agent takes care of.",
 		}),
+		evictions: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "mainstay_node_evictions_total",
+			Help: "Pods evicted because the node was short of something, by signal.",
+		}, []string{"signal"}),
 	}
 	if reg != nil {
-		reg.MustRegister(m.actions, m.starts, m.looks, m.pods)
+		reg.MustRegister(m.actions, m.starts, m.looks, m.pods, m.evictions)
 	}
 	return m
 }

@@ -59,7 +59,7 @@ func next(d desired, o *observed) action {
 	if finished(d, o) {
 		switch {
 		case o.anyAlive() && o.Evicted != "":
-			return action{Verb: killAll, Grace: evictedGrace}
+			return action{Verb: killAll, Grace: max(evictedGrace, o.EvictedGrace)}
 		case o.anyAlive():
 			return action{Verb: killAll, Grace: d.grace()}
 		case o.Sandbox.Held:
@@ -67,6 +67,10 @@ func next(d desired, o *observed) action {
 		default:
 			return action{Verb: idle}
 		}
+	}
+	if o.Barred != "" {
+		at, _ := deadline(d, o)
+		return action{Verb: idle, Again: at}
 	}
 	if a, ok := nextRepair(d, o); ok {
 		return a

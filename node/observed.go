@@ -110,19 +110,22 @@ type track struct {
 
 // observed is all that is known of one Pod on this node. It belongs to the Pod's worker.
 type observed struct {
-	Now         time.Time
-	HostIPs     []string
-	Start       time.Time // when the Pod came to this node
-	Sandbox     runtime.Sandbox
-	SandboxHold problem
-	Attempts    map[string][]attempt // by container, oldest first
-	Tracks      map[string]*track    // by container
-	Ended       map[string]bool      // by ID: containers that have ended after the newest look
-	Config      *link.ConfigResponse // last fetched ConfigMaps and Secrets; nil before the first fetch
-	Last        corev1.PodStatus     // the last status reported; at first the server's
-	Evicted     string               // why the Pod was evicted by this node; "" if it was not
-	ResizeError string               // why the last resize failed; "" if it did not
-	Removed     bool                 // nothing of the Pod is left on the engine
+	Now          time.Time
+	HostIPs      []string
+	Start        time.Time // when the Pod came to this node
+	Sandbox      runtime.Sandbox
+	SandboxHold  problem
+	Attempts     map[string][]attempt // by container, oldest first
+	Tracks       map[string]*track    // by container
+	Ended        map[string]bool      // by ID: containers that have ended after the newest look
+	Config       *link.ConfigResponse // last fetched ConfigMaps and Secrets; nil before the first fetch
+	Last         corev1.PodStatus     // the last status reported; at first the server's
+	Evicted      string               // why the Pod was evicted by this node; "" if it was not
+	EvictedGrace time.Duration        // how long it has to stop then
+	Disrupted    time.Time            // when it was evicted to relieve the node; zero if it was not
+	Barred       string               // why the Pod must not start yet; "" if it may
+	ResizeError  string               // why the last resize failed; "" if it did not
+	Removed      bool                 // nothing of the Pod is left on the engine
 }
 
 func newObserved() *observed {

@@ -6,21 +6,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Thresholds for node pressure. Memory, disk and inodes use the kubelet's defaults; it has none for the others.
 const (
-	minMemory = 100 << 20 // bytes
-	minDisk   = 15        // percent of the disk that holds images
-	minInodes = 5         // percent
-	minPIDs   = 10        // percent
 	// At minConnections the kernel starts evicting connections that are about to close.
 	minConnections = 5   // percent
 	everything     = 100 // percent
-	// pressureLasts is how long a pressure condition stays true after it was last observed, because freed resources are
+	// congestionLasts is how long ConntrackPressure stays true after it was last observed, because freed entries are
 	// often used up again at once.
-	pressureLasts = 5 * time.Minute
+	congestionLasts = 5 * time.Minute
 )
 
 // pressure is a condition that says whether the node is running out of something. The standard Kubernetes conditions
@@ -29,9 +25,7 @@ type pressure struct {
 	condition corev1.NodeConditionType
 	low       string // the reason if there is pressure
 	fine      string // the reason if there is none
-	message   string // if there is pressure
 	measured  func(runtime.Room) bool
-	under     func(runtime.Room) bool
 }
 
 var pressures = []pressure{
@@ -39,50 +33,53 @@ var pressures = []pressure{
 		condition: corev1.NodeMemoryPressure,
 		low:       "MemoryLow",
 		fine:      "MemorySuffices",
-		message:   "less than 100 MiB of memory are available",
 		measured:  func(r runtime.Room) bool { return r.Memory.All > 0 },
-		under:     func(r runtime.Room) bool { return r.Memory.Free < minMemory },
 	}, {
 		condition: corev1.NodeDiskPressure,
 		low:       "DiskLow",
 		fine:      "DiskSuffices",
-		message: fmt.Sprintf("less than %d %% of the engine's disk, or of that with its images, "+
-			"or %d %% of the inodes there are free: "+
-			"remove images (docker image prune) or files, or enlarge it", minDisk, minInodes),
-		measured: func(r runtime.Room) bool { return r.Disk.All > 0 },
-		under:    func(r runtime.Room) bool { return below(r.Disk, minDisk) || below(r.Inodes, minInodes) },
+		measured:  func(r runtime.Room) bool { return r.ImageFS.Space.All > 0 },
 	}, {
 		condition: corev1.NodePIDPressure,
 		low:       "PIDsLow",
 		fine:      "PIDsSuffice",
-		message:   fmt.Sprintf("less than %d %% of the process numbers are free", minPIDs),
 		measured:  func(r runtime.Room) bool { return r.PIDs.All > 0 },
-		under:     func(r runtime.Room) bool { return below(r.PIDs, minPIDs) },
 	}, {
 		condition: conditionConntrack,
 		low:       "ConntrackFull",
 		fine:      "ConntrackSuffices",
-		message: fmt.Sprintf("less than %d %% of the kernel's table of connections is free, "+
-			"and it drops new ones when there is none: "+
-			"raise the sysctl net.netfilter.nf_conntrack_max, or find who opens so many", minConnections),
-		measured: func(r runtime.Room) bool { return r.Connections.All > 0 },
-		under:    func(r runtime.Room) bool { return below(r.Connections, minConnections) },
+		measured:  func(r runtime.Room) bool { return r.Connections.All > 0 },
 	},
 }
 
 // below reports whether less than percent of a share is free.
 func below(s runtime.Share, percent uint64) bool { return s.Free*everything < s.All*percent }
 
-// strain records when each kind of pressure was last observed.
-type strain map[corev1.NodeConditionType]time.Time
+// strain records what the node has recently been short of.
+type strain struct {
+	eviction.Watch
+	congested time.Time // when the kernel's table of connections was last nearly full
+}
 
-// note records the kinds of pressure that room shows now.
-func (s strain) note(room runtime.Room, now time.Time) {
-	for _, p := range pressures {
-		if p.measured(room) && p.under(room) {
-			s[p.condition] = now
-		}
+// note records a measurement.
+func (s *strain) note(room runtime.Room, now time.Time) {
+	s.Watch = s.After(room, now)
+	if below(room.Connections, minConnections) {
+		s.congested = now
 	}
+}
+
+// under returns why a condition is true, or "" if it is false.
+func (s strain) under(condition corev1.NodeConditionType, now time.Time) string {
+	if condition == conditionConntrack && now.Sub(s.congested) < congestionLasts {
+		return fmt.Sprintf("less than %d %% of the kernel's table of connections is free, "+
+			"and it drops new ones when there is none: "+
+			"raise the sysctl net.netfilter.nf_conntrack_max, or find who opens so many", minConnections)
+	}
+	if shortage, ok := s.Pressure(condition, now); ok {
+		return shortage.Describe()
+	}
+	return ""
 }
 
 // conditions returns one condition for each pressure, without timestamps. The messages contain no measurements, so that
@@ -90,13 +87,13 @@ func (s strain) note(room runtime.Room, now time.Time) {
 func (s strain) conditions(room runtime.Room, now time.Time) (all []corev1.NodeCondition) {
 	for _, p := range pressures {
 		c := corev1.NodeCondition{Type: p.condition, Status: corev1.ConditionFalse, Reason: p.fine}
-		switch {
+		switch why := s.under(p.condition, now); {
 		case !p.measured(room):
 			c.Reason = "NotMeasured"
-		case now.Sub(s[p.condition]) < pressureLasts:
+		case why != "":
 			c.Status = corev1.ConditionTrue
 			c.Reason = p.low
-			c.Message = p.message
+			c.Message = why
 		}
 		all = append(all, c)
 	}

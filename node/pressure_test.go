@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -14,15 +15,20 @@ const gibi = 1 << 30
 // roomy returns a host's room, changed as given. By default there is just enough of everything.
 func roomy(change func(*runtime.Room)) runtime.Room {
 	r := runtime.Room{
-		Memory:      runtime.Share{Free: gibi, All: 8 * gibi},
-		Disk:        runtime.Share{Free: 15, All: 100},
-		Inodes:      runtime.Share{Free: 5, All: 100},
+		Memory: runtime.Share{Free: gibi, All: 8 * gibi},
+		ImageFS: runtime.Disk{
+			Space:  runtime.Share{Free: 15 * gibi, All: 100 * gibi},
+			Inodes: runtime.Share{Free: 5, All: 100},
+		},
 		PIDs:        runtime.Share{Free: 10, All: 100},
 		Connections: runtime.Share{Free: 5, All: 100},
 	}
 	change(&r)
 	return r
 }
+
+// watching returns the strain of a node with the default thresholds that has not been measured yet.
+func watching() strain { return strain{Watch: eviction.Watch{Settings: eviction.Defaults()}} }
 
 func TestPressures(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -31,14 +37,14 @@ func TestPressures(t *testing.T) {
 	}{
 		"just enough":      {func(*runtime.Room) {}, ""},
 		"little memory":    {func(r *runtime.Room) { r.Memory.Free = 100<<20 - 1 }, corev1.NodeMemoryPressure},
-		"little disk":      {func(r *runtime.Room) { r.Disk.Free = 14 }, corev1.NodeDiskPressure},
-		"few inodes":       {func(r *runtime.Room) { r.Inodes.Free = 4 }, corev1.NodeDiskPressure},
-		"inodes as needed": {func(r *runtime.Room) { r.Inodes = runtime.Share{} }, ""},
+		"little disk":      {func(r *runtime.Room) { r.ImageFS.Space.Free-- }, corev1.NodeDiskPressure},
+		"few inodes":       {func(r *runtime.Room) { r.ImageFS.Inodes.Free-- }, corev1.NodeDiskPressure},
+		"inodes as needed": {func(r *runtime.Room) { r.ImageFS.Inodes = runtime.Share{} }, ""},
 		"few PIDs":         {func(r *runtime.Room) { r.PIDs.Free = 9 }, corev1.NodePIDPressure},
 		"few connections":  {func(r *runtime.Room) { r.Connections.Free = 4 }, conditionConntrack},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := vitals{Networked: true, Info: runtime.Info{Room: roomy(tc.change)}, Strain: strain{}}
+			v := vitals{Networked: true, Info: runtime.Info{Room: roomy(tc.change)}, Strain: watching()}
 			v.Strain.note(v.Info.Room, t0)
 			n := newNode(&Config{}, nil, v, t0)
 			for _, p := range pressures {
@@ -58,7 +64,7 @@ func TestPressures(t *testing.T) {
 }
 
 func TestWhatWasNotMeasuredIsNoPressure(t *testing.T) {
-	s := strain{}
+	s := watching()
 	s.note(runtime.Room{}, t0)
 	for _, c := range s.conditions(roomy(func(*runtime.Room) {}), t0) {
 		if c.Status != corev1.ConditionFalse {
@@ -81,7 +87,7 @@ func TestPressureIsExplained(t *testing.T) {
 			message: "less than 100 MiB of memory are available",
 		},
 	} {
-		s := strain{}
+		s := watching()
 		s.note(tc.room, t0)
 		got := s.conditions(tc.room, t0)[0]
 		if got.Type != corev1.NodeMemoryPressure || got.Reason != tc.reason || got.Message != tc.message {
@@ -92,15 +98,15 @@ func TestPressureIsExplained(t *testing.T) {
 
 // Pods must not come and go while a disk is emptied and filled again and again.
 func TestPressureLastsAWhile(t *testing.T) {
-	s := strain{}
-	full := roomy(func(r *runtime.Room) { r.Disk.Free = 1 })
+	s := watching()
+	full := roomy(func(r *runtime.Room) { r.ImageFS.Space.Free = 1 })
 	empty := roomy(func(*runtime.Room) {})
 	s.note(full, t0)
 	s.note(empty, t0.Add(time.Minute))
 	for after, want := range map[time.Duration]corev1.ConditionStatus{
-		time.Minute:       "True",
-		pressureLasts - 1: "True",
-		pressureLasts:     "False",
+		time.Minute:                        "True",
+		eviction.Defaults().Transition - 1: "True",
+		eviction.Defaults().Transition:     "False",
 	} {
 		if got := s.conditions(empty, t0.Add(after))[1].Status; got != want {
 			t.Errorf("after %v: %s, want %s", after, got, want)
@@ -116,13 +122,13 @@ func TestTheAgentReportsPressureAndItsEnd(t *testing.T) {
 		if got := under(); got != corev1.ConditionFalse {
 			t.Errorf("DiskPressure = %s at first", got)
 		}
-		c.engine.SetRoom(roomy(func(r *runtime.Room) { r.Disk.Free = 1 }))
+		c.engine.SetRoom(roomy(func(r *runtime.Room) { r.ImageFS.Space.Free = 1 }))
 		c.after(2 * nodeEvery)
 		if got := under(); got != corev1.ConditionTrue {
 			t.Errorf("DiskPressure = %s on a full disk", got)
 		}
 		c.engine.SetRoom(roomy(func(*runtime.Room) {}))
-		c.after(pressureLasts + 2*nodeEvery)
+		c.after(eviction.Defaults().Transition + 2*nodeEvery)
 		if got := under(); got != corev1.ConditionFalse {
 			t.Errorf("DiskPressure = %s long after", got)
 		}

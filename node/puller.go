@@ -29,6 +29,7 @@ const (
 type puller struct {
 	rt      runtime.Runtime
 	log     *slog.Logger
+	ledger  *ledger
 	secrets func(image string) runtime.PullSecrets
 	changed func() // called when the result of ahead has changed
 
@@ -51,6 +52,7 @@ func newPuller(t *tools) *puller {
 	return &puller{
 		rt:      t.rt,
 		log:     t.log,
+		ledger:  t.ledger,
 		secrets: t.secretsAhead,
 		changed: func() {},
 		pulls:   map[string]*pull{},
@@ -65,6 +67,7 @@ func (p *puller) want(images []string) {
 	if slices.Equal(p.wanted, images) {
 		return
 	}
+	p.ledger.expect(slices.Concat(p.wanted, images))
 	p.wanted = slices.Clone(images)
 	maps.DeleteFunc(p.pulls, func(image string, one *pull) bool {
 		unwanted := !slices.Contains(images, image)

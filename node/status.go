@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -67,6 +68,7 @@ func podStatus(d desired, o *observed) corev1.PodStatus {
 	setAddresses(&s, d, o)
 	setPhase(&s, d, o)
 	setConditions(&s, d, o)
+	setDisruption(&s, d, o)
 	return s
 }
 
@@ -110,7 +112,11 @@ func containerStatus(d desired, o *observed, c *corev1.Container) corev1.Contain
 	last := o.latest(c.Name)
 	if last == nil {
 		if known := statusOf(&o.Last, c.Name); known != nil && object.FinalPhase(o.Last.Phase) {
-			return *known // the container had ended, and was removed by hand
+			s = *known // the container has been removed since
+			if s.State.Running != nil {
+				s.State, s.Ready = lastOf(known), false
+			}
+			return s
 		}
 		s.State.Waiting = waiting(d, o, c)
 		if known := statusOf(&o.Last, c.Name); known != nil && known.ContainerID != "" {
@@ -226,7 +232,7 @@ func sandboxMessage(o *observed) string {
 	if o.Sandbox.Running {
 		return ""
 	}
-	return o.SandboxHold.Message
+	return cmp.Or(o.Barred, o.SandboxHold.Message)
 }
 
 // held returns the waiting state for a problem. As in Kubernetes, ErrImagePull soon turns into ImagePullBackOff.

@@ -34,7 +34,7 @@ func (a *agent) watchNode(ctx context.Context) error {
 	}
 }
 
-// refreshNode reports the node's status if it has changed.
+// refreshNode measures the node, and reports its status if that has changed.
 func (a *agent) refreshNode(ctx context.Context, u urgency) {
 	info, err := a.info(ctx)
 	if ctx.Err() != nil {
@@ -43,12 +43,19 @@ func (a *agent) refreshNode(ctx context.Context, u urgency) {
 	a.noteEngine(err)
 	used := a.portsInUse()
 	a.mu.Lock()
-	defer a.mu.Unlock()
 	a.vitals.PortsInUse = used
 	if err == nil {
 		a.vitals.Info = info
-		a.vitals.Strain.note(info.Room, time.Now())
+		a.notePressure(info.Room, time.Now())
 	}
+	a.mu.Unlock()
+	a.reportNode(u)
+}
+
+// reportNode reports the status that follows from the facts known now, if it has changed.
+func (a *agent) reportNode(u urgency) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.vitals.Ahead = a.pull.ahead()
 	a.vitals.RoutingError = a.tools.routes.Problem()
 	s := nodeStatus(&a.cfg, a.tools.hostIPs, a.vitals, time.Now())

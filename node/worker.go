@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// errSuperseded is why a step ends early when the Pod's removal has made it pointless.
+// errSuperseded is why a step ends early when the Pod's removal or eviction has made it pointless.
 var errSuperseded = errors.New("the Pod is being removed")
 
 // tools holds the dependencies that all workers share.
@@ -30,6 +30,8 @@ type tools struct {
 	reporter    *reporter
 	routes      *routing.Follower
 	files       *files.Follower
+	ledger      *ledger
+	gate        gate
 	slots       *slots
 	execs       chan struct{}
 	metrics     *metrics

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -48,6 +49,7 @@ type Config struct {
 	NodeName       string
 	RegistryConfig string
 	DeleteVolumes  bool
+	Eviction       eviction.Settings
 
 	wires wires // for tests
 }

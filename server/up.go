@@ -67,6 +67,7 @@ func (l localNode) node(cluster, name, machine string) *agent.Node {
 			Version:        l.cfg.Version,
 			Log:            l.log,
 			RegistryConfig: l.cfg.RegistryConfig,
+			Eviction:       l.cfg.Eviction,
 			Open:           l.open,
 		},
 		Name:     name,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -34,7 +35,7 @@ servers, and when the agent is stopped.`,
   mainstay agent --cleanup                   remove all that Mainstay made on this machine; it is no node any more`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if err := needRoot(); err != nil {
+			if err := cmp.Or(cfg.Eviction.Check(), needRoot()); err != nil {
 				return err
 			}
 			cfg.Log = logs.logger(os.Stderr)
@@ -97,4 +98,5 @@ func addAgentFlags(f *pflag.FlagSet, cfg *agent.Config) {
 		"address of the Docker Engine (default: $DOCKER_HOST, else its standard socket)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "name of this node (default: the host's name)")
 	addRegistryConfig(f, &cfg.RegistryConfig)
+	addEvictionFlags(f, &cfg.Eviction)
 }

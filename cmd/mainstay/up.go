@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"time"
@@ -39,7 +40,7 @@ or the SSH agent, and the host's key is always checked against known_hosts.`,
   mainstay up --cleanup                      remove all that Mainstay made on this machine's engine`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needRoot(); err != nil {
+			if err := cmp.Or(cfg.Eviction.Check(), needRoot()); err != nil {
 				return err
 			}
 			cfg.Log = logs.logger(os.Stderr)
@@ -57,6 +58,7 @@ or the SSH agent, and the host's key is always checked against known_hosts.`,
 		"address of the Docker Engine (default: $DOCKER_HOST, else its standard socket)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "name of this node (default: the host's name)")
 	addRegistryConfig(f, &cfg.RegistryConfig)
+	addEvictionFlags(f, &cfg.Eviction)
 	logs.addFlag(f)
 	f.BoolVar(&cleanup, "cleanup", false,
 		"remove every container, network and firewall rule that this cluster made here, then exit")

@@ -10,13 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-const (
-	// The logs of one container take 30 MB at most.
-	logMaxSize  = "10m"
-	logMaxFiles = "3"
-)
-
-// StartContainer implements runtime.Runtime. It makes two calls to the engine if all goes well.
+// StartContainer implements runtime.Runtime. It makes three calls to the engine if all goes well.
 func (r *Runtime) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
 	if err := r.startContainer(ctx, s, cfg); err != nil {
 		return fmt.Errorf("start container %s of pod %s: %w", cfg.Container.Name, podName(cfg.Pod), err)
@@ -38,6 +32,7 @@ func (r *Runtime) startContainer(ctx context.Context, s runtime.Sandbox, cfg run
 		return err
 	}
 	config.User = user
+	host.LogConfig = r.podLogs(ctx, s.ID)
 	if err := r.giveGPUs(ctx, s.ID, cfg, config, host); err != nil {
 		return err
 	}
@@ -93,7 +88,6 @@ func (r *Runtime) containerConfig(
 	host := &container.HostConfig{
 		NetworkMode:   container.NetworkMode(shared),
 		IpcMode:       container.IpcMode(shared),
-		LogConfig:     logConfig(),
 		Mounts:        mounts,
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		Resources:     resources(c.Resources),
@@ -109,11 +103,4 @@ func (r *Runtime) containerConfig(
 		host.IpcMode = hostMode
 	}
 	return config, host, secure(host, cfg)
-}
-
-func logConfig() container.LogConfig {
-	return container.LogConfig{
-		Type:   "json-file",
-		Config: map[string]string{"max-size": logMaxSize, "max-file": logMaxFiles},
-	}
 }

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,16 +13,30 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// disk holds how much of a file system is free.
-type disk struct{ Space, Inodes runtime.Share }
+// engineFacts holds settings of the engine, as of the last call of Info.
+type engineFacts struct {
+	root      string // its data directory
+	logDriver string // the default
+}
 
-func diskAt(path string) (disk, error) {
+// diskAt measures the file system that holds a path.
+func diskAt(path string) (runtime.Disk, error) {
 	var at syscall.Statfs_t
-	err := syscall.Statfs(path, &at)
-	return disk{
+	var file syscall.Stat_t
+	err := cmp.Or(syscall.Statfs(path, &at), syscall.Stat(path, &file))
+	return runtime.Disk{
+		Device: file.Dev,
 		Space:  runtime.Share{Free: at.Bavail * uint64(at.Bsize), All: at.Blocks * uint64(at.Bsize)},
 		Inodes: runtime.Share{Free: at.Ffree, All: at.Files},
 	}, err
+}
+
+// nodeDisks returns the disks with logs and with emptyDir volumes, given the former.
+func (r *Runtime) nodeDisks(logs runtime.Disk) []runtime.Disk {
+	if scratch, err := diskAt(r.config.DataDir); err == nil && scratch.Device != logs.Device {
+		return []runtime.Disk{logs, scratch}
+	}
+	return []runtime.Disk{logs}
 }
 
 // containerd describes how a stand-alone containerd is set up on a host.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
@@ -14,6 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
+// listImagesTimeout bounds how long a pull waits for the list of images.
+const listImagesTimeout = 30 * time.Second
+
 // EnsureImage implements runtime.Runtime.
 func (r *Runtime) EnsureImage(
 	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
@@ -21,6 +26,9 @@ func (r *Runtime) EnsureImage(
 	if policy != corev1.PullAlways {
 		present, err := r.inspectImage(ctx, ref)
 		if err == nil {
+			if policy != corev1.PullNever { // callers also use Never just to ask whether the image is there
+				r.pulled.use(present.ID)
+			}
 			return present.ID, nil
 		}
 		if !cerrdefs.IsNotFound(err) {
@@ -30,13 +38,46 @@ func (r *Runtime) EnsureImage(
 			return "", fmt.Errorf("image %s: %w", ref, runtime.ErrImageNeverPull)
 		}
 	}
+	before, unlisted := r.imageNames(ctx)
 	own := logins.Node{Config: r.config.RegistryConfig}
 	pull := func(as registry.AuthConfig) error { return r.pull(ctx, ref, as) }
 	if err := own.Pull(ctx, ref, logins.Secrets(secrets), pull); err != nil {
 		return "", &runtime.ImageError{Image: ref, Err: err}
 	}
 	pulled, err := r.inspectImage(ctx, ref)
-	return pulled.ID, err
+	if err != nil {
+		return "", err
+	}
+	if unlisted == nil { // otherwise the image may have been there before, so it must not count as ours
+		r.pulled.add(pulled.ID, shortName(ref), before)
+	}
+	r.pulled.use(pulled.ID)
+	r.pulled.save()
+	return pulled.ID, nil
+}
+
+// imageNames returns the tags and digests of every image on the engine, by ID. Concurrent calls share one listing,
+// which can take seconds.
+func (r *Runtime) imageNames(ctx context.Context) (map[string][]string, error) {
+	ctx, cancel := within(ctx, listImagesTimeout, "list images")
+	defer cancel()
+	shared, err, _ := r.listing.Do("", func() (any, error) {
+		list, err := r.cli().ImageList(ctx, image.ListOptions{All: true})
+		names := make(map[string][]string, len(list))
+		for i := range list {
+			names[list[i].ID] = slices.Concat(list[i].RepoTags, list[i].RepoDigests)
+		}
+		return names, err
+	})
+	return shared.(map[string][]string), err
+}
+
+// forgetMissing updates the record of pulled images from a listing that began at the given time.
+func (r *Runtime) forgetMissing(list []image.Summary, begun time.Time) {
+	r.pulled.forget(begun, func(id string) bool {
+		return !slices.ContainsFunc(list, func(i image.Summary) bool { return i.ID == id })
+	})
+	r.pulled.save()
 }
 
 func (r *Runtime) inspectImage(ctx context.Context, ref string) (image.InspectResponse, error) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/system"
@@ -56,7 +57,8 @@ func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
 		}
 	}
 	info.Capacity[corev1.ResourceEphemeralStorage] = *resource.NewQuantity(int64(images.Space.All), resource.BinarySI)
-	info.Room = room(own, images)
+	info.Room = room(images, r.nodeDisks(own))
+	r.facts.Store(&engineFacts{root: engine.DockerRootDir, logDriver: engine.LoggingDriver})
 	for _, dir := range []string{r.VolumesDir(), r.config.DataDir} { // the first one exists if there are volumes
 		if volumes, err := diskAt(dir); err == nil && volumes.Space.All >= 1<<30 {
 			whole := volumes.Space.All >> 30 << 30 // round down to GiB: easier to read, and the rest fits no volume
@@ -70,10 +72,12 @@ func (r *Runtime) Info(ctx context.Context) (runtime.Info, error) {
 // Images implements runtime.Runtime. It sets no timeout of its own: engines with containerd's image store take one to
 // five seconds.
 func (r *Runtime) Images(ctx context.Context) ([]corev1.ContainerImage, error) {
+	begun := time.Now()
 	list, err := r.cli().ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", because(ctx, err))
 	}
+	r.forgetMissing(list, begun)
 	var images []corev1.ContainerImage
 	for _, i := range list {
 		names := slices.DeleteFunc(slices.Concat(i.RepoDigests, i.RepoTags), func(name string) bool {

@@ -37,6 +37,7 @@ func (r *Runtime) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	ids := make(map[string]bool, len(list))
 	for i := range list {
 		ids[list[i].ID] = true
+		r.pulled.use(list[i].ImageID)
 		if err := r.addTo(ctx, pods, &list[i], ports); err != nil {
 			return nil, err
 		}

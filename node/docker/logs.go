@@ -40,9 +40,13 @@ func (r *Runtime) Logs(ctx context.Context, id string, opts runtime.LogOptions) 
 			return begin.reached(l) && (opts.Since.IsZero() || l.at >= opts.Since.UnixNano())
 		}
 		lines := &logLines{to: writer, times: opts.Timestamps, wants: wants}
+		take := lines.take
+		if opts.Follow {
+			take = log.withoutReplays(take)
+		}
 		from, err := answer()
 		if err == nil {
-			err = errors.Join(log.copy(from, lines.take), lines.end(), from.Close())
+			err = errors.Join(log.copy(from, take), lines.end(), from.Close())
 		}
 		writer.CloseWithError(err)
 	}()

@@ -82,7 +82,7 @@ func TestTheDiskWithImagesIsWatched(t *testing.T) {
 	engine.HandleFunc("GET /info", func(w http.ResponseWriter, _ *http.Request) { answer(w, answered) })
 	info, err := standIn(t, newest, engine).Info(t.Context())
 	check(t, err)
-	if disk := info.Room.Disk; disk.All != 1<<20 || disk.Free > 200<<10 {
+	if disk := info.Room.ImageFS.Space; disk.All != 1<<20 || disk.Free > 200<<10 {
 		t.Errorf("room on disk: %+v, want that of the disk with images", disk)
 	}
 	if size := info.Capacity.StorageEphemeral().Value(); size != 1<<20 {

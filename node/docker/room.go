@@ -1,37 +1,23 @@
 package docker
 
 import (
-	"cmp"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// room returns how much of each resource is free on this host, which is also the engine's host. For disks it uses the
-// fullest one. A value that cannot be read is zero, which means that it is not measured.
-func room(disks ...disk) runtime.Room {
+// room returns how much of each resource is free on this host, which is also the engine's host. A value that cannot be
+// read is zero, which means that it is not measured.
+func room(images runtime.Disk, node []runtime.Disk) runtime.Room {
 	return runtime.Room{
 		Memory:      available(read("/proc/meminfo")),
-		Disk:        slices.MinFunc(disks, func(a, b disk) int { return compareFree(a.Space, b.Space) }).Space,
-		Inodes:      slices.MinFunc(disks, func(a, b disk) int { return compareFree(a.Inodes, b.Inodes) }).Inodes,
+		ImageFS:     images,
+		NodeFS:      node,
 		PIDs:        pids(read("/proc/loadavg"), read(kernel+"pid_max"), read(kernel+"threads-max")),
 		Connections: free(number(read(conntrack+"count")), number(read(conntrack+"max"))),
 	}
-}
-
-// compareFree compares the free fractions of two resources. An unlimited resource, such as inodes on btrfs, counts as
-// entirely free.
-func compareFree(a, b runtime.Share) int {
-	part := func(s runtime.Share) float64 {
-		if s.All == 0 {
-			return 1
-		}
-		return float64(s.Free) / float64(s.All)
-	}
-	return cmp.Compare(part(a), part(b))
 }
 
 // kernel is the directory of the kernel's own settings.

@@ -39,10 +39,10 @@ func TestPIDsAreReadFromTheKernel(t *testing.T) {
 func TestThisHostIsMeasured(t *testing.T) {
 	here, err := diskAt(t.TempDir())
 	check(t, err)
-	got := room(here)
+	got := room(here, nil)
 	for name, share := range map[string]runtime.Share{
 		"memory":      got.Memory,
-		"disk":        got.Disk,
+		"disk":        got.ImageFS.Space,
 		"PIDs":        got.PIDs,
 		"connections": got.Connections,
 	} {

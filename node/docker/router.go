@@ -140,7 +140,7 @@ func (r *Runtime) routerConfig(number int, program string) (*container.Config, *
 		CapDrop:        []string{"ALL"},
 		CapAdd:         []string{"NET_BIND_SERVICE"},
 		SecurityOpt:    []string{"no-new-privileges", "label=disable"}, // SELinux would deny the directory
-		LogConfig:      logConfig(),
+		LogConfig:      routerLogs(),
 		Mounts: []mount.Mount{
 			{Type: mount.TypeBind, Source: program, Target: inside, ReadOnly: true},
 			{Type: mount.TypeBind, Source: r.RouterDir(), Target: shared},

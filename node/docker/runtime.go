@@ -1,8 +1,8 @@
 // Package docker runs Pods on a Docker Engine. It is the real runtime.Runtime and the only importer of Docker's client.
 // A Pod consists of a sandbox container, which holds the network namespace that podnet connects, and one container per
 // attempt of each of the Pod's containers. Containers are identified by their labels; their names are only for people.
-// Anything without the cluster's label is never touched. All state is in the engine: memory holds only a cache. Start
-// at Runtime.EnsureSandbox.
+// Anything without the cluster's label is never touched. All state is in the engine, except for a file that says which
+// images Mainstay has pulled. Start at Runtime.EnsureSandbox.
 package docker
 
 import (
@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/podnet"
@@ -54,6 +55,9 @@ type Runtime struct {
 	engine  *engine
 	pause   pauseImage
 	known   *memory
+	pulled  *pulledImages
+	listing singleflight.Group          // of images, before a pull
+	facts   atomic.Pointer[engineFacts] // nil until Info has succeeded
 	meter   *usage.Meter
 	pods    keyedMutex // by uid: only one call at a time changes a Pod's sandbox
 	devices keyedMutex // by resource name: only one Pod at a time reserves devices
@@ -111,6 +115,7 @@ func New(config Config) (*Runtime, error) {
 		pause:   pause,
 		network: network,
 		known:   newMemory(),
+		pulled:  loadPulled(dir, config.Log),
 		oom:     oom,
 		meter:   usage.New("/"),
 		volumes: storage.New(filepath.Join(dir, VolumesDir, config.Cluster)),

@@ -255,7 +255,7 @@ func (r *Runtime) sandboxConfig(p *corev1.Pod) (*container.Config, *container.Ho
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		ReadonlyRootfs: true,
 		CapDrop:        []string{"ALL"},
-		LogConfig:      logConfig(),
+		LogConfig:      r.sandboxLogs(),
 		// The program is our own and makes only a few system calls. Setting up a seccomp filter for it would
 		// take a tenth of the time of a start.
 		SecurityOpt: []string{"no-new-privileges", "seccomp=unconfined"},

@@ -1,7 +1,60 @@
 package runtime
 
-// DiskUse is how many bytes of the node's disk a Pod takes, apart from its images and the volumes that outlive it.
+import (
+	"context"
+	"errors"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// DiskUse is how much of the node's disks a Pod takes, apart from its images and the volumes that outlive it.
 type DiskUse struct {
-	Containers map[string]int64 // what each running container has written outside of volumes, and its logs
-	EmptyDirs  map[string]int64 // by volume; excludes memory-backed volumes
+	Containers map[string]int64 // bytes that each running container has written outside of volumes, and its logs
+	EmptyDirs  map[string]int64 // bytes by volume; excludes memory-backed volumes
+
+	// Layers and Files say where the data is. They include containers that have stopped.
+	Layers Footprint            // the containers' writable layers, which are on the disk with images
+	Files  map[uint64]Footprint // logs and emptyDir volumes, by Disk.Device
 }
+
+// Footprint is what some files take on a disk.
+type Footprint struct{ Bytes, Inodes int64 }
+
+// Plus returns the sum of two footprints.
+func (f Footprint) Plus(other Footprint) Footprint {
+	return Footprint{Bytes: f.Bytes + other.Bytes, Inodes: f.Inodes + other.Inodes}
+}
+
+// Disk describes a file system.
+type Disk struct {
+	Device uint64 // tells file systems apart
+	Space  Share  // bytes
+	Inodes Share
+}
+
+// Cleaner is the part of a Runtime that frees disk space.
+type Cleaner interface {
+	// UnusedImages lists the images that may be removed, least recently used first. An image is listed only if
+	// EnsureImage brought it to the node, nobody else has given it a name, no container uses it, and none of the
+	// references in needed leads to it.
+	UnusedImages(ctx context.Context, needed []string) ([]UnusedImage, error)
+
+	// RemoveUnusedImage removes an image that UnusedImages has listed. The error is ErrImageInUse if the image has been
+	// used or named since then, or if another image is built on it.
+	RemoveUnusedImage(ctx context.Context, image UnusedImage) error
+
+	// RemoveEmptyDirs deletes the emptyDir volumes of a Pod that has ended.
+	RemoveEmptyDirs(ctx context.Context, p *corev1.Pod) error
+}
+
+// UnusedImage is an image that may be removed.
+type UnusedImage struct {
+	ID     string
+	Names  []string // its tags and digests
+	Pulled time.Time
+	Used   time.Time // when a Pod last needed it
+}
+
+// ErrImageInUse is returned by RemoveUnusedImage for an image that must stay.
+var ErrImageInUse = errors.New("the image is in use")

@@ -17,7 +17,7 @@ import (
 )
 
 // Runtime runs Pods. Every method is idempotent, safe for concurrent use, and returns when its context ends. A Runtime
-// recognizes its containers by labels alone, so it has no state that a restart could lose.
+// recognizes its containers by labels alone and records its pulls on disk, so a restart loses no state.
 type Runtime interface {
 	// Info describes the engine and the host it runs on.
 	Info(ctx context.Context) (Info, error)
@@ -101,6 +101,7 @@ type Runtime interface {
 	Events(ctx context.Context) iter.Seq2[Event, error]
 
 	Volumes
+	Cleaner
 	Meter
 }
 
@@ -161,11 +162,11 @@ type Info struct {
 
 // Room describes the host's free resources. A zero Share was not measured, or is unlimited.
 type Room struct {
-	Memory      Share // bytes
-	Disk        Share // bytes, of the disk with images and containers' own files
-	Inodes      Share // of that disk
-	PIDs        Share // process and thread IDs
-	Connections Share // entries in the kernel's table of connections
+	Memory      Share  // bytes
+	ImageFS     Disk   // holds images and containers' writable layers
+	NodeFS      []Disk // hold logs and emptyDir volumes; ImageFS may be among them
+	PIDs        Share  // process and thread IDs
+	Connections Share  // entries in the kernel's table of connections
 }
 
 // Share is the free and the total amount of a resource.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -37,6 +38,8 @@ type Config struct {
 	Log        *slog.Logger
 	// RegistryConfig is a file with logins to registries, in addition to those of this process's user.
 	RegistryConfig string
+	// Eviction is as in node.Config.
+	Eviction eviction.Settings
 	// DeleteVolumes makes Cleanup delete persistent volumes, too.
 	DeleteVolumes bool
 	// Open opens the machine's container engine and network. If it is nil, the local Docker Engine is used.
@@ -140,6 +143,7 @@ func (n *Node) config(host Host, client *link.Client, address string) node.Confi
 
 		PortUsers: host.PortUsers,
 		Networks:  host.Networks,
+		Eviction:  n.Eviction,
 
 		Metrics: n.Registry,
 		Log:     n.Log,

@@ -40,7 +40,7 @@ type Call struct {
 	Method    string
 	UID       types.UID // of the Pod, if the call is about one or its container
 	Container string    // the container's name, if the call is about one
-	Image     string    // for EnsureImage
+	Image     string    // for EnsureImage and RemoveUnusedImage
 	Volume    string    // for GrowVolume and EraseVolume
 }
 
@@ -53,6 +53,7 @@ type Fake struct {
 	volumes   map[string]corev1.PersistentVolume
 	diskUse   map[types.UID]runtime.DiskUse
 	images    map[string]bool                         // on the node, by ref
+	pulled    map[string]runtime.UnusedImage          // those that came by a pull, by ref
 	files     map[types.UID]map[string][]runtime.File // by volume
 	room      runtime.Room
 	registry  map[string]error  // by ref: the error of a pull; nil for success
@@ -94,6 +95,7 @@ func NewFake(images ...string) *Fake {
 		diskUse:   map[types.UID]runtime.DiskUse{},
 		files:     map[types.UID]map[string][]runtime.File{},
 		images:    map[string]bool{},
+		pulled:    map[string]runtime.UnusedImage{},
 		registry:  map[string]error{},
 		private:   map[string]string{},
 		listeners: map[*listener]bool{},
@@ -234,6 +236,7 @@ func (f *Fake) EnsureImage(
 	if refusal != nil {
 		return "", &runtime.ImageError{Image: ref, Err: refusal}
 	}
+	f.notePull(ref, id)
 	f.images[ref] = true
 	f.emit(runtime.Event{Images: true})
 	return id, nil

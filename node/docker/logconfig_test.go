@@ -1,0 +1,113 @@
+package docker
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+func TestLogsAreBoundedWhateverTheEnginesDefaults(t *testing.T) {
+	f := newFixture(t)
+	limits := func(driver, size, files string) container.LogConfig {
+		return container.LogConfig{Type: driver, Config: map[string]string{"max-size": size, "max-file": files}}
+	}
+	uncompressed := limits("local", "10485760", "2")
+	uncompressed.Config["compress"] = "false"
+	for i, tc := range []struct {
+		flags string
+		want  container.LogConfig
+	}{
+		{"--log-driver=syslog --log-opt=tag=x", limits("json-file", "10485760", "5")},
+		{"--log-opt=max-size=16k", limits("json-file", "16k", "5")},
+		{"--log-driver=local --log-opt=max-file=1 --log-opt=compress=false", uncompressed},
+	} {
+		f.host.StopEngine(t)
+		f.host.StartEngine(t, strings.Fields(tc.flags)...)
+		_, err := f.Info(t.Context())
+		check(t, err)
+		p := pod(fmt.Sprint("p", i), "sh", "-c", "echo ready; exec sleep 600")
+		c := f.run(t, p)
+		f.await(t, p, "ready")
+		inspected, err := f.inspect(t.Context(), c.ID)
+		check(t, err)
+		if diff := cmp.Diff(tc.want, inspected.HostConfig.LogConfig); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", tc.flags, diff)
+		}
+		if logs, _ := f.logsOf(inspected); logs.Bytes == 0 {
+			t.Errorf("%s: the log is not measured", tc.flags)
+		}
+		if tc.want.Config["max-size"] == "16k" {
+			f.readAcrossRotations(t, c.ID)
+		}
+		check(t, f.RemovePod(t.Context(), p.UID))
+	}
+}
+
+// readAcrossRotations makes a container with 5 log files of 16 kB write about 110 kB, and reads that in every way.
+func (f *fixture) readAcrossRotations(t *testing.T, id string) {
+	const batch, lines = 150, 1500 // a line takes about 75 bytes, so a batch causes at most one rotation
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	stream, err := f.Logs(ctx, id, runtime.LogOptions{Follow: true})
+	check(t, err)
+	defer stream.Close()
+	followed := bufio.NewScanner(stream)
+	followed.Scan() // ready
+	for n := 1; n <= lines; n++ {
+		if n%batch == 1 {
+			_, _, err := f.Exec(ctx, id, []string{"sh", "-c", fmt.Sprintf("seq %d %d >/proc/1/fd/1", n, n+batch-1)})
+			check(t, err)
+		}
+		if !followed.Scan() || followed.Text() != strconv.Itoa(n) {
+			t.Fatalf("following the log: %q, %v; want %d", followed.Text(), followed.Err(), n)
+		}
+	}
+	read := func(tail *int) []string {
+		stream, err := f.Logs(ctx, id, runtime.LogOptions{Tail: tail})
+		check(t, err)
+		defer stream.Close()
+		all, err := io.ReadAll(stream)
+		check(t, err)
+		return strings.Fields(string(all))
+	}
+	all := read(nil)
+	if len(all) < 800 || len(all) > 1200 || all[0] != strconv.Itoa(lines-len(all)+1) {
+		t.Fatalf("the log has %d lines, want the last four or five files without a gap", len(all))
+	}
+	if diff := cmp.Diff(all[len(all)-500:], read(new(500))); diff != "" {
+		t.Errorf("the last lines (-want +got):\n%s", diff)
+	}
+}
+
+func TestLinesThatAnOldEngineRepeatsAreFollowedOnce(t *testing.T) {
+	const out, err = stdcopy.Stdout, stdcopy.Stderr
+	a, b, c := kept{out, 1, "a\n"}, kept{out, 2, "b\n"}, kept{out, 4, "c\n"}
+	other, begun := kept{err, 3, "x\n"}, kept{out, 4, "-"}
+	for name, tc := range map[string]struct {
+		pieces []kept
+		want   string
+	}{
+		"several lines":         {[]kept{a, b, a, b, c}, "a b c"},
+		"one line":              {[]kept{a, b, b, c}, "a b c"},
+		"two streams":           {[]kept{a, b, other, a, b, other, c}, "a b x c"},
+		"an unfinished line":    {[]kept{b, begun, b, begun, begun, c}, "b --c"},
+		"the clock is set back": {[]kept{c, a, b}, "c a b"},
+		"a coarse clock":        {[]kept{a, {out, 1, "b\n"}}, "a b"},
+	} {
+		got := readLog(t, logging{pieces: tc.pieces}, runtime.LogOptions{Follow: true})
+		if got = strings.Join(strings.Fields(got), " "); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
