@@ -70,6 +70,7 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 		[]engine.Controller{
 			declared.Controller(kube.Default),
 			declared.Replacer(),
+			declared.Reviver(),
 			declared.Results(),
 			deployment.Controller(),
 			prepull.Controller(),

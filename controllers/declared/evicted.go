@@ -1,0 +1,65 @@
+package declared
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// maxEvicted is how long an evicted Pod waits for its node to recover. After that, its successor may find another node.
+const maxEvicted = 10 * time.Minute
+
+// Reviver returns the controller that deletes declared Pods which their node has evicted, so that they are created
+// again. It waits until the pressure has ended. Otherwise the successor might be evicted, too, and nobody would see why
+// the Pod had stopped.
+func Reviver() engine.Controller {
+	return engine.Controller{
+		Name: "revive",
+		Triggers: []engine.Trigger{
+			engine.Each(func(pod *corev1.Pod) (state.Key, bool) { return state.KeyOf(pod), evictedByNode(pod) }),
+			engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
+				for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
+					if evictedByNode(pod) {
+						add(state.KeyOf(pod))
+					}
+				}
+			}),
+		},
+		Reconcile: revive,
+	}
+}
+
+// evictedByNode reports whether a Pod was evicted to relieve its node. A Pod that exceeded its own limits does not
+// count, because it would do so again.
+func evictedByNode(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodFailed && pod.DeletionTimestamp == nil &&
+		object.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet
+}
+
+func revive(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+	pod, ok := state.Get[*corev1.Pod](tx, key)
+	if !ok || !evictedByNode(pod) || !podcontrol.Declared(tx, pod) {
+		return 0, nil
+	}
+	evicted := object.PodCondition(pod, corev1.DisruptionTarget).LastTransitionTime
+	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: pod.Spec.NodeName})
+	if wait := evicted.Add(maxEvicted).Sub(now); ok && underPressure(node) && wait > 0 {
+		return wait, nil
+	}
+	podcontrol.Delete(tx, pod, now)
+	return 0, nil
+}
+
+func underPressure(node *corev1.Node) bool {
+	pressures := []corev1.NodeConditionType{corev1.NodeMemoryPressure, corev1.NodeDiskPressure, corev1.NodePIDPressure}
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Status == corev1.ConditionTrue && slices.Contains(pressures, c.Type)
+	})
+}
