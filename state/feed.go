@@ -35,13 +35,14 @@ type Change[T object.Object] struct {
 }
 
 // StatusAlone reports whether the change touches nothing but the object's status. It relies on the generation in the
-// metadata, which every change of a spec raises. For objects without a generation it returns false.
+// metadata, which every change of a spec raises except a binding. For objects without a generation it returns false.
 func (c Change[T]) StatusAlone() bool {
 	var none T
 	if any(c.Old) == any(none) || any(c.New) == any(none) || c.New.GetGeneration() == 0 {
 		return false
 	}
-	return apiequality.Semantic.DeepEqual(described(c.Old), described(c.New))
+	return object.WithoutBinding(c.Old, c.New) == nil &&
+		apiequality.Semantic.DeepEqual(described(c.Old), described(c.New))
 }
 
 // described returns an object's metadata without the resourceVersion.

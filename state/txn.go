@@ -160,7 +160,8 @@ func (tx *Txn) Create(o object.Object) {
 }
 
 // Update writes the metadata and spec of an existing object and keeps its status. The stored object must still have o's
-// resourceVersion. If nothing has changed, Update writes nothing. If the spec has changed, the generation goes up.
+// resourceVersion. If nothing has changed, Update writes nothing. If the spec has changed, the generation goes up,
+// unless the change only binds a Pod to a node.
 func (tx *Txn) Update(o object.Object) {
 	i := tx.base.schema.tableOfObject(o)
 	spec := tx.base.schema.specs[i]
@@ -173,14 +174,19 @@ func (tx *Txn) Update(o object.Object) {
 	after.SetCreationTimestamp(before.obj.GetCreationTimestamp())
 	after.SetResourceVersion("")
 	after.SetGeneration(before.obj.GetGeneration())
-	changed := spec.hasSpec && !apiequality.Semantic.DeepEqual(field(before.obj, "Spec"), field(after, "Spec"))
+	unbound := object.WithoutBinding(before.obj, after)
+	compared := after
+	if unbound != nil && tx.base.schema.reached(tx) >= object.BindingLevel {
+		compared = unbound
+	}
+	changed := spec.hasSpec && !apiequality.Semantic.DeepEqual(field(before.obj, "Spec"), field(compared, "Spec"))
 	if changed {
 		after.SetGeneration(before.obj.GetGeneration() + 1)
 	}
 	if spec.hasStatus {
 		clearField(after, "Status")
 	}
-	if changed || !tx.same(spec, before.obj, after) {
+	if changed || unbound != nil || !tx.same(spec, before.obj, after) {
 		tx.record(i, op{verb: verbUpdate, version: before.version}, after)
 	}
 }
