@@ -83,6 +83,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 		budgets:    podcontrol.NewBudgets(tx),
 		allowed:    allowed,
 	}
+	defer p.budgets.Require(tx)
 	pace := pacer{gap: time.Second / time.Duration(max(all.joined/rateDivisor, 1)), nextStart: from}
 	slices.SortStableFunc(all.tainted, func(a, b *corev1.Node) int { return lostSince(a).Compare(lostSince(b)) })
 	for _, node := range all.tainted {

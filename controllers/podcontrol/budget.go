@@ -1,6 +1,8 @@
 package podcontrol
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -100,12 +102,66 @@ func BudgetsOf(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 
 // Budgets tracks what budgets still allow during a transaction that evicts Pods. It is not safe for concurrent use.
 type Budgets struct {
-	reader state.Reader
-	rooms  map[state.Key]*Room
+	reader    state.Reader
+	rooms     map[state.Key]*Room
+	selectors map[*policyv1.PodDisruptionBudget]labels.Selector
+	covering  map[*corev1.Pod][]*policyv1.PodDisruptionBudget
+	spent     []*policyv1.PodDisruptionBudget // those that evictions were counted against
+	parent    *Budgets                        // nil unless this is a trial
 }
 
 // NewBudgets returns the budgets of r.
-func NewBudgets(r state.Reader) *Budgets { return &Budgets{reader: r, rooms: map[state.Key]*Room{}} }
+func NewBudgets(r state.Reader) *Budgets {
+	return &Budgets{
+		reader:    r,
+		rooms:     map[state.Key]*Room{},
+		selectors: map[*policyv1.PodDisruptionBudget]labels.Selector{},
+		covering:  map[*corev1.Pod][]*policyv1.PodDisruptionBudget{},
+	}
+}
+
+// Trial returns a copy for trying out evictions. What it counts does not affect b.
+func (b *Budgets) Trial() *Budgets {
+	trial := *b
+	trial.rooms, trial.spent = nil, nil
+	trial.parent = b
+	return &trial
+}
+
+// Require makes tx conflict if one of the Pods changes on which the budgets rely for the evictions counted so far.
+// Otherwise a drain and a preemption could both use a budget's last eviction. Call it after writing the evictions.
+func (b *Budgets) Require(tx *state.Txn) {
+	for _, budget := range b.spent {
+		needed := b.rooms[state.KeyOf(budget)].Desired
+		for pod := range state.List[*corev1.Pod](tx, budget.Namespace) {
+			if needed == 0 {
+				break
+			}
+			if object.PodReady(pod) && Active(pod) && b.selectors[budget].Matches(labels.Set(pod.Labels)) {
+				tx.Require(pod)
+				needed--
+			}
+		}
+	}
+}
+
+// covers returns the budgets that select a Pod.
+func (b *Budgets) covers(pod *corev1.Pod) []*policyv1.PodDisruptionBudget {
+	found, known := b.covering[pod]
+	if known {
+		return found
+	}
+	for budget := range state.List[*policyv1.PodDisruptionBudget](b.reader, pod.Namespace) {
+		if b.selectors[budget] == nil {
+			b.selectors[budget] = budgetSelector(budget)
+		}
+		if b.selectors[budget].Matches(labels.Set(pod.Labels)) {
+			found = append(found, budget)
+		}
+	}
+	b.covering[pod] = found
+	return found
+}
 
 // Refuse returns the name of a budget that does not allow evicting the Pod now. If all budgets allow it, Refuse returns
 // "" and counts the Pod as evicted.
@@ -113,33 +169,38 @@ func (b *Budgets) Refuse(pod *corev1.Pod) string {
 	if !Active(pod) || pod.Status.Phase == corev1.PodPending {
 		return "" // Such a Pod does not serve anyway.
 	}
-	var rooms []*Room
-	var refusing string
-	BudgetsOf(b.reader, pod, func(key state.Key) {
-		budget, _ := state.Get[*policyv1.PodDisruptionBudget](b.reader, key)
-		room := b.room(key, budget)
+	var charged []*policyv1.PodDisruptionBudget
+	for _, budget := range b.covers(pod) {
+		room := b.room(budget)
 		if !object.PodReady(pod) && mayGoUnhealthy(budget, room) {
-			return
+			continue
 		}
 		if room.Allowed < 1 {
-			refusing = key.Name
+			return budget.Name
 		}
-		rooms = append(rooms, room)
-	})
-	if refusing != "" {
-		return refusing
+		charged = append(charged, budget)
 	}
-	for _, room := range rooms {
+	for _, budget := range charged {
+		room := b.room(budget)
 		room.Allowed--
 		room.Healthy--
+		if !slices.Contains(b.spent, budget) {
+			b.spent = append(b.spent, budget)
+		}
 	}
 	return ""
 }
 
-func (b *Budgets) room(key state.Key, budget *policyv1.PodDisruptionBudget) *Room {
-	if b.rooms[key] == nil {
-		room := RoomOf(b.reader, budget)
-		b.rooms[key] = &room
+func (b *Budgets) room(budget *policyv1.PodDisruptionBudget) *Room {
+	key := state.KeyOf(budget)
+	switch {
+	case b.rooms[key] != nil:
+	case b.parent == nil:
+		b.rooms[key] = new(RoomOf(b.reader, budget))
+	case b.rooms == nil: // Most trials meet no budget and need no map.
+		b.rooms = map[state.Key]*Room{key: new(*b.parent.room(budget))}
+	default:
+		b.rooms[key] = new(*b.parent.room(budget))
 	}
 	return b.rooms[key]
 }
