@@ -146,6 +146,9 @@ func podCounts(p plan.PodReport) string {
 	if p.Unschedulable > 0 {
 		text += fmt.Sprintf("; %d would fit nowhere", p.Unschedulable)
 	}
+	if len(p.Preempted) > 0 {
+		text += fmt.Sprintf("; %d would be preempted", len(p.Preempted))
+	}
 	return text
 }
 
@@ -180,13 +183,17 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 			count(wl.Replaced, "replaced"),
 			count(wl.Deleted, "removed"),
 		}
-		rows = append(rows, plain(name, joinCounts(parts, count(wl.Kept, "kept")), nodesShare(wl.Nodes)))
+		rows = append(rows, plain(name, joinCounts(parts, count(wl.Kept, "kept")), destination(&wl)))
 		for _, u := range wl.Unschedulable {
 			stuck = append(stuck, fmt.Sprintf("%s: %s nowhere: %s", name, fits(u.Pods), oneLine(u.Reason)))
 		}
 	}
 	if err := writeGrid(w, "  ", rows); err != nil {
 		return err
+	}
+	for _, p := range pods.Preempted {
+		const text = "%s %s/%s pushes Pod %s/%s off node %s"
+		stuck = append(stuck, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
 	}
 	for _, service := range pods.Deserted {
 		stuck = append(stuck, "Service "+service+" loses its last Pod: nobody would answer")
@@ -205,6 +212,11 @@ func fits(n int) string {
 		return "1 Pod fits"
 	}
 	return fmt.Sprintf("%d Pods fit", n)
+}
+
+// destination says where a workload's new Pods go.
+func destination(w *plan.Workload) string {
+	return joinCounts([]string{nodesShare(w.Nodes)}, count(w.Gated, "held by scheduling gates"))
 }
 
 func nodesShare(nodes []plan.NodeShare) string {

@@ -130,6 +130,26 @@ func TestPrintPlan(t *testing.T) {
 	}
 }
 
+func TestAPlanPrintsPreemptedAndGatedPods(t *testing.T) {
+	r := bigReport()
+	by := plan.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
+	r.Pods.Preempted = []plan.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
+	r.Pods.Workloads[0].Gated = 2
+	var b strings.Builder
+	if err := printPlan(&b, r); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"1 would be preempted",
+		"! Deployment shop/web pushes Pod ci/build-1 off node n2",
+		"2 held by scheduling gates",
+	} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("the plan lacks %q:\n%s", want, b.String())
+		}
+	}
+}
+
 func TestPlanOfWorktreeRefAndDirectory(t *testing.T) {
 	cluster := clusterAt(commit1, "")
 	cluster.Status.Path = "deploy"

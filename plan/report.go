@@ -105,6 +105,23 @@ type PodReport struct {
 	Deserted      []string   `json:"deserted,omitempty"`   // Services, as namespace/name, that lose their last Pod
 	Unfinished    string     `json:"unfinished,omitempty"` // why the simulation did not finish; "" if it did
 	Workloads     []Workload `json:"workloads"`            // those whose Pods change, by namespace, kind and name
+	// Preempted are the Pods that would be stopped to make room for Pods of higher priority.
+	Preempted []Preemption `json:"preempted,omitempty"`
+}
+
+// Preemption is a Pod that would be pushed off its node.
+type Preemption struct {
+	Namespace string    `json:"namespace"`
+	Pod       string    `json:"pod"`
+	Node      string    `json:"node"`
+	By        Preemptor `json:"by"`
+}
+
+// Preemptor is the workload, or the bare Pod, for which room is made.
+type Preemptor struct {
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
 }
 
 // Workload describes what happens to the Pods of one workload, or to one bare Pod.
@@ -118,6 +135,7 @@ type Workload struct {
 	Deleted       int             `json:"deleted"`
 	Nodes         []NodeShare     `json:"nodes,omitempty"` // where new Pods would run, ordered by name
 	Unschedulable []Unschedulable `json:"unschedulable,omitempty"`
+	Gated         int             `json:"gated,omitempty"` // new Pods that have scheduling gates
 }
 
 // NodeShare is how many new Pods a node would get.

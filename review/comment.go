@@ -28,6 +28,7 @@ func (r *Review) Comment(room Room) string {
 	r.held(p)
 	r.broken(p)
 	r.reruns(p)
+	r.preempted(p)
 	r.pods(p)
 	r.data(p)
 	p.list("Write this into the message of the merge commit; it counts only there", codes(r.Lines))
@@ -94,6 +95,16 @@ func (r *Review) broken(p *page) {
 	p.list("Stops working", items)
 }
 
+// preempted lists the Pods that make way for Pods of higher priority.
+func (r *Review) preempted(p *page) {
+	var items []string
+	for _, v := range r.Report.Pods.Preempted {
+		by := v.By.Kind + " " + code(v.By.Namespace+"/"+v.By.Name)
+		items = append(items, fmt.Sprintf("- %s on %s, for %s", code(v.Namespace+"/"+v.Pod), code(v.Node), by))
+	}
+	p.list("Pods that are preempted", items)
+}
+
 func workload(w *plan.Workload) string { return w.Kind + " " + code(w.Namespace+"/"+w.Name) }
 
 // pods lists which Pods restart, and where new ones go.
@@ -155,6 +166,9 @@ func placement(w *plan.Workload) string {
 	}
 	if nowhere > 0 {
 		nodes = append(nodes, fmt.Sprintf("nowhere (%d)", nowhere))
+	}
+	if w.Gated > 0 {
+		nodes = append(nodes, fmt.Sprintf("held by scheduling gates (%d)", w.Gated))
 	}
 	if len(nodes) == 0 {
 		return ""

@@ -193,3 +193,20 @@ func TestOnlyAHarmfulPlanIsRed(t *testing.T) {
 		}
 	}
 }
+
+func TestACommentNamesPreemptedAndGatedPods(t *testing.T) {
+	r := newImage()
+	by := plan.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
+	r.Pods.Preempted = []plan.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
+	r.Pods.Workloads[0].Gated = 2
+	got := reviewed(r).Comment(Room{Longest: 10_000})
+	for _, want := range []string{
+		"1 gets preempted",
+		"- `ci/build-1` on `n2`, for Deployment `shop/web`",
+		"held by scheduling gates (2)",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the comment lacks %q:\n%s", want, got)
+		}
+	}
+}

@@ -90,6 +90,7 @@ func changes(report *plan.Report) string {
 		{pods.Replaced, verb(pods.Replaced, "restart")},
 		{pods.Created, verb(pods.Created, "start")},
 		{pods.Deleted, verb(pods.Deleted, "stop")},
+		{len(pods.Preempted), verb(len(pods.Preempted), "get") + " preempted"},
 	} {
 		switch {
 		case part.n > 0 && len(parts) == 0:

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -17,7 +18,7 @@ import (
 
 // benchmarkCluster returns a store with nodes and unbound Pods of 200 owners. One Pod in ten selects a zone, prefers a
 // disk and tolerates a taint; one node in ten has that taint.
-func benchmarkCluster(b *testing.B, nodes, pods int) *state.Store {
+func benchmarkCluster(b *testing.B, nodes, pods int, options ...podOption) *state.Store {
 	b.Helper()
 	s := state.New(tables.Schema(), time.Now)
 	log := &statetest.Log{Store: s}
@@ -38,7 +39,11 @@ func benchmarkCluster(b *testing.B, nodes, pods int) *state.Store {
 	for at := 0; at < pods; at += 500 {
 		statetest.Update(b, s, func(tx *state.Txn) {
 			for i := at; i < min(pods, at+500); i++ {
-				tx.Create(benchmarkPod(i, pods))
+				p := benchmarkPod(i, pods)
+				for _, o := range options {
+					o(p)
+				}
+				tx.Create(p)
 			}
 		})
 	}
@@ -71,9 +76,31 @@ func benchmarkPod(i, all int) *corev1.Pod {
 	return p
 }
 
+// zonesAndHosts makes the Pods of each owner spread over the zones, with at most one on a host.
+func zonesAndHosts(p *corev1.Pod) {
+	app := p.OwnerReferences[0].Name
+	spreadsOver(app, "zone")(p)
+	avoids(app, host)(p)
+}
+
 // BenchmarkPlace10000On1000 measures placing alone; nothing is written.
-func BenchmarkPlace10000On1000(b *testing.B) {
-	snap := benchmarkCluster(b, 1000, 10_000).View()
+func BenchmarkPlace10000On1000(b *testing.B) { benchmarkPlace(b) }
+
+func BenchmarkPlaceSpread10000On1000(b *testing.B) { benchmarkPlace(b, zonesAndHosts) }
+
+// BenchmarkPlaceNamed10000On1000 places Pods that name their nodes, as those of ten DaemonSets would.
+func BenchmarkPlaceNamed10000On1000(b *testing.B) {
+	i := 0
+	benchmarkPlace(b, func(p *corev1.Pod) {
+		p.Spec.NodeSelector = nil
+		toleratesKey("gpu")(p)
+		onlyOn(nil, fmt.Sprintf("node-%04d", i%1000))(p)
+		i++
+	})
+}
+
+func benchmarkPlace(b *testing.B, options ...podOption) {
+	snap := benchmarkCluster(b, 1000, 10_000, options...).View()
 	for b.Loop() {
 		v := NewView(snap)
 		for _, p := range pending(snap, nil) {
@@ -89,8 +116,33 @@ func BenchmarkPlace10000On1000(b *testing.B) {
 
 // BenchmarkRun10000On1000 measures the whole path: following the feeds, placing Pods, and writing bindings, conditions
 // and Events to the store.
-func BenchmarkRun10000On1000(b *testing.B) {
-	s := benchmarkCluster(b, 1000, 10_000)
+func BenchmarkRun10000On1000(b *testing.B) { benchmarkRun(b) }
+
+func BenchmarkRunSpread10000On1000(b *testing.B) { benchmarkRun(b, zonesAndHosts) }
+
+// BenchmarkPreempt500On1000 measures one pass in which 500 Pods each push two others off 1000 full nodes.
+func BenchmarkPreempt500On1000(b *testing.B) {
+	i := 0
+	s := benchmarkCluster(b, 1000, 8500, func(p *corev1.Pod) {
+		*p = *ranked(p.Name, 9, 2)
+		if i < 8000 {
+			*p = *ranked(p.Name, 0, 1, serving(fmt.Sprintf("node-%04d", i%1000)))
+		}
+		i++
+	})
+	discard := errors.New("discard the pass")
+	for b.Loop() {
+		_, _ = s.Update(b.Context(), func(tx *state.Txn) error {
+			if got := len(Bind(tx, time.Now()).Preempted); got != 1000 {
+				b.Fatalf("%d Pods are preempted, want 1000", got)
+			}
+			return discard
+		})
+	}
+}
+
+func benchmarkRun(b *testing.B, options ...podOption) {
+	s := benchmarkCluster(b, 1000, 10_000, options...)
 	snap := s.View()
 	for b.Loop() {
 		fork := state.Fork(snap, time.Now)

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/event"
@@ -24,6 +25,8 @@ type Result struct {
 	Bound         int
 	Bindings      []Binding
 	Unschedulable []Unschedulable
+	Preempted     []Preempted
+	gated         []*corev1.Pod
 	held          bool // some Pods wait for the nodes of a forecast
 }
 
@@ -33,10 +36,14 @@ func (r Result) empty() bool { return r.Bound == 0 && len(r.Unschedulable) == 0 
 type Unschedulable struct {
 	Pod     *corev1.Pod
 	Message string
+
+	nominated string // the node on which room is being made for it; "" if there is none
+	awaits    news
 }
 
 // Bind places every Pod of tx that has no node: the highest priority first, then the oldest. It writes the node, or why
-// there is none, and an Event. If a Pod failed for the same reason before, nothing is written.
+// there is none, and an Event. If a Pod failed for the same reason before, nothing is written. For a Pod that fits
+// nowhere, it preempts Pods of lower priority if that makes room.
 func Bind(tx *state.Txn, now time.Time) Result {
 	pods := pending(tx, nil)
 	if len(pods) == 0 {
@@ -60,47 +67,75 @@ func pending(r state.Reader, skip func(*corev1.Pod) bool) []*corev1.Pod {
 
 func placedBefore(a, b *corev1.Pod) int {
 	return cmp.Or(
-		cmp.Compare(ptr.Deref(b.Spec.Priority, 0), ptr.Deref(a.Spec.Priority, 0)),
+		cmp.Compare(priorityOf(b), priorityOf(a)),
 		a.CreationTimestamp.Compare(b.CreationTimestamp.Time),
 	)
 }
 
 func needsNode(p *corev1.Pod) bool {
-	return p.Spec.NodeName == "" && p.DeletionTimestamp == nil &&
-		!object.PodFinished(p) && len(p.Spec.SchedulingGates) == 0
+	return p.Spec.NodeName == "" && p.DeletionTimestamp == nil && !object.PodFinished(p)
+}
+
+// binder writes the scheduler's decisions to one transaction.
+type binder struct {
+	*View
+	tx       *state.Txn
+	now      time.Time
+	budgets  *podcontrol.Budgets
+	required []bool // by node
+	result   Result
 }
 
 // bind places the Pods in their order and writes the results to tx.
 func bind(tx *state.Txn, v *View, pods []*corev1.Pod, now time.Time) Result {
-	var result Result
 	v.current = tx
-	required := make([]bool, len(v.nodes))
-	for _, p := range pods {
-		d := v.demand(p)
-		i, why := v.choose(d)
-		if i < 0 {
-			message := why.message(len(v.nodes)) + v.where(d.storage)
-			result.Unschedulable = append(result.Unschedulable, Unschedulable{p, message})
-			refuse(tx, p, message, now)
-			continue
-		}
-		if i = v.route.steer(v, p, d, i, now); i < 0 {
-			result.held = true
-			continue
-		}
-		if !required[i] { // A node that changes before the transaction is applied makes it a conflict.
-			required[i] = true
-			tx.Require(v.nodes[i].object)
-		}
-		v.reserve(i, d)
-		if d.storage != nil {
-			d.storage.provide(tx, v.nodes[i].object, now)
-		}
-		assign(tx, p, v.nodes[i].object.Name, now)
-		result.Bound++
-		result.Bindings = append(result.Bindings, Binding{p, v.nodes[i].object.Name})
+	b := &binder{
+		View:     v,
+		tx:       tx,
+		now:      now,
+		budgets:  podcontrol.NewBudgets(tx),
+		required: make([]bool, len(v.nodes)),
 	}
-	return result
+	for _, p := range pods {
+		if len(p.Spec.SchedulingGates) > 0 {
+			markGated(tx, p, now)
+			b.result.gated = append(b.result.gated, p)
+			continue
+		}
+		b.place(p)
+	}
+	b.budgets.Require(tx)
+	return b.result
+}
+
+func (b *binder) place(p *corev1.Pod) {
+	d := b.demand(p)
+	i, why := b.choose(d)
+	if i < 0 {
+		b.makeRoom(d, why)
+		return
+	}
+	if i = b.route.steer(b.View, p, d, i, b.now); i < 0 {
+		b.result.held = true
+		return
+	}
+	node := b.require(int32(i))
+	b.reserve(i, d)
+	if d.storage != nil {
+		d.storage.provide(b.tx, node, b.now)
+	}
+	assign(b.tx, p, node.Name, b.now)
+	b.result.Bound++
+	b.result.Bindings = append(b.result.Bindings, Binding{p, node.Name})
+}
+
+// require returns node i, and makes the transaction conflict if the node changes before it is applied.
+func (b *binder) require(i int32) *corev1.Node {
+	if !b.required[i] {
+		b.required[i] = true
+		b.tx.Require(b.nodes[i].object)
+	}
+	return b.nodes[i].object
 }
 
 // assign binds p to a node.
@@ -108,6 +143,7 @@ func assign(tx *state.Txn, p *corev1.Pod, node string, now time.Time) {
 	bound := *p // a shallow copy is enough: only these fields are replaced
 	bound.Spec.NodeName = node
 	tx.Update(&bound)
+	bound.Status.NominatedNodeName = ""
 	bound.Status.Conditions = withScheduled(p, corev1.PodCondition{Status: corev1.ConditionTrue}, now)
 	tx.SetStatus(&bound)
 	event.Emit(tx, event.Event{
@@ -119,15 +155,32 @@ func assign(tx *state.Txn, p *corev1.Pod, node string, now time.Time) {
 	}, now)
 }
 
-// refuse writes why p has no node, unless its status says so already.
-func refuse(tx *state.Txn, p *corev1.Pod, message string, now time.Time) {
-	if i := scheduledAt(p); i >= 0 {
+// markGated writes which scheduling gates p is waiting for.
+func markGated(tx *state.Txn, p *corev1.Pod, now time.Time) {
+	var names []string
+	for _, gate := range p.Spec.SchedulingGates {
+		names = append(names, gate.Name)
+	}
+	marked := *p
+	marked.Status.Conditions = withScheduled(p, corev1.PodCondition{
+		Status:  corev1.ConditionFalse,
+		Reason:  corev1.PodReasonSchedulingGated,
+		Message: "waiting for a commit to remove its scheduling gates: " + strings.Join(names, ", "),
+	}, now)
+	tx.SetStatus(&marked)
+}
+
+// refuse writes why a Pod has no node, unless its status says so already.
+func refuse(tx *state.Txn, u Unschedulable, now time.Time) {
+	p, message := u.Pod, u.Message
+	if i := scheduledAt(p); i >= 0 && p.Status.NominatedNodeName == u.nominated {
 		c := p.Status.Conditions[i]
 		if c.Status == corev1.ConditionFalse && c.Message == message {
 			return
 		}
 	}
 	refused := *p
+	refused.Status.NominatedNodeName = u.nominated
 	refused.Status.Conditions = withScheduled(p, corev1.PodCondition{
 		Status:  corev1.ConditionFalse,
 		Reason:  corev1.PodReasonUnschedulable,

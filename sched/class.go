@@ -125,6 +125,22 @@ func highest(values []float64) float64 {
 
 // excludes returns why the Pod may not use the node, or "" if it may.
 func (n *node) excludes(p *corev1.Pod, required nodeaffinity.RequiredNodeAffinity) string {
+	if why := n.repels(p); why != "" {
+		return why
+	}
+	if !matchesNode(required, n.object) {
+		return unmatched
+	}
+	return ""
+}
+
+func matchesNode(required nodeaffinity.RequiredNodeAffinity, n *corev1.Node) bool {
+	match, err := required.Match(n)
+	return err == nil && match
+}
+
+// repels returns why the node's state or taints keep the Pod away, or "" if they do not.
+func (n *node) repels(p *corev1.Pod) string {
 	cordon := corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule}
 	switch {
 	case !n.ready:
@@ -137,9 +153,6 @@ func (n *node) excludes(p *corev1.Pod, required nodeaffinity.RequiredNodeAffinit
 		if taint.Effect != corev1.TaintEffectPreferNoSchedule && !tolerates(p, taint) {
 			return tainted
 		}
-	}
-	if match, err := required.Match(n.object); err != nil || !match {
-		return unmatched
 	}
 	return ""
 }

@@ -2,11 +2,14 @@ package sched
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	resourcehelper "k8s.io/component-helpers/resource"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 // Scores count a container without requests as if it requested this much, so that such Pods spread, too. The numbers
@@ -16,18 +19,27 @@ const (
 	assumedMemory = 200 << 20 // bytes
 )
 
-// needs is what a Pod takes from its node. It depends on the Pod's spec alone.
+// packingScheduler is the schedulerName of Pods that fill up nodes instead of spreading over them.
+const packingScheduler = "bin-packing"
+
+// needs is what a Pod takes from its node and asks of its neighbours. It depends only on the Pod's spec and labels.
 type needs struct {
 	amount   [resources]int64
 	weight   [2]float64 // cpu and memory as scores count them
 	extended map[corev1.ResourceName]int64
 	ports    []hostPort
+	affinity *podAffinity // nil if it has none
 }
 
 // demand is all that matters about a Pod when it is placed.
 type demand struct {
 	*needs
+	pod     *corev1.Pod
 	class   *class
+	named   string    // the only node of the class that it may use; "" if it may use any
+	peers   *peers    // nil if it has no rules about other Pods, and they have none about it
+	packs   bool      // it prefers full nodes
+	spreads bool      // the default spread constraints apply
 	owner   types.UID // of its controller; "" if it has none
 	storage *storage  // nil if it uses no claims
 }
@@ -43,17 +55,21 @@ func (n *needs) simple() bool { return len(n.ports) == 0 && len(n.extended) == 0
 
 // scoresLike reports whether every node has the same score for both Pods, apart from spreading.
 func (d *demand) scoresLike(o *demand) bool {
-	return d.class == o.class && d.amount == o.amount && d.weight == o.weight && d.simple() && o.simple()
+	return d.class == o.class && d.amount == o.amount && d.weight == o.weight && d.packs == o.packs &&
+		slices.Equal(d.ports, o.ports) && (d.simple() && o.simple() || maps.Equal(d.extended, o.extended))
 }
 
-// failureKey is the same for all simple Pods that fit on the same nodes.
+// repeatable reports whether all Pods with d's failureKey fit on the same nodes.
+func (d *demand) repeatable() bool { return d.simple() && d.named == "" && !d.peers.filters() }
+
+// failureKey is the same for all repeatable Pods that fit on the same nodes.
 type failureKey struct {
 	class  *class
 	amount [resources]int64
 }
 
 func (d *demand) failureKey() failureKey {
-	if !d.simple() {
+	if !d.repeatable() {
 		return failureKey{}
 	}
 	return failureKey{d.class, d.amount}
@@ -89,24 +105,35 @@ func (m *memo) needs(p *corev1.Pod) *needs {
 		return n
 	}
 	n, ok := m.previous[key]
-	if !ok {
+	if !ok || n.affinity != nil && !maps.Equal(n.affinity.labels, p.Labels) {
 		n = needsOf(p)
 	}
 	m.current[key] = n
 	return n
 }
 
+// demand prepares the view for placing p. The result is valid until the next call.
 func (v *View) demand(p *corev1.Pod) *demand {
-	d := &demand{needs: v.memo.needs(p), class: v.classOf(p), owner: ownerOf(p)}
+	v.holdAgainst(p)
+	named, rest := namedNode(p)
+	d := &demand{
+		needs: v.memo.needs(p),
+		pod:   p,
+		class: v.classOf(rest),
+		named: named,
+		packs: p.Spec.SchedulerName == packingScheduler,
+		owner: ownerOf(p),
+	}
+	d.spreads = !d.packs && len(p.Spec.TopologySpreadConstraints) == 0
 	if d.storage = v.storageOf(p); d.storage != nil {
 		d.class = v.within(d.class, d.storage)
 	}
-	d.class = v.apart(d.class, p)
+	d.peers = v.peersOf(d)
 	return d
 }
 
 func needsOf(p *corev1.Pod) *needs {
-	n := &needs{ports: hostPorts(p)}
+	n := &needs{ports: hostPorts(p), affinity: podAffinityOf(p)}
 	n.amount[pods] = 1
 	for name, q := range resourcehelper.PodRequests(p, resourcehelper.PodResourcesOptions{}) {
 		switch name {
@@ -117,6 +144,9 @@ func needsOf(p *corev1.Pod) *needs {
 		case corev1.ResourceEphemeralStorage:
 			n.amount[disk] = q.Value()
 		default:
+			if q.IsZero() { // It fits even where the resource is overcommitted.
+				continue
+			}
 			if n.extended == nil {
 				n.extended = map[corev1.ResourceName]int64{}
 			}
@@ -143,7 +173,7 @@ func weightOf(p *corev1.Pod, requested [resources]int64) [2]float64 {
 
 func hostPorts(p *corev1.Pod) []hostPort {
 	var found []hostPort
-	for _, c := range p.Spec.Containers {
+	add := func(c *corev1.Container) {
 		for _, port := range c.Ports {
 			if number := hostPortNumber(p, port); number != 0 {
 				found = append(found, hostPort{
@@ -153,6 +183,14 @@ func hostPorts(p *corev1.Pod) []hostPort {
 				})
 			}
 		}
+	}
+	for i := range p.Spec.InitContainers {
+		if c := &p.Spec.InitContainers[i]; object.Sidecar(c) {
+			add(c)
+		}
+	}
+	for i := range p.Spec.Containers {
+		add(&p.Spec.Containers[i])
 	}
 	return found
 }

@@ -8,6 +8,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 const (
@@ -26,9 +27,10 @@ type Binding struct {
 // Forecast is where the simulation of a commit has placed Pods. Run follows it, so that Pods go to the nodes that the
 // plan named. Without it, the nodes would depend on which rollout happens to be faster.
 type Forecast struct {
-	Nodes    []*corev1.Node // in the order of their names; the forecast is void once they differ from the cluster's
-	Bindings []Binding      // in the order in which they were made
-	Unplaced []*corev1.Pod  // Pods that fitted on no node in the end
+	Nodes     []*corev1.Node // in the order of their names; the forecast is void once they differ from the cluster's
+	Bindings  []Binding      // in the order in which they were made
+	Unplaced  []*corev1.Pod  // Pods that fitted on no node in the end
+	Preempted []Preempted
 }
 
 // Forecaster simulates a commit. It returns an empty Forecast if it cannot.
@@ -54,6 +56,7 @@ type route struct {
 	nodes    []*corev1.Node
 	steps    []*step              // not stored yet, in their order
 	unplaced map[series]bool      // some of their Pods are expected to fit nowhere
+	victims  map[types.UID]bool   // Pods that are expected to be preempted
 	held     map[series]time.Time // since when their Pods have been waiting
 	hurried  bool                 // a Pod has waited in vain, so none waits any more
 	used     time.Time
@@ -85,11 +88,15 @@ func newRoute(f Forecast, now time.Time) *route {
 	r := &route{
 		nodes:    f.Nodes,
 		unplaced: map[series]bool{},
+		victims:  map[types.UID]bool{},
 		held:     map[series]time.Time{},
 		used:     now,
 	}
 	for _, b := range f.Bindings {
 		r.steps = append(r.steps, &step{series: seriesOf(b.Pod), node: b.Node, needs: needsOf(b.Pod)})
+	}
+	for _, p := range f.Preempted {
+		r.victims[p.Victim.UID] = true
 	}
 	for _, p := range f.Unplaced {
 		r.unplaced[seriesOf(p)] = true
@@ -136,7 +143,7 @@ func (r *route) steer(v *View, p *corev1.Pod, d *demand, best int, now time.Time
 		if first == nil {
 			first = s
 		}
-		if i := int(v.byName[s.node]); v.admits(i, d) && (r.hurried || r.leavesRoom(at, &v.nodes[i], d)) {
+		if i := int(v.byName[s.node]); v.accepts(int32(i), d) && (r.hurried || r.leavesRoom(at, &v.nodes[i], d)) {
 			r.take(s, now)
 			return i
 		}
@@ -150,11 +157,6 @@ func (r *route) steer(v *View, p *corev1.Pod, d *demand, best int, now time.Time
 	return best
 }
 
-// admits reports whether node i passes all filters for d.
-func (v *View) admits(i int, d *demand) bool {
-	return d.class.excluded[i] == "" && v.nodes[i].fits(d)
-}
-
 // leavesRoom reports whether n has room for d even after the earlier steps that lead to it.
 func (r *route) leavesRoom(at int, n *node, d *demand) bool {
 	var later *node
@@ -165,7 +167,7 @@ func (r *route) leavesRoom(at int, n *node, d *demand) bool {
 		if later == nil {
 			later = n.clone()
 		}
-		later.add(s.needs)
+		later.add(s.needs, 1)
 	}
 	return later == nil || later.fits(d)
 }

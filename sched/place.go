@@ -3,6 +3,7 @@
 package sched
 
 import (
+	"cmp"
 	"math"
 
 	corev1 "k8s.io/api/core/v1"
@@ -10,11 +11,13 @@ import (
 
 // The weights of the partial scores, which go from 0 to 100. They are kube-scheduler's.
 const (
-	weightTaints   = 3 // fewer PreferNoSchedule taints that the Pod does not tolerate
-	weightSpread   = 2 // fewer Pods of the same owner
-	weightAffinity = 2 // a better match of the preferred node affinity
-	weightLeast    = 1 // more free cpu and memory
-	weightBalanced = 1 // cpu and memory used to the same degree
+	weightTaints      = 3 // fewer PreferNoSchedule taints that the Pod does not tolerate
+	weightSpread      = 2 // fewer Pods of its kind on the host, in the zone or in another domain
+	weightPodAffinity = 2 // nearer to the Pods that it prefers, and further from those that it avoids
+	weightAffinity    = 2 // a better match of the preferred node affinity
+	weightLeast       = 1 // more free cpu and memory
+	weightBalanced    = 1 // cpu and memory used to the same degree
+	weightPacked      = 2 // less free cpu and memory; for Pods that pack, it replaces the two above
 )
 
 // Place returns the name of the best node for the Pod, or "" and why each node was rejected. It reserves nothing.
@@ -36,7 +39,7 @@ func (v *View) choose(d *demand) (int, Reasons) {
 		return i, nil
 	}
 	why := v.reasons(d)
-	if d.simple() { // A view never frees room, so no later Pod like this one will fit either.
+	if d.repeatable() { // Placing Pods frees no room, so no later Pod like this one will fit either.
 		v.hopeless[d.failureKey()] = why
 	}
 	return -1, why
@@ -44,15 +47,62 @@ func (v *View) choose(d *demand) (int, Reasons) {
 
 // best returns the index of the node with the highest score for d, or -1 if no node has room.
 func (v *View) best(d *demand) int {
-	v.countPodsOf(d.owner)
+	// A Pod that names its node, or has had room made on one, needs no scores.
+	if i, ok := v.byName[cmp.Or(d.named, d.pod.Status.NominatedNodeName)]; ok && v.accepts(i, d) {
+		return int(i)
+	}
+	if d.named != "" {
+		return -1
+	}
 	v.scoreFor(d)
+	if d.peers != nil {
+		return v.bestAmongPeers(d)
+	}
+	perNode, perZone := v.siblingPenalties(d)
 	best, highest := -1, math.Inf(-1)
 	for _, i := range d.class.allowed {
-		if score := v.scores[i] + v.spreadScore(i); score > highest {
+		// The penalty only lowers a score, so most nodes are out before it is computed.
+		if v.scores[i] <= highest {
+			continue
+		}
+		if score := v.scores[i] - v.siblingPenalty(i, perNode, perZone); score > highest {
 			best, highest = int(i), score
 		}
 	}
 	return best
+}
+
+// bestAmongPeers is like best, for a Pod whose placement depends on other Pods.
+func (v *View) bestAmongPeers(d *demand) int {
+	v.ratings = v.ratings[:0]
+	for _, i := range d.class.allowed {
+		if !math.IsInf(v.scores[i], -1) && d.peers.excludes(i) == "" {
+			v.ratings = append(v.ratings, rating{node: i})
+		}
+	}
+	d.peers.rate(v.ratings)
+	perNode, perZone := v.siblingPenalties(d)
+	best, highest := -1, math.Inf(-1)
+	for _, r := range v.ratings {
+		if score := v.scores[r.node] + r.score - v.siblingPenalty(r.node, perNode, perZone); score > highest {
+			best, highest = int(r.node), score
+		}
+	}
+	return best
+}
+
+// accepts reports whether node i passes all filters for d.
+func (v *View) accepts(i int32, d *demand) bool { return v.nodes[i].fits(d) && v.excludes(i, d) == "" }
+
+// excludes returns why d may not use node i even if it has room, or "" if it may.
+func (v *View) excludes(i int32, d *demand) string {
+	switch {
+	case d.named != "" && d.named != v.nodes[i].object.Name:
+		return unmatched
+	case d.class.excluded[i] != "" || d.peers == nil:
+		return d.class.excluded[i]
+	}
+	return d.peers.excludes(i)
 }
 
 // scoreFor fills scores for d. It keeps them if the Pod before d was like it, as Pods of one template are: reserve has
@@ -104,15 +154,10 @@ func (n *node) fitsRest(d *demand) bool {
 func (n *node) resourceScore(d *demand) float64 {
 	usedCPU := min(1, (n.used[cpu]+d.weight[cpu])*n.perCapacity[cpu])
 	usedMemory := min(1, (n.used[memory]+d.weight[memory])*n.perCapacity[memory])
+	if d.packs {
+		return weightPacked * 100 * (usedCPU + usedMemory) / 2
+	}
 	least := 100 * (2 - usedCPU - usedMemory) / 2
 	balanced := 100 * (1 - math.Abs(usedCPU-usedMemory)/2)
 	return weightLeast*least + weightBalanced*balanced
-}
-
-// spreadScore rates node i by how few Pods of the current owner it has.
-func (v *View) spreadScore(i int32) float64 {
-	if v.ownerMost == 0 {
-		return 0
-	}
-	return weightSpread * 100 * float64(v.ownerMost-v.ownerPods[i]) / float64(v.ownerMost)
 }

@@ -118,6 +118,16 @@ func TestPlaceNeedsExtendedResources(t *testing.T) {
 			pod:  aPod("p", asks("example.org/gpu", "1")),
 			why:  Reasons{"Insufficient example.org/gpu": 1},
 		},
+		"huge pages": {
+			have: cluster(aNode("a", has("hugepages-2Mi", "2Mi")), aNode("b", has("hugepages-1Gi", "1Gi"))),
+			pod:  aPod("p", asks("hugepages-2Mi", "4Mi")),
+			why:  Reasons{"Insufficient hugepages-2Mi": 2},
+		},
+		"none is wanted": {
+			have: cluster(aNode("a"), aPod("x", on("a"), asks("example.org/gpu", "1"))),
+			pod:  aPod("p", asks("example.org/gpu", "0")),
+			want: "a",
+		},
 		"the node has lost it": {
 			have: cluster(aNode("a"), aPod("x", on("a"), asks("example.org/gpu", "1"))),
 			pod:  aPod("p", asks("example.org/gpu", "1")),

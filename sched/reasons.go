@@ -21,14 +21,30 @@ func (v *View) reasons(d *demand) Reasons {
 		return Reasons{d.storage.blocked: everyNode}
 	}
 	found := Reasons{}
-	for i := range v.nodes {
-		if why := d.class.excluded[i]; why != "" {
-			found[why]++
-			continue
+	if d.named == "" {
+		for i := range v.nodes {
+			v.addReasons(int32(i), d, found)
 		}
-		v.nodes[i].lacks(d, found)
+		return found
+	}
+	others := len(v.nodes)
+	if i, ok := v.byName[d.named]; ok {
+		v.addReasons(i, d, found)
+		others--
+	}
+	if others > 0 {
+		found[unmatched] += others
 	}
 	return found
+}
+
+// addReasons adds to found why node i was rejected for d.
+func (v *View) addReasons(i int32, d *demand, found Reasons) {
+	if why := v.excludes(i, d); why != "" {
+		found[why]++
+		return
+	}
+	v.nodes[i].lacks(d, found)
 }
 
 // lacks adds to found why the node has no room for d.

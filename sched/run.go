@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (
@@ -34,8 +30,8 @@ const (
 	retry = time.Second
 )
 
-// Run binds Pods until ctx ends. Only the leader runs it. A Pod that fits on no node is tried again when a node changes
-// in a way that matters or frees some room. The Pods of commits go where their forecast says; commits may be nil.
+// Run binds Pods until ctx ends. Only the leader runs it. A Pod that fits on no node is tried again after a change that
+// can matter to it. The Pods of commits go where their forecast says; commits may be nil.
 func Run(ctx context.Context, s *state.Store, commits Commits, log *slog.Logger, m *Metrics) error {
 	r := &runner{
 		store:   s,
@@ -48,9 +44,11 @@ func Run(ctx context.Context, s *state.Store, commits Commits, log *slog.Logger,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	from := s.View().Version
-	r.signalFreed()
+	r.tell(roomFreed)
 	g.Go(func() error { return follow(ctx, r, from, r.podChanged) })
 	g.Go(func() error { return follow(ctx, r, from, r.nodeChanged) })
+	g.Go(func() error { return follow(ctx, r, from, r.namespaceChanged) })
+	g.Go(func() error { return follow(ctx, r, from, r.budgetChanged) })
 	g.Go(func() error { return follow(ctx, r, from, storageChanged[*corev1.PersistentVolumeClaim](r)) })
 	g.Go(func() error { return follow(ctx, r, from, storageChanged[*corev1.PersistentVolume](r)) })
 	g.Go(func() error { return follow(ctx, r, from, storageChanged[*storagev1.StorageClass](r)) })
@@ -67,53 +65,14 @@ type runner struct {
 
 	// Only loop uses these.
 	memo    *memo
-	parked  map[types.UID]attempt // Pods that fit on no node
+	parked  map[types.UID]attempt // Pods that fit on no node, or have scheduling gates
 	backlog backlog
 	route   *route // of the newest commit
 
-	wake  chan struct{} // capacity 1: a token, not a queue
-	mu    sync.Mutex
-	freed bool // parked Pods may fit now; guarded by mu
-	moved bool // parked Pods with claims may fit now; guarded by mu
-}
-
-// attempt is the version of a Pod that fitted on no node.
-type attempt struct {
-	generation int64
-	claims     bool // the Pod uses PersistentVolumeClaims
-}
-
-// signalFreed asks for a pass that tries the parked Pods again: there may be room for them now.
-func (r *runner) signalFreed() {
-	r.mu.Lock()
-	r.freed = true
-	r.mu.Unlock()
-	r.signal()
-}
-
-// signalMoved asks for a pass that tries the parked Pods with claims again: there may be volumes for them now.
-func (r *runner) signalMoved() {
-	r.mu.Lock()
-	r.moved = true
-	r.mu.Unlock()
-	r.signal()
-}
-
-// signal asks for a pass.
-func (r *runner) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
-
-// unpark forgets the parked Pods that may fit now, so that they are tried again.
-func (r *runner) unpark() {
-	r.mu.Lock()
-	freed, moved := r.freed, r.moved
-	r.freed, r.moved = false, false
-	r.mu.Unlock()
-	maps.DeleteFunc(r.parked, func(_ types.UID, a attempt) bool { return freed || moved && a.claims })
+	wake    chan struct{} // capacity 1: a token, not a queue
+	mu      sync.Mutex
+	news    news // what has happened since the last pass began; guarded by mu
+	awaited news // what parked Pods are waiting for; guarded by mu
 }
 
 // follow calls changed for every change of T after the given version.
@@ -124,7 +83,7 @@ func follow[T object.Object](ctx context.Context, r *runner, after state.Version
 		n, err := feed.Next(ctx, buf)
 		if errors.Is(err, state.ErrCompacted) {
 			feed = state.Changes[T](r.store, r.store.View().Version)
-			r.signalFreed()
+			r.tell(roomFreed)
 			continue
 		}
 		if err != nil {
@@ -134,54 +93,6 @@ func follow[T object.Object](ctx context.Context, r *runner, after state.Version
 			changed(c)
 		}
 	}
-}
-
-func (r *runner) podChanged(c state.Change[*corev1.Pod]) {
-	switch {
-	case usesNode(c.Old) && !usesNode(c.New):
-		r.signalFreed()
-	case c.Old != nil && volumes.Using(c.Old) && (c.New == nil || !volumes.Using(c.New)):
-		r.signalMoved() // it had failed before its containers ended
-	case c.New == nil && c.Old.Spec.NodeName == "": // It may be parked and must be forgotten.
-		r.signal()
-	case c.New == nil || !needsNode(c.New):
-	case c.Old == nil || c.Old.Generation != c.New.Generation || !needsNode(c.Old):
-		r.signal()
-	}
-}
-
-// usesNode reports whether the Pod, which may be nil, takes room on a node.
-func usesNode(p *corev1.Pod) bool {
-	return p != nil && p.Spec.NodeName != "" && !object.PodFinished(p)
-}
-
-func (r *runner) nodeChanged(c state.Change[*corev1.Node]) {
-	if c.Old == nil || c.New == nil || nodeMatters(c.Old, c.New) {
-		r.signalFreed()
-	}
-}
-
-// storageChanged returns a function that tries Pods with claims again after a change of claims, volumes or classes.
-func storageChanged[T object.Object](r *runner) func(state.Change[T]) {
-	return func(c state.Change[T]) {
-		if !c.StatusAlone() {
-			r.signalMoved()
-		}
-	}
-}
-
-// nodeMatters reports whether a Pod may now fit on the node that did not before, or be rejected for another reason.
-func nodeMatters(before, after *corev1.Node) bool {
-	return object.NodeReady(before) != object.NodeReady(after) ||
-		before.Spec.Unschedulable != after.Spec.Unschedulable ||
-		!maps.Equal(before.Labels, after.Labels) ||
-		!slices.EqualFunc(before.Spec.Taints, after.Spec.Taints, sameTaint) ||
-		!apiequality.Semantic.DeepEqual(before.Status.Allocatable, after.Status.Allocatable)
-}
-
-// sameTaint compares all that scheduling depends on, which is not the time.
-func sameTaint(a, b corev1.Taint) bool {
-	return a.Key == b.Key && a.Value == b.Value && a.Effect == b.Effect
 }
 
 func (r *runner) loop(ctx context.Context) error {
@@ -200,7 +111,7 @@ func (r *runner) loop(ctx context.Context) error {
 				return err
 			}
 			r.log.Warn("Pods not bound; trying again", "err", err, "in", retry)
-			r.signalFreed()
+			r.tell(roomFreed)
 			pause = retry
 		}
 		select {
@@ -222,6 +133,7 @@ func (r *runner) pass(ctx context.Context) error {
 		}
 		r.report(result, time.Since(start))
 		if !more {
+			r.await()
 			return nil
 		}
 	}
@@ -293,7 +205,10 @@ func (r *runner) batch(ctx context.Context) (result Result, more bool, err error
 		r.signal()
 	}
 	for _, u := range result.Unschedulable {
-		r.parked[u.Pod.UID] = attempt{generation: u.Pod.Generation, claims: object.UsesClaims(u.Pod)}
+		r.parked[u.Pod.UID] = attempt{generation: u.Pod.Generation, awaits: u.awaits}
+	}
+	for _, p := range result.gated {
+		r.parked[p.UID] = attempt{generation: p.Generation}
 	}
 	more = r.backlog.more || len(r.backlog.pods) > 0
 	if !more {
@@ -303,11 +218,20 @@ func (r *runner) batch(ctx context.Context) (result Result, more bool, err error
 }
 
 func (r *runner) report(result Result, took time.Duration) {
-	r.metrics.waiting.Set(float64(len(r.parked)))
+	waiting := 0
+	for _, a := range r.parked {
+		if a.awaits != 0 {
+			waiting++
+		}
+	}
+	r.metrics.waiting.Set(float64(waiting))
 	if result.empty() {
 		return
 	}
 	r.metrics.passes.Observe(took.Seconds())
 	r.metrics.bound.Add(float64(result.Bound))
+	for _, p := range result.Preempted {
+		r.log.Info("pod preempted", "pod", state.KeyOf(p.Victim), "by", state.KeyOf(p.By))
+	}
 	r.log.Debug("pass", "bound", result.Bound, "unschedulable", len(result.Unschedulable), "took", took)
 }

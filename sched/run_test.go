@@ -206,6 +206,10 @@ func fullCluster() []object.Object {
 func TestAPodIsTriedWhenItsSchedulingGatesOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := running(t, aNode("a"), aPod("gated", gated))
+		const why = "waiting for a commit to remove its scheduling gates: g"
+		if c := condition(t, s, "gated"); c.Reason != corev1.PodReasonSchedulingGated || c.Message != why {
+			t.Errorf("PodScheduled = %+v", c)
+		}
 		change(t, s, "gated", func(tx *state.Txn, p *corev1.Pod) {
 			p.Spec.SchedulingGates = nil
 			tx.Update(p)
@@ -252,13 +256,12 @@ func TestPodsThatNeedNoNodeAreLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := running(t,
 			aNode("a"),
-			aPod("gated", gated),
 			aPod("done", in(corev1.PodFailed)),
 			aPod("elsewhere", on("nowhere")),
 			aPod("deleted", deleted),
 		)
-		if got := s.View().Version; got != 5 {
-			t.Errorf("the scheduler wrote %d times, want never", got-5)
+		if got := s.View().Version; got != 4 {
+			t.Errorf("the scheduler wrote %d times, want never", got-4)
 		}
 	})
 }

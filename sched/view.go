@@ -1,13 +1,14 @@
 package sched
 
 import (
+	"math"
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // The common resources are indexes into arrays, which are faster than maps. Amounts have these units:
@@ -29,16 +30,24 @@ type View struct {
 	nodes    []node // in the order of their names
 	byName   map[string]int32
 	classes  map[string]*class
-	matchers map[*corev1.PodAffinityTerm]*matcher
 	hopeless map[failureKey]Reasons // Pods that fitted nowhere in this view
 
 	scored *demand   // the Pod that scores is valid for
 	scores []float64 // by node; see score
 
-	owners    map[types.UID][]int32 // the node of each Pod of an owner, for the owners seen so far
-	owner     types.UID             // the owner that ownerPods counts for
-	ownerPods []int32               // Pods of owner, by node
-	ownerMost int32                 // the highest of ownerPods
+	ratings []rating // reused by bestAmongPeers
+
+	census
+	spreads  map[spreadKey]*topology
+	services map[string]*filterIndex[*corev1.Service] // by namespace
+	zones    *topology                                // nodes without a zone form one of their own
+	owners   map[types.UID][]int32                    // the node of each Pod of an owner, for the owners seen so far
+	siblings siblings
+
+	lowest    int32                    // the lowest priority of any Pod on a node
+	nominees  []*resident              // Pods for which room is reserved
+	futile    map[futileKey]preemption // Pods that preemption could not help in this view
+	bypassing map[types.UID]bool       // see bypassesScheduler; by owner, or by Pod if it has none
 }
 
 // node is one node and its free room.
@@ -50,6 +59,7 @@ type node struct {
 	used        [2]float64                    // cpu and memory as scores count them; see needs.weight
 	perCapacity [2]float64                    // 1/allocatable; 0 if nothing is allocatable
 	ports       []hostPort
+	residents   []*resident
 }
 
 // NewView returns a view of all nodes of r and the Pods bound to them.
@@ -57,24 +67,32 @@ func NewView(r state.Reader) *View { return newView(r, newMemo()) }
 
 func newView(r state.Reader, memo *memo) *View {
 	v := &View{
-		reader:   r,
-		current:  r,
-		byName:   map[string]int32{},
-		memo:     memo,
-		classes:  map[string]*class{},
-		matchers: map[*corev1.PodAffinityTerm]*matcher{},
-		hopeless: map[failureKey]Reasons{},
-		owners:   map[types.UID][]int32{},
+		reader:    r,
+		current:   r,
+		byName:    map[string]int32{},
+		memo:      memo,
+		classes:   map[string]*class{},
+		hopeless:  map[failureKey]Reasons{},
+		census:    newCensus(),
+		spreads:   map[spreadKey]*topology{},
+		services:  map[string]*filterIndex[*corev1.Service]{},
+		owners:    map[types.UID][]int32{},
+		lowest:    math.MaxInt32,
+		futile:    map[futileKey]preemption{},
+		bypassing: map[types.UID]bool{},
 	}
 	for n := range state.List[*corev1.Node](r, "") {
 		v.byName[n.Name] = int32(len(v.nodes))
 		v.nodes = append(v.nodes, newNode(n))
 	}
-	v.ownerPods = make([]int32, len(v.nodes))
+	v.zones = v.newTopology(func(n *corev1.Node) (string, bool) { return n.Labels[corev1.LabelTopologyZone], true })
+	v.siblings = siblings{onNode: make([]int32, len(v.nodes)), inZone: make([]int32, v.zones.size)}
 	v.scores = make([]float64, len(v.nodes))
 	for p := range state.List[*corev1.Pod](r, "") {
 		if i, bound := v.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
-			v.nodes[i].add(memo.needs(p))
+			v.settle(newResident(p, memo.needs(p), i))
+		} else if i, nominated := v.byName[p.Status.NominatedNodeName]; nominated && needsNode(p) {
+			v.addNominee(p, i)
 		}
 	}
 	return v
@@ -107,73 +125,48 @@ func newNode(n *corev1.Node) node {
 	return out
 }
 
-// add subtracts what a Pod needs from the node's free room.
-func (n *node) add(d *needs) {
+// add subtracts what a Pod needs from the node's free room if sign is 1, and gives it back if sign is -1.
+func (n *node) add(d *needs, sign int64) {
 	for r, amount := range d.amount {
-		n.free[r] -= amount
+		n.free[r] -= sign * amount
 	}
-	n.used[cpu] += d.weight[cpu]
-	n.used[memory] += d.weight[memory]
+	n.used[cpu] += float64(sign) * d.weight[cpu]
+	n.used[memory] += float64(sign) * d.weight[memory]
 	for name, amount := range d.extended {
 		if n.extended == nil {
 			n.extended = map[corev1.ResourceName]int64{}
 		}
-		n.extended[name] -= amount
+		n.extended[name] -= sign * amount
 	}
-	n.ports = append(n.ports, d.ports...)
+	if sign > 0 {
+		n.ports = append(n.ports, d.ports...)
+		return
+	}
+	for _, port := range d.ports {
+		at := slices.Index(n.ports, port)
+		n.ports = slices.Delete(n.ports, at, at+1)
+	}
 }
 
 // reserve places d on node i of the view.
 func (v *View) reserve(i int, d *demand) {
-	v.nodes[i].add(d.needs)
+	v.dropNominee(d.pod)
+	v.settle(newResident(d.pod, d.needs, int32(i)))
+	v.rescore(int32(i))
+	if d.owner != "" {
+		v.addSibling(d.owner, int32(i))
+	}
+}
+
+// rescore updates the score of a node whose free room has changed.
+func (v *View) rescore(i int32) {
 	if v.scored != nil {
-		v.scores[i] = v.score(int32(i), v.scored)
-	}
-	if d.owner == "" {
-		return
-	}
-	v.countPodsOf(d.owner)
-	v.owners[d.owner] = append(v.owners[d.owner], int32(i))
-	v.ownerPods[i]++
-	v.ownerMost = max(v.ownerMost, v.ownerPods[i])
-}
-
-// countPodsOf makes ownerPods count the Pods of owner.
-func (v *View) countPodsOf(owner types.UID) {
-	if v.owner == owner {
-		return
-	}
-	for _, i := range v.owners[v.owner] {
-		v.ownerPods[i] = 0
-	}
-	v.owner = owner
-	v.ownerMost = 0
-	if owner == "" {
-		return
-	}
-	if _, known := v.owners[owner]; !known {
-		v.owners[owner] = v.nodesOf(owner)
-	}
-	for _, i := range v.owners[owner] {
-		v.ownerPods[i]++
-		v.ownerMost = max(v.ownerMost, v.ownerPods[i])
+		v.scores[i] = v.score(i, v.scored)
 	}
 }
 
-// nodesOf returns the node of each Pod of the owner; a node that has several is listed several times.
-func (v *View) nodesOf(owner types.UID) []int32 {
-	var found []int32
-	for p := range state.ListBy(v.reader, tables.PodsByOwner, string(owner)) {
-		if i, bound := v.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
-			found = append(found, i)
-		}
-	}
-	return found
-}
-
-func ownerOf(p *corev1.Pod) types.UID {
-	if ref := metav1.GetControllerOfNoCopy(p); ref != nil {
-		return ref.UID
-	}
-	return ""
+// forgetFailures must be called when a Pod may fit, or preemption may help, where it did not before.
+func (v *View) forgetFailures() {
+	clear(v.hopeless)
+	clear(v.futile)
 }

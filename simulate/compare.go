@@ -23,6 +23,7 @@ type owner struct{ namespace, kind, name string }
 // tally counts what happens to the Pods of one owner.
 type tally struct {
 	kept, gone    int
+	gated         int            // new Pods with scheduling gates
 	nodes         map[string]int // of new Pods
 	unschedulable map[string]int // new Pods by reason
 }
@@ -49,6 +50,8 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 	for pod := range state.List[*corev1.Pod](after, "") {
 		switch t := of(after, pod); {
 		case was[pod.UID]:
+		case len(pod.Spec.SchedulingGates) > 0:
+			t.gated++
 		case pod.Spec.NodeName == "":
 			t.unschedulable[whyNot(pod)]++
 		default:
@@ -109,8 +112,9 @@ func (t *tally) workload(o owner) plan.Workload {
 		Namespace: o.namespace,
 		Name:      o.name,
 		Kept:      t.kept,
+		Gated:     t.gated,
 	}
-	came := 0
+	came := t.gated
 	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
 		w.Nodes = append(w.Nodes, plan.NodeShare{Node: node, Pods: t.nodes[node]})
 		came += t.nodes[node]

@@ -78,8 +78,9 @@ func (f *fork) forecast(ctx context.Context, desired []plan.Desired) (sched.Fore
 	}
 	after := f.store.View()
 	return sched.Forecast{
-		Nodes:    slices.Collect(state.List[*corev1.Node](after, "")),
-		Bindings: f.bindings,
-		Unplaced: slices.Collect(state.ListBy(after, tables.PodsByNode, "")),
+		Nodes:     slices.Collect(state.List[*corev1.Node](after, "")),
+		Bindings:  f.bindings,
+		Preempted: f.preempted,
+		Unplaced:  slices.Collect(state.ListBy(after, tables.PodsByNode, "")),
 	}, nil
 }

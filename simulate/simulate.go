@@ -86,10 +86,11 @@ func Pending(ctx context.Context, snap *state.Snapshot, cluster Cluster) (plan.P
 // fork is a separate store that starts as a copy of the cluster's.
 type fork struct {
 	Cluster
-	store    *state.Store
-	now      time.Time
-	settler  *engine.Settler // nil until the first call of settle
-	bindings []sched.Binding // all that the scheduler has made
+	store     *state.Store
+	now       time.Time
+	settler   *engine.Settler // nil until the first call of settle
+	bindings  []sched.Binding // all that the scheduler has made
+	preempted []sched.Preempted
 }
 
 // onFork runs fn on a fork of snap. Meanwhile a committer applies what fn writes. Both have ended when onFork returns.
@@ -150,6 +151,7 @@ func (f *fork) compare(ctx context.Context, desired []plan.Desired, commit Commi
 	after := f.store.View()
 	report.Pods = comparePods(before, after)
 	report.Pods.Unfinished, report.Pods.Deserted = unfinished, deserted(before, after)
+	report.Pods.Preempted = pushedOut(before, after, f.preempted)
 	report.Volumes = released(before, after, commit.Deletes)
 	report.Oversized = oversized(before, after)
 	report.Unpulled, report.Blocked = unpulled(before, after), blocked(before, after)
@@ -220,6 +222,7 @@ func (f *fork) schedule(ctx context.Context) error {
 		return nil
 	})
 	f.bindings = append(f.bindings, result.Bindings...)
+	f.preempted = append(f.preempted, result.Preempted...)
 	return err
 }
 

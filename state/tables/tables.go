@@ -157,7 +157,6 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, PodsByNode)
 	state.AddIndex(s, PodsByOwner)
 	state.AddIndex(s, OrphanPods)
-	state.AddIndex(s, PodsApart)
 	state.AddIndex(s, PodsByFile)
 	state.AddIndex(s, ReplicaSetsByOwner)
 	state.AddIndex(s, RevisionsByOwner)

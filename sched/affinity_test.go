@@ -12,6 +12,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
+const (
+	host = corev1.LabelHostname
+	zone = corev1.LabelTopologyZone
+)
+
+func aNamespace(name string, labels map[string]string) *corev1.Namespace {
+	return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}
+}
+
+func selecting(app string) *metav1.LabelSelector {
+	return &metav1.LabelSelector{MatchLabels: map[string]string{"app": app}}
+}
+
 func labelled(app string) podOption {
 	return func(p *corev1.Pod) { p.Labels = map[string]string{"app": app} }
 }
@@ -57,12 +70,58 @@ func antiAffinityOf(p *corev1.Pod) *corev1.PodAntiAffinity {
 	return p.Spec.Affinity.PodAntiAffinity
 }
 
+// joins makes a Pod require a Pod of an app within the nodes that share a label.
+func joins(app, key string, change ...func(*corev1.PodAffinityTerm)) podOption {
+	return func(p *corev1.Pod) {
+		terms := &nearnessOf(p).RequiredDuringSchedulingIgnoredDuringExecution
+		*terms = append(*terms, termFor(app, key, change...))
+	}
+}
+
+func likes(app, key string) podOption {
+	return func(p *corev1.Pod) {
+		terms := &nearnessOf(p).PreferredDuringSchedulingIgnoredDuringExecution
+		*terms = append(*terms, corev1.WeightedPodAffinityTerm{Weight: 100, PodAffinityTerm: termFor(app, key)})
+	}
+}
+
+func nearnessOf(p *corev1.Pod) *corev1.PodAffinity {
+	if p.Spec.Affinity == nil {
+		p.Spec.Affinity = &corev1.Affinity{}
+	}
+	if p.Spec.Affinity.PodAffinity == nil {
+		p.Spec.Affinity.PodAffinity = &corev1.PodAffinity{}
+	}
+	return p.Spec.Affinity.PodAffinity
+}
+
+func TestPlaceKeepsPodsTogether(t *testing.T) {
+	with := func(pods ...object.Object) []object.Object {
+		return append(pods, aNode("a"), aNode("b", label(zone, "1")), aNode("c", label(zone, "1")))
+	}
+	db := labelled("db")
+	same := func(term *corev1.PodAffinityTerm) { term.MatchLabelKeys = []string{"version"} }
+	other := func(term *corev1.PodAffinityTerm) { term.MismatchLabelKeys = []string{"version"} }
+	versions := with(aPod("x", on("b"), db, version("1")), aPod("y", on("c"), db, version("2")))
+	testPlace(t, map[string]placeCase{
+		"on a node":            {have: with(aPod("x", on("c"), db)), pod: aPod("p", joins("db", host)), want: "c"},
+		"in a zone":            {have: with(aPod("x", on("c"), db)), pod: aPod("p", joins("db", zone)), want: "b"},
+		"or nowhere":           {have: with(), pod: aPod("p", joins("db", host)), why: Reasons{notTogether: 3}},
+		"the first of a group": {have: with(), pod: aPod("p", db, joins("db", zone)), want: "b"},
+		"the second":           {have: with(aPod("x", on("c"), db)), pod: aPod("p", db, joins("db", host)), want: "c"},
+		"the same version":     {have: versions, pod: aPod("p", version("2"), joins("db", host, same)), want: "c"},
+		"another version":      {have: versions, pod: aPod("p", version("1"), joins("db", host, other)), want: "c"},
+		"if it can":            {have: with(aPod("x", on("c"), db)), pod: aPod("p", likes("db", host)), want: "c"},
+		"if others prefer it":  {have: with(aPod("x", on("c"), likes("db", host))), pod: aPod("p", db), want: "c"},
+		"if others require it": {have: with(aPod("x", on("c"), joins("db", host))), pod: aPod("p", db), want: "c"},
+	})
+}
+
 func TestPlaceKeepsPodsApart(t *testing.T) {
 	zones := cluster(aNode("a", label("zone", "1")), aNode("b", label("zone", "1")), aNode("c", label("zone", "2")))
 	with := func(pods ...object.Object) []object.Object { return append(zones[:3:3], pods...) }
 	everywhere := func(term *corev1.PodAffinityTerm) { term.NamespaceSelector = &metav1.LabelSelector{} }
 	shop := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}}
-	host := corev1.LabelHostname
 	testPlace(t, map[string]placeCase{
 		"from a node": {
 			have: with(aPod("x", on("a"), labelled("db")), aPod("y", on("b"), asks("cpu", "3"))),

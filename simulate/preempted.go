@@ -1,0 +1,33 @@
+package simulate
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// pushedOut lists the Pods of before that were preempted on the way to after, ordered by namespace and name.
+func pushedOut(before, after state.Reader, all []sched.Preempted) []plan.Preemption {
+	var found []plan.Preemption
+	for _, p := range all {
+		if was, ok := state.Get[*corev1.Pod](before, state.KeyOf(p.Victim)); !ok || was.UID != p.Victim.UID {
+			continue
+		}
+		by := ownerOf(after, p.By)
+		found = append(found, plan.Preemption{
+			Namespace: p.Victim.Namespace,
+			Pod:       p.Victim.Name,
+			Node:      p.Victim.Spec.NodeName,
+			By:        plan.Preemptor{Kind: by.kind, Namespace: by.namespace, Name: by.name},
+		})
+	}
+	slices.SortFunc(found, func(a, b plan.Preemption) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Pod, b.Pod))
+	})
+	return found
+}

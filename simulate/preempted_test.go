@@ -1,0 +1,54 @@
+package simulate_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+const urgentClass = "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: urgent}, value: 1000}"
+
+// withPodSpec adds fields to the Pod spec of a manifest.
+func withPodSpec(manifest, fields string) string {
+	return strings.Replace(manifest, "spec: {containers:", "spec: {"+fields+", containers:", 1)
+}
+
+func TestAPlanNamesThePodsThatArePushedOut(t *testing.T) {
+	batch, api := deploy("batch", "batch:1", 4), withPodSpec(deploy("api", "api:1", 2), "priorityClassName: urgent")
+	s := clusterWith(t, nodes("n1"), urgentClass, batch)
+	before := s.View()
+	got := run(t, s, urgentClass, batch, api).Pods
+
+	carryOut(t, s, urgentClass, batch, api)
+	var want []plan.Preemption
+	for pod := range state.List[*corev1.Pod](before, "") {
+		if _, kept := state.Get[*corev1.Pod](s.View(), state.KeyOf(pod)); !kept {
+			by := plan.Preemptor{Kind: "Deployment", Namespace: "default", Name: "api"}
+			want = append(want, plan.Preemption{Namespace: "default", Pod: pod.Name, Node: "n1", By: by})
+		}
+	}
+	if diff := cmp.Diff(want, got.Preempted); diff != "" || len(want) != 2 {
+		t.Errorf("%d Pods were preempted, want 2; plan (-want +got):\n%s", len(want), diff)
+	}
+	if got.Created != 2 || got.Unschedulable != 2 {
+		t.Errorf("%d Pods are new and %d fit nowhere, want 2 of api and 2 of batch", got.Created, got.Unschedulable)
+	}
+}
+
+func TestACriticalPodPreemptsOnlyTheLowestPriority(t *testing.T) {
+	full := []string{
+		urgentClass,
+		deploy("batch", "batch:1", 1),
+		withPodSpec(deploy("api", "api:1", 3), "priorityClassName: urgent"),
+	}
+	s := clusterWith(t, nodes("n1"), full...)
+	got := run(t, s, append(full, withPodSpec(job, "priorityClassName: system-cluster-critical"))...).Pods.Preempted
+	if len(got) != 1 || !strings.HasPrefix(got[0].Pod, "batch-") || got[0].By.Name != "job" {
+		t.Errorf("preempted = %+v, want the Pod of batch, for job", got)
+	}
+}
