@@ -6,6 +6,7 @@ package api
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -25,6 +26,11 @@ import (
 type Config struct {
 	Store *state.Store
 	Log   *slog.Logger
+
+	// Tokens are asked in turn for the owner of a bearer token.
+	Tokens []TokenAuthenticator
+	// Revoked reports whether a client certificate has been revoked. See Identity.Revoked. It may be nil.
+	Revoked func(view state.Reader, leaf *x509.Certificate) bool
 
 	// ReadIndex waits until Store has every write that any server acknowledged before the call. If nil, Store is
 	// assumed to be up to date.

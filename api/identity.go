@@ -6,9 +6,12 @@ import (
 	"encoding/hex"
 	"net/http"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // The groups in a certificate determine what its owner may do. A certificate with none of them grants nothing. The name
@@ -19,13 +22,24 @@ const (
 	GroupNodes   = "mainstay:nodes"   // may only use the endpoints of node/link, for its own node
 )
 
-// Identity is the caller of a request, from the subject of its client certificate: CommonName and Organization.
+// Identity is the caller of a request, from a bearer token or from the CommonName and Organization of a certificate.
 type Identity struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups"`
 	// Machine tells machines apart that have had the same node name. See object.MachineAnnotation.
 	Machine string `json:"machine"`
+	// ServiceAccount is true for a program in a Pod, and false for people.
+	ServiceAccount bool `json:"serviceAccount,omitempty"`
+
+	// Expires is when the credentials end, and the caller's open streams with them. Zero means never.
+	Expires time.Time `json:"-"`
+	// Revoked reports whether the credentials have been withdrawn. While a stream is open, it is called after changes
+	// of the store, so it must be cheap. It may be nil.
+	Revoked func(view state.Reader) bool `json:"-"`
 }
+
+// isMachine reports whether the caller is a server or a node. Roles never apply to them.
+func (id Identity) isMachine() bool { return id.in(GroupServers) || id.in(GroupNodes) }
 
 func (id Identity) in(group string) bool { return slices.Contains(id.Groups, group) }
 

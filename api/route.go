@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/version"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
@@ -48,11 +47,11 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	case link.PathJoin:
 		return a.join(w, r)
 	}
-	id, ok := identify(r)
-	if !ok {
-		return apierrors.NewUnauthorized("credentials are missing or not valid: " +
-			"use the kubeconfig that the server wrote into its data directory")
+	id, err := a.authenticate(r)
+	if err != nil {
+		return err
 	}
+	r = withCaller(r, id)
 	if r.Header.Get("Impersonate-User") != "" {
 		return forbidden("impersonation is not offered")
 	}
@@ -62,7 +61,7 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	if strings.HasPrefix(r.URL.Path, ServerPrefix) {
 		return a.server(w, r, id)
 	}
-	if err := checkReader(id); err != nil {
+	if err := a.authorize(r, accessOf(r)); err != nil {
 		return err
 	}
 	if strings.HasPrefix(r.URL.Path, mainstayPrefix) {

@@ -165,8 +165,7 @@ func (a *API) forwardRead(w http.ResponseWriter, r *http.Request, leader string)
 	if err != nil {
 		return fmt.Errorf("forward to the leader: %w", err)
 	}
-	id, _ := identify(r) // route has checked it
-	by, err := json.Marshal(caller{Identity: id, From: r.RemoteAddr})
+	by, err := json.Marshal(caller{Identity: callerOf(r), From: r.RemoteAddr})
 	if err != nil {
 		return fmt.Errorf("forward to the leader: %w", err)
 	}
