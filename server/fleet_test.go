@@ -58,7 +58,7 @@ func (c *cable) mend() {
 }
 
 // fleet runs n agents without engines, which all connect at once.
-func fleet(t *testing.T, s *server, n int, through *cable) []*linktest.Agent {
+func fleet(t testing.TB, s *server, n int, through *cable) []*linktest.Agent {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup

@@ -54,7 +54,7 @@ type site struct {
 	change     func(*Config) // adjusts the Config; may be nil
 }
 
-func newSite(t *testing.T, files map[string]string) *site {
+func newSite(t testing.TB, files map[string]string) *site {
 	t.Helper()
 	s := &site{
 		repo:  filepath.Join(t.TempDir(), "repo"),
@@ -69,7 +69,7 @@ func newSite(t *testing.T, files map[string]string) *site {
 	return s
 }
 
-func (s *site) commit(t *testing.T, files map[string]string) {
+func (s *site) commit(t testing.TB, files map[string]string) {
 	t.Helper()
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(s.repo, name), []byte(content), 0o644); err != nil {
@@ -90,7 +90,7 @@ func (s *site) start(t *testing.T) (running *server, stop func() error) {
 }
 
 // control runs a server without a node on the site.
-func (s *site) control(t *testing.T) (running *server, stop func() error) {
+func (s *site) control(t testing.TB) (running *server, stop func() error) {
 	return s.run(t, func(*server) []part { return nil })
 }
 
@@ -113,7 +113,7 @@ func (s *site) config() Config {
 	return cfg
 }
 
-func (s *site) run(t *testing.T, beside func(*server) []part) (running *server, stop func() error) {
+func (s *site) run(t testing.TB, beside func(*server) []part) (running *server, stop func() error) {
 	t.Helper()
 	at := s.at
 	if at == "" {
@@ -164,7 +164,7 @@ func (s *site) run(t *testing.T, beside func(*server) []part) (running *server, 
 func (s *site) admin() admin.Client { return admin.Client{DataDir: s.data} }
 
 // until waits until the store is as wanted.
-func until(t *testing.T, s *server, what string, wanted func(state.Reader) bool) {
+func until(t testing.TB, s *server, what string, wanted func(state.Reader) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), hung)
 	defer cancel()

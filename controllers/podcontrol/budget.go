@@ -53,7 +53,11 @@ func count(r state.Reader, budget *policyv1.PodDisruptionBudget) (room Room, rep
 		if !selector.Matches(labels.Set(pod.Labels)) {
 			continue
 		}
-		if _, top := tables.Owners(r, pod); top != nil {
+		maker, top := tables.Owners(r, pod)
+		if object.OfJob(pod) { // A CronJob has no replicas, but each of its runs has.
+			top = maker
+		}
+		if top != nil {
 			if _, counted := scales[top.GetUID()]; !counted {
 				scales[top.GetUID()] = object.KindOf(top).Workload.Rollout(top).Wanted
 			}

@@ -25,6 +25,8 @@ const (
 	// pollWait and networkWait are the same as in a real agent.
 	pollWait    = 10 * time.Second
 	networkWait = 30 * time.Second
+	// shortRun is how long a Pod with the restart policy Never runs before it succeeds.
+	shortRun = time.Second
 	// retry is the pause after a call that failed.
 	retry = 500 * time.Millisecond
 )
@@ -151,8 +153,9 @@ type wantedPods struct {
 			DeletionTimestamp *metav1.Time `json:"deletionTimestamp"`
 		} `json:"metadata"`
 		Spec struct {
-			Containers []container `json:"containers"`
-			Volumes    []struct {
+			RestartPolicy corev1.RestartPolicy `json:"restartPolicy"`
+			Containers    []container          `json:"containers"`
+			Volumes       []struct {
 				ConfigMap *struct{} `json:"configMap"`
 			} `json:"volumes"`
 		} `json:"spec"`
@@ -189,7 +192,12 @@ func (a *Agent) pollOnce(ctx context.Context, after uint64, wait metav1.Duration
 			a.forget(uid)
 		} else if a.pods[uid] == nil && a.removed[uid].UID == "" {
 			a.pods[uid] = a.newPod(p.Metadata.PodRef, p.Spec.Containers)
-			time.AfterFunc(a.Start, func() { a.SetReady(uid, "") })
+			time.AfterFunc(a.Start, func() {
+				a.SetReady(uid, "")
+				if p.Spec.RestartPolicy == corev1.RestartPolicyNever {
+					time.AfterFunc(shortRun, func() { a.succeed(uid) })
+				}
+			})
 		}
 	}
 	for _, uid := range got.Gone {

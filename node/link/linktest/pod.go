@@ -25,6 +25,7 @@ type pod struct {
 	containers []container
 	host, ip   string
 	ready      bool
+	succeeded  bool
 	message    string // belongs to the Ready condition
 	started    metav1.Time
 	since      metav1.Time // belongs to the Ready condition
@@ -34,7 +35,7 @@ type pod struct {
 func (a *Agent) newPod(ref link.PodRef, containers []container) *pod {
 	taken := make(map[string]bool, len(a.pods))
 	for _, p := range a.pods {
-		taken[p.ip] = true
+		taken[p.ip] = taken[p.ip] || !p.succeeded
 	}
 	ip := a.podCIDR.Addr().Next().Next() // the first address is the node's own
 	for taken[ip.String()] {
@@ -98,7 +99,24 @@ func (p *pod) status() corev1.PodStatus {
 			State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: p.started}},
 		})
 	}
+	if p.succeeded {
+		s.Phase = corev1.PodSucceeded
+		exit := &corev1.ContainerStateTerminated{Reason: "Completed", StartedAt: p.started, FinishedAt: p.since}
+		for i := range s.ContainerStatuses {
+			s.ContainerStatuses[i].State = corev1.ContainerState{Terminated: exit}
+		}
+	}
 	return s
+}
+
+// succeed ends a Pod with exit code 0, and reports it. It ignores an unknown uid.
+func (a *Agent) succeed(uid types.UID) {
+	a.mu.Lock()
+	if p := a.pods[uid]; p != nil {
+		p.succeeded = true
+	}
+	a.mu.Unlock()
+	a.SetNotReady(uid, "")
 }
 
 // object returns the Pod for a registration.

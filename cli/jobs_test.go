@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+// finishedJob returns a Job with the given outcome, and its Pod.
+func finishedJob(name string, outcome batchv1.JobConditionType) (*batchv1.Job, *corev1.Pod) {
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}}
+	job.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.ControllerUidLabel: name}}
+	job.Status.Conditions = []batchv1.JobCondition{{Type: outcome, Status: corev1.ConditionTrue, Message: "why"}}
+	pod := owned(readyPod("default", name+"-x"), "Job", "batch/v1", name, name)
+	pod.OwnerReferences[0].UID = job.UID
+	pod.Labels = object.GeneratedJobLabels(job)
+	pod.Labels[object.JobHashLabel] = "1"
+	pod.Status.Phase, pod.Status.Conditions = corev1.PodFailed, nil
+	if outcome == batchv1.JobComplete {
+		job.Status.Succeeded, pod.Status.Phase = 1, corev1.PodSucceeded
+	}
+	return job, pod
+}
+
+func TestCommandsShowJobsAndCronJobs(t *testing.T) {
+	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "backup", UID: "cron"}}
+	cron.Spec.Schedule = "@daily"
+	run, pod := finishedJob("backup-2", batchv1.JobComplete)
+	older, _ := finishedJob("backup-1", batchv1.JobFailed)
+	run.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, object.KindOf(cron).GroupVersionKind)}
+	older.OwnerReferences = run.OwnerReferences
+	n := node("n1")
+	n.Annotations = map[string]string{api.AddressAnnotation: "n1:7444"}
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+	cluster.Status.Level = object.Level
+	c := startCluster(t, n, cluster)
+	statetest.Put(t, c.store, cron, run, older, pod)
+	c.logLines = "dumped\n"
+	for command, want := range map[string]string{
+		"get jobs":                "Complete",
+		"get cj":                  "@daily",
+		"describe job backup-2":   "backup-2-x",
+		"describe cronjob backup": "backup-1",
+		"logs job/backup-2":       "dumped",
+		"logs cronjob/backup":     "dumped",
+	} {
+		if got := c.run(t, strings.Fields(command)...); got.code != 0 || !strings.Contains(got.out, want) {
+			t.Errorf("%s: code %d, %q %q, want %q in it", command, got.code, got.out, got.err, want)
+		}
+	}
+}
+
+func TestStatusReportsOnlyJobsThatFailed(t *testing.T) {
+	good, succeeded := finishedJob("good", batchv1.JobComplete)
+	bad, failed := finishedJob("bad", batchv1.JobFailed)
+	f := facts{workloads: []object.Object{good, bad}, pods: []*corev1.Pod{succeeded, failed}}
+	if got := f.notReady(); len(got) != 1 || got[0].Pod != "bad-x" {
+		t.Errorf("not ready: %+v, want only the Job that failed", got)
+	}
+	if got := podSummary(f.pods); got.Total != 0 {
+		t.Errorf("%d Pods are expected to be ready", got.Total)
+	}
+}
