@@ -4,6 +4,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +151,7 @@ func (f *fork) compare(ctx context.Context, desired []plan.Desired, commit Commi
 	}
 	after := f.store.View()
 	report.Pods = comparePods(before, after)
-	report.Pods.Unfinished, report.Pods.Deserted = unfinished, deserted(before, after)
+	report.Pods.Unfinished, report.Pods.Deserted = cmp.Or(unfinished, stalled(after)), deserted(before, after)
 	report.Pods.Preempted = pushedOut(before, after, f.preempted)
 	report.Volumes = released(before, after, commit.Deletes)
 	report.Oversized = oversized(before, after)
