@@ -103,6 +103,7 @@ func (a *API) Run(ctx context.Context) error {
 	g.Go(func() error { return follow(ctx, a, a.polls.begin, a.polls.podChanged) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, pullsChanged) })
 	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, volumeOrders) })
+	g.Go(func() error { return follow(ctx, a, func(*state.Snapshot) {}, keepersOf) })
 	g.Go(func() error {
 		return follow(ctx, a, func(*state.Snapshot) {}, mounting[*corev1.ConfigMap](a, "ConfigMap"))
 	})

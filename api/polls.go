@@ -190,7 +190,7 @@ func (a *API) nodePods(ctx context.Context, id Identity, req *link.PodsRequest) 
 		woken := a.polls.wait(req.Node)
 		view := a.Store.View()
 		resp := a.podsFor(view, req)
-		news := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull)
+		news := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
 		if news || len(resp.Erase)+len(resp.Grow) > 0 && newOrders(view, req, resp) {
 			return resp, nil
 		}
@@ -214,6 +214,7 @@ func (a *API) podsFor(view *state.Snapshot, req *link.PodsRequest) *link.PodsRes
 		Servers: tables.ServerAddresses(view),
 		Erase:   toErase(view, req.Node),
 		Grow:    toGrow(view, req.Node),
+		Records: recordsFor(view, req.Node, req.Records),
 	}
 	if a.Authority != nil {
 		resp.Authority = a.Authority()

@@ -180,6 +180,7 @@ func writeRegistration(tx *state.Txn, req link.Registration) (link.Registered, e
 		return out, nil
 	}
 	out.Adopted = adopt(tx, cluster, node, req)
+	adoptResults(tx, cluster, req)
 	volumes.RestoreBindings(tx, name, req.Volumes)
 	return out, nil
 }
@@ -294,6 +295,7 @@ func adopt(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req link.R
 		}
 		pod.Spec.NodeName = req.Node.Name // the node may have had another name when the Pod was created
 		dropForeignAddresses(&pod.Status, pod, node)
+		concealLastLines(tx, pod, &pod.Status)
 		pod.OwnerReferences = nil
 		pod.ResourceVersion = ""
 		pod.ManagedFields = nil

@@ -80,6 +80,7 @@ func reportPod(tx *state.Txn, node *corev1.Node, s link.PodStatus) {
 	changed := *pod
 	changed.Status = s.Status
 	dropForeignAddresses(&changed.Status, pod, node)
+	concealLastLines(tx, pod, &changed.Status)
 	keepScheduled(&changed.Status, &pod.Status)
 	tx.SetStatus(&changed)
 }

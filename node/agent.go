@@ -74,14 +74,15 @@ type Config struct {
 
 // agent owns the workers.
 type agent struct {
-	cfg    Config
-	tools  *tools
-	group  *errgroup.Group
-	pull   *puller
-	keep   *keeper
-	relief relief
-	act    func() // lets the workers act; may be called repeatedly
-	store  string // ID of the servers' store that the node is registered with; belongs to poll
+	cfg     Config
+	tools   *tools
+	group   *errgroup.Group
+	pull    *puller
+	keep    *keeper
+	archive *archive
+	relief  relief
+	act     func() // lets the workers act; may be called repeatedly
+	store   string // ID of the servers' store that the node is registered with; belongs to poll
 	// listed is closed once the images are known; belongs to watchImages.
 	listed chan struct{}
 
@@ -127,6 +128,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.tools.recorder.run,
 		a.pull.run,
 		a.keep.run,
+		a.archive.run,
 		a.poll,
 		a.watchNode,
 		a.watchImages,
@@ -161,6 +163,7 @@ func newAgent(cfg Config) (*agent, error) {
 		listed:  make(chan struct{}),
 		pull:    newPuller(t),
 		keep:    newKeeper(t),
+		archive: newArchive(t),
 		vitals:  vitals{Strain: strain{Watch: eviction.Watch{Settings: cfg.Eviction}}},
 		relief:  newRelief(),
 		workers: map[types.UID]*worker{},

@@ -99,12 +99,13 @@ func (a *agent) once(ctx context.Context, after uint64, wait metav1.Duration) (u
 	have := maps.Clone(a.have)
 	a.mu.Unlock()
 	resp, err := a.cfg.Client.Pods(ctx, link.PodsRequest{
-		Node:  a.cfg.Name,
-		After: after,
-		Have:  have,
-		Pull:  a.pull.requested(),
-		Erase: a.keep.pendingErase(),
-		Wait:  wait,
+		Node:    a.cfg.Name,
+		After:   after,
+		Have:    have,
+		Pull:    a.pull.requested(),
+		Erase:   a.keep.pendingErase(),
+		Wait:    wait,
+		Records: a.archive.kept(),
 	})
 	if err != nil {
 		return after, fmt.Errorf("poll for pods: %w", err)
@@ -118,6 +119,7 @@ func (a *agent) once(ctx context.Context, after uint64, wait metav1.Duration) (u
 	if a.cfg.Told != nil {
 		a.cfg.Told(resp.Authority)
 	}
+	a.archive.change(resp.Records)
 	a.apply(ctx, resp)
 	a.pull.want(resp.Pull)
 	a.keep.order(resp.Erase, resp.Grow)
@@ -167,6 +169,9 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	}
 	if r.Volumes, err = a.cfg.Runtime.Volumes(ctx); err != nil {
 		a.cfg.Log.Warn("some volumes of this node cannot be read, and are not registered", "err", err)
+	}
+	if r.Records, err = a.archive.all(ctx); err != nil {
+		a.cfg.Log.Warn("cannot read the results of Jobs from the engine, so they are not registered", "err", err)
 	}
 	a.mu.Lock()
 	for uid := range a.have {

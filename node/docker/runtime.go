@@ -243,6 +243,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 		return err
 	}
 	errs := []error{r.removeRouters(ctx, labelRouter), os.RemoveAll(filepath.Join(r.config.DataDir, bindingsDir))}
+	errs = append(errs, r.dropRecords(ctx))
 	for _, p := range pods {
 		errs = append(errs, r.RemovePod(ctx, p.Pod.UID))
 	}

@@ -41,6 +41,8 @@ type Registration struct {
 	// Volumes are all volumes whose data is on the node, as the node once received them from a server. The server
 	// adopts the ones that it does not know. For a volume that Git declares, it adopts only the binding to a claim.
 	Volumes []corev1.PersistentVolume `json:"volumes,omitempty"`
+	// Records are all records that the node keeps; see RecordsKept. The server adopts them along with the Pods.
+	Records map[types.UID]string `json:"records,omitempty"`
 }
 
 // Registered is the answer to a Registration. A server that does not know the node any more answers all other requests
@@ -78,6 +80,8 @@ type PodsRequest struct {
 	Pull  []string             `json:"pull,omitempty"`  // as in the last answer
 	Erase []string             `json:"erase,omitempty"` // as in the last answer
 	Wait  metav1.Duration      `json:"wait"`
+	// Records is nil if the agent cannot keep records.
+	Records *RecordsKept `json:"records,omitempty"`
 }
 
 // PodsResponse is the difference between Have and what the server wants here.
@@ -94,6 +98,8 @@ type PodsResponse struct {
 	Erase []string `json:"erase,omitempty"`
 	// Grow maps the name of each volume on the node that is too small to the capacity that it should have.
 	Grow map[string]resource.Quantity `json:"grow,omitempty"`
+	// Records is nil if the node's records are up to date.
+	Records *RecordChanges `json:"records,omitempty"`
 	// Servers is the same as in Registered.
 	Servers []string `json:"servers,omitempty"`
 	// Authority identifies the CA that signs certificates, together with all trusted CAs. If it differs from what the

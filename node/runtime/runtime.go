@@ -101,6 +101,7 @@ type Runtime interface {
 	Events(ctx context.Context) iter.Seq2[Event, error]
 
 	Volumes
+	Records
 	Cleaner
 	Meter
 }

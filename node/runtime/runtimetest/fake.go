@@ -51,6 +51,7 @@ type Fake struct {
 	nextID    int
 	pods      map[types.UID]*fakePod
 	volumes   map[string]corev1.PersistentVolume
+	records   map[types.UID]string
 	diskUse   map[types.UID]runtime.DiskUse
 	images    map[string]bool                         // on the node, by ref
 	pulled    map[string]runtime.UnusedImage          // those that came by a pull, by ref

@@ -64,6 +64,7 @@ func Run(t *testing.T, s Subject) {
 		"a volume is erased once nobody uses it":         volumeErased,
 		"a Pod's volume is remembered":                   volumeRemembered,
 		"a volume grows":                                 volumeGrows,
+		"a record is kept until it is dropped":           recordKept,
 		"Events end with their context":                  eventsEnd,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,0 +1,45 @@
+package runtimetest
+
+import (
+	"context"
+	"maps"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// Records implements runtime.Runtime.
+func (f *Fake) Records(ctx context.Context) (map[types.UID]string, error) {
+	if err := f.enter(ctx, Call{Method: "Records"}); err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.records), nil
+}
+
+// KeepRecord implements runtime.Runtime.
+func (f *Fake) KeepRecord(ctx context.Context, uid types.UID, text string) error {
+	if err := f.enter(ctx, Call{Method: "KeepRecord"}); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.records == nil {
+		f.records = map[types.UID]string{}
+	}
+	if _, exists := f.records[uid]; !exists {
+		f.records[uid] = text
+	}
+	return nil
+}
+
+// DropRecord implements runtime.Runtime.
+func (f *Fake) DropRecord(ctx context.Context, uid types.UID) error {
+	if err := f.enter(ctx, Call{Method: "DropRecord"}); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.records, uid)
+	return nil
+}

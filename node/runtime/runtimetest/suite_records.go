@@ -1,0 +1,24 @@
+package runtimetest
+
+func recordKept(s *suite) {
+	const uid, text = "2b0c6d1e", `{"job": "migrate"}`
+	check := func(want string) {
+		s.Helper()
+		records, err := s.Reopen().Records(s.ctx)
+		if err != nil || records[uid] != want {
+			s.Fatalf("the record is %q, %v; want %q", records[uid], err, want)
+		}
+	}
+	for range 2 {
+		if err := s.Runtime.KeepRecord(s.ctx, uid, text); err != nil {
+			s.Fatal(err)
+		}
+		check(text)
+	}
+	for range 2 {
+		if err := s.Runtime.DropRecord(s.ctx, uid); err != nil {
+			s.Fatal(err)
+		}
+		check("")
+	}
+}
