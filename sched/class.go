@@ -27,6 +27,9 @@ const (
 // classOf returns the Pod's class, computing it for the first Pod of its kind.
 func (v *View) classOf(p *corev1.Pod) *class {
 	key := classKey(p)
+	if bestEffort(p) { // see toleratesByClass
+		key += "\x00BestEffort"
+	}
 	c, ok := v.classes[key]
 	if !ok {
 		c = v.newClass(p)
@@ -170,5 +173,6 @@ func (n *node) softTaints(p *corev1.Pod) float64 {
 }
 
 func tolerates(p *corev1.Pod, taint *corev1.Taint) bool {
-	return schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
+	return toleratesByClass(p, taint) ||
+		schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
 }
