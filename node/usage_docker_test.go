@@ -3,7 +3,9 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -41,7 +43,11 @@ func sampled(t testing.TB, pods ...*corev1.Pod) (*sampler, []*corev1.Pod) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { rt.Close() })
+	t.Cleanup(func() { // removing 100 Pods can take longer than onDocker allows
+		if err := errors.Join(rt.Cleanup(context.Background()), rt.Close()); err != nil {
+			t.Errorf("cleanup: %v", err)
+		}
+	})
 	for i, pod := range pods {
 		pods[i] = s.reportedPod(pod)
 	}

@@ -38,6 +38,7 @@ func (c *computation) compute() (Plan, []object.Problem) {
 	}
 	c.ownNamespaces()
 	c.prune()
+	c.keepScale()
 	c.rollOnConfig()
 	c.admit()
 	if len(c.problems) > 0 {

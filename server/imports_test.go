@@ -43,6 +43,7 @@ var allowed = map[string]string{
 	"forge/forgetest":        "forge forge/rest",
 	"controllers/engine":     "object state",
 	"controllers/podcontrol": "object state state/tables",
+	"controllers/autoscaler": "node/usage object state state/event state/tables controllers/podcontrol",
 	"controllers/*": "ingress/gateway object object/kube state state/tables state/event state/hosts state/volumes " +
 		"controllers/engine controllers/podcontrol",
 	"sched": "object state state/tables state/event state/volumes",

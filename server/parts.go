@@ -179,6 +179,7 @@ func (s *server) addParts(entered *entry.Server, advertise string) {
 		Members:  s.members,
 		Trust:    s.trust,
 		Beats:    s.beats,
+		Usage:    &s.usage,
 		Git:      s.cfg.Git,
 		DataDir:  s.cfg.DataDir,
 		Metrics:  duties.NewMetrics(s.registry),

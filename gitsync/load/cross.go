@@ -40,6 +40,7 @@ func (c *cross) checkMissing(all []located, missed *unread) {
 	c.order(all, missed)
 	c.ingresses(all, missed)
 	c.gateways(all, missed)
+	c.autoscalers(all, missed)
 	c.admission(all, missed)
 }
 

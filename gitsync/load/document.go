@@ -157,7 +157,7 @@ func (r *reader) listMetadata(v *value) {
 // object reads one object: it decodes, completes, defaults and validates it, and refuses what Mainstay does not
 // support.
 func (r *reader) object(v *value) {
-	v = upgradeGatewayAPI(v)
+	v = upgradeAutoscaler(upgradeGatewayAPI(v))
 	kind, ok := r.kind(v)
 	if !ok {
 		return

@@ -16,6 +16,7 @@ type facts struct {
 	volumes   []storageRef
 	ports     []openPort
 	class     position // of spec.loadBalancerClass
+	scale     *scaleFacts
 	before    position // of object.BeforeAnnotation
 }
 
@@ -56,6 +57,7 @@ func factsOf(obj object.Object, v *value) facts {
 		_, f.before, _ = v.place(beforeField)
 	}
 	f.storage(obj, v)
+	f.scale = scaleFactsOf(obj, v)
 	return f
 }
 

@@ -19,6 +19,7 @@ var referable = []string{
 	"Service", "IngressClass", "Gateway", "ReferenceGrant",
 	"Job", "Deployment", "DaemonSet", "ReplicaSet", "ReplicationController",
 	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
+	"Cluster",
 }
 
 // mayDeclare reports whether an unread part may declare an object, in any namespace.

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
+	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
 	"github.com/mainstay-cluster/mainstay/controllers/balancer"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
@@ -40,6 +41,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/announce"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -109,6 +111,7 @@ type Duties struct {
 	Members *members.Members
 	Trust   *trust.Trust
 	Beats   *heartbeats.Heartbeats
+	Usage   *usage.Table // what nodes report that their Pods use
 	Git     gitsync.Config
 	DataDir string
 	Metrics Metrics
@@ -188,6 +191,7 @@ func (d *Duties) decide(ctx context.Context, g *errgroup.Group, beats *nodelife.
 	g.Go(func() error { return sched.Run(ctx, d.Store, d.commits, d.Log, d.Metrics.sched) })
 	g.Go(func() error { return nodelife.Tell(ctx, d.Store, d.Log, d.Metrics.nodes) })
 	g.Go(func() error { return certificates.Run(ctx, certificates.Config{Store: d.Store, Log: d.Log}) })
+	g.Go(func() error { return autoscaler.Run(ctx, d.Store, d.Usage, d.Log) })
 	for _, c := range Controllers(beats) {
 		g.Go(func() error { return c.Run(ctx, d.Store, d.Log, d.Metrics.engine) })
 	}
@@ -220,6 +224,9 @@ func (d *Duties) takeIn(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	if err := d.spare(ctx); err != nil {
+		return err
+	}
+	if err := d.recoverScale(ctx); err != nil {
 		return err
 	}
 	if err := d.recovered(ctx); err != nil {

@@ -1,0 +1,20 @@
+package load
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestTwoAutoscalersOfOneWorkloadGetANote(t *testing.T) {
+	var l Loader
+	set, problems, err := l.Load(t.Context(), Files(readArchive(t, "testdata/corpus/185-autoscalers.txtar").files, ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(problems, err)
+	}
+	const want = "[a.yaml:22:59: HorizontalPodAutoscaler default/queue: spec.scaleTargetRef.name: " +
+		"Deployment default/web is also scaled by HorizontalPodAutoscaler default/web at a.yaml:10: " +
+		"the higher replica count wins; check the name, or merge the two]"
+	if got := fmt.Sprint(set.Notes); got != want {
+		t.Errorf("notes:\n got %s\nwant %s", got, want)
+	}
+}
