@@ -1,5 +1,6 @@
-// Package sched chooses a node for each unbound Pod. Place is pure and holds all policy; Bind places all Pods of a
-// transaction and writes their nodes; Run follows the store and binds. Nothing here talks to nodes. Start at Place.
+// Package sched chooses a node for each unbound Pod. Place is pure and holds the rules; Bind places all Pods of a
+// transaction, preempts others where necessary, and writes the results; Run follows the store and binds. Nothing here
+// talks to nodes. Start at Place.
 package sched
 
 import (

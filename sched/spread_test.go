@@ -91,6 +91,19 @@ func TestPlaceLimitsTheSkew(t *testing.T) {
 	})
 }
 
+func TestANominatedPodCountsForTheSkewExceptAgainstHigherPriorities(t *testing.T) {
+	nominee := ranked("nominee", 5, 1, labelled("web"))
+	nominee.Status.NominatedNodeName = "b"
+	s := statetest.New(t, aNode("a"), aNode("b", has("pods", "0")), aPod("x", on("a"), labelled("web")), nominee)
+	v := NewView(s.View())
+	if got, why := Place(v, ranked("equal", 5, 1, spreadsOver("web", host))); got != "a" {
+		t.Errorf("equal priority: node = %q, want a (%v)", got, why)
+	}
+	if got, why := Place(v, ranked("higher", 9, 1, spreadsOver("web", host))); why[skewed] != 1 {
+		t.Errorf("higher priority: node = %q (%v), want none because of the skew", got, why)
+	}
+}
+
 func TestPlaceSpreadsOverHostsAndZonesByDefault(t *testing.T) {
 	zones := func(objects ...object.Object) []object.Object {
 		return append(objects, aNode("a", label(zone, "1")), aNode("b", label(zone, "1")), aNode("c", label(zone, "2")))
