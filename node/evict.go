@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	resourcehelper "k8s.io/component-helpers/resource"
 
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -37,10 +38,13 @@ func (a *agent) watchDisk(ctx context.Context) error {
 	return nil
 }
 
-// checkDisk evicts the Pod if it uses too much disk space.
+// checkDisk evicts the Pod if it uses too much disk space, unless it is critical.
 func (w *worker) checkDisk(ctx context.Context) {
 	pod := w.snapshot()
-	if !limitsDisk(pod) || pod.Status.Phase != corev1.PodRunning && pod.Status.Phase != corev1.PodPending {
+	if !limitsDisk(pod) || eviction.Critical(pod) {
+		return
+	}
+	if pod.Status.Phase != corev1.PodRunning && pod.Status.Phase != corev1.PodPending {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)

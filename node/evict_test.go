@@ -44,6 +44,7 @@ func TestPodsThatTakeTooMuchDiskAreEvicted(t *testing.T) {
 		"container and volumes": {both(scratch, limited),
 			runtime.DiskUse{EmptyDirs: map[string]int64{"tmp": half}, Containers: map[string]int64{"app": half + 1}},
 			"Pod ephemeral local storage usage exceeds the total limit of containers 1Mi. "},
+		"critical": {both(scratch, critical), runtime.DiskUse{EmptyDirs: map[string]int64{"tmp": tooMuch}}, ""},
 		"no limit": {func(*corev1.Pod) {}, runtime.DiskUse{Containers: map[string]int64{"app": tooMuch}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -24,6 +24,8 @@ func plenty(r *runtime.Room)       { r.ImageFS.Space.Free = 50 * gibi }
 func littleMemory(r *runtime.Room) { plenty(r); r.Memory.Free = 90 * mebi }
 func fullDisk(r *runtime.Room)     { r.ImageFS.Space.Free = 14 * gibi }
 
+func critical(p *corev1.Pod) { p.Spec.Priority = new(int32(2_000_000_000)) }
+
 // burstable gives a Pod a request, so that it is not BestEffort.
 func burstable(p *corev1.Pod) {
 	p.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1m")}
@@ -91,7 +93,7 @@ func TestPodsAreEvictedOneByOneUntilTheShortageEnds(t *testing.T) {
 	} {
 		inCluster(t, func(c *cluster) {
 			c.engine.Behave(always(runtimetest.Behaviour{IgnoresTerm: true}))
-			c.use("critical", 900, func(p *corev1.Pod) { p.Spec.Priority = new(int32(2_000_000_000)) })
+			c.use("critical", 900, critical)
 			c.use("small", 20)
 			c.use("large", 300)
 			c.use("medium", 100)

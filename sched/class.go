@@ -27,9 +27,6 @@ const (
 // classOf returns the Pod's class, computing it for the first Pod of its kind.
 func (v *View) classOf(p *corev1.Pod) *class {
 	key := classKey(p)
-	if bestEffort(p) { // see toleratesByClass
-		key += "\x00BestEffort"
-	}
 	c, ok := v.classes[key]
 	if !ok {
 		c = v.newClass(p)
@@ -42,8 +39,12 @@ func (v *View) classOf(p *corev1.Pod) *class {
 // keys, so it encodes them.
 func classKey(p *corev1.Pod) string {
 	affinity := nodeAffinity(p)
+	qos := "-"
+	if bestEffort(p) { // see toleratesByClass
+		qos = "B"
+	}
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
-		return ""
+		return qos
 	}
 	wanted := corev1.PodSpec{NodeSelector: p.Spec.NodeSelector, Tolerations: p.Spec.Tolerations}
 	if affinity != nil {
@@ -53,7 +54,7 @@ func classKey(p *corev1.Pod) string {
 	if err != nil {
 		panic("sched: a stored Pod cannot be encoded: " + err.Error())
 	}
-	return string(encoded)
+	return qos + string(encoded)
 }
 
 func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
