@@ -25,26 +25,38 @@ func (c *computation) compareAdmitted(d *Desired, change *Change) {
 	change.Before = admit.Undo(live)
 	c.compare(d, change)
 	change.Before = live
-	if after, changed := change.After.(*corev1.Pod); changed {
-		admit.Redo(after, live)
-		if change.Action == Replace && apiequality.Semantic.DeepEqual(live.Spec, after.Spec) {
-			change.Action = Update // the repository now declares what the Pod had by default
+	after, changed := change.After.(*corev1.Pod)
+	if !changed {
+		return
+	}
+	kept := *after
+	admit.Redo(&kept, live)
+	if apiequality.Semantic.DeepEqual(live.Spec, kept.Spec) { // also if the repository now declares a former default
+		change.Action, change.After = Update, &kept
+		return
+	}
+	c.policy().Admit(after) // a new spec gets this commit's defaults, whether the Pod is replaced or resized
+}
+
+// policy returns the classes and LimitRanges that the repository declares.
+func (c *computation) policy() *admit.Policy {
+	if c.admission == nil {
+		c.admission = &admit.Policy{}
+		for i := range c.desired {
+			c.admission.Add(c.desired[i].Object)
 		}
 	}
+	return c.admission
 }
 
 // admit completes the Pods that the plan creates, and runs the checks of admission that need a cluster. The loader has
 // run all others.
 func (c *computation) admit() {
-	var policy admit.Policy
-	for i := range c.desired {
-		policy.Add(c.desired[i].Object)
-	}
 	for i := range c.plan.Changes {
 		change := &c.plan.Changes[i]
 		if pod, ok := change.After.(*corev1.Pod); ok && change.Action == Create {
 			admitted := *pod
-			policy.Admit(&admitted)
+			c.policy().Admit(&admitted)
 			change.After = &admitted
 		}
 	}

@@ -203,3 +203,12 @@ func TestAQuotaCanBeChangedAndRemoved(t *testing.T) {
 		t.Errorf("steps (-want +got):\n%s", diff)
 	}
 }
+
+func TestAPodWithANewSpecGetsTheDefaultsOfItsCommit(t *testing.T) {
+	s, _ := runAdmitted(t)
+	p := activate(t, s, admittedPod.edited("job:1", "job:2").edited("250m", "500m"), commitB)
+	after := p.Changes[0].After.(*corev1.Pod)
+	if request := after.Spec.Containers[0].Resources.Requests.Cpu().String(); request != "500m" {
+		t.Errorf("planned request = %s, want 500m", request)
+	}
+}

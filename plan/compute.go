@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
 )
 
 // Compute compares everything that a repository declares with a snapshot. Only objects that have a Source and are no
@@ -66,6 +67,7 @@ type computation struct {
 	// returning is set when going back to declarations that were in force before. They are known to be valid, so
 	// updates are not validated: Kubernetes would refuse to change an immutable ConfigMap back, for example.
 	returning bool
+	admission *admit.Policy             // built on first use: see policy
 	resized   map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size
 }
 
