@@ -109,8 +109,12 @@ func (r *Runtime) giveGPUs(
 	spans, _ := gpuSpans(cfg.Pod)
 	span := spans[cfg.Container.Name]
 	if span.from == span.to {
-		// A privileged container has all of the host's devices anyway.
-		if _, driver := findGPUs(r.config.Root); driver && !host.Privileged {
+		// A privileged container has all of the host's devices anyway. A manifest may choose GPUs by itself, as in
+		// Kubernetes; config.Env does not include the image's variables.
+		chosen := slices.ContainsFunc(config.Env, func(pair string) bool {
+			return strings.HasPrefix(pair, visibleDevices+"=")
+		})
+		if _, driver := findGPUs(r.config.Root); driver && !host.Privileged && !chosen {
 			config.Env = withVariable(config.Env, visibleDevices, "void")
 		}
 		return nil

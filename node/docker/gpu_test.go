@@ -107,11 +107,15 @@ func (e *recordingEngine) connect(t *testing.T, root string) *Runtime {
 func (e *recordingEngine) start(t *testing.T, r *Runtime, p *corev1.Pod, name string, attempt int) creation {
 	t.Helper()
 	s := runtime.Sandbox{ID: containerName(p, sandboxName, 0), IP: netip.MustParseAddr("10.244.3.7")}
+	env := []string{visibleDevices + "=all"}
+	if name == "none" {
+		env = nil
+	}
 	check(t, r.StartContainer(t.Context(), s, runtime.ContainerConfig{
 		Pod:       p,
 		Container: containerOf(p, name),
 		Attempt:   attempt,
-		Env:       []string{visibleDevices + "=all"},
+		Env:       env,
 	}))
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -139,7 +143,7 @@ func TestContainersOfAPodShareGPUsOnlyInTurn(t *testing.T) {
 	p := pod("train")
 	p.Spec.InitContainers = []corev1.Container{withGPUs("first", 2), withGPUs("sidecar", 1), withGPUs("second", 3)}
 	p.Spec.InitContainers[1].RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways)
-	p.Spec.Containers = []corev1.Container{withGPUs("a", 1), {Name: "none"}, withGPUs("b", 1)}
+	p.Spec.Containers = []corev1.Container{withGPUs("a", 1), {Name: "none"}, {Name: "manual"}, withGPUs("b", 1)}
 	engine := &recordingEngine{created: map[string]*creation{}}
 	r := engine.connect(t, hostWithGPUs(t))
 	_, err := r.createSandbox(t.Context(), p)
@@ -151,13 +155,14 @@ func TestContainersOfAPodShareGPUsOnlyInTurn(t *testing.T) {
 		"a":       "GPU-1",
 		"b":       "GPU-2",
 		"none":    "void",
+		"manual":  "all", // its manifest says so
 	} {
 		got := engine.start(t, r, p, name, 0)
 		if !slices.Equal(got.Env, []string{visibleDevices + "=" + want}) {
 			t.Errorf("%s: env = %v, want only %s", name, got.Env, want)
 		}
 		var requests []container.DeviceRequest
-		if want != "void" {
+		if strings.HasPrefix(want, "GPU") {
 			ids := strings.Split(want, ",")
 			requests = []container.DeviceRequest{{Driver: "nvidia", DeviceIDs: ids, Capabilities: [][]string{{"gpu"}}}}
 		}
