@@ -19,8 +19,9 @@ import (
 
 // liveColumns are the columns that only a cluster can fill.
 var liveColumns = []string{
-	"Address", "Age", "Allowed Disruptions", "Available", "Container-Runtime", "Current", "IP", "Internal-IP",
-	"Kernel-Version", "Nominated Node", "OS-Image", "Ready", "Reason", "Restarts", "Status", "Up-to-date", "Version",
+	"Active", "Address", "Age", "Allowed Disruptions", "Available", "Completions", "Container-Runtime", "Current",
+	"Duration", "IP", "Internal-IP", "Kernel-Version", "Last Schedule", "Nominated Node", "OS-Image", "Ready", "Reason",
+	"Replicas", "Restarts", "Status", "Up-to-date", "Version",
 }
 
 // assignedColumns are the columns that a cluster fills if the manifest does not.
@@ -168,7 +169,7 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 		}
 		row.Object = runtime.RawExtension{Raw: raw}
 		for j, column := range table.ColumnDefinitions {
-			if isUnknown(column.Name, row.Cells[j]) {
+			if isUnknown(k, column.Name, row.Cells[j]) {
 				row.Cells[j] = ""
 			}
 		}
@@ -178,7 +179,10 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 }
 
 // isUnknown reports whether only a cluster could fill a cell of a declared object.
-func isUnknown(column string, value any) bool {
+func isUnknown(k object.Kind, column string, value any) bool {
+	if k.Kind == "DaemonSet" && column == "Desired" { // it depends on the nodes
+		return true
+	}
 	switch value {
 	case "<unknown>", "<pending>":
 		return true

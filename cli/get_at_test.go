@@ -50,7 +50,7 @@ func TestEveryColumnThatShowsAStatusIsEmptyForACommit(t *testing.T) {
 		table := kube.Table(k, []object.Object{k.New(), running})
 		for i, column := range table.ColumnDefinitions {
 			declared, live := table.Rows[0].Cells[i], table.Rows[1].Cells[i]
-			if declared != live && !isUnknown(column.Name, declared) {
+			if declared != live && !isUnknown(k, column.Name, declared) {
 				t.Errorf("%s: column %s shows %v, but depends on the status", k.Kind, column.Name, declared)
 			}
 		}

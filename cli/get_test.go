@@ -167,7 +167,6 @@ func TestTypingErrorsAreExplained(t *testing.T) {
 	c.check(t, map[string]outcome{
 		"get":                     {2, "", "error: say what kind of object: namespaces (ns)"},
 		"get foo":                 {2, "", "error: there is no kind \"foo\". The kinds are namespaces (ns)"},
-		"get jobs":                {2, "", "error: there is no kind \"jobs\". The kinds are namespaces (ns)"},
 		"get deplyoments":         {2, "", "error: there is no kind \"deplyoments\"; did you mean deployments?\n"},
 		"get pod -o xml":          {2, "", "the formats are json, yaml, wide, name"},
 		"get pod -l a=b=c":        {2, "", "error: --selector"},
