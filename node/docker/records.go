@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/volume"
+	enginevolume "github.com/docker/docker/api/types/volume"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -25,7 +25,7 @@ func (r *Runtime) recordVolume(uid types.UID) string {
 func (r *Runtime) Records(ctx context.Context) (map[types.UID]string, error) {
 	ctx, cancel := within(ctx, changeTimeout, "list records") // The engine asks every volume plugin, which may be slow.
 	defer cancel()
-	list, err := r.cli().VolumeList(ctx, volume.ListOptions{Filters: r.ours(labelRecord)})
+	list, err := r.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: r.ours(labelRecord)})
 	if err != nil {
 		return nil, fmt.Errorf("list records: %w", because(ctx, err))
 	}
@@ -43,7 +43,7 @@ func (r *Runtime) KeepRecord(ctx context.Context, uid types.UID, text string) er
 	ctx, cancel := within(ctx, changeTimeout, "keep record "+string(uid))
 	defer cancel()
 	labels := map[string]string{labelCluster: r.config.Cluster, labelRecord: string(uid), labelRecordText: text}
-	options := volume.CreateOptions{Name: r.recordVolume(uid), Labels: labels}
+	options := enginevolume.CreateOptions{Name: r.recordVolume(uid), Labels: labels}
 	if _, err := r.cli().VolumeCreate(ctx, options); err != nil {
 		return fmt.Errorf("keep record %s: %w", uid, because(ctx, err))
 	}
