@@ -48,7 +48,7 @@ var allowed = map[string]string{
 	"controllers/autoscaler": "node/usage object state state/event state/tables controllers/podcontrol",
 	"controllers/*": "ingress/gateway object object/kube state state/tables state/event state/hosts state/volumes " +
 		"state/admit controllers/engine controllers/podcontrol",
-	"sched": "object state state/tables state/event state/volumes",
+	"sched": "object state state/tables state/event state/volumes controllers/podcontrol",
 	"simulate": "object plan state state/tables state/volumes controllers/engine " +
 		"controllers/podcontrol sched",
 	"review":                   "forge gitsync gitsync/load gitsync/merge object plan simulate state state/tables",
