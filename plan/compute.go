@@ -178,9 +178,10 @@ func adopted(live object.Object) object.Object {
 	return &base
 }
 
+// podSpecChanged reports whether a Pod's spec changes in more than the removal of scheduling gates.
 func podSpecChanged(before, after object.Object) bool {
 	a, ok := before.(*corev1.Pod)
-	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec)
+	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !opensGates(before, after)
 }
 
 func (c *computation) add(change Change) {

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -50,5 +51,31 @@ func TestACriticalPodPreemptsOnlyTheLowestPriority(t *testing.T) {
 	got := run(t, s, append(full, withPodSpec(job, "priorityClassName: system-cluster-critical"))...).Pods.Preempted
 	if len(got) != 1 || !strings.HasPrefix(got[0].Pod, "batch-") || got[0].By.Name != "job" {
 		t.Errorf("preempted = %+v, want the Pod of batch, for job", got)
+	}
+}
+
+func TestACommitOpensSchedulingGates(t *testing.T) {
+	const gates = "schedulingGates: [{name: example.com/approval}]"
+	web, db := deploy("web", "web:1", 2), stateful("db", "db:1", 1, 0)
+	gated := []string{withPodSpec(web, gates), withPodSpec(db, gates), withPodSpec(job, gates)}
+	s := clusterWith(t, nodes("n1"))
+	if got := run(t, s, gated...).Pods; got.Created != 4 || got.Unschedulable != 0 || got.Workloads[0].Gated != 2 {
+		t.Errorf("plan = %+v, want 4 new Pods that are gated", got)
+	}
+	carryOut(t, s, gated...)
+	key := state.Key{Namespace: "default", Name: "job"}
+	before, _ := state.Get[*corev1.Pod](s.View(), key)
+	const why = "SchedulingGated: waiting for a commit to remove its scheduling gates: example.com/approval"
+	if got := object.PodTrouble(before).Why(); got != why {
+		t.Errorf("wait and status would say %q, want %q", got, why)
+	}
+	carryOut(t, s, web, db, job)
+	for pod := range state.List[*corev1.Pod](s.View(), "") {
+		if pod.Spec.NodeName != "n1" {
+			t.Errorf("%s has no node: %+v", pod.Name, pod.Status.Conditions)
+		}
+	}
+	if after, _ := state.Get[*corev1.Pod](s.View(), key); after.UID != before.UID {
+		t.Error("the declared Pod was replaced instead of updated")
 	}
 }
