@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
 )
 
 // Compute compares everything that a repository declares with a snapshot. Only objects that have a Source and are no
@@ -38,6 +39,7 @@ func (c *computation) compute() (Plan, []object.Problem) {
 	}
 	c.ownNamespaces()
 	c.prune()
+	c.keepScale()
 	c.rollOnConfig()
 	c.admit()
 	if len(c.problems) > 0 {
@@ -65,6 +67,7 @@ type computation struct {
 	// returning is set when going back to declarations that were in force before. They are known to be valid, so
 	// updates are not validated: Kubernetes would refuse to change an immutable ConfigMap back, for example.
 	returning bool
+	admission *admit.Policy             // built on first use: see policy
 	resized   map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size
 }
 
@@ -175,9 +178,10 @@ func adopted(live object.Object) object.Object {
 	return &base
 }
 
+// podSpecChanged reports whether a Pod's spec changes in more than the removal of scheduling gates.
 func podSpecChanged(before, after object.Object) bool {
 	a, ok := before.(*corev1.Pod)
-	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec)
+	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !opensGates(before, after)
 }
 
 func (c *computation) add(change Change) {

@@ -39,8 +39,12 @@ func (v *View) classOf(p *corev1.Pod) *class {
 // keys, so it encodes them.
 func classKey(p *corev1.Pod) string {
 	affinity := nodeAffinity(p)
+	qos := "-"
+	if bestEffort(p) { // see toleratesByClass
+		qos = "B"
+	}
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
-		return ""
+		return qos
 	}
 	wanted := corev1.PodSpec{NodeSelector: p.Spec.NodeSelector, Tolerations: p.Spec.Tolerations}
 	if affinity != nil {
@@ -50,7 +54,7 @@ func classKey(p *corev1.Pod) string {
 	if err != nil {
 		panic("sched: a stored Pod cannot be encoded: " + err.Error())
 	}
-	return string(encoded)
+	return qos + string(encoded)
 }
 
 func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
@@ -170,5 +174,6 @@ func (n *node) softTaints(p *corev1.Pod) float64 {
 }
 
 func tolerates(p *corev1.Pod, taint *corev1.Taint) bool {
-	return schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
+	return toleratesByClass(p, taint) ||
+		schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
 }
