@@ -136,7 +136,8 @@ func (m *memory) Append(_ context.Context, entry []byte) ([]error, error) {
 // compare lets the fork come to rest without the plan, then with it, and reports the difference: a rollout that is
 // under way anyway is not the plan's doing.
 func (f *fork) compare(ctx context.Context, desired []plan.Desired, commit Commit, report *plan.Report) error {
-	if err := f.settle(ctx); err != nil {
+	// A rollout with very many steps may not end here. The second settle then reports it as unfinished.
+	if err := f.settle(ctx); err != nil && !errors.Is(err, errRestless) {
 		return fmt.Errorf("simulate the cluster as it is: %w", err)
 	}
 	before := f.store.View()
