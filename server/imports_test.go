@@ -44,7 +44,7 @@ var allowed = map[string]string{
 	"forge/announce":         "forge forge/rest object state state/tables state/event",
 	"forge/forgetest":        "forge forge/rest",
 	"controllers/engine":     "object state",
-	"controllers/podcontrol": "object state state/admit state/tables",
+	"controllers/podcontrol": "object state state/admit state/tables controllers/engine",
 	"controllers/autoscaler": "node/usage object state state/event state/tables controllers/podcontrol",
 	"controllers/*": "ingress/gateway object object/kube state state/tables state/event state/hosts state/volumes " +
 		"state/admit controllers/engine controllers/podcontrol",
