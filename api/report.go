@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -76,6 +77,9 @@ func reportPod(tx *state.Txn, node *corev1.Node, s link.PodStatus) {
 	pod, ok := boundPod(tx, node.Name, s.PodRef)
 	if !ok {
 		return
+	}
+	if object.OfJob(pod) && object.PodFinished(pod) && !object.FinalPhase(s.Status.Phase) {
+		return // The node has lost the Pod's containers. Its Job has counted it, so it must not run again.
 	}
 	changed := *pod
 	changed.Status = s.Status

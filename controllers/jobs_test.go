@@ -132,7 +132,10 @@ func TestARebuildRemovesThePodsOfAJobThatHasChanged(t *testing.T) {
 	}
 	old := newBatchSim(t, halfPastMidnight, migration("migrate:1")).pods()[0].DeepCopy()
 	old.OwnerReferences = nil
-	s := newBatchSim(t, halfPastMidnight, migration("migrate:2"), old)
+	old.Labels["app"] = "web" // A Deployment that waits for the migration must not keep the Pod as a stand-in.
+	web := deploymentOf("web", 1, strategy("25%", "25%"))
+	web.Status.ObservedGeneration = 1
+	s := newBatchSim(t, halfPastMidnight, migration("migrate:2"), old, web)
 	for _, pod := range s.pods() {
 		if terminating := pod.DeletionTimestamp != nil; terminating != (pod.UID == old.UID) || len(s.pods()) != 2 {
 			t.Errorf("want the old Pod to terminate, and a new one:\n%s", s.describe())

@@ -98,7 +98,7 @@ func selected(r state.Reader, pod *corev1.Pod) bool {
 // replaces reports whether the Pod still stands in for missing Pods of a Deployment. If a cluster is rebuilt during a
 // rollout, these are Pods of the old template.
 func replaces(r state.Reader, pod *corev1.Pod) bool {
-	if object.PodFinished(pod) {
+	if object.PodFinished(pod) || object.OfJob(pod) {
 		return false
 	}
 	if d, ok := podcontrol.MadeFor(r, pod); ok {

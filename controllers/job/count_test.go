@@ -3,6 +3,7 @@ package job
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -136,6 +137,22 @@ func TestAFinishedJobStaysAsItIs(t *testing.T) {
 	w.stopTerminating()
 	if w.job().ResourceVersion != finished.ResourceVersion || len(w.pods()) != 3 || len(w.active()) > 0 {
 		t.Errorf("%s; %d Pods, of which %d are active", w.summary(), len(w.pods()), len(w.active()))
+	}
+}
+
+func TestOnlyTheNewestFinishedPodsAreKept(t *testing.T) {
+	w := start(t, sized(3, 1))
+	w.exit(0)
+	oldest := w.pods()[slices.IndexFunc(w.pods(), object.PodFinished)]
+	newer := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(w.now.Add(time.Hour))}}
+	w.update(func(tx *state.Txn) {
+		r := newRun(tx, w.job(), w.now)
+		r.finished = append(slices.Repeat([]*corev1.Pod{newer}, finishedKept), oldest)
+		r.prune()
+	})
+	w.stopTerminating()
+	if w.must("1 active, 1 succeeded"); len(w.pods()) != 1 {
+		t.Errorf("%d Pods are left, want only the active one", len(w.pods()))
 	}
 }
 

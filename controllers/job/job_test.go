@@ -158,6 +158,22 @@ func TestRestartsCountTowardsTheBackoffLimit(t *testing.T) {
 	}
 }
 
+func TestAJobSurvivesRestartsBelowItsLimit(t *testing.T) {
+	spec := sized(3, 1)
+	spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+	w := start(t, spec)
+	for range 3 { // The restarts of a Pod that has succeeded no longer count.
+		status := exited(0)
+		status.ContainerStatuses[0].RestartCount = defaultBackoffLimit - 1
+		pod := w.active()[0]
+		w.report(pod, corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: status.ContainerStatuses})
+		w.sync()
+		w.report(pod, status)
+		w.sync()
+	}
+	w.must("3 succeeded, Complete/CompletionsReached")
+}
+
 func TestAJobFailsAtItsDeadline(t *testing.T) {
 	spec := sized(2, 2)
 	spec.ActiveDeadlineSeconds = new(int64(60))

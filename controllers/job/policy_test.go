@@ -3,6 +3,7 @@ package job
 import (
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -183,7 +184,7 @@ func TestASuccessPolicyEndsTheJob(t *testing.T) {
 				w.exit(0)
 			}
 			w.stopTerminating()
-			w.must(string(rune('0'+tc.after)) + " succeeded, Complete/SuccessPolicy")
+			w.must(strconv.Itoa(tc.after) + " succeeded, Complete/SuccessPolicy")
 		})
 	}
 }

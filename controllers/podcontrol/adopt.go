@@ -46,9 +46,10 @@ func Adoptable(r state.Reader, workload object.Object) []*corev1.Pod {
 //   - A Pod created for another workload that also selects it. In a rebuilt cluster no Pod has a controller, so
 //     workloads with the same labels would take each other's Pods.
 //   - A Pod whose name does not fit, if the workload gives its Pods stable names.
+//   - A Pod created for a Job. Jobs adopt by other rules: see JobOf.
 func Adopts(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 	kind := object.KindOf(workload).Workload
-	if set, _, _ := object.SplitOrdinal(pod.Name); kind.Sticky && set != workload.GetName() {
+	if set, _, _ := object.SplitOrdinal(pod.Name); kind.Sticky && set != workload.GetName() || object.OfJob(pod) {
 		return false
 	}
 	selector := kind.Selector(workload)

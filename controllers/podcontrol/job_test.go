@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,6 +13,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
+
+func TestAReplicaSetDoesNotAdoptThePodOfAJob(t *testing.T) {
+	rs := &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web"}}
+	rs.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{"app": "web"}}
+	for hash, want := range map[string]bool{"": true, "1f2e": false} {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "backup-1-x"}}
+		pod.Labels = map[string]string{"app": "web", object.JobHashLabel: hash}
+		if got := Adopts(statetest.New(t).View(), rs, pod); got != want {
+			t.Errorf("with the hash %q: adopted is %t", hash, got)
+		}
+	}
+}
 
 // A migration or a backup often has the labels of its application.
 func TestJobsDoNotChangeHowManyPodsABudgetLetsGo(t *testing.T) {
