@@ -32,6 +32,7 @@ var goldenMessages = []string{
 	"testdata/messages2.json",
 	"testdata/messages3.json",
 	"testdata/messages4.json",
+	"testdata/messages5.json",
 }
 
 // messages returns an example of each message between agents and servers, with every field set. Agents also store some
@@ -76,6 +77,7 @@ func messages() map[string]any {
 			Address: "192.0.2.1:7444",
 			Pods:    []corev1.Pod{pod},
 			Volumes: volumes,
+			Records: map[types.UID]string{"r1": "text"},
 		},
 		"Registered": &Registered{
 			PodCIDR:     "10.244.0.0/24",
@@ -87,12 +89,13 @@ func messages() map[string]any {
 			Servers:     []string{"192.0.2.9:7443"},
 		},
 		"PodsRequest": &PodsRequest{
-			Node:  "n1",
-			After: 7,
-			Have:  map[types.UID]string{"u1": "7"},
-			Pull:  []string{"hello:1.0"},
-			Erase: []string{"v1"},
-			Wait:  metav1.Duration{Duration: 10 * time.Second},
+			Node:    "n1",
+			After:   7,
+			Have:    map[types.UID]string{"u1": "7"},
+			Pull:    []string{"hello:1.0"},
+			Erase:   []string{"v1"},
+			Records: &RecordsKept{UIDs: []types.UID{"r1"}},
+			Wait:    metav1.Duration{Duration: 10 * time.Second},
 		},
 		"PodsResponse": &PodsResponse{
 			Store:     "s",
@@ -104,6 +107,7 @@ func messages() map[string]any {
 			Grow:      map[string]resource.Quantity{"v3": resource.MustParse("2Gi")},
 			Servers:   []string{"192.0.2.9:7443"},
 			Authority: "mark",
+			Records:   &RecordChanges{Keep: map[types.UID]string{"r2": "text"}, Drop: []types.UID{"r1"}},
 		},
 		"Report": &Report{
 			Node:       "n1",
