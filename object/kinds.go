@@ -15,6 +15,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -329,6 +330,36 @@ var kinds = []Kind{
 		Namespaced:       true,
 		Declarable:       true,
 		New:              empty[corev1.LimitRange],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: rbacv1.SchemeGroupVersion.WithKind("Role"),
+		Resource:         "roles",
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[rbacv1.Role],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: rbacv1.SchemeGroupVersion.WithKind("ClusterRole"),
+		Resource:         "clusterroles",
+		Declarable:       true,
+		New:              empty[rbacv1.ClusterRole],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: rbacv1.SchemeGroupVersion.WithKind("RoleBinding"),
+		Resource:         "rolebindings",
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[rbacv1.RoleBinding],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: rbacv1.SchemeGroupVersion.WithKind("ClusterRoleBinding"),
+		Resource:         "clusterrolebindings",
+		Declarable:       true,
+		New:              empty[rbacv1.ClusterRoleBinding],
 		Since:            workloadsLevel,
 	},
 	{

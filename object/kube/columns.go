@@ -9,6 +9,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -167,6 +168,11 @@ var printers = map[schema.GroupKind]printer{
 	kind[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
 	kind[*corev1.ResourceQuota]():                  quotaPrinter,
 	kind[*corev1.LimitRange]():                     limitRangePrinter,
+
+	kind[*rbacv1.Role]():               rolePrinter,
+	kind[*rbacv1.ClusterRole]():        rolePrinter,
+	kind[*rbacv1.RoleBinding]():        roleBindingPrinter,
+	kind[*rbacv1.ClusterRoleBinding](): clusterRoleBindingPrinter,
 
 	kind[*storagev1.StorageClass](): columns(storageClassCells,
 		nameColumn,

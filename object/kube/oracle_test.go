@@ -67,7 +67,8 @@ func TestColumnsAreThoseOfKubernetes(t *testing.T) {
 	for _, k := range object.Kinds() {
 		// Custom resources have no printers.
 		ours := k.Group == object.GroupVersion.Group || k.Group == gatewayv1.GroupName
-		unprinted := k.Kind == "LimitRange" // Kubernetes shows the default columns
+		// For these, Kubernetes shows the default columns.
+		unprinted := k.Kind == "LimitRange" || k.Kind == "Role" || k.Kind == "ClusterRole"
 		if obj := k.New(); !ours && !unprinted {
 			if node, ok := obj.(*corev1.Node); ok {
 				node.Spec.PodCIDR = "10.244.0.0/24" // it has joined

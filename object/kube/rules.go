@@ -12,6 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -170,6 +171,11 @@ var rulesByType = map[reflect.Type]rules{
 		create: only(createLimitRange),
 		strict: ofType(strictLimitRange),
 	},
+	reflect.TypeFor[*rbacv1.Role]():               roleRules,
+	reflect.TypeFor[*rbacv1.ClusterRole]():        clusterRoleRules,
+	reflect.TypeFor[*rbacv1.RoleBinding]():        roleBindingRules,
+	reflect.TypeFor[*rbacv1.ClusterRoleBinding](): clusterRoleBindingRules,
+
 	reflect.TypeFor[*object.Cluster](): {create: only(validateCluster), update: pair(updateCluster)},
 }
 

@@ -21,6 +21,8 @@ import (
 	nodev1 "k8s.io/kubernetes/pkg/apis/node/v1"
 	"k8s.io/kubernetes/pkg/apis/policy"
 	policyv1 "k8s.io/kubernetes/pkg/apis/policy/v1"
+	"k8s.io/kubernetes/pkg/apis/rbac"
+	rbacv1 "k8s.io/kubernetes/pkg/apis/rbac/v1"
 	"k8s.io/kubernetes/pkg/apis/scheduling"
 	schedulingv1 "k8s.io/kubernetes/pkg/apis/scheduling/v1"
 	storagecore "k8s.io/kubernetes/pkg/apis/storage"
@@ -44,6 +46,7 @@ var groups = []func(*runtime.Scheme) error{
 	discovery.AddToScheme, discoveryv1.AddToScheme,
 	networking.AddToScheme, networkingv1.AddToScheme,
 	policy.AddToScheme, policyv1.AddToScheme,
+	rbac.AddToScheme, rbacv1.AddToScheme,
 	storagecore.AddToScheme, storagev1.AddToScheme,
 }
 
