@@ -73,6 +73,15 @@ var kinds = []Kind{
 		Redact:           redactSecret,
 	},
 	{
+		GroupVersionKind: core("ServiceAccount"),
+		Resource:         "serviceaccounts",
+		ShortNames:       []string{"sa"},
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[corev1.ServiceAccount],
+		Since:            workloadsLevel,
+	},
+	{
 		GroupVersionKind: core("Service"),
 		Resource:         "services",
 		ShortNames:       []string{"svc"},

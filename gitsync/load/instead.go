@@ -21,7 +21,6 @@ var instead = sync.OnceValue(func() map[string]string {
 const insteadText = `
 VolumeSnapshot VolumeSnapshotClass: back up from a Pod that mounts the volume, or on the node
 VolumeAttributesClass: use a StorageClass with the parameters
-ServiceAccount: Pods get no credentials for the cluster's API, so remove it
 TCPRoute TLSRoute UDPRoute: use a Service of type LoadBalancer
 ListenerSet XListenerSet: add its listeners to the Gateway
 BackendTLSPolicy: set appProtocol: https in the port of the Service; the certificate is not checked

@@ -34,6 +34,8 @@ var printers = map[schema.GroupKind]printer{
 		return []any{s.Name, string(s.Type), int64(len(s.Data)), age(s.CreationTimestamp)}
 	}, nameColumn, text("Type", "What it is for."), text("Data", "How many keys it has."), ageColumn),
 
+	kind[*corev1.ServiceAccount](): accountPrinter,
+
 	kind[*corev1.Service](): columns(serviceCells,
 		nameColumn,
 		text("Type", "How far it can be reached."),

@@ -230,7 +230,6 @@ func TestReviewRefusesUnsupportedFields(t *testing.T) {
 		"spec.containers[0].ports[0].protocol",
 		"spec.containers[0].volumeDevices",
 		"spec.resourceClaims",
-		"spec.serviceAccount",
 		"spec.volumes[1].nfs",
 	}
 	refused, idle := Review(object.KindFor[*corev1.Pod](), raw)

@@ -58,6 +58,11 @@ var rulesByType = map[reflect.Type]rules{
 		update: pair(corevalidation.ValidateSecretUpdate),
 		strict: ofType(strictMeta[*corev1.Secret]),
 	},
+	reflect.TypeFor[*corev1.ServiceAccount](): {
+		create: only(corevalidation.ValidateServiceAccount),
+		update: pair(corevalidation.ValidateServiceAccountUpdate),
+		strict: ofType(strictMeta[*corev1.ServiceAccount]),
+	},
 	reflect.TypeFor[*corev1.Service](): {
 		create: only(createService),
 		update: pair(updateService),

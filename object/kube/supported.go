@@ -71,6 +71,9 @@ func (r *review) value(n *node, at *field.Path, value any) {
 }
 
 func (r *review) fields(n *node, at *field.Path, fields map[string]any) {
+	if n.below["serviceAccountName"] != nil {
+		r.defaultAccount(at, fields)
+	}
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		child := at.Child(key)
 		below := n.field(key)

@@ -1,0 +1,32 @@
+package kube
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+var accountPrinter = columns(func(a *corev1.ServiceAccount) []any {
+	return []any{a.Name, age(a.CreationTimestamp)}
+}, nameColumn, ageColumn)
+
+// defaultAccount drops the fields of a Pod spec that only restate the defaults for the account "default". Keeping them
+// would change the hash of the template, and so replace Pods that were created without these fields.
+func (r *review) defaultAccount(at *field.Path, spec map[string]any) {
+	name := spec["serviceAccountName"]
+	if name == nil || name == "" {
+		name = spec["serviceAccount"]
+	}
+	if name != nil && name != "" && name != object.DefaultAccount {
+		return
+	}
+	for _, key := range []string{"serviceAccountName", "serviceAccount"} {
+		if spec[key] != nil {
+			r.idle[at.Child(key).String()] = true
+		}
+	}
+	if spec["automountServiceAccountToken"] == true {
+		r.idle[at.Child("automountServiceAccountToken").String()] = true
+	}
+}
