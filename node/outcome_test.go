@@ -7,6 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -19,8 +20,16 @@ func TestTheOutcomeOfAJobsPodIsReportedWithItsRemoval(t *testing.T) {
 				pod.Finalizers = []string{batchv1.JobTrackingFinalizer}
 			}))
 			c.settle()
+			c.server.answerWith(func(path string) error { // Otherwise the status may get through before the removal.
+				if path == link.PathReport {
+					return away(path)
+				}
+				return nil
+			})
 			c.server.delete("uid-job", 30)
 			c.after(10 * time.Second)
+			c.server.answerWith(nil)
+			c.after(time.Minute)
 			c.server.mu.Lock()
 			defer c.server.mu.Unlock()
 			if history := c.server.history["job"]; history[len(history)-1] != want || len(c.server.pods) > 0 {

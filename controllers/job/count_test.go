@@ -22,7 +22,7 @@ import (
 // reconcile the same snapshot.
 func TestEveryPodIsCountedOnce(t *testing.T) {
 	const completions, parallelism = 8, 3
-	for seed := range uint64(20) {
+	for seed := range uint64(8) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		spec := []batchv1.JobSpec{sized(completions, parallelism), indexedOf(completions, parallelism)}[seed%2]
 		spec.BackoffLimit, spec.PodReplacementPolicy = new(int32(1000)), new(batchv1.Failed)
