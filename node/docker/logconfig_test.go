@@ -22,15 +22,12 @@ func TestLogsAreBoundedWhateverTheEnginesDefaults(t *testing.T) {
 	limits := func(driver, size, files string) container.LogConfig {
 		return container.LogConfig{Type: driver, Config: map[string]string{"max-size": size, "max-file": files}}
 	}
-	uncompressed := limits("local", "10485760", "2")
-	uncompressed.Config["compress"] = "false"
 	for i, tc := range []struct {
 		flags string
 		want  container.LogConfig
 	}{
 		{"--log-driver=syslog --log-opt=tag=x", limits("json-file", "10485760", "5")},
 		{"--log-opt=max-size=16k", limits("json-file", "16k", "5")},
-		{"--log-driver=local --log-opt=max-file=1 --log-opt=compress=false", uncompressed},
 	} {
 		f.host.StopEngine(t)
 		f.host.StartEngine(t, strings.Fields(tc.flags)...)
@@ -51,6 +48,17 @@ func TestLogsAreBoundedWhateverTheEnginesDefaults(t *testing.T) {
 			f.readAcrossRotations(t, c.ID)
 		}
 		check(t, f.RemovePod(t.Context(), p.UID))
+	}
+}
+
+func TestTheLocalDriverIsKeptWithItsOptions(t *testing.T) {
+	r := &Runtime{}
+	r.facts.Store(&engineFacts{logDriver: "local"})
+	given := r.sandboxLogs()
+	given.Config = map[string]string{"max-file": "1", "compress": "false"}
+	options := map[string]string{"max-size": "10485760", "max-file": "2", "compress": "false"}
+	if diff := cmp.Diff(container.LogConfig{Type: "local", Config: options}, bounded(given)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 
