@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -31,6 +32,11 @@ type Config struct {
 	Tokens []TokenAuthenticator
 	// Revoked reports whether a client certificate has been revoked. See Identity.Revoked. It may be nil.
 	Revoked func(view state.Reader, leaf *x509.Certificate) bool
+
+	// Audit records sensitive reads and refusals. If nil, nothing is recorded.
+	Audit *audit.Log
+	// Exporter serves /metrics to callers who may read it. If nil, the path does not exist.
+	Exporter http.Handler
 
 	// ReadIndex waits until Store has every write that any server acknowledged before the call. If nil, Store is
 	// assumed to be up to date.
@@ -83,6 +89,9 @@ type API struct {
 	relay      relay
 	pages      pages
 	limits     limits
+	policies   policyCache
+	tickets    sync.Map // its keys are the *ticket of each open request that roles apply to
+	shared     sharedEncodings
 	caughtUp   atomic.Bool // the store has been up to date at least once
 	metrics    *metrics
 	documents  func() documents
@@ -125,6 +134,7 @@ func (a *API) Run(ctx context.Context) error {
 	g.Go(func() error { return a.network.run(ctx, a.Store) })
 	g.Go(func() error { return a.runAdmissions(ctx) })
 	g.Go(func() error { return a.runUsage(ctx) })
+	g.Go(func() error { return a.runTickets(ctx) })
 	g.Go(func() error { return a.becomeCurrent(ctx) })
 	return g.Wait()
 }
@@ -134,10 +144,18 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	defer context.AfterFunc(a.life, func() { cancel(errEnding) })()
-	out := &response{ResponseWriter: w}
+	t := &ticket{api: a, cancel: cancel}
+	defer t.close()
+	r = r.WithContext(context.WithValue(ctx, ticketKey{}, t))
+	out := &response{ResponseWriter: w, ticket: t}
 	finish := a.metrics.start(r)
-	if err := a.route(out, r.WithContext(ctx)); err != nil {
+	err := a.route(out, r)
+	if err != nil && t.check() == nil {
+		a.auditError(r, err)
 		a.refuse(out, r, err)
+	}
+	if reason := t.reason(); reason != nil {
+		a.interrupt(out, r, reason)
 	}
 	finish(out.code)
 }

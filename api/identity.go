@@ -11,13 +11,15 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/api/rbac"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/roles"
 )
 
-// The groups in a certificate determine what its owner may do. A certificate with none of them grants nothing. The name
-// in a node's certificate is the name of the node.
+// These groups have fixed rights. All other callers have the rights that roles give them. The name in a node's
+// certificate is the name of the node.
 const (
-	GroupViewers = "mainstay:viewers" // may read everything
+	GroupViewers = roles.Viewers      // may read everything, but open no shell
 	GroupServers = "mainstay:servers" // may only use the servers' endpoints and forward the requests of others
 	GroupNodes   = "mainstay:nodes"   // may only use the endpoints of node/link, for its own node
 )
@@ -37,6 +39,8 @@ type Identity struct {
 	// of the store, so it must be cheap. It may be nil.
 	Revoked func(view state.Reader) bool `json:"-"`
 }
+
+func (id Identity) user() rbac.User { return rbac.User{Name: id.Name, Groups: id.Groups} }
 
 // isMachine reports whether the caller is a server or a node. Roles never apply to them.
 func (id Identity) isMachine() bool { return id.in(GroupServers) || id.in(GroupNodes) }
@@ -63,17 +67,6 @@ func machineOf(leaf *x509.Certificate) string {
 	}
 	sum := sha256.Sum256(leaf.RawSubjectPublicKeyInfo)
 	return "key-" + hex.EncodeToString(sum[:10])
-}
-
-// checkReader returns an error unless the caller may read.
-func checkReader(id Identity) error {
-	if id.in(GroupViewers) {
-		return nil
-	}
-	if id.in(GroupNodes) {
-		return forbidden("node " + id.Name + " may use the endpoints under /mainstay/v1/node/ only")
-	}
-	return forbidden(id.Name + " is not in the group " + GroupViewers)
 }
 
 func forbidden(why string) error {

@@ -39,6 +39,7 @@ func (a *API) collection(w http.ResponseWriter, q request) error {
 	if err != nil {
 		return err
 	}
+	f.sight = a.sightOf(q.r, q.kind)
 	if opts.Watch {
 		return a.watch(q.r.Context(), w, watcher{
 			api:     a,
@@ -74,11 +75,13 @@ func (a *API) get(w http.ResponseWriter, q request) error {
 	if err != nil {
 		return err
 	}
-	obj, ok := state.GetKind(view, q.kind, q.key)
-	if !ok {
+	sight := a.sightOf(q.r, q.kind)
+	obj, _ := state.GetKind(view, q.kind, q.key) // nil if there is none
+	if obj = sight.see(obj); obj == nil {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
 	}
-	body, err := q.encoder().one(visible(q.kind, obj))
+	sight.record(obj)
+	body, err := q.encoder().one(obj)
 	if err != nil {
 		return err
 	}
@@ -99,6 +102,7 @@ func (a *API) list(w http.ResponseWriter, q request, l listing) error {
 		return err
 	}
 	objs, left := l.choose(view, after)
+	l.sight.record(objs...)
 	meta := metav1.ListMeta{ResourceVersion: formatVersion(view.Version)}
 	if left > 0 {
 		last := objs[len(objs)-1]
@@ -109,8 +113,7 @@ func (a *API) list(w http.ResponseWriter, q request, l listing) error {
 		}
 	}
 	if l.form == asTable {
-		writeJSON(w, http.StatusOK, l.table(objs, meta))
-		return nil
+		return l.writeTable(w, objs, meta)
 	}
 	return l.write(w, objs, meta)
 }
@@ -122,7 +125,7 @@ func (l listing) choose(view *state.Snapshot, after *state.Key) (objs []object.O
 		if after != nil && !isAfter(state.KeyOf(obj), *after) {
 			continue
 		}
-		if obj = visible(l.kind, obj); !l.matches(obj) {
+		if obj = l.sees(obj); obj == nil {
 			continue
 		}
 		if l.opts.Limit > 0 && int64(len(objs)) == l.opts.Limit {

@@ -17,6 +17,7 @@ type metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	open     *prometheus.GaugeVec
+	encoded  prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -32,9 +33,13 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		open: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "mainstay_api_requests_open", Help: "Requests being answered, watches and long polls among them.",
 		}, []string{"verb"}),
+		encoded: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "mainstay_api_changes_encoded_total",
+			Help: "Changes encoded for watches. Watchers that want the same form share one encoding.",
+		}),
 	}
 	if reg != nil {
-		reg.MustRegister(m.requests, m.seconds, m.open)
+		reg.MustRegister(m.requests, m.seconds, m.open, m.encoded)
 	}
 	return m
 }

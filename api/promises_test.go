@@ -86,7 +86,9 @@ func TestP1EveryWriteIsRefused(t *testing.T) {
 			for _, token := range []string{"viewer", "n1", "stranger"} {
 				code, out := s.do(token, method, path, body)
 				want := http.StatusMethodNotAllowed
-				if token == "n1" || token == "stranger" {
+				opensShell := method == http.MethodPost && strings.Contains(path, "/pods/") &&
+					strings.HasSuffix(path, "/exec")
+				if token == "n1" || token == "stranger" || opensShell {
 					want = http.StatusForbidden
 				}
 				if code != want {

@@ -16,64 +16,54 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"sigs.k8s.io/yaml"
+
+	"github.com/mainstay-cluster/mainstay/state/roles"
 )
 
 // maxReview limits the body of a review. Real ones have a few hundred bytes.
 const maxReview = 64 << 10
 
 // reviews are questions that Kubernetes' clients send as a POST: who am I, and what may I do. They change nothing.
-var reviews = map[string]func(http.ResponseWriter, *http.Request, Identity) error{
-	"/apis/authorization.k8s.io/v1/selfsubjectaccessreviews": accessReview,
-	"/apis/authorization.k8s.io/v1/selfsubjectrulesreviews":  rulesReview,
-	"/apis/authentication.k8s.io/v1/selfsubjectreviews":      subjectReview,
+var reviews = map[string]func(*API, http.ResponseWriter, *http.Request) error{
+	"/apis/authorization.k8s.io/v1/selfsubjectaccessreviews": (*API).accessReview,
+	"/apis/authorization.k8s.io/v1/selfsubjectrulesreviews":  (*API).rulesReview,
+	"/apis/authentication.k8s.io/v1/selfsubjectreviews":      (*API).subjectReview,
 }
 
-func accessReview(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (a *API) accessReview(w http.ResponseWriter, r *http.Request) error {
 	review := &authorizationv1.SelfSubjectAccessReview{}
 	if err := decodeReview(r, review); err != nil {
 		return err
 	}
-	verb, sub := "", ""
-	switch spec := review.Spec; {
-	case spec.ResourceAttributes != nil:
-		verb, sub = spec.ResourceAttributes.Verb, spec.ResourceAttributes.Subresource
-	case spec.NonResourceAttributes != nil:
-		verb = spec.NonResourceAttributes.Verb
-	default:
-		const why = "the review asks about nothing: give resourceAttributes or nonResourceAttributes"
-		return apierrors.NewBadRequest(why)
+	access, err := accessIn(review.Spec.ResourceAttributes, review.Spec.NonResourceAttributes)
+	if err != nil {
+		return err
 	}
-	review.Status.Allowed = slices.Contains(verbs, verb) && !isRemote(sub)
-	if !review.Status.Allowed {
-		review.Status.Reason = "Mainstay is changed through Git"
-	}
+	review.Status = a.verdict(callerOf(r), access)
 	review.TypeMeta = typeMeta("SelfSubjectAccessReview", authorizationv1.SchemeGroupVersion)
 	writeJSON(w, http.StatusCreated, review)
 	return nil
 }
 
-func rulesReview(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (a *API) rulesReview(w http.ResponseWriter, r *http.Request) error {
 	review := &authorizationv1.SelfSubjectRulesReview{}
 	if err := decodeReview(r, review); err != nil {
 		return err
 	}
-	review.Status = authorizationv1.SubjectRulesReviewStatus{
-		ResourceRules: []authorizationv1.ResourceRule{
-			{Verbs: verbs, APIGroups: []string{"*"}, Resources: []string{"*"}},
-		},
-		NonResourceRules: []authorizationv1.NonResourceRule{
-			{Verbs: []string{"get"}, NonResourceURLs: []string{"*"}},
-		},
-	}
+	review.Status = rulesOf(a.policy(), callerOf(r), review.Spec.Namespace)
 	review.TypeMeta = typeMeta("SelfSubjectRulesReview", authorizationv1.SchemeGroupVersion)
 	writeJSON(w, http.StatusCreated, review)
 	return nil
 }
 
-func subjectReview(w http.ResponseWriter, _ *http.Request, id Identity) error {
+func (a *API) subjectReview(w http.ResponseWriter, r *http.Request) error {
+	id := callerOf(r)
 	review := &authenticationv1.SelfSubjectReview{}
 	review.Status.UserInfo.Username = id.Name
-	review.Status.UserInfo.Groups = append(slices.Clone(id.Groups), "system:authenticated")
+	review.Status.UserInfo.Groups = slices.Clone(id.Groups)
+	if !id.in(roles.Authenticated) {
+		review.Status.UserInfo.Groups = append(review.Status.UserInfo.Groups, roles.Authenticated)
+	}
 	review.TypeMeta = typeMeta("SelfSubjectReview", authenticationv1.SchemeGroupVersion)
 	writeJSON(w, http.StatusCreated, review)
 	return nil

@@ -52,6 +52,7 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	r = withCaller(r, id)
+	a.ticketOf(r) // so that the audit log names the caller, whatever refuses the request
 	if r.Header.Get("Impersonate-User") != "" {
 		return forbidden("impersonation is not offered")
 	}
@@ -61,17 +62,33 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	if strings.HasPrefix(r.URL.Path, ServerPrefix) {
 		return a.server(w, r, id)
 	}
-	if err := a.authorize(r, accessOf(r)); err != nil {
+	if r.URL.Path == tracePath {
+		return a.trace(w, r) // it needs the right to the object in its query
+	}
+	access := accessOf(r)
+	if rightsFor(access) == nil {
+		return a.write(r, access)
+	}
+	if err := a.authorize(r, access); err != nil {
 		return err
 	}
+	return a.authorized(w, r)
+}
+
+// authorized serves a request whose caller has the access that accessOf returns.
+func (a *API) authorized(w http.ResponseWriter, r *http.Request) error {
 	if strings.HasPrefix(r.URL.Path, mainstayPrefix) {
 		return a.own(w, r)
 	}
 	if review, ok := reviews[r.URL.Path]; ok && r.Method == http.MethodPost {
-		return review(w, r, id)
+		return review(a, w, r)
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		return a.notARead(r, id)
+		return a.notARead(r, callerOf(r))
+	}
+	if r.URL.Path == "/metrics" && a.Exporter != nil {
+		a.Exporter.ServeHTTP(w, r)
+		return nil
 	}
 	return a.read(w, r)
 }
@@ -96,8 +113,6 @@ func (a *API) own(w http.ResponseWriter, r *http.Request) error {
 	switch strings.TrimPrefix(r.URL.Path, mainstayPrefix) {
 	case "plan":
 		return a.plan(w, r)
-	case "trace":
-		return a.trace(w, r)
 	case "servers":
 		return a.members(w, r)
 	case "hosts":

@@ -18,6 +18,7 @@ type filter struct {
 	namespace string
 	labels    labels.Selector
 	tests     []fieldTest
+	sight     sight // set for lists and watches
 }
 
 // fieldTest is one requirement of a field selector. index leads to the field, one element per level of the path. A nil
@@ -63,6 +64,17 @@ func (f filter) matches(obj object.Object) bool {
 		}
 	}
 	return true
+}
+
+// sees returns the part of obj that the caller may see, or nil if that is nothing or does not match. obj may be nil.
+func (f *filter) sees(obj object.Object) object.Object {
+	if obj == nil || f.namespace != "" && obj.GetNamespace() != f.namespace {
+		return nil
+	}
+	if obj = f.sight.see(obj); obj == nil || !f.matches(obj) {
+		return nil
+	}
+	return obj
 }
 
 // everything reports whether the filter selects every object of the namespace.

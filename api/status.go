@@ -16,14 +16,18 @@ import (
 // errEnding is the cause with which requests end when the server shuts down.
 var errEnding = errors.New("the server is shutting down")
 
-// response records the status code that was sent.
+// response records the status code that was sent. It sends nothing once its ticket has ended.
 type response struct {
 	http.ResponseWriter
-	code int // 0 until the header is sent
+	code   int // 0 until the header is sent
+	ticket *ticket
 }
 
 // WriteHeader implements http.ResponseWriter.
 func (w *response) WriteHeader(code int) {
+	if w.ticket.check() != nil {
+		return
+	}
 	if w.code == 0 {
 		w.code = code
 	}
@@ -32,10 +36,21 @@ func (w *response) WriteHeader(code int) {
 
 // Write implements http.ResponseWriter.
 func (w *response) Write(b []byte) (int, error) {
+	if err := w.ticket.check(); err != nil {
+		return 0, err
+	}
 	if w.code == 0 {
 		w.code = http.StatusOK
 	}
 	return w.ResponseWriter.Write(b)
+}
+
+// FlushError sends what is buffered, for http.ResponseController. That includes the header.
+func (w *response) FlushError() error {
+	if err := w.ticket.check(); err != nil {
+		return err
+	}
+	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 // Unwrap lets http.ResponseController use the underlying writer.

@@ -74,6 +74,9 @@ func (a *API) topList(w http.ResponseWriter, q request, measured object.Kind) er
 	if opts.Watch {
 		return apierrors.NewMethodNotSupported(q.kind.GroupResource(), "watch")
 	}
+	if err := a.authorizeFields(q, measured, opts.FieldSelector); err != nil {
+		return err
+	}
 	f, err := newFilter(measured, q.key.Namespace, opts.LabelSelector, opts.FieldSelector)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -39,6 +40,8 @@ type TraceLink struct {
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name"`
 }
+
+const tracePath = mainstayPrefix + "trace"
 
 // maxChain limits the length of a Chain, since owner references may form a cycle.
 const maxChain = 8
@@ -108,11 +111,17 @@ func find(view state.Reader, apiVersion, kind string, key state.Key) (object.Obj
 
 // trace serves GET /mainstay/v1/trace.
 func (a *API) trace(w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
+	kind, ok := object.ByName(query.Get("kind"))
+	if !ok {
+		kind = object.Kind{Resource: strings.ToLower(query.Get("kind")), Namespaced: true}
+	}
+	if err := a.authorize(r, getting(kind, query.Get("namespace"), query.Get("name"))); err != nil {
+		return err
+	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return methodNotAllowed("traces are only read")
 	}
-	query := r.URL.Query()
-	kind, ok := object.ByName(query.Get("kind"))
 	if !ok {
 		return apierrors.NewBadRequest("kind " + query.Get("kind") + " is not known")
 	}
@@ -124,10 +133,23 @@ func (a *API) trace(w http.ResponseWriter, r *http.Request) error {
 	if !kind.Namespaced {
 		key.Namespace = ""
 	}
-	obj, ok := state.GetKind(view, kind, key)
-	if !ok {
+	sight := a.sightFor(r, kind, getting(kind, key.Namespace, key.Name))
+	obj, _ := state.GetKind(view, kind, key) // nil if there is none
+	if sight.see(obj) == nil {
 		return apierrors.NewNotFound(kind.GroupResource(), key.Name)
 	}
-	writeJSON(w, http.StatusOK, traceOf(view, obj))
+	sight.record(obj)
+	writeJSON(w, http.StatusOK, a.readablePart(r, traceOf(view, obj)))
 	return nil
+}
+
+// readablePart cuts a trace before the first owner that the caller may not read, as if that owner did not exist.
+func (a *API) readablePart(r *http.Request, t Trace) Trace {
+	for i, link := range t.Chain {
+		kind, _ := object.ByName(link.Kind) // only a rule for all resources matches an unknown kind
+		if i > 0 && !a.ticketOf(r).may(getting(kind, link.Namespace, link.Name)) {
+			return Trace{Chain: t.Chain[:i]}
+		}
+	}
+	return t
 }

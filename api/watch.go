@@ -28,6 +28,9 @@ const (
 	writeWait = 30 * time.Second
 	// watchBatch is how many changes are written between flushes.
 	watchBatch = 128
+	// watchPause is how long a watch rests after changes that were not for it. Otherwise every change would wake the
+	// watchers of all namespaces.
+	watchPause = 10 * time.Millisecond
 )
 
 var (
@@ -42,11 +45,12 @@ type watcher struct {
 	filter
 	opts *metainternal.ListOptions
 
-	out   http.ResponseWriter
-	buf   bytes.Buffer
-	due   *state.Snapshot // the state for the next bookmark
-	sent  state.Version   // the version of the newest event
-	limit time.Duration
+	out    http.ResponseWriter
+	buf    bytes.Buffer
+	due    *state.Snapshot // the state for the next bookmark
+	sent   state.Version   // the version of the newest event
+	limit  time.Duration
+	unsent bool // there have been events since the last flush
 }
 
 func (a *API) watch(ctx context.Context, w http.ResponseWriter, s watcher) error {
@@ -94,7 +98,7 @@ func (s *watcher) begin(ctx context.Context) (state.Version, error) {
 		return after, s.flush()
 	}
 	for obj := range state.ListKind(view, s.kind, s.namespace) {
-		if obj = visible(s.kind, obj); !s.matches(obj) {
+		if obj = s.sees(obj); obj == nil {
 			continue
 		}
 		if err := s.send(watch.Added, obj); err != nil {
@@ -160,7 +164,13 @@ func (s *watcher) copy(
 			}
 		}
 		clear(changes[:n])
-		if err := s.flush(); err != nil {
+		switch {
+		case s.unsent:
+			err = s.flush()
+		case n < len(changes):
+			time.Sleep(watchPause)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -183,29 +193,21 @@ func (s *watcher) periodic() error {
 func (s *watcher) change(c state.Change[object.Object]) error {
 	s.sent = c.Version
 	was, is := s.sees(c.Old), s.sees(c.New)
+	what, obj := watch.Modified, is
 	switch {
 	case was == nil && is == nil:
 		return nil
 	case was == nil:
-		return s.send(watch.Added, is)
-	case is != nil:
-		return s.send(watch.Modified, is)
+		what = watch.Added
+	case is == nil:
+		// A DELETED event has the last object, with the version of the change that deleted it or made it stop matching.
+		what, obj = watch.Deleted, was
 	}
-	// A DELETED event has the last object, with the version of the change that deleted it or made it stop matching.
-	gone := was.DeepCopyObject().(object.Object)
-	gone.SetResourceVersion(formatVersion(c.Version))
-	return s.send(watch.Deleted, gone)
-}
-
-// sees returns the visible part of obj, or nil if it does not match.
-func (s *watcher) sees(obj object.Object) object.Object {
-	if obj == nil {
-		return nil
+	body, err := s.encodeChange(c.Version, obj, is == nil)
+	if err != nil {
+		return err
 	}
-	if obj = visible(s.kind, obj); !s.matches(obj) {
-		return nil
-	}
-	return obj
+	return s.queue(what, obj, body)
 }
 
 func (s *watcher) send(what watch.EventType, obj object.Object) error {
@@ -213,6 +215,12 @@ func (s *watcher) send(what watch.EventType, obj object.Object) error {
 	if err != nil {
 		return err
 	}
+	return s.queue(what, obj, body)
+}
+
+// queue adds an event about obj, whose encoding is body.
+func (s *watcher) queue(what watch.EventType, obj object.Object, body []byte) error {
+	s.sight.record(obj)
 	s.event(what, body)
 	if s.buf.Len() > 1<<20 {
 		return s.flush()
@@ -240,11 +248,15 @@ func (s *watcher) fail(reason error) error {
 }
 
 func (s *watcher) event(what watch.EventType, body []byte) {
-	fmt.Fprintf(&s.buf, `{"type":%q,"object":%s}`+"\n", what, body)
+	s.buf.WriteString(`{"type":"` + string(what) + `","object":`)
+	s.buf.Write(body)
+	s.buf.WriteString("}\n")
+	s.unsent = true
 }
 
 // flush sends the buffered events. A client that does not read them in time is dropped.
 func (s *watcher) flush() error {
+	s.unsent = false
 	control := http.NewResponseController(s.out)
 	_ = control.SetWriteDeadline(time.Now().Add(writeWait)) // not every ResponseWriter supports it
 	defer control.SetWriteDeadline(time.Time{})             // otherwise HTTP/2 ends a quiet stream at the deadline

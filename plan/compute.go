@@ -117,6 +117,7 @@ func (c *computation) compare(d *Desired, change *Change) {
 	if service, ok := merged.(*corev1.Service); ok {
 		dropAllocations(service)
 	}
+	dropAggregatedRules(merged, d.Object)
 	c.rules.Default(merged)
 	if pod, ok := merged.(*corev1.Pod); ok {
 		delete(pod.Annotations, object.ReplaceAnnotation) // Apply sets it again if the Pod must still be replaced

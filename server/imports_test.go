@@ -27,6 +27,7 @@ var allowed = map[string]string{
 	"state/event":            "object state",
 	"state/volumes":          "object state state/tables",
 	"state/admit":            "object state state/volumes",
+	"state/roles":            "object state",
 	"state/hosts":            "ingress ingress/gateway ingress/rules object state state/tables",
 	"state/raftlog":          "state durable",
 	"state/statetest":        "object state state/tables",
@@ -34,7 +35,7 @@ var allowed = map[string]string{
 	"plan/plantest":          "object object/kube plan",
 	"gitsync/load/kustomize": "",
 	"gitsync/load": "ingress ingress/gateway ingress/rules object object/kube gitsync/load/kustomize " +
-		"state/admit",
+		"state/admit state/roles",
 	"gitsync/merge":  "",
 	"gitsync/origin": "object state",
 	"gitsync": "object object/kube plan state state/tables state/volumes gitsync/load " +
@@ -47,7 +48,7 @@ var allowed = map[string]string{
 	"controllers/podcontrol": "object state state/admit state/tables controllers/engine",
 	"controllers/autoscaler": "node/usage object state state/event state/tables controllers/podcontrol",
 	"controllers/*": "ingress/gateway object object/kube state state/tables state/event state/hosts state/volumes " +
-		"state/admit controllers/engine controllers/podcontrol",
+		"state/admit state/roles controllers/engine controllers/podcontrol",
 	"sched": "object state state/tables state/event state/volumes controllers/podcontrol",
 	"simulate": "object plan state state/tables state/volumes controllers/engine " +
 		"controllers/podcontrol sched",
@@ -78,6 +79,8 @@ var allowed = map[string]string{
 	"node/storage":             "durable",
 	"node": "ingress object node/runtime node/link node/routing node/files node/usage durable " +
 		"node/eviction",
+	"api/audit":           "",
+	"api/rbac":            "state state/roles",
 	"api/netpolicy":       "object state node/link",
 	"api/netpolicy/suite": "",
 	"cli":                 "ingress object object/kube plan gitsync/load",
@@ -99,7 +102,7 @@ var allowed = map[string]string{
 		"state/tables",
 	"server/admin": "durable server/backup server/join server/members server/peers server/trust socket",
 	"api": "ingress ingress/gateway ingress/rules object object/kube state state/hosts state/tables state/volumes " +
-		"node/link node/usage api/netpolicy",
+		"node/link node/usage api/netpolicy api/audit api/rbac state/roles",
 	"server/recovery": "durable gitsync/origin object server/backup server/datadir server/members server/peers " +
 		"server/pki server/trust state state/event state/raftlog state/tables state/volumes",
 	"server/agent": "durable ingress node node/announce node/dns node/docker node/firewall node/link node/loopback " +
@@ -123,6 +126,8 @@ var allowed = map[string]string{
 // foreign confines a library to one package, so that replacing it is one package's change.
 var foreign = map[string]string{
 	"k8s.io/kubernetes/":                       "object/kube",
+	"k8s.io/kubernetes/pkg/registry/rbac":      "api/rbac",
+	"k8s.io/kubernetes/plugin/pkg/auth":        "api/rbac",
 	"k8s.io/kubernetes/pkg/probe":              "node",
 	"k8s.io/kubernetes/pkg/credentialprovider": "node/logins",
 	"github.com/docker/docker/client":          "node/docker",

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/announce"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
@@ -56,6 +58,7 @@ type server struct {
 	admin      *admin.Server
 	kubeconfig *kubeconfig.File
 	api        *api.API
+	audit      *audit.Log
 	repository *githost.Host // the repository that the cluster hosts itself
 
 	look     chan struct{}       // capacity 1: triggers a poll of the repository
@@ -196,6 +199,7 @@ func (s *server) addParts(entered *entry.Server, advertise string) {
 		Trust:   s.trust,
 		Gate:    s.gate,
 	})
+	s.audit = audit.New(filepath.Join(s.cfg.DataDir, "audit"), s.log)
 	s.api = api.New(s.apiConfig(toPeers))
 	s.repository = s.gitHost(toPeers)
 	peers.Handle(s.peers, lookRequest, s.lookNow)
@@ -233,6 +237,8 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 		Ready:     s.ready,
 		Plan:      s.plan,
 		Metrics:   s.registry,
+		Exporter:  promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{}),
+		Audit:     s.audit,
 		Version:   s.cfg.Version,
 		Seen:      s.beats.Seen,
 		Usage:     &s.usage,

@@ -112,6 +112,7 @@ func (s *server) run(asked context.Context, listener net.Listener, extra ...part
 		s.beats.Run,      // forwards nodes' heartbeats to the leader
 		s.catchUp,        // catches up with the leader, then maintains the kubeconfig
 		s.certifyService, // lets Pods verify this server as default/kubernetes
+		s.audit.Run,      // counts the refusals that the audit log skips
 		s.forgetOld,      // drops old changes from the store's feeds
 		memory.Adapt,     // tunes the garbage collector
 		lead,             // repository, scheduler and controllers, while this server leads

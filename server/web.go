@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/api"
@@ -26,12 +25,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// web returns an HTTP server for the API and this server's metrics. It serves one listener.
+// web returns an HTTP server for the API, which includes this server's metrics. It serves one listener.
 func (s *server) web() *http.Server {
 	handler := http.NewServeMux()
 	handler.Handle("/", s.api)
-	metrics := promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{})
-	handler.Handle("GET /metrics", serve.Only(metrics, pki.GroupViewers))
 	if s.cfg.ForgeHookSecret != "" {
 		handler.Handle("POST /hooks/forge", &forge.Hook{SecretFile: s.cfg.ForgeHookSecret, Look: s.askToLook})
 	}

@@ -35,6 +35,7 @@ func (c *cross) checkMissing(all []located, missed *unread) {
 		c.namespace(d, missed)
 		c.references(d, missed)
 		c.storage(d, missed)
+		c.roles(d, missed)
 	}
 	c.classTargets(missed)
 	c.order(all, missed)

@@ -19,6 +19,7 @@ var referable = []string{
 	"Service", "IngressClass", "Gateway", "ReferenceGrant",
 	"Job", "Deployment", "DaemonSet", "ReplicaSet", "ReplicationController",
 	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
+	"Role", "ClusterRole",
 	"Cluster",
 }
 

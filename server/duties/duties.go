@@ -35,6 +35,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/quota"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
+	"github.com/mainstay-cluster/mainstay/controllers/roles"
 	"github.com/mainstay-cluster/mainstay/controllers/service"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
@@ -88,6 +89,7 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			revision.Controller(takeBack),
 			certificate.Controller(),
 			quota.Controller(),
+			roles.Controller(),
 		},
 		classes.Controllers(),
 		timed,

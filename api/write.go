@@ -1,0 +1,67 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// write answers a request that would change something. The refusal says where the object is declared, so it needs the
+// right to read the object.
+func (a *API) write(r *http.Request, access Access) error {
+	if err := a.authorize(r, readOf(access)); err != nil {
+		return err
+	}
+	if !a.mayHearAdvice(r) {
+		return methodNotAllowed("Mainstay is changed through Git: edit the manifests and push")
+	}
+	return a.notARead(r, callerOf(r))
+}
+
+// readOf returns the access that reads what a write would change.
+func readOf(write Access) Access {
+	read := write
+	read.Subresource = ""
+	switch {
+	case write.Path != "":
+		return readCluster
+	case write.Name == "":
+		read.Verb = "list"
+		return read
+	}
+	read.Verb = "get"
+	if read.Namespace == "" {
+		return clusterScoped(read)
+	}
+	return read
+}
+
+// mayHearAdvice reports whether the caller may read everything that the refusal of a write would mention: the owners
+// of the object, the node that is drained, or else the repository.
+func (a *API) mayHearAdvice(r *http.Request) bool {
+	view, t := a.Store.View(), a.ticketOf(r)
+	at, _ := parsePath(r.URL.Path) // for other paths there is no subject
+	obj := subject(view, at)
+	if obj != nil {
+		sight := a.sightFor(r, object.KindOf(obj), readOf(accessOf(r)))
+		if sight.see(obj) == nil {
+			obj = nil
+		}
+	}
+	if obj == nil {
+		return t.may(readCluster)
+	}
+	pod, isPod := obj.(*corev1.Pod)
+	draining := strings.TrimPrefix(r.Header.Get("Kubectl-Command"), "kubectl ") == "drain"
+	if isPod && draining && !t.may(getting(object.KindFor[*corev1.Node](), "", pod.Spec.NodeName)) {
+		return false
+	}
+	trace := traceOf(view, obj)
+	if len(a.readablePart(r, trace).Chain) < len(trace.Chain) {
+		return false
+	}
+	return trace.declared() && !draining || t.may(readCluster)
+}
