@@ -1,0 +1,153 @@
+package api_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+const teams = 100 // each has a namespace
+
+func teamOf(n int) string { return fmt.Sprintf("team-%d", n%teams) }
+
+// company serves the given number of running Pods. Each of 1 000 users may view the namespace of one team, and the
+// overseer may view them all.
+func company(b *testing.B, pods int, metrics prometheus.Registerer) *server {
+	objects := []object.Object{shopWith()[0], bind("overseer", "view", "")} // the Cluster comes first
+	for n := range 1000 {
+		objects = append(objects, bind(fmt.Sprint("user-", n), "view", teamOf(n)))
+	}
+	model := era{metav1.Now()}.pods()[0].(*corev1.Pod)
+	for n := range pods {
+		p := model.DeepCopy()
+		p.Namespace, p.Name = teamOf(n), fmt.Sprint("web-", n)
+		objects = append(objects, p)
+	}
+	return serve(b, api.Config{Tokens: []api.TokenAuthenticator{byName}, Metrics: metrics}, objects...)
+}
+
+// begin sends a GET request as a user, and returns the body once the answer has begun.
+func (s *server) begin(ctx context.Context, user, path, accept string) io.ReadCloser {
+	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, s.http.URL+path, nil)
+	req.Header.Set("Authorization", "Bearer "+user)
+	req.Header.Set("Accept", accept)
+	resp, err := s.http.Client().Do(req)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		s.t.Fatalf("GET %s: %v %v", path, resp, err)
+	}
+	return resp.Body
+}
+
+// BenchmarkTableOf10000Pods lists the Pods of all namespaces over TLS, at once and in pages as kubectl does.
+func BenchmarkTableOf10000Pods(b *testing.B) {
+	s := company(b, 10_000, nil)
+	for _, limit := range []int{0, 500} {
+		b.Run(fmt.Sprint("limit=", limit), func(b *testing.B) {
+			var firstBytes time.Duration
+			for b.Loop() {
+				start, rows := time.Now(), 0
+				for next := ""; rows == 0 || next != ""; {
+					path := fmt.Sprintf("/api/v1/pods?limit=%d&continue=%s", limit, next)
+					body := s.begin(b.Context(), "overseer", path, asTable)
+					if rows == 0 {
+						firstBytes += time.Since(start)
+					}
+					var table metav1.Table
+					if err := json.NewDecoder(body).Decode(&table); err != nil || len(table.Rows) == 0 {
+						b.Fatalf("%d rows: %v", len(table.Rows), err)
+					}
+					body.Close()
+					rows, next = rows+len(table.Rows), table.Continue
+				}
+				if rows != 10_000 {
+					b.Fatalf("%d rows", rows)
+				}
+			}
+			b.ReportMetric(firstBytes.Seconds()*1000/float64(b.N), "first-byte-ms")
+		})
+	}
+}
+
+// dueLabel starts the time at which a change of a Pod was due, in nanoseconds.
+const dueLabel = `"due":"`
+
+// Benchmark1000Watchers changes 1 000 Pods a second for five seconds. 990 users watch their team's namespace, and ten
+// watches are for all namespaces. Half of them want tables. A delay counts from when the change was due, so it includes
+// the time by which the writer lags.
+func Benchmark1000Watchers(b *testing.B) {
+	const changes, pods = 5000, 1000
+	registry := prometheus.NewRegistry()
+	s := company(b, pods, registry)
+	var mu sync.Mutex
+	var delays []time.Duration
+	for b.Loop() {
+		var watchers sync.WaitGroup
+		for n := range 1000 {
+			user, path := fmt.Sprint("user-", n), "/api/v1/namespaces/"+teamOf(n)+"/pods"
+			expected := changes / teams
+			if n >= 990 {
+				user, path = "overseer", "/api/v1/pods"
+				expected = changes
+			}
+			path += fmt.Sprint("?watch=true&timeoutSeconds=120&resourceVersion=", s.store.View().Version)
+			body := s.begin(b.Context(), user, path, []string{"application/json", asTable}[n/teams%2])
+			watchers.Go(func() {
+				own := delaysIn(b, body, expected)
+				mu.Lock()
+				defer mu.Unlock()
+				delays = append(delays, own...)
+			})
+		}
+		start := time.Now()
+		for n := range changes {
+			due := start.Add(time.Duration(n) * time.Millisecond)
+			time.Sleep(time.Until(due))
+			statetest.Update(b, s.store, func(tx *state.Txn) {
+				p, _ := state.Get[*corev1.Pod](tx, state.Key{Namespace: teamOf(n), Name: fmt.Sprint("web-", n%pods)})
+				changed := *p
+				changed.Labels = map[string]string{"due": fmt.Sprint(due.UnixNano())}
+				tx.Update(&changed)
+			})
+		}
+		watchers.Wait()
+	}
+	slices.Sort(delays)
+	b.ReportMetric(delays[len(delays)/2].Seconds()*1000, "p50-ms")
+	b.ReportMetric(delays[len(delays)*99/100].Seconds()*1000, "p99-ms")
+	b.ReportMetric(changesEncoded(b, registry)/float64(2*changes*b.N), "encodings/change/form")
+}
+
+// delaysIn reads the expected number of events from a watch, and returns how late each one arrived.
+func delaysIn(b *testing.B, body io.ReadCloser, expected int) (delays []time.Duration) {
+	defer body.Close()
+	for lines := bufio.NewScanner(body); len(delays) < expected; {
+		more := lines.Scan()
+		_, rest, _ := bytes.Cut(lines.Bytes(), []byte(dueLabel))
+		digits, _, _ := bytes.Cut(rest, []byte(`"`))
+		due, err := strconv.ParseInt(string(digits), 10, 64)
+		if !more || err != nil {
+			b.Errorf("event %d of %d: %q", len(delays)+1, expected, lines.Bytes())
+			break
+		}
+		delays = append(delays, time.Since(time.Unix(0, due)))
+	}
+	return delays
+}
