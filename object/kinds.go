@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -18,6 +19,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	storagev1 "k8s.io/api/storage/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
@@ -372,6 +374,28 @@ var kinds = []Kind{
 		Since:            workloadsLevel,
 	},
 	{
+		GroupVersionKind: admissionv1.SchemeGroupVersion.WithKind("MutatingWebhookConfiguration"),
+		Resource:         "mutatingwebhookconfigurations",
+		Declarable:       true,
+		New:              empty[admissionv1.MutatingWebhookConfiguration],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: admissionv1.SchemeGroupVersion.WithKind("ValidatingWebhookConfiguration"),
+		Resource:         "validatingwebhookconfigurations",
+		Declarable:       true,
+		New:              empty[admissionv1.ValidatingWebhookConfiguration],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: apiextensionsv1.SchemeGroupVersion.WithKind("CustomResourceDefinition"),
+		Resource:         "customresourcedefinitions",
+		ShortNames:       []string{"crd", "crds"},
+		Declarable:       true,
+		New:              empty[Definition],
+		Since:            workloadsLevel,
+	},
+	{
 		GroupVersionKind: GroupVersion.WithKind("Revision"),
 		Resource:         "revisions",
 		ShortNames:       []string{"rev"},
@@ -412,6 +436,14 @@ var unserved = []Kind{
 		Resource:         "jobresults",
 		Namespaced:       true,
 		New:              empty[JobResult],
+		Since:            workloadsLevel,
+	},
+	{
+		GroupVersionKind: GroupVersion.WithKind("CustomObject"), // served under the kinds that it stands for
+		Resource:         "customobjects",
+		Namespaced:       true,
+		Declarable:       true,
+		New:              empty[CustomObject],
 		Since:            workloadsLevel,
 	},
 	{
@@ -498,6 +530,9 @@ func ByName(name string) (Kind, bool) {
 // KindOf returns the kind of an object by its Go type; TypeMeta does not matter. It panics if the type is unknown.
 func KindOf(obj Object) Kind {
 	k, ok := byType[reflect.TypeOf(obj)]
+	if custom, isCustom := obj.(*Custom); isCustom {
+		return custom.kind()
+	}
 	if !ok {
 		panic(fmt.Sprintf("object: %T is no kind of Mainstay", obj))
 	}

@@ -17,7 +17,7 @@ type Object interface {
 	runtime.Object
 }
 
-// Kind describes one kind of object. All kinds are known when the program is built; none is registered at run time.
+// Kind describes one kind of object. All stored kinds are known when the program is built. See also CustomKinds.
 type Kind struct {
 	schema.GroupVersionKind
 	Resource   string   // plural and lower case, as in API paths
@@ -42,6 +42,10 @@ type Kind struct {
 	Keep func(obj Object) bool
 	// Workload says how the kind runs Pods from a template. It is nil for kinds that do not.
 	Workload *Workload
+	// Custom kinds are defined by a CustomResourceDefinition, and their objects have the type Custom. Definition is nil
+	// if the kind is only known from an object or from discovery.
+	Custom     bool
+	Definition *Definition
 }
 
 // GroupResource returns the name that Kubernetes' error messages use for the kind.
@@ -50,7 +54,12 @@ func (k Kind) GroupResource() schema.GroupResource {
 }
 
 // Singular returns the kind's name in lower case, as kubectl accepts it.
-func (k Kind) Singular() string { return lower(k.Kind) }
+func (k Kind) Singular() string {
+	if k.Definition != nil && k.Definition.Spec.Names.Singular != "" {
+		return k.Definition.Spec.Names.Singular
+	}
+	return lower(k.Kind)
+}
 
 // Shallow returns a shallow copy of obj. Its fields, and those of its metadata, may be replaced; everything that they
 // point to is shared with obj and must not be changed.

@@ -305,7 +305,12 @@ func IsRecovering(c *Cluster) bool {
 }
 
 // SourceName returns the name of the Source of an object of kind k.
-func SourceName(k Kind, name string) string { return k.Resource + "." + name }
+func SourceName(k Kind, name string) string {
+	if k.Custom {
+		return SourceName(KindFor[*CustomObject](), k.StoredName(name))
+	}
+	return k.Resource + "." + name
+}
 
 // Hidden replaces every value that readers may not see.
 const Hidden = "hidden by Mainstay"

@@ -150,12 +150,19 @@ func (r *ring) reset(version Version) {
 
 func (r *ring) at(i int) *slot { return &r.slots[(r.start+i)%len(r.slots)] }
 
+// firstAfter returns the index of the first change after a version.
+func (r *ring) firstAfter(v Version) int {
+	return sort.Search(r.n, func(i int) bool { return r.at(i).version > v })
+}
+
 // Feed reads the changes of one kind in order. It has no goroutine and needs no closing. Only one goroutine at a time
 // may use it.
 type Feed[T object.Object] struct {
 	ring  *ring
 	after Version
 	epoch int
+
+	present func(stored object.Object) object.Object // set only for a custom kind
 }
 
 // Changes returns a feed of the changes of T after a version: usually the version of the snapshot that the caller has
@@ -166,6 +173,9 @@ func Changes[T object.Object](s *Store, after Version) *Feed[T] {
 
 // ChangesOf is like Changes, for a kind that is known only at run time.
 func ChangesOf(s *Store, kind object.Kind, after Version) *Feed[object.Object] {
+	if kind.Custom {
+		return changesOfCustom(s, kind, after)
+	}
 	return newFeed[object.Object](s.rings[s.schema.tableOfKind(kind)], after)
 }
 
@@ -204,7 +214,10 @@ func (f *Feed[T]) read(buf []Change[T]) (int, <-chan struct{}, error) {
 	if f.after < r.floor || f.epoch != r.epoch {
 		return 0, nil, ErrCompacted
 	}
-	first := sort.Search(r.n, func(i int) bool { return r.at(i).version > f.after })
+	if f.present != nil {
+		return f.readPresented(buf), r.woken, nil
+	}
+	first := r.firstAfter(f.after)
 	n := min(len(buf), r.n-first)
 	for i := range n {
 		c := r.at(first + i)

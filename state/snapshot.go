@@ -66,17 +66,26 @@ func LenKind(r Reader, kind object.Kind) int {
 
 // GetKind is like Get, for a kind that is known only at run time.
 func GetKind(r Reader, kind object.Kind, k Key) (object.Object, bool) {
+	if kind.Custom {
+		return getCustom(r, kind, k)
+	}
 	found, ok := r.table(r.definition().tableOfKind(kind)).get(k)
 	return found.obj, ok
 }
 
 // ListKind is like List, for a kind that is known only at run time.
 func ListKind(r Reader, kind object.Kind, namespace string) iter.Seq[object.Object] {
+	if kind.Custom {
+		return listCustom(r, kind, namespace)
+	}
 	return r.table(r.definition().tableOfKind(kind)).list(namespace)
 }
 
 // Has reports whether the schema contains this kind.
 func Has(r Reader, kind object.Kind) bool {
+	if kind.Custom {
+		kind = object.KindFor[*object.CustomObject]()
+	}
 	_, ok := r.definition().byGVK[kind.GroupVersionKind]
 	return ok
 }

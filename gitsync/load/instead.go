@@ -26,9 +26,8 @@ ListenerSet XListenerSet: add its listeners to the Gateway
 BackendTLSPolicy: set appProtocol: https in the port of the Service; the certificate is not checked
 VerticalPodAutoscaler: set resources in each container
 Endpoints: use an EndpointSlice (discovery.k8s.io/v1)
-CustomResourceDefinition: there are no custom resources, and an operator that needs them cannot run here
-MutatingWebhookConfiguration ValidatingWebhookConfiguration APIService: nothing would call it, so remove it
-ServiceMonitor PodMonitor PrometheusRule: there are no operators that would read it, so remove it
+APIService: nothing would call it, so remove it
+ServiceMonitor PodMonitor PrometheusRule: remove it, or add its CustomResourceDefinition if a program here reads it
 SealedSecret ExternalSecret: nothing here would make a Secret of it; write the Secret itself
 Kustomization: name its file kustomization.yaml, or remove it if it is one of Flux
 HelmChart HelmRelease: commit what helm template prints

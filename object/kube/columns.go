@@ -1,6 +1,7 @@
 package kube
 
 import (
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -25,6 +26,10 @@ var printers = map[schema.GroupKind]printer{
 	kind[*corev1.Namespace](): columns(func(n *corev1.Namespace) []any {
 		return []any{n.Name, string(n.Status.Phase), age(n.CreationTimestamp)}
 	}, nameColumn, text("Status", "Active, or Terminating while it is emptied."), ageColumn),
+
+	kind[*admissionv1.MutatingWebhookConfiguration]():   mutatingWebhooksPrinter,
+	kind[*admissionv1.ValidatingWebhookConfiguration](): validatingWebhooksPrinter,
+	kind[*object.Definition]():                          definitionPrinter,
 
 	kind[*corev1.ConfigMap](): columns(func(c *corev1.ConfigMap) []any {
 		return []any{c.Name, int64(len(c.Data) + len(c.BinaryData)), age(c.CreationTimestamp)}

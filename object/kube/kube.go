@@ -18,6 +18,8 @@ func Default(obj object.Object) {
 	switch o := obj.(type) {
 	case *object.Cluster:
 		defaultCluster(o)
+	case *object.Definition:
+		defaultDefinition(o)
 	case *appsv1.StatefulSet:
 		defaultStatefulSet(o)
 	default:

@@ -18,7 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/kubernetes/pkg/api/legacyscheme"
-	_ "k8s.io/kubernetes/pkg/apis/networking/install" // the printers import neither this group nor the next
+	_ "k8s.io/kubernetes/pkg/apis/admissionregistration/install" // the printers do not import these groups
+	_ "k8s.io/kubernetes/pkg/apis/networking/install"
 	_ "k8s.io/kubernetes/pkg/apis/node/install"
 	k8sprinters "k8s.io/kubernetes/pkg/printers"
 	"k8s.io/kubernetes/pkg/printers/internalversion"
@@ -66,7 +67,8 @@ func diffTables(t testing.TB, obj object.Object) string {
 func TestColumnsAreThoseOfKubernetes(t *testing.T) {
 	for _, k := range object.Kinds() {
 		// Custom resources have no printers.
-		ours := k.Group == object.GroupVersion.Group || k.Group == gatewayv1.GroupName
+		ours := k.Group == object.GroupVersion.Group || k.Group == gatewayv1.GroupName ||
+			k.Kind == "CustomResourceDefinition"
 		// For these, Kubernetes shows the default columns.
 		unprinted := k.Kind == "LimitRange" || k.Kind == "Role" || k.Kind == "ClusterRole"
 		if obj := k.New(); !ours && !unprinted {

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -181,7 +182,11 @@ var rulesByType = map[reflect.Type]rules{
 	reflect.TypeFor[*rbacv1.RoleBinding]():        roleBindingRules,
 	reflect.TypeFor[*rbacv1.ClusterRoleBinding](): clusterRoleBindingRules,
 
-	reflect.TypeFor[*object.Cluster](): {create: only(validateCluster), update: pair(updateCluster)},
+	reflect.TypeFor[*admissionv1.MutatingWebhookConfiguration]():   {create: only(createMutatingWebhooks)},
+	reflect.TypeFor[*admissionv1.ValidatingWebhookConfiguration](): {create: only(createValidatingWebhooks)},
+
+	reflect.TypeFor[*object.Definition](): {create: only(createDefinition)},
+	reflect.TypeFor[*object.Cluster]():    {create: only(validateCluster), update: pair(updateCluster)},
 }
 
 // only, pair and ofType adapt a rule for one type to the table of all rules.

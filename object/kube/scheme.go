@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"sync"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/kubernetes/pkg/apis/admissionregistration"
+	admissionv1 "k8s.io/kubernetes/pkg/apis/admissionregistration/v1"
 	"k8s.io/kubernetes/pkg/apis/apps"
 	appsv1 "k8s.io/kubernetes/pkg/apis/apps/v1"
 	"k8s.io/kubernetes/pkg/apis/autoscaling"
@@ -38,6 +41,7 @@ import (
 // much larger.
 var groups = []func(*runtime.Scheme) error{
 	core.AddToScheme, corev1.AddToScheme,
+	admissionregistration.AddToScheme, admissionv1.AddToScheme,
 	apps.AddToScheme, appsv1.AddToScheme,
 	autoscaling.AddToScheme, autoscalingv2.AddToScheme,
 	batch.AddToScheme, batchv1.AddToScheme,
@@ -62,12 +66,13 @@ var scheme = sync.OnceValue(func() *runtime.Scheme {
 	return s
 })
 
-// internal converts obj to the form that Kubernetes' own code works on; Mainstay's own kinds, and those that Kubernetes
-// has as custom resources, have only one form.
+// internal converts obj to the form that Kubernetes' own code works on; Mainstay's own kinds, definitions, and the
+// kinds that Kubernetes has as custom resources have only one form.
 // The result shares memory with obj.
 func internal(obj object.Object) runtime.Object {
 	gvk := object.KindOf(obj).GroupVersionKind
-	if gvk.Group == object.GroupVersion.Group || gvk.Group == gatewayv1.GroupName {
+	switch gvk.Group {
+	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName:
 		return obj
 	}
 	gvk.Version = runtime.APIVersionInternal

@@ -17,7 +17,7 @@ import (
 func Table(k object.Kind, objs []object.Object) *metav1.Table {
 	p, ok := printers[k.GroupKind()]
 	if !ok {
-		p = nameAndAge
+		p = customPrinter(k)
 	}
 	t := &metav1.Table{ColumnDefinitions: p.columns, Rows: make([]metav1.TableRow, 0, len(objs))}
 	for _, obj := range objs {

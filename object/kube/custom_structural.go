@@ -1,0 +1,154 @@
+package kube
+
+import (
+	"maps"
+	"slices"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+)
+
+// This file checks the schemas in a definition. Like Kubernetes, it requires them to be structural: every field has a
+// type, so that it is clear which fields exist.
+
+type props = apiextensionsv1.JSONSchemaProps
+
+var schemaTypes = []string{"array", "boolean", "integer", "number", "object", "string"}
+
+func (c *checker) rootSchema(at *field.Path, v *apiextensionsv1.CustomResourceValidation) {
+	if v == nil || v.OpenAPIV3Schema == nil {
+		c.add(field.Required(at, "x-kubernetes-preserve-unknown-fields: true in it accepts anything"))
+		return
+	}
+	root := v.OpenAPIV3Schema
+	if root.Type != "" && root.Type != "object" {
+		c.add(field.Invalid(at.Child("type"), root.Type, "must be object at the root"))
+	}
+	before := len(c.errs)
+	walkSchema(at, root, c.structure)
+	if len(c.errs) == before { // otherwise the defaults cannot be checked
+		walkSchema(at, root, c.checkDefault)
+	}
+}
+
+// walkSchema calls visit for s and for the schemas of all fields and items below it.
+func walkSchema(at *field.Path, s *props, visit func(at *field.Path, s *props)) {
+	visit(at, s)
+	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
+		walkSchema(at.Child("properties").Key(name), ptr.To(s.Properties[name]), visit)
+	}
+	if items := itemSchema(s); items != nil {
+		walkSchema(at.Child("items"), items, visit)
+	}
+	if entries := entrySchema(s); entries != nil {
+		walkSchema(at.Child("additionalProperties"), entries, visit)
+	}
+}
+
+func itemSchema(s *props) *props {
+	if s.Items == nil {
+		return nil
+	}
+	return s.Items.Schema
+}
+
+func entrySchema(s *props) *props {
+	if s.AdditionalProperties == nil {
+		return nil
+	}
+	return s.AdditionalProperties.Schema
+}
+
+func preserves(s *props) bool { return ptr.Deref(s.XPreserveUnknownFields, false) }
+
+// structure checks the schema of one field.
+func (c *checker) structure(at *field.Path, s *props) {
+	switch {
+	case s.Type == "" && !s.XIntOrString && !preserves(s):
+		c.add(field.Required(at.Child("type"), "or set x-kubernetes-preserve-unknown-fields: true to accept anything"))
+	case s.Type == "array" && itemSchema(s) == nil:
+		c.add(field.Required(at.Child("items"), "a list needs a schema for its items"))
+	case len(s.Properties) > 0 && entrySchema(s) != nil:
+		c.add(field.Forbidden(at.Child("additionalProperties"), "cannot be combined with properties"))
+	}
+	lists := []string{"atomic", "map", "set"}
+	switch list := ptr.Deref(s.XListType, "atomic"); {
+	case !slices.Contains(lists, list):
+		c.add(field.NotSupported(at.Child("x-kubernetes-list-type"), list, lists))
+	case (list == "map") != (len(s.XListMapKeys) > 0):
+		c.add(field.Forbidden(at.Child("x-kubernetes-list-map-keys"), "goes with x-kubernetes-list-type: map"))
+	}
+	c.keywords(at, s)
+}
+
+// keywords checks what all schemas have in common, including those below allOf, anyOf, oneOf and not.
+func (c *checker) keywords(at *field.Path, s *props) {
+	if s.Type != "" && !slices.Contains(schemaTypes, s.Type) {
+		c.add(field.NotSupported(at.Child("type"), s.Type, schemaTypes))
+	}
+	for _, keyword := range unsupportedKeywords(s) {
+		c.add(field.Forbidden(at.Child(keyword), "is not allowed in a CustomResourceDefinition: remove it"))
+	}
+	if s.Pattern != "" && c.pattern(s.Pattern) == nil && !c.exhausted() {
+		c.add(field.Invalid(at.Child("pattern"), s.Pattern, "must be a regular expression in Go's syntax"))
+	}
+	if s.MultipleOf != nil && *s.MultipleOf <= 0 {
+		c.add(field.Forbidden(at.Child("multipleOf"), "must be greater than 0"))
+	}
+	for i, branches := range [][]props{s.AllOf, s.AnyOf, s.OneOf} {
+		for j := range branches {
+			walkSchema(at.Child([]string{"allOf", "anyOf", "oneOf"}[i]).Index(j), &branches[j], c.branch)
+		}
+	}
+	if s.Not != nil {
+		walkSchema(at.Child("not"), s.Not, c.branch)
+	}
+}
+
+// branch checks a schema below allOf, anyOf, oneOf or not, which may only restrict values.
+func (c *checker) branch(at *field.Path, s *props) {
+	if s.Default != nil {
+		c.add(field.Forbidden(at.Child("default"), "is not allowed below allOf, anyOf, oneOf and not"))
+	}
+	c.keywords(at, s)
+}
+
+func unsupportedKeywords(s *props) (found []string) {
+	for keyword, used := range map[string]bool{
+		"$ref":              s.Ref != nil,
+		"$schema":           s.Schema != "",
+		"additionalItems":   s.AdditionalItems != nil,
+		"definitions":       len(s.Definitions) > 0,
+		"dependencies":      len(s.Dependencies) > 0,
+		"id":                s.ID != "",
+		"patternProperties": len(s.PatternProperties) > 0,
+		"uniqueItems":       s.UniqueItems,
+	} {
+		if used {
+			found = append(found, keyword)
+		}
+	}
+	slices.Sort(found)
+	return found
+}
+
+// checkDefault checks that the default of a field fits the field's schema.
+func (c *checker) checkDefault(at *field.Path, s *props) {
+	if s.Default == nil {
+		return
+	}
+	value := c.decode(s.Default.Raw)
+	c.complete(at.Child("default"), s, value)
+	c.value(at.Child("default"), s, value)
+}
+
+// UncheckedRules returns how many CEL rules (x-kubernetes-validations) the schemas of a definition have.
+func UncheckedRules(d *apiextensionsv1.CustomResourceDefinition) (n int) {
+	for _, v := range d.Spec.Versions {
+		if v.Schema != nil && v.Schema.OpenAPIV3Schema != nil {
+			walkSchema(nil, v.Schema.OpenAPIV3Schema, func(_ *field.Path, s *props) { n += len(s.XValidations) })
+		}
+	}
+	return n
+}
