@@ -23,10 +23,11 @@ func Desired(set load.Set) []plan.Desired {
 	out := make([]plan.Desired, len(set.Objects))
 	for i := range set.Objects {
 		o := &set.Objects[i]
+		obj, kind, declared := o.Stored()
 		out[i] = plan.Desired{
-			Object:   o.Object,
-			Kind:     o.Kind,
-			Declared: o.Declared,
+			Object:   obj,
+			Kind:     kind,
+			Declared: declared,
 			Path:     o.Path,
 			Line:     o.Line,
 			Position: o.Position,

@@ -35,7 +35,7 @@ func (c *Custom) MarshalJSON() ([]byte, error) {
 func (c *Custom) UnmarshalJSON(text []byte) (err error) {
 	var head metav1.PartialObjectMetadata
 	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(text, &head); err != nil {
+	if err := utiljson.Unmarshal(text, &head); err != nil { // unlike json, it does not ignore case
 		return err
 	}
 	if err := json.Unmarshal(text, &fields); err != nil || fields == nil {

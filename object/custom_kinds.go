@@ -14,7 +14,15 @@ type Definition = apiextensionsv1.CustomResourceDefinition
 
 // IsBuiltInGroup reports whether Mainstay serves an API group itself. Definitions cannot add kinds to such a group.
 func IsBuiltInGroup(group string) bool {
-	return group == "metrics.k8s.io" || slices.ContainsFunc(kinds, func(k Kind) bool { return k.Group == group })
+	return slices.Contains(unstoredGroups, group) ||
+		slices.ContainsFunc(kinds, func(k Kind) bool { return k.Group == group })
+}
+
+// unstoredGroups are the built-in groups of which nothing is stored.
+var unstoredGroups = []string{
+	"apiregistration.k8s.io", "authentication.k8s.io", "authorization.k8s.io",
+	"certificates.k8s.io", "coordination.k8s.io", "events.k8s.io",
+	"flowcontrol.apiserver.k8s.io", "metrics.k8s.io", "resource.k8s.io",
 }
 
 // CustomKinds returns a kind for each version in which a definition's objects are served, the preferred version first.

@@ -54,6 +54,7 @@ func (c *Change) writeObject(tx *state.Txn, now time.Time) {
 	case Update:
 		tx.Update(c.After)
 		c.offerResources(tx)
+		c.acceptNames(tx)
 	case Replace:
 		replace(tx, c.Before.(*corev1.Pod), c.After.(*corev1.Pod), now)
 	case Delete:

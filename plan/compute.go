@@ -307,7 +307,7 @@ func (c *computation) order() {
 // Declares returns the kind and key of the object that a Source describes. It returns false if this version of Mainstay
 // does not know the kind.
 func Declares(s *object.Source) (object.Kind, state.Key, bool) {
-	kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(s.Spec.APIVersion, s.Spec.Kind))
+	kind, ok := storedKind(schema.FromAPIVersionAndKind(s.Spec.APIVersion, s.Spec.Kind))
 	return kind, state.Key{Namespace: s.Namespace, Name: s.Spec.Name}, ok
 }
 

@@ -22,6 +22,22 @@ var secretName = regexp.MustCompile(`(?i)(pass(word|wd|phrase)?|secret|token|cre
 // values of Secrets, and of environment variables whose names suggest a secret, are never shown.
 func Diff(before, after object.Object) []FieldChange {
 	d := differ{}
+	if is, custom := customContent(after); custom {
+		was, _ := customContent(before)
+		d.untyped(path{}, was, is)
+	} else {
+		d.typed(before, after)
+	}
+	meta := path{text: "metadata"}
+	d.diff(meta.field("labels"), reflect.ValueOf(before.GetLabels()), reflect.ValueOf(after.GetLabels()), "")
+	annotations, changed := reflect.ValueOf(before.GetAnnotations()), reflect.ValueOf(after.GetAnnotations())
+	d.diff(meta.field("annotations"), annotations, changed, "")
+	slices.SortStableFunc(d.changes, func(a, b FieldChange) int { return cmp.Compare(a.Path, b.Path) })
+	return d.changes
+}
+
+// typed compares two objects of a built-in kind, except for their metadata and status.
+func (d *differ) typed(before, after object.Object) {
 	secret := object.KindOf(after).Redact != nil
 	a, b := reflect.ValueOf(before).Elem(), reflect.ValueOf(after).Elem()
 	for _, m := range members(a.Type()) {
@@ -32,12 +48,6 @@ func Diff(before, after object.Object) []FieldChange {
 			d.diff(at, a.Field(m.index), b.Field(m.index), m.key)
 		}
 	}
-	meta := path{text: "metadata"}
-	d.diff(meta.field("labels"), reflect.ValueOf(before.GetLabels()), reflect.ValueOf(after.GetLabels()), "")
-	annotations, changed := reflect.ValueOf(before.GetAnnotations()), reflect.ValueOf(after.GetAnnotations())
-	d.diff(meta.field("annotations"), annotations, changed, "")
-	slices.SortStableFunc(d.changes, func(a, b FieldChange) int { return cmp.Compare(a.Path, b.Path) })
-	return d.changes
 }
 
 // path is the path of a value, such as spec.containers[name=web].image.
@@ -55,6 +65,14 @@ func (p path) field(name string) path {
 }
 
 func (p path) element(key string) path { return path{text: p.text + "[" + key + "]", hidden: p.hidden} }
+
+// entry returns the path of an entry of a map.
+func (p path) entry(name string) path {
+	if name != "" && !strings.ContainsAny(name, "./[]=") {
+		return p.field(name)
+	}
+	return p.element(name)
+}
 
 type differ struct{ changes []FieldChange }
 
@@ -135,11 +153,7 @@ func (d *differ) entries(at path, a, b reflect.Value) {
 		if before.IsValid() == after.IsValid() && same(before, after) {
 			continue
 		}
-		entry := at.element(name)
-		if name != "" && !strings.ContainsAny(name, "./[]=") {
-			entry = at.field(name)
-		}
-		d.changed(entry, before, after)
+		d.changed(at.entry(name), before, after)
 	}
 }
 

@@ -105,7 +105,7 @@ func (p *Plan) Deletions() (all []object.Problem) {
 		all = append(all, object.Problem{
 			Path:    c.OldSource.Spec.Path,
 			Line:    c.OldSource.Spec.Line,
-			Object:  describe(c.Kind, c.Key),
+			Object:  describe(c.shown()),
 			Message: "would be deleted",
 		})
 	}

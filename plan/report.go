@@ -21,8 +21,9 @@ func Describe(p Plan) []ObjectChange {
 }
 
 func describeChange(c *Change) ObjectChange {
-	out := ObjectChange{Action: c.Action, Namespace: c.Key.Namespace, Name: c.Key.Name}
-	out.APIVersion, out.Kind = c.Kind.ToAPIVersionAndKind()
+	kind, key := c.shown()
+	out := ObjectChange{Action: c.Action, Namespace: key.Namespace, Name: key.Name}
+	out.APIVersion, out.Kind = kind.ToAPIVersionAndKind()
 	source := c.Source
 	if source == nil {
 		source = c.OldSource

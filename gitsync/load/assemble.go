@@ -96,18 +96,21 @@ func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, 
 		problems = append(problems, m.problems...)
 		all = m.locate(all, "", "")
 	}
+	all, custom := resolveCustom(all, &missed, walked.lost && len(problems) == 0)
 	between := checkAll(all)
 	between.checkMissing(all, &missed)
-	problems = append(problems, between.problems...)
-	if len(all) == 0 && len(problems) == 0 {
+	between.checkCustom(custom.objects, &missed)
+	problems = slices.Concat(problems, custom.problems, between.problems)
+	if len(all) == 0 && len(problems) == 0 && len(custom.notes) == 0 {
 		problems = append(problems, noObjects(prefix, len(walked.files)))
 	}
 	notes := slices.Concat(between.storageNotes(all), between.balancerNotes(all), between.ingressNotes(all),
 		between.gatewayNotes(all), autoscalerNotes(all))
+	notes = append(notes, custom.notes...)
 	if len(problems) > 0 {
 		return Set{Notes: notes}, sortProblems(problems)
 	}
-	set := setOf(all, len(walked.files)+len(walked.sources))
+	set := setOf(append(all, custom.objects...), len(walked.files)+len(walked.sources))
 	set.Notes = notes
 	return set, nil
 }
@@ -126,7 +129,11 @@ func setOf(all []located, files int) Set {
 		if a.rank != b.rank {
 			return cmp.Compare(a.rank, b.rank)
 		}
-		return cmp.Or(strings.Compare(a.id.namespace, b.id.namespace), strings.Compare(a.id.name, b.id.name))
+		return cmp.Or(
+			strings.Compare(a.id.kind, b.id.kind), // all custom kinds have the same rank
+			strings.Compare(a.id.namespace, b.id.namespace),
+			strings.Compare(a.id.name, b.id.name),
+		)
 	})
 	for i, d := range all {
 		path, at := d.where(d.at)

@@ -79,7 +79,9 @@ func (d *decoder) decode(v *value, dst reflect.Value) {
 		dst.Set(reflect.New(dst.Type().Elem()))
 		d.decode(v, dst.Elem())
 	case reflect.Struct:
-		d.object(v, dst)
+		if !d.schemaPart(v, dst) {
+			d.object(v, dst)
+		}
 	case reflect.Map:
 		d.mapping(v, dst)
 	case reflect.Slice:

@@ -36,6 +36,10 @@ type declaration struct {
 	facts facts
 
 	admission admissionFacts
+
+	valid     bool        // it has passed decoding and validation
+	candidate *candidate  // set while the object's kind is unknown
+	stored    *storedForm // set for a custom object
 }
 
 // manifest is one parsed file. All loads that meet the same content share it, so it must not be modified.
@@ -157,6 +161,10 @@ func (r *reader) listMetadata(v *value) {
 // object reads one object: it decodes, completes, defaults and validates it, and refuses what Mainstay does not
 // support.
 func (r *reader) object(v *value) {
+	if r.custom(v) {
+		return
+	}
+	known := len(r.problems.list) + r.problems.omitted
 	v = upgradeAutoscaler(upgradeGatewayAPI(v))
 	kind, ok := r.kind(v)
 	if !ok {
@@ -203,6 +211,7 @@ func (r *reader) object(v *value) {
 		facts:    factsOf(obj, v),
 
 		admission: admission,
+		valid:     len(r.problems.list)+r.problems.omitted == known,
 	})
 }
 

@@ -87,6 +87,10 @@ func whyUnsupported(version, name string, meant object.Kind) string {
 		return fmt.Sprintf("there is no kind %s (did you mean %s?)", name, meant.Kind)
 	case instead()[name] != "":
 		return fmt.Sprintf("kind %s is not supported: %s", name, instead()[name])
+	case mayBeCustom(version, name) && !strings.Contains(version, ".k8s.io/"):
+		const text = "kind %s (%s) is not supported: " +
+			"add its CustomResourceDefinition, remove it, or list its file in .mainstayignore"
+		return fmt.Sprintf(text, name, version)
 	}
 	return fmt.Sprintf("kind %s (%s) is not supported: remove it, or list its file in .mainstayignore", name, version)
 }

@@ -16,7 +16,7 @@ import (
 
 // Set is what one tree declares. Everything in it is shared with later loads and must not be modified.
 type Set struct {
-	Objects []Object        // sorted as in object.Kinds, then by namespace and name; includes the Cluster
+	Objects []Object        // by kind (object.Kinds, then custom ones), namespace and name; includes the Cluster
 	Cluster *object.Cluster // from mainstay.yaml, with defaults; nil if the tree has none
 	Files   int             // how many manifests were read
 	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that

@@ -17,6 +17,9 @@ import (
 // agree checks that Kubernetes' own strict decoder accepts Declared, and that it gives the same object after defaults.
 func agree(t testing.TB, o Object) {
 	t.Helper()
+	if o.candidate != nil { // it has no Go type to decode into
+		return
+	}
 	want := o.Kind.New()
 	strict, err := kubejson.UnmarshalStrict(o.Declared, want)
 	if err != nil || len(strict) > 0 {

@@ -18,7 +18,7 @@ var schemaTypes = []string{"array", "boolean", "integer", "number", "object", "s
 
 func (c *checker) rootSchema(at *field.Path, v *apiextensionsv1.CustomResourceValidation) {
 	if v == nil || v.OpenAPIV3Schema == nil {
-		c.add(field.Required(at, "x-kubernetes-preserve-unknown-fields: true in it accepts anything"))
+		c.add(field.Required(at, "every version needs a schema"))
 		return
 	}
 	root := v.OpenAPIV3Schema
@@ -66,7 +66,7 @@ func preserves(s *props) bool { return ptr.Deref(s.XPreserveUnknownFields, false
 func (c *checker) structure(at *field.Path, s *props) {
 	switch {
 	case s.Type == "" && !s.XIntOrString && !preserves(s):
-		c.add(field.Required(at.Child("type"), "or set x-kubernetes-preserve-unknown-fields: true to accept anything"))
+		c.add(field.Required(at.Child("type"), "every field needs a type, or x-kubernetes-preserve-unknown-fields"))
 	case s.Type == "array" && itemSchema(s) == nil:
 		c.add(field.Required(at.Child("items"), "a list needs a schema for its items"))
 	case len(s.Properties) > 0 && entrySchema(s) != nil:

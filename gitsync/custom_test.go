@@ -1,0 +1,97 @@
+package gitsync_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/object/kube"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+const widgetDefinition = `apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: widgets.example.com}
+spec:
+  group: example.com
+  scope: Cluster
+  names: {plural: widgets, kind: Widget, shortNames: [w%[1]d]}
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer, default: %[1]d}}}}
+`
+
+var kubeRules = plan.Rules{Default: kube.Default, ValidateUpdate: kube.ValidateUpdate, Message: kube.Message}
+
+// applyWidgets activates Widgets with a default size, and returns what the plan says about them.
+func applyWidgets(t *testing.T, s *state.Store, size int, names ...string) (changes []string) {
+	t.Helper()
+	files := map[string][]byte{"crd.yaml": fmt.Appendf(nil, widgetDefinition, size)}
+	for _, name := range names {
+		files[name+".yaml"] = fmt.Appendf(nil, "{apiVersion: example.com/v1, kind: Widget, metadata: {name: %s}}", name)
+	}
+	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(err, problems)
+	}
+	p, problems := plan.Compute(gitsync.Desired(set), kubeRules, s.View())
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	statetest.Update(t, s, func(tx *state.Txn) {
+		plan.Forget(tx)
+		p.Keep(tx)
+		plan.Apply(tx, p, plan.Commit{}, time.Unix(0, 0))
+	})
+	for _, c := range plan.Describe(p) {
+		if c.Kind == "Widget" {
+			changes = append(changes, fmt.Sprint(c.Action, " ", c.Name, c.Fields))
+		}
+	}
+	return changes
+}
+
+func storedWidgets(r state.Reader) string {
+	kind := state.CustomKinds(r)[0]
+	all := []string{kind.Definition.Status.AcceptedNames.ShortNames[0]}
+	for obj := range state.ListKind(r, kind, "") {
+		all = append(all, obj.GetName()+string(obj.(*object.Custom).Fields))
+	}
+	return strings.Join(all, " ")
+}
+
+func TestCustomObjectsArePlannedAndTakenBack(t *testing.T) {
+	cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+	cluster.Name = "home"
+	s := statetest.New(t, cluster)
+	const first = `w1 a{"size":1} b{"size":1}`
+	for _, step := range []struct {
+		size                   int
+		names, changes, stored string
+	}{
+		{1, "a b", "[create a[] create b[]]", first},
+		{1, "a b", "[]", first},
+		{2, "a c", "[update a[{size 1 2}] create c[] delete b[]]", `w2 a{"size":2} c{"size":2}`},
+	} {
+		changes := fmt.Sprint(applyWidgets(t, s, step.size, strings.Fields(step.names)...))
+		if stored := storedWidgets(s.View()); changes != step.changes || stored != step.stored {
+			t.Fatalf("plan %s, stored %s; want %s, %s", changes, stored, step.changes, step.stored)
+		}
+	}
+	statetest.Update(t, s, func(tx *state.Txn) {
+		if _, problems := plan.Return(tx, kubeRules, time.Unix(0, 0)); len(problems) > 0 {
+			t.Error(problems)
+		}
+	})
+	if got := storedWidgets(s.View()); got != first {
+		t.Errorf("after a rollback: %s, want %s", got, first)
+	}
+}

@@ -1,0 +1,222 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/object/kube"
+)
+
+// maxCustomSteps limits the work of checking all custom objects of a tree, and with it what their defaults can add. See
+// kube.Schemas.
+const maxCustomSteps = 256 << 20
+
+// resolved is the result of checking a candidate against one definition.
+type resolved struct {
+	definition  *object.Definition
+	declaration *declaration
+	errs        field.ErrorList
+	steps       int
+}
+
+// resolver turns the candidates of a tree into custom objects.
+type resolver struct {
+	definitions map[schema.GroupKind]*definition
+	schemas     kube.Schemas
+	steps       int
+	partial     bool // some files of the repository are missing, and may hold definitions
+	missed      *unread
+
+	objects  []located
+	problems []object.Problem
+	notes    []object.Problem
+}
+
+// definition is a CustomResourceDefinition of the tree.
+type definition struct {
+	located
+	kinds []object.Kind
+}
+
+// resolveCustom removes the candidates from all, and resolves them.
+func resolveCustom(all []located, missed *unread, partial bool) ([]located, *resolver) {
+	r := &resolver{definitions: map[schema.GroupKind]*definition{}, partial: partial, missed: missed}
+	names := map[[2]string]located{}
+	for _, d := range all {
+		if crd, ok := d.Object.(*object.Definition); ok {
+			r.checkNames(d, crd, names)
+			kind := schema.GroupKind{Group: crd.Spec.Group, Kind: crd.Spec.Names.Kind}
+			r.definitions[kind] = &definition{d, object.CustomKinds(crd)}
+		}
+		r.notes = append(r.notes, webhookNotes(d)...)
+		r.notes = append(r.notes, definitionNotes(d)...)
+	}
+	return slices.DeleteFunc(all, func(d located) bool {
+		if d.candidate != nil {
+			r.resolve(d)
+		}
+		return d.candidate != nil
+	}), r
+}
+
+// checkNames reports a name that another definition of the same group has taken, and adds the names to taken.
+func (r *resolver) checkNames(d located, crd *object.Definition, taken map[[2]string]located) {
+	n := &crd.Spec.Names
+	for _, name := range append([]string{n.Kind, n.ListKind, n.Plural, n.Singular}, n.ShortNames...) {
+		key := [2]string{crd.Spec.Group, name}
+		first, ok := taken[key]
+		if ok && name != "" && first.id != d.id {
+			const text = "the name %s is already used by %s at %s"
+			p := d.problemAt("spec.names", text, object.Shorten(name), first.title(), first.place())
+			r.problems = append(r.problems, p)
+			return
+		}
+		taken[key] = d
+	}
+}
+
+func (r *resolver) resolve(d located) {
+	gvk := d.candidate.gvk
+	def := r.definitions[gvk.GroupKind()]
+	if def == nil {
+		r.undefined(d)
+		return
+	}
+	if !def.valid || r.steps > maxCustomSteps { // either has been reported
+		return
+	}
+	i := slices.IndexFunc(def.kinds, func(k object.Kind) bool { return k.Version == gvk.Version })
+	if i < 0 {
+		d.declaration = d.as(object.Kind{GroupVersionKind: gvk, Namespaced: d.Object.GetNamespace() != ""})
+		const text = "%s (%s) does not serve this version: %s"
+		r.problems = append(r.problems, d.problemAt("apiVersion", text, def.title(), def.place(), def.versionAdvice()))
+		return
+	}
+	kind := def.kinds[i]
+	result := d.candidate.last.Load()
+	if result == nil || result.definition != kind.Definition {
+		result = r.check(d.declaration, kind)
+		d.candidate.last.Store(result)
+	}
+	wrong := d.candidate.defined.list
+	d.declaration = result.declaration
+	r.objects = append(r.objects, d)
+	r.report(d, wrong, result)
+	if v := kind.DefinedVersion(); v.Deprecated {
+		r.notes = append(r.notes, d.problemAt("apiVersion", "is deprecated by %s (%s)", def.title(), def.place()))
+	}
+}
+
+// report adds the problems that the reader has found in a custom object, and those of its schema.
+func (r *resolver) report(d located, wrong []object.Problem, result *resolved) {
+	for _, p := range wrong {
+		r.problems = append(r.problems, d.problem(position{p.Line, p.Column}, p.Field, "%s", p.Message))
+	}
+	for _, err := range result.errs {
+		r.problems = append(r.problems, d.schemaProblem(err))
+	}
+	if r.steps += result.steps; r.steps > maxCustomSteps {
+		const text = "the custom objects up to this one take too much work to check: simplify their schemas"
+		r.problems = append(r.problems, d.problem(d.at, "", text))
+	}
+}
+
+// undefined reports a candidate whose kind has no definition.
+func (r *resolver) undefined(d located) {
+	found, kind := &d.candidate.undefined, d.candidate.gvk.Kind
+	r.missed.merge(found.unread)
+	for _, p := range found.list {
+		path, at := d.where(position{p.Line, p.Column})
+		p.Path, p.Line, p.Column = path, at.line, at.col
+		if r.partial && meantKind(kind).Kind == "" && instead()[kind] == "" {
+			p.Message = "is not checked, because its CustomResourceDefinition is not among these files"
+			r.notes = append(r.notes, p)
+			continue
+		}
+		r.problems = append(r.problems, p)
+	}
+}
+
+func (def *definition) versionAdvice() string {
+	var versions []string
+	for _, k := range def.kinds {
+		versions = append(versions, k.GroupVersion().String())
+	}
+	if len(versions) == 0 {
+		return "set served: true in its storage version"
+	}
+	return "want " + strings.Join(versions, " or ")
+}
+
+// as returns a copy of a candidate's declaration with its kind and identity.
+func (d *declaration) as(kind object.Kind) *declaration {
+	obj := *d.Object.(*object.Custom)
+	obj.Resource = kind.Resource
+	switch {
+	case kind.Namespaced && obj.Namespace == "":
+		obj.Namespace = corev1.NamespaceDefault
+	case !kind.Namespaced:
+		obj.Namespace = ""
+	}
+	out := *d
+	out.candidate = nil
+	out.Object, out.Kind = &obj, kind
+	out.id = identity{kind: kind.GroupKind().String(), namespace: obj.Namespace, name: obj.Name}
+	out.rank = len(ranks())
+	return &out
+}
+
+// check completes a candidate and validates it against its schema.
+func (r *resolver) check(d *declaration, kind object.Kind) *resolved {
+	result := &resolved{definition: kind.Definition, declaration: d.as(kind)}
+	if len(d.candidate.defined.list) > 0 { // its fields may not be valid JSON
+		return result
+	}
+	obj := result.declaration.Object.(*object.Custom)
+	result.errs, result.steps = r.schemas.Complete(kind, obj)
+	// kustomize gives a namespace to every kind that it does not know.
+	if !kind.Namespaced && d.Object.GetNamespace() != "" && d.MadeOf == nil {
+		at := field.NewPath("metadata", "namespace")
+		result.errs = append(result.errs, field.Forbidden(at, "objects of this kind have no namespace: remove it"))
+	}
+	result.declaration.stored = storedFormOf(obj)
+	if size := len(result.declaration.stored.declared); size > maxObjectBytes {
+		text := fmt.Sprintf("has %d bytes with its defaults; an object may have %d at most", size, maxObjectBytes)
+		result.errs = append(result.errs, field.Forbidden(nil, text))
+	}
+	return result
+}
+
+// problemAt returns a problem at the place of a field.
+func (d located) problemAt(field, format string, args ...any) object.Problem {
+	p := d.problem(d.at, field, format, args...)
+	o := Object{d.declaration, p.Path, p.Line}
+	p.Path, p.Line, p.Column = o.Position(field)
+	return p
+}
+
+// schemaProblem returns the problem for an error of kube.Schemas.
+func (d located) schemaProblem(err *field.Error) object.Problem {
+	shown := strings.TrimPrefix(err.Field, "<nil>") // how the path of the whole object is printed
+	at := shown
+	if unknown, ok := err.BadValue.(kube.UnknownField); ok {
+		at += "[" + unknown.Name + "]"
+	}
+	p := d.problemAt(at, "%s", kube.Message("", err))
+	p.Field = object.Printable(shown)
+	return p
+}
+
+// checkCustom reports custom objects that are declared twice, or in a namespace that is not declared.
+func (c *cross) checkCustom(objects []located, missed *unread) {
+	for _, d := range objects {
+		c.duplicate(d)
+		c.namespace(d, missed)
+	}
+}
