@@ -186,7 +186,7 @@ func (r *resolver) check(d *declaration, kind object.Kind) *resolved {
 		result.errs = append(result.errs, field.Forbidden(at, "objects of this kind have no namespace: remove it"))
 	}
 	result.declaration.stored = storedFormOf(obj)
-	if size := len(result.declaration.stored.declared); size > maxObjectBytes {
+	if size := len(result.declaration.stored.declared); size > maxObjectBytes && len(result.errs) == 0 {
 		text := fmt.Sprintf("has %d bytes with its defaults; an object may have %d at most", size, maxObjectBytes)
 		result.errs = append(result.errs, field.Forbidden(nil, text))
 	}
