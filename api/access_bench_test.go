@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -96,6 +97,7 @@ func Benchmark1000Watchers(b *testing.B) {
 	const changes, pods = 5000, 1000
 	registry := prometheus.NewRegistry()
 	s := company(b, pods, registry)
+	cpuBefore := cpuTime(b)
 	var mu sync.Mutex
 	var delays []time.Duration
 	for b.Loop() {
@@ -116,23 +118,42 @@ func Benchmark1000Watchers(b *testing.B) {
 				delays = append(delays, own...)
 			})
 		}
-		start := time.Now()
-		for n := range changes {
-			due := start.Add(time.Duration(n) * time.Millisecond)
-			time.Sleep(time.Until(due))
-			statetest.Update(b, s.store, func(tx *state.Txn) {
-				p, _ := state.Get[*corev1.Pod](tx, state.Key{Namespace: teamOf(n), Name: fmt.Sprint("web-", n%pods)})
-				changed := *p
-				changed.Labels = map[string]string{"due": fmt.Sprint(due.UnixNano())}
-				tx.Update(&changed)
-			})
-		}
+		changePods(b, s.store, changes, pods)
 		watchers.Wait()
 	}
+	b.ReportMetric((cpuTime(b)-cpuBefore).Seconds()*1000/float64(changes*b.N), "cpu-ms/change")
 	slices.Sort(delays)
 	b.ReportMetric(delays[len(delays)/2].Seconds()*1000, "p50-ms")
 	b.ReportMetric(delays[len(delays)*99/100].Seconds()*1000, "p99-ms")
 	b.ReportMetric(changesEncoded(b, registry)/float64(2*changes*b.N), "encodings/change/form")
+}
+
+// cpuTime returns the processor time of this process, which is both the server and its clients.
+func cpuTime(b *testing.B) time.Duration {
+	var used syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+}
+
+// changePods changes one Pod each millisecond. Changes that are due together share a transaction, like nodes' reports.
+func changePods(b *testing.B, store *state.Store, changes, pods int) {
+	start := time.Now()
+	due := func(n int) time.Time { return start.Add(time.Duration(n) * time.Millisecond) }
+	for done := 0; done < changes; {
+		time.Sleep(time.Until(due(done)))
+		end := min(int(time.Since(start).Milliseconds())+1, done+pods, changes)
+		statetest.Update(b, store, func(tx *state.Txn) {
+			for n := done; n < end; n++ {
+				p, _ := state.Get[*corev1.Pod](tx, state.Key{Namespace: teamOf(n), Name: fmt.Sprint("web-", n%pods)})
+				changed := *p
+				changed.Labels = map[string]string{"due": fmt.Sprint(due(n).UnixNano())}
+				tx.Update(&changed)
+			}
+		})
+		done = end
+	}
 }
 
 // delaysIn reads the expected number of events from a watch, and returns how late each one arrived.
