@@ -447,6 +447,12 @@ var unserved = []Kind{
 		Since:            workloadsLevel,
 	},
 	{
+		GroupVersionKind: GroupVersion.WithKind("UserToken"),
+		Resource:         "usertokens",
+		New:              empty[UserToken],
+		Since:            workloadsLevel,
+	},
+	{
 		GroupVersionKind: GroupVersion.WithKind("Certificate"),
 		Resource:         "certificates",
 		Namespaced:       true,

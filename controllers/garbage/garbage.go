@@ -28,6 +28,7 @@ func Controllers() []engine.Controller {
 		finishedOf[*corev1.ReplicationController]("garbage-finished-rc"),
 		events(),
 		tokens(),
+		userTokens(),
 	}
 }
 

@@ -39,3 +39,22 @@ func TestATokenIsDeletedADayAfterItExpired(t *testing.T) {
 		})
 	}
 }
+
+func TestAUsersTokenIsDeletedADayAfterItExpired(t *testing.T) {
+	expires := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	token := &object.UserToken{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
+	token.Spec.Expires = metav1.NewTime(expires)
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "demo"}}
+	cluster.Status.Level = object.Level
+	for after, want := range map[time.Duration]int{time.Hour: 1, tokenKept: 0} {
+		store := statetest.New(t, cluster, token)
+		statetest.Update(t, store, func(tx *state.Txn) {
+			if _, err := userTokens().Reconcile(tx, state.KeyOf(token), expires.Add(after)); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if left := state.Len[*object.UserToken](store.View()); left != want {
+			t.Errorf("%s after it expired, %d tokens are left, want %d", after, left, want)
+		}
+	}
+}
