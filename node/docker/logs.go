@@ -13,6 +13,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
+// streamNames are the outputs of a container, by the numbers in a lineID.
+var streamNames = [...]runtime.Stream{runtime.Stdout, runtime.Stderr}
+
 // Logs implements runtime.Runtime. The engine splits long lines into pieces, and counts pieces instead of lines. Logs
 // joins them again, so opts apply to whole lines.
 func (r *Runtime) Logs(ctx context.Context, id string, opts runtime.LogOptions) (io.ReadCloser, error) {
@@ -37,7 +40,8 @@ func (r *Runtime) Logs(ctx context.Context, id string, opts runtime.LogOptions) 
 	go func() {
 		defer close(s.copied)
 		wants := func(l lineID) bool {
-			return begin.reached(l) && (opts.Since.IsZero() || l.at >= opts.Since.UnixNano())
+			selected := opts.Stream == "" || opts.Stream == streamNames[l.stream]
+			return begin.reached(l) && selected && (opts.Since.IsZero() || l.at >= opts.Since.UnixNano())
 		}
 		lines := &logLines{to: writer, times: opts.Timestamps, wants: wants}
 		take := lines.take

@@ -128,7 +128,7 @@ func (r *Runtime) removePod(ctx context.Context, uid types.UID) error {
 	apps.SetLimit(removeParallel)
 	for _, c := range list {
 		switch id, ours := r.identify(c.Labels); {
-		case !ours:
+		case !ours && !isDebug(c):
 		case id.container == sandboxName:
 			sandboxes = append(sandboxes, c.ID)
 		default:

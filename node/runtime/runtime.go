@@ -104,6 +104,7 @@ type Runtime interface {
 	Records
 	Cleaner
 	Meter
+	Sessions
 }
 
 // PullSecrets fetches the Secrets whose credentials may be used for a pull. It is called only if an image must be
@@ -250,6 +251,7 @@ type LogOptions struct {
 	Timestamps bool
 	Tail       *int // only the last *Tail lines. 0 with Follow: only new ones; nil: all
 	Since      time.Time
+	Stream     Stream // only this output; Tail still counts the lines of both
 }
 
 // Event says that something about a Pod has changed. It is only a hint: list the Pods to know more. Ended exists

@@ -78,6 +78,7 @@ type fakeContainer struct {
 	runtime.Container
 	uid       types.UID
 	sandbox   string
+	debug     bool // Pods does not list it
 	behaviour Behaviour
 	gauge     gauge
 	exit      *time.Timer
@@ -199,7 +200,9 @@ func (f *Fake) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		pod := runtime.Pod{Pod: p.pod.DeepCopy(), Sandbox: p.sandbox}
 		pod.Sandbox.Running = f.usable(p)
 		for _, c := range p.containers {
-			pod.Containers = append(pod.Containers, c.Container)
+			if !c.debug {
+				pod.Containers = append(pod.Containers, c.Container)
+			}
 		}
 		pods = append(pods, pod)
 	}

@@ -76,7 +76,7 @@ func script(command []string) (b Behaviour, known bool) {
 func newLogReader(ctx context.Context, c *fakeContainer, opts runtime.LogOptions) io.ReadCloser {
 	lines := strings.SplitAfter(c.behaviour.Output, "\n")
 	lines = lines[:len(lines)-1]
-	if c.Started.Before(opts.Since) {
+	if c.Started.Before(opts.Since) || opts.Stream == runtime.Stderr {
 		lines = nil
 	}
 	if opts.Tail != nil {

@@ -1,0 +1,62 @@
+package runtime
+
+import (
+	"context"
+	"io"
+	"net"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// Sessions lets people into running Pods. Unlike the rest of Runtime, these methods are not idempotent.
+type Sessions interface {
+	// ExecSession runs a command in a running container and returns its exit code. When the command or ctx ends, all
+	// processes that the command has started are killed.
+	ExecSession(ctx context.Context, id string, command []string, streams Streams) (exitCode int, err error)
+
+	// Attach connects streams to a container's main process, until its output or ctx ends.
+	Attach(ctx context.Context, id string, streams Streams) error
+
+	// DialPod connects to a TCP port on the loopback interface of a Pod's network namespace.
+	DialPod(ctx context.Context, uid types.UID, port uint16) (net.Conn, error)
+
+	// StartDebug starts a debug container in a running Pod and returns its ID. Pods does not list it. StopContainer,
+	// RemoveContainer, RemovePod and Logs work as they do for other containers.
+	StartDebug(ctx context.Context, config DebugConfig) (id string, err error)
+
+	// WaitDebug blocks until a debug container has ended, and returns its exit code.
+	WaitDebug(ctx context.Context, id string) (exitCode int, err error)
+
+	// CleanUpSessions removes what a killed agent has left behind: all debug containers, and the processes of sessions
+	// in the given containers. No session may be open.
+	CleanUpSessions(ctx context.Context, ids []string) error
+}
+
+// Streams are the input and output of a session. Streams that the client has not asked for are nil.
+type Streams struct {
+	// Stdin may still be in a Read when the session ends. The caller must make that Read return.
+	Stdin  io.Reader
+	Stdout io.Writer
+	Stderr io.Writer
+	TTY    bool // the process has a terminal, and all its output goes to Stdout
+	Sizes  <-chan TerminalSize
+}
+
+// TerminalSize is the size of a terminal, in characters.
+type TerminalSize struct{ Width, Height uint16 }
+
+// DebugConfig describes a debug container.
+type DebugConfig struct {
+	ContainerConfig
+	Target string // the ID of the container whose process namespace it joins; "" for none
+}
+
+// Stream names one of a container's two outputs. The zero value means both.
+type Stream string
+
+// The outputs of a container. With a terminal, all output counts as Stdout.
+const (
+	Stdout Stream = corev1.LogStreamStdout
+	Stderr Stream = corev1.LogStreamStderr
+)
