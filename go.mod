@@ -32,9 +32,11 @@ require (
 	k8s.io/apiserver v0.36.0
 	k8s.io/client-go v0.36.0
 	k8s.io/component-helpers v0.36.0
+	k8s.io/cri-streaming v0.36.0
 	k8s.io/kubectl v0.0.0
 	k8s.io/kubernetes v1.36.0
 	k8s.io/metrics v0.36.0
+	k8s.io/streaming v0.36.0
 	k8s.io/utils v0.0.0-20260210185600-b8788abfbbc2
 	pgregory.net/rapid v1.3.0
 	sigs.k8s.io/gateway-api v1.6.3
@@ -166,7 +168,6 @@ require (
 	k8s.io/klog/v2 v2.140.0
 	k8s.io/kube-openapi v0.0.0-20260317180543-43fb72c5454a
 	k8s.io/kubelet v0.0.0 // indirect
-	k8s.io/streaming v0.36.0 // indirect
 	sigs.k8s.io/json v0.0.0-20250730193827-2d320260d730
 	sigs.k8s.io/kustomize/api v0.21.1
 	sigs.k8s.io/kustomize/kustomize/v5 v5.8.1 // indirect

@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 const (
@@ -53,6 +54,8 @@ type Config struct {
 	// Told, if not nil, is called after each poll with the identifier of the servers' CA.
 	Told    func(mark string)
 	Runtime runtime.Runtime
+	// Sessions is run by the agent, and served at Address by the caller. If nil, nobody can enter the Pods.
+	Sessions *session.Manager
 	// Eviction says when Pods are evicted and the disk is cleaned. With the zero value, that never happens.
 	Eviction eviction.Settings
 	Routers  []routing.Router // apply the cluster's network on this node
@@ -139,6 +142,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.reportUsage,
 		a.keepNetwork,
 		a.actAlone,
+		a.serveSessions,
 	} {
 		g.Go(func() error { return part(ctx) })
 	}
@@ -202,6 +206,9 @@ func newAgent(cfg Config) (*agent, error) {
 // newTools returns the dependencies that the workers share, except the routes and files.
 func newTools(cfg *Config) *tools {
 	m := newMetrics(cfg.Metrics)
+	if cfg.Sessions == nil {
+		cfg.Sessions = session.New(cfg.Runtime, "", cfg.Log)
+	}
 	return &tools{
 		rt:       cfg.Runtime,
 		client:   cfg.Client,
@@ -213,6 +220,7 @@ func newTools(cfg *Config) *tools {
 		ledger:   loadLedger(cfg.DataDir, cfg.Log),
 		slots:    newSlots(startsAtOnce),
 		execs:    make(chan struct{}, maxExecs),
+		sessions: cfg.Sessions,
 		metrics:  m,
 		log:      cfg.Log,
 		mounted:  make(chan struct{}, 1),

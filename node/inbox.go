@@ -47,7 +47,7 @@ func (in *inbox) removal() bool {
 
 // assign sends the worker the Pod as the server wants it.
 func (w *worker) assign(pod *corev1.Pod) {
-	w.post(func(in *inbox) { in.pod, in.gone = pod, false })
+	w.post(func(in *inbox) { in.pod, in.gone = withoutDebug(pod), false })
 }
 
 // dismiss tells the worker that the server no longer knows the Pod.

@@ -15,9 +15,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 // logBuffer is how many bytes of a log are read at once. A followed log is passed on as it grows.
@@ -25,11 +27,12 @@ const logBuffer = 32 << 10
 
 // LogHandler serves containers' output as plain text, at link.PathLogs. The query parameters are: uid of the Pod,
 // previous=true for the attempt before the newest, follow=true, tail=N lines, since=RFC3339, timestamps=true, limit=N
-// bytes. Errors are Status objects. The caller must authenticate requests; the handler does not.
-func LogHandler(rt runtime.Runtime) http.Handler {
+// bytes, stream=Stdout or Stderr. Errors are Status objects. The caller must authenticate requests; the handler does
+// not.
+func LogHandler(rt runtime.Runtime, sessions *session.Manager) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+link.PathLogs+"{namespace}/{pod}/{container}", func(w http.ResponseWriter, r *http.Request) {
-		if err := serveLog(w, r, rt); err != nil && r.Context().Err() == nil {
+		if err := serveLog(w, r, rt, sessions); err != nil && r.Context().Err() == nil {
 			writeStatus(w, err)
 		}
 	})
@@ -48,14 +51,16 @@ type wantedLog struct {
 }
 
 // serveLog answers a request. It returns an error only if it has not started writing the response.
-func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime) error {
+func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime, sessions *session.Manager) error {
 	want, err := parseLog(r)
 	if err != nil {
 		return apierrors.NewBadRequest(err.Error())
 	}
-	id, err := findLog(r.Context(), rt, want)
-	if err != nil {
-		return err
+	id := sessions.DebugID(types.UID(want.UID), want.Container)
+	if id == "" || want.Previous {
+		if id, err = findLog(r.Context(), rt, want); err != nil {
+			return err
+		}
 	}
 	from, err := rt.Logs(r.Context(), id, want.Options)
 	if errors.Is(err, runtime.ErrNotFound) {
@@ -66,6 +71,9 @@ func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime) error 
 	}
 	defer from.Close()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	if want.Options.Stream != "" {
+		w.Header().Set(link.StreamHeader, string(want.Options.Stream))
+	}
 	w.WriteHeader(http.StatusOK)
 	var text io.Reader = from
 	if want.Limit > 0 {
@@ -111,6 +119,7 @@ func parseLog(r *http.Request) (wantedLog, error) {
 		want.Options.Tail = &tail
 	}
 	want.Options.Since = p.moment("since")
+	want.Options.Stream = runtime.Stream(q.Get("stream"))
 	return want, p.err
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 func TestLogHandler(t *testing.T) {
@@ -34,7 +35,7 @@ func TestLogHandler(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv := httptest.NewServer(LogHandler(engine))
+	srv := httptest.NewServer(LogHandler(engine, session.New(engine, "", nil)))
 	defer srv.Close()
 	for name, tc := range map[string]struct {
 		path, want string
@@ -43,6 +44,8 @@ func TestLogHandler(t *testing.T) {
 		"newest":              {"default/web/app", "one\ntwo\n", 200},
 		"previous":            {"default/web/app?previous=true", "zero\n", 200},
 		"tail":                {"default/web/app?tail=1", "two\n", 200},
+		"one stream":          {"default/web/app?stream=Stdout", "one\ntwo\n", 200},
+		"the other stream":    {"default/web/app?stream=Stderr", "", 200},
 		"no tail":             {"default/web/app?tail=0", "", 200},
 		"no tail, followed":   {"default/web/app?tail=0&follow=true", "", 200},
 		"tail of older ones":  {"default/web/app?tail=-1", "one\ntwo\n", 200},

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
@@ -131,7 +132,8 @@ func setConditions(s *corev1.PodStatus, d desired, o *observed) {
 func ours(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
-		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress:
+		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
+		session.Modified:
 		return true
 	default:
 		return false

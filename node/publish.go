@@ -19,6 +19,7 @@ func (w *worker) publish() {
 		return // the next look provides the attempt's ID
 	}
 	s := podStatus(w.desired, o)
+	debug := w.sessions.Describe(w.ref.UID, &s)
 	w.measure(&s)
 	shown := *w.desired.Pod
 	shown.Status = s
@@ -37,7 +38,7 @@ func (w *worker) publish() {
 	w.recordBackoff(&o.Last, &s)
 	u := urgencyOf(&o.Last, &s)
 	o.Last = s
-	w.reporter.set(link.PodStatus{PodRef: w.ref, Status: s}, u)
+	w.reporter.set(link.PodStatus{PodRef: w.ref, Status: s, Debug: debug}, u)
 }
 
 // localOf returns what this node's own routes must know of a Pod. A Pod that has ended no longer owns its address.

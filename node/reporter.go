@@ -229,6 +229,9 @@ func urgencyOf(before, after *corev1.PodStatus) urgency {
 	if before.Phase != after.Phase || before.PodIP != after.PodIP || readyIn(before) != readyIn(after) {
 		return urgent
 	}
+	if !apiequality.Semantic.DeepEqual(before.EphemeralContainerStatuses, after.EphemeralContainerStatuses) {
+		return urgent // somebody is waiting for a prompt
+	}
 	for i := range after.ContainerStatuses {
 		c := &after.ContainerStatuses[i]
 		old := statusOf(before, c.Name)

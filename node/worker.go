@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 // errSuperseded is why a step ends early when the Pod's removal or eviction has made it pointless.
@@ -31,6 +32,7 @@ type tools struct {
 	routes      *routing.Follower
 	files       *files.Follower
 	ledger      *ledger
+	sessions    *session.Manager
 	gate        gate
 	slots       *slots
 	execs       chan struct{}
@@ -75,6 +77,7 @@ type worker struct {
 
 // newWorker returns the worker of a Pod that a server has assigned.
 func newWorker(t *tools, pod *corev1.Pod) *worker {
+	pod = withoutDebug(pod)
 	w := &worker{
 		tools:   t,
 		log:     t.log.With("pod", pod.Namespace+"/"+pod.Name),

@@ -76,9 +76,10 @@ var allowed = map[string]string{
 	"node/router":              "ingress durable socket",
 	"node/router/feed":         "ingress node/link node/router node/runtime",
 	"node/routing":             "object node/link durable",
+	"node/session":             "durable node/link node/runtime",
 	"node/storage":             "durable",
 	"node": "ingress object node/runtime node/link node/routing node/files node/usage durable " +
-		"node/eviction",
+		"node/eviction node/session",
 	"api/audit":           "",
 	"api/rbac":            "state state/roles",
 	"api/netpolicy":       "object state node/link",
@@ -107,7 +108,7 @@ var allowed = map[string]string{
 		"server/pki server/trust state state/event state/raftlog state/tables state/volumes",
 	"server/agent": "durable ingress node node/announce node/dns node/docker node/firewall node/link node/loopback " +
 		"node/ping node/podnet node/policy node/proxy node/router/feed node/routing node/runtime node/sockets " +
-		"node/eviction server/datadir server/join server/memory server/pki server/serve",
+		"node/eviction node/session server/datadir server/join server/memory server/pki server/serve",
 	"server": "*",
 	"cmd/mainstay": "cli gitsync/load/kustomize node/router object server server/admin server/agent server/backup " +
 		"server/githost server/join server/kubeconfig server/members server/recovery server/trust node/eviction",

@@ -218,6 +218,7 @@ func TestEachEndpointAcceptsOnlyItsCertificates(t *testing.T) {
 		return config
 	}
 	logs := link.PathLogs + victim.Namespace + "/" + victim.Name + "/app?uid=" + string(victim.UID)
+	shell := link.PathSessions + string(victim.UID) + "/exec?container=app&command=true&output=1"
 	server := s.token(t, join.Wanted{Role: object.RoleServer})
 	for _, tc := range []struct {
 		who, method, at, body string
@@ -235,6 +236,8 @@ func TestEachEndpointAcceptsOnlyItsCertificates(t *testing.T) {
 		{"another cluster's node", "POST", running.reachable + link.PathPods, "{}", foreign, 0},
 		{"a node, of another's logs", "GET", agent + logs, "", agentTLS(evil.ClientTLS()), 403},
 		{"a viewer, past the server", "GET", agent + logs, "", agentTLS(viewer.ClientTLS()), 403},
+		{"a node, of another's shell", "GET", agent + shell, "", agentTLS(evil.ClientTLS()), 403},
+		{"a viewer, past the server", "GET", agent + shell, "", agentTLS(viewer.ClientTLS()), 403},
 		{"nobody, of an agent's metrics", "GET", agent + "/metrics", "", agentTLS(nobody.Clone()), 401},
 		{"a viewer, of an agent's metrics", "GET", agent + "/metrics", "", agentTLS(viewer.ClientTLS()), 200},
 		{"anybody, of an agent's health", "GET", agent + "/healthz", "", agentTLS(nobody.Clone()), 200},

@@ -137,6 +137,8 @@ type PodRef struct {
 type PodStatus struct {
 	PodRef
 	Status corev1.PodStatus `json:"status"`
+	// Debug has the specs of the debug containers in Status.
+	Debug []corev1.EphemeralContainer `json:"debug,omitempty"`
 }
 
 // ConfigRequest asks for the ConfigMaps and Secrets that a Pod refers to. The Pod must be bound to the node.

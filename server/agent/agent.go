@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/server/datadir"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/memory"
@@ -118,9 +119,11 @@ func (n *Node) Run(ctx context.Context) error {
 	for _, part := range host.Beside {
 		g.Go(func() error { return part(ctx) })
 	}
-	g.Go(func() error { return n.serve(ctx, listener, host) })
+	config := n.config(host, client, listener.Addr().String())
+	config.Sessions = session.New(host.Runtime, dir, n.Log)
+	g.Go(func() error { return n.serve(ctx, listener, host, config.Sessions) })
 	g.Go(func() error { return n.renew(ctx, client) })
-	g.Go(func() error { return node.Run(ctx, n.config(host, client, listener.Addr().String())) })
+	g.Go(func() error { return node.Run(ctx, config) })
 	return g.Wait()
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/server/pki"
 	"github.com/mainstay-cluster/mainstay/server/serve"
 )
@@ -38,15 +39,16 @@ func listen(ip netip.Addr) (net.Listener, error) {
 	return nil, fmt.Errorf("listen for servers: no port of %s is free", ip)
 }
 
-// serve serves logs to servers, and metrics, until ctx ends.
-func (n *Node) serve(ctx context.Context, listener net.Listener, host Host) error {
+// serve serves logs and sessions to servers, and metrics, until ctx ends.
+func (n *Node) serve(ctx context.Context, listener net.Listener, host Host, sessions *session.Manager) error {
 	handler := http.NewServeMux()
 	sources := prometheus.Gatherers{n.Registry}
 	if host.Metrics != nil {
 		sources = append(sources, host.Metrics)
 	}
 	metrics := promhttp.HandlerFor(sources, promhttp.HandlerOpts{})
-	handler.Handle("GET "+link.PathLogs, serve.Only(node.LogHandler(host.Runtime), pki.GroupServers))
+	handler.Handle("GET "+link.PathLogs, serve.Only(node.LogHandler(host.Runtime, sessions), pki.GroupServers))
+	handler.Handle(link.PathSessions, serve.Only(sessions, pki.GroupServers))
 	handler.Handle("GET /metrics", serve.Only(metrics, pki.GroupServers, pki.GroupViewers))
 	handler.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	web := &http.Server{Handler: serve.Current(handler, n.Identity.Worth), TLSConfig: n.Identity.ServerTLS()}

@@ -1,0 +1,169 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cri-streaming/pkg/streaming/remotecommand"
+	"k8s.io/streaming/pkg/httpstream/wsstream"
+	utilexec "k8s.io/utils/exec"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+// process is the far end of an exec or attach session.
+type process func(ctx context.Context, streams runtime.Streams) (exitCode int, err error)
+
+// command serves an exec or attach session.
+func (m *Manager) command(w http.ResponseWriter, q request, kind string) error {
+	options, err := remotecommand.NewOptions(q.Request)
+	if err != nil {
+		return apierrors.NewBadRequest(err.Error())
+	}
+	name, command := q.URL.Query().Get("container"), q.URL.Query()["command"]
+	if kind == "exec" && len(command) == 0 {
+		return apierrors.NewBadRequest("exec needs a command")
+	}
+	d, id := m.debuggerOf(q.pod.UID, name)
+	if id == "" {
+		if id, err = runningID(q.pod, name); err != nil {
+			return err
+		}
+	}
+	run := process(func(ctx context.Context, streams runtime.Streams) (int, error) {
+		if d != nil {
+			defer m.useDebugger(d, kind)()
+		} else if kind == "exec" || options.Stdin {
+			m.visit(q, name, id, kind)
+		}
+		if kind == "attach" {
+			return 0, m.rt.Attach(ctx, id, streams)
+		}
+		return m.rt.ExecSession(ctx, id, command, streams)
+	})
+	upgrade(w, q.Request, func(w http.ResponseWriter, r *http.Request) {
+		if wsstream.IsWebSocketRequestWithStreamCloseProtocol(r) {
+			run.serveV5(w, r, options)
+			return
+		}
+		remotecommand.ServeExec(w, r, run, q.pod.Name, string(q.pod.UID), name, command, options,
+			idleTimeout, streamsTimeout, remotecommand.SupportedStreamingProtocols)
+	})
+	return nil
+}
+
+// ExecInContainer implements remotecommand.Executor, for SPDY and for WebSockets before version 5.
+func (p process) ExecInContainer(
+	ctx context.Context, _, _, _ string, _ []string, in io.Reader, out, errs io.WriteCloser, tty bool,
+	sizes <-chan remotecommand.TerminalSize, _ time.Duration,
+) error {
+	next := func() (runtime.TerminalSize, bool) {
+		select {
+		case size, ok := <-sizes:
+			return runtime.TerminalSize(size), ok
+		case <-ctx.Done():
+			return runtime.TerminalSize{}, false
+		}
+	}
+	code, err := p.run(ctx, runtime.Streams{Stdin: in, Stdout: out, Stderr: errs, TTY: tty, Sizes: newest(next)})
+	if err != nil && ctx.Err() != nil {
+		code, err = exitKilled, nil // the library would log the error, although a client may leave at any time
+	}
+	if err == nil && code != 0 {
+		return utilexec.CodeExitError{Err: fmt.Errorf("exit code %d", code), Code: code}
+	}
+	return err
+}
+
+// run runs the process, with a heartbeat on its output.
+func (p process) run(ctx context.Context, streams runtime.Streams) (int, error) {
+	defer keepWriting(cmp.Or(streams.Stdout, streams.Stderr, io.Discard))()
+	return p(ctx, streams)
+}
+
+// newest returns a channel that holds the last size that next has returned, so that a slow engine never holds up the
+// connection. It calls next until that returns false, which it must do when the connection ends.
+func newest(next func() (runtime.TerminalSize, bool)) <-chan runtime.TerminalSize {
+	sizes := make(chan runtime.TerminalSize, 1)
+	go func() {
+		for size, ok := next(); ok; size, ok = next() {
+			select {
+			case <-sizes:
+			default:
+			}
+			sizes <- size
+		}
+	}()
+	return sizes
+}
+
+// protocolV5 is the first version in which a WebSocket client can end its input. The library does not serve it.
+const protocolV5 = "v5.channel.k8s.io"
+
+// The channels of a WebSocket.
+const (
+	stdinChannel = iota
+	stdoutChannel
+	stderrChannel
+	statusChannel
+	sizeChannel
+)
+
+// serveV5 runs the process for a client that speaks protocolV5.
+func (p process) serveV5(w http.ResponseWriter, r *http.Request, options *remotecommand.Options) {
+	types := []wsstream.ChannelType{statusChannel: wsstream.WriteChannel, sizeChannel: wsstream.ReadChannel}
+	if options.Stdin {
+		types[stdinChannel] = wsstream.ReadChannel
+	}
+	if options.Stdout {
+		types[stdoutChannel] = wsstream.WriteChannel
+	}
+	if options.Stderr {
+		types[stderrChannel] = wsstream.WriteChannel
+	}
+	conn := wsstream.NewConn(map[string]wsstream.ChannelProtocolConfig{protocolV5: {Binary: true, Channels: types}})
+	_, channels, err := conn.Open(w, r)
+	if err != nil {
+		return // the library has answered
+	}
+	defer conn.Close()
+	sizes := json.NewDecoder(channels[sizeChannel])
+	streams := runtime.Streams{
+		Stdout: channels[stdoutChannel],
+		Stderr: channels[stderrChannel],
+		TTY:    options.TTY,
+		Sizes: newest(func() (size runtime.TerminalSize, ok bool) {
+			ok = sizes.Decode(&size) == nil
+			return size, ok
+		}),
+	}
+	if options.Stdin {
+		streams.Stdin = channels[stdinChannel]
+	}
+	_ = json.NewEncoder(channels[statusChannel]).Encode(outcome(p.run(r.Context(), streams))) // the client may be gone
+}
+
+// outcome returns the Status that tells a client how its process has ended.
+func outcome(code int, err error) metav1.Status {
+	switch {
+	case err != nil:
+		return apierrors.NewInternalError(err).ErrStatus
+	case code == 0:
+		return metav1.Status{Status: metav1.StatusSuccess}
+	}
+	cause := metav1.StatusCause{Type: remotecommand.ExitCodeCauseType, Message: strconv.Itoa(code)}
+	return metav1.Status{
+		Status:  metav1.StatusFailure,
+		Reason:  remotecommand.NonZeroExitCodeReason,
+		Message: fmt.Sprintf("the command exited with code %d", code),
+		Details: &metav1.StatusDetails{Causes: []metav1.StatusCause{cause}},
+	}
+}

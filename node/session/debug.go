@@ -1,0 +1,269 @@
+package session
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+const (
+	// maxDebuggers limits the debug containers of a node that are starting or running.
+	maxDebuggers = 32
+	// maxDebuggersOfPod limits those of one Pod, including the ended ones, to keep the Pod small.
+	maxDebuggersOfPod = 20
+	// maxDebugRequest limits the size of a request in bytes.
+	maxDebugRequest = 1 << 20
+	// pullTimeout limits the wait for a debug container's image.
+	pullTimeout = 10 * time.Minute
+	// unusedTimeout is how long a debug container may run without a session.
+	unusedTimeout = 5 * time.Minute
+	// keepEnded is how long an ended debug container stays, so that its log can be read.
+	keepEnded = 5 * time.Minute
+	// exitGrace lets a shell exit with its own code after its output has ended, before it is killed.
+	exitGrace = time.Second
+	// exitNotStarted is the exit code of a container that did not start.
+	exitNotStarted = 128
+	exitKilled     = 128 + 9 // by SIGKILL
+)
+
+var errUnused = errors.New("its session has ended")
+
+// debugger is a debug container. It exists only in this agent's memory and on the engine.
+type debugger struct {
+	pod  *corev1.Pod
+	spec corev1.EphemeralContainer
+	wake chan struct{} // capacity 1: sessions has changed
+
+	status   corev1.ContainerStatus // guarded by Manager.mu
+	sessions int                    // guarded by Manager.mu
+	attached bool                   // it has had an attach session; guarded by Manager.mu
+}
+
+// startDebug accepts a debug container, which then runs until its session or the agent's life ends.
+func (m *Manager) startDebug(life context.Context, q request) error {
+	var asked link.DebugRequest
+	if err := json.NewDecoder(io.LimitReader(q.Body, maxDebugRequest)).Decode(&asked); err != nil {
+		return apierrors.NewBadRequest("read the debug container: " + err.Error())
+	}
+	spec := asked.Container
+	target := ""
+	if spec.TargetContainerName != "" {
+		var err error
+		if target, err = runningID(q.pod, spec.TargetContainerName); err != nil {
+			return err
+		}
+	}
+	d := &debugger{pod: q.pod, spec: spec, wake: make(chan struct{}, 1)}
+	d.status = corev1.ContainerStatus{Name: spec.Name, Image: spec.Image}
+	d.status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
+	if err := m.admit(d); err != nil {
+		return err
+	}
+	m.agent.Changed(q.pod.UID)
+	m.agent.Record(q.pod, "Debug", fmt.Sprintf("%s added debug container %s from %s", q.user, spec.Name, spec.Image))
+	if target != "" {
+		m.visit(q, spec.TargetContainerName, target, "debug") // its files can be reached through /proc
+	}
+	m.running.Go(func() { m.runDebugger(life, d, target) })
+	return nil
+}
+
+// admit adds a debugger to the list, unless its name is taken or there are too many.
+func (m *Manager) admit(d *debugger) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var active, own int
+	for _, other := range m.debug {
+		if other.status.State.Terminated == nil {
+			active++
+		}
+		if other.pod.UID != d.pod.UID {
+			continue
+		}
+		own++
+		if other.spec.Name == d.spec.Name {
+			return apierrors.NewBadRequest(fmt.Sprintf("the Pod already has a debug container %q", d.spec.Name))
+		}
+	}
+	if active >= maxDebuggers || own >= maxDebuggersOfPod {
+		const why = "a node runs at most %d debug containers, and a Pod keeps at most %d: try again in a few minutes"
+		return apierrors.NewTooManyRequests(fmt.Sprintf(why, maxDebuggers, maxDebuggersOfPod), 0)
+	}
+	m.debug = append(m.debug, d)
+	return nil
+}
+
+// runDebugger takes a debug container from the pull of its image to its removal.
+func (m *Manager) runDebugger(ctx context.Context, d *debugger, target string) {
+	ended := corev1.ContainerStateTerminated{ExitCode: exitNotStarted, Reason: "StartError"}
+	id, err := m.launch(ctx, d, target)
+	if err == nil {
+		ended = m.supervise(ctx, d, id)
+	} else {
+		ended.Message = err.Error()
+	}
+	ended.FinishedAt = metav1.Now().Rfc3339Copy()
+	m.change(d, func() { d.status.State = corev1.ContainerState{Terminated: &ended} })
+	select {
+	case <-time.After(keepEnded):
+	case <-ctx.Done():
+	}
+	if id != "" {
+		if err := m.rt.RemoveContainer(context.WithoutCancel(ctx), id); err != nil {
+			m.log.Warn("a debug container stays until the agent restarts", "container", id, "err", err)
+		}
+	}
+	m.change(d, func() { m.debug = slices.DeleteFunc(m.debug, func(other *debugger) bool { return other == d }) })
+}
+
+// change calls fn with mu held, and has the Pod's status reported.
+func (m *Manager) change(d *debugger, fn func()) {
+	m.mu.Lock()
+	fn()
+	m.mu.Unlock()
+	m.agent.Changed(d.pod.UID)
+}
+
+// launch pulls the image and starts the container. The Pod's pull Secrets are not used: they are for declared images.
+func (m *Manager) launch(ctx context.Context, d *debugger, target string) (id string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	c := corev1.Container(d.spec.EphemeralContainerCommon)
+	image, err := m.rt.EnsureImage(ctx, c.Image, c.ImagePullPolicy, nil)
+	if err != nil {
+		return "", err
+	}
+	config := runtime.ContainerConfig{
+		Pod:       d.pod,
+		Container: &c,
+		ImageID:   image,
+		Command:   c.Command,
+		Args:      c.Args,
+	}
+	for _, v := range c.Env {
+		config.Env = append(config.Env, v.Name+"="+v.Value)
+	}
+	return m.rt.StartDebug(ctx, runtime.DebugConfig{ContainerConfig: config, Target: target})
+}
+
+// supervise waits until a running debug container exits, or kills it when it is no longer used.
+func (m *Manager) supervise(ctx context.Context, d *debugger, id string) corev1.ContainerStateTerminated {
+	ended := corev1.ContainerStateTerminated{ContainerID: containerIDPrefix + id, StartedAt: metav1.Now().Rfc3339Copy()}
+	m.change(d, func() {
+		d.status.ContainerID = ended.ContainerID
+		d.status.State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: ended.StartedAt}}
+	})
+	used, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	m.running.Go(func() { cancel(m.awaitUnused(used, d)) })
+	code, err := m.rt.WaitDebug(used, id)
+	ended.ExitCode = int32(code)
+	switch {
+	case err != nil:
+		ended.ExitCode, ended.Reason = exitKilled, "SessionEnded"
+		if err := m.rt.StopContainer(context.WithoutCancel(ctx), id, 0); err != nil {
+			m.log.Warn("a debug container may still run", "container", id, "err", err)
+		}
+	case code == 0:
+		ended.Reason = "Completed"
+	default:
+		ended.Reason = "Error"
+	}
+	return ended
+}
+
+// awaitUnused blocks until nobody uses a debug container any more, or ctx ends.
+func (m *Manager) awaitUnused(ctx context.Context, d *debugger) error {
+	for {
+		var due <-chan time.Time
+		m.mu.Lock()
+		switch {
+		case d.sessions > 0:
+		case d.attached:
+			due = time.After(exitGrace)
+		default:
+			due = time.After(unusedTimeout)
+		}
+		m.mu.Unlock()
+		select {
+		case <-d.wake:
+		case <-due:
+			return errUnused
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// useDebugger counts a session in a debug container until done is called.
+func (m *Manager) useDebugger(d *debugger, kind string) (done func()) {
+	count := func(n int) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		d.sessions += n
+		d.attached = d.attached || kind == "attach"
+		select {
+		case d.wake <- struct{}{}:
+		default:
+		}
+	}
+	count(1)
+	return func() { count(-1) }
+}
+
+// debuggerOf returns a Pod's running debug container and its ID, or nil and "".
+func (m *Manager) debuggerOf(uid types.UID, name string) (*debugger, string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if d := m.find(uid, name); d != nil && d.status.State.Running != nil {
+		return d, strings.TrimPrefix(d.status.ContainerID, containerIDPrefix)
+	}
+	return nil, ""
+}
+
+// DebugID returns the engine's ID of a debug container that is running or has ended, or "" if there is none.
+func (m *Manager) DebugID(uid types.UID, name string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if d := m.find(uid, name); d != nil {
+		return strings.TrimPrefix(d.status.ContainerID, containerIDPrefix)
+	}
+	return ""
+}
+
+// find returns a Pod's debug container, or nil. The caller holds mu.
+func (m *Manager) find(uid types.UID, name string) *debugger {
+	for _, d := range m.debug {
+		if d.pod.UID == uid && d.spec.Name == name {
+			return d
+		}
+	}
+	return nil
+}
+
+// describeDebuggers sets the statuses of a Pod's debug containers, and returns their specs.
+func (m *Manager) describeDebuggers(uid types.UID, status *corev1.PodStatus) (specs []corev1.EphemeralContainer) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	status.EphemeralContainerStatuses = nil
+	for _, d := range m.debug {
+		if d.pod.UID == uid {
+			specs = append(specs, d.spec)
+			status.EphemeralContainerStatuses = append(status.EphemeralContainerStatuses, d.status)
+		}
+	}
+	return specs
+}
