@@ -33,6 +33,7 @@ var actions = []Access{
 	{Verb: "create", Group: "authorization.k8s.io", Resource: "selfsubjectrulesreviews"},
 	{Verb: "create", Group: "authorization.k8s.io", Resource: "subjectaccessreviews"},
 	{Verb: "patch", Resource: "pods", Subresource: "ephemeralcontainers"},
+	{Verb: "escalate", Resource: "pods", Subresource: "ephemeralcontainers"}, // see secureDebug
 }
 
 // summaries are the paths whose answers are made from objects. They need the rights to these objects, and a rule for

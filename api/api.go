@@ -52,7 +52,7 @@ type Config struct {
 	Ready func() error
 	// Plan returns what the manifests of a request would do. The result is sent as JSON. If nil, there are no plans.
 	Plan func(ctx context.Context, req PlanRequest) (any, error)
-	// Agents sends requests to agents, at https://<node name>, to read logs. If nil, there are no logs.
+	// Agents sends requests to agents, at https://<node name>, for logs and sessions. If nil, there are none.
 	Agents http.RoundTripper
 	// Join admits a machine that has a join token. from is the address of its request. If nil, no machine can join.
 	Join func(ctx context.Context, req link.JoinRequest, from netip.Addr) (link.Membership, error)
@@ -89,6 +89,7 @@ type API struct {
 	relay      relay
 	pages      pages
 	limits     limits
+	sessions   sessions
 	policies   policyCache
 	tickets    sync.Map // its keys are the *ticket of each open request that roles apply to
 	shared     sharedEncodings

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/streaming/pkg/httpstream/wsstream"
 
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -37,6 +38,11 @@ func (a *API) logs(w http.ResponseWriter, q request) error {
 	if !ok {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
 	}
+	if wsstream.IsWebSocketRequest(q.r) {
+		if err := checkUpgrade(q.r, "log"); err != nil {
+			return err
+		}
+	}
 	query := q.r.URL.Query()
 	container, err := containerFor(pod, query.Get("container"))
 	if err != nil {
@@ -49,8 +55,7 @@ func (a *API) logs(w http.ResponseWriter, q request) error {
 	options.Set("uid", string(pod.UID))
 	w.Header().Set("Content-Type", "text/plain")
 	if pod.Spec.NodeName == "" {
-		w.WriteHeader(http.StatusOK) // as in Kubernetes: the log of a Pod without a node is empty
-		return nil
+		return sendLog(w, q.r, http.NoBody, func() {}) // as in Kubernetes: the log of a Pod without a node is empty
 	}
 	if err := stillWaiting(pod, container); err != nil {
 		return err
@@ -64,7 +69,7 @@ func (a *API) logs(w http.ResponseWriter, q request) error {
 		Path:     link.PathLogs + pod.Namespace + "/" + pod.Name + "/" + container,
 		RawQuery: options.Encode(),
 	}
-	return a.stream(q.r.Context(), w, at.String(), limit)
+	return a.stream(w, q.r, at, limit)
 }
 
 // stillWaiting returns an error for a container that has never run, if its status says why. If the status gives no
@@ -82,14 +87,14 @@ func stillWaiting(pod *corev1.Pod, container string) error {
 }
 
 // stream copies the agent's response as it arrives.
-func (a *API) stream(ctx context.Context, w http.ResponseWriter, at string, limit int64) error {
+func (a *API) stream(w http.ResponseWriter, r *http.Request, at url.URL, limit int64) error {
 	if a.Agents == nil {
 		return apierrors.NewServiceUnavailable("this server does not reach agents, so it has no logs")
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	silent := time.AfterFunc(agentAnswer, func() { cancel(errAgentSilent) })
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
 	if err != nil {
 		return fmt.Errorf("ask agent for logs: %w", err)
 	}
@@ -102,16 +107,28 @@ func (a *API) stream(ctx context.Context, w http.ResponseWriter, at string, limi
 	if resp.StatusCode != http.StatusOK {
 		return agentRefusal(resp)
 	}
+	if resp.Header.Get(link.StreamHeader) != at.Query().Get("stream") {
+		return oldAgent(at.Host, "the parameter stream")
+	}
 	var body io.Reader = resp.Body
 	if limit > 0 {
 		body = io.LimitReader(body, limit)
+	}
+	return sendLog(w, r, body, func() { cancel(nil) })
+}
+
+// sendLog answers with a log, over a WebSocket if the client asks for one. See logOverWebSocket for gone.
+func sendLog(w http.ResponseWriter, r *http.Request, body io.Reader, gone func()) error {
+	if wsstream.IsWebSocketRequest(r) {
+		logOverWebSocket(w, r, body, gone)
+		return nil
 	}
 	w.WriteHeader(http.StatusOK)
 	control := http.NewResponseController(w)
 	if err := control.Flush(); err != nil {
 		return fmt.Errorf("copy logs: %w", err)
 	}
-	_, err = io.Copy(flushing{w, control}, body)
+	_, err := io.Copy(flushing{w, control}, body)
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("copy logs: %w", err)
 	}
@@ -141,7 +158,7 @@ func agentRefusal(resp *http.Response) error {
 }
 
 // containerFor returns the name of the container to read, as Kubernetes chooses it: the named one, which may be an init
-// container, or else the only one.
+// or debug container, or else the only one.
 func containerFor(pod *corev1.Pod, name string) (string, error) {
 	names := func(list []corev1.Container) (out []string) {
 		for _, c := range list {
@@ -150,6 +167,7 @@ func containerFor(pod *corev1.Pod, name string) (string, error) {
 		return out
 	}
 	main, init := names(pod.Spec.Containers), names(pod.Spec.InitContainers)
+	isNamed := func(c corev1.EphemeralContainer) bool { return c.Name == name }
 	switch {
 	case name == "" && len(main) == 1:
 		return main[0], nil
@@ -160,7 +178,8 @@ func containerFor(pod *corev1.Pod, name string) (string, error) {
 			message += fmt.Sprintf(" or one of the init containers: [%s]", strings.Join(init, " "))
 		}
 		return "", apierrors.NewBadRequest(message)
-	case slices.Contains(main, name), slices.Contains(init, name):
+	case slices.Contains(main, name), slices.Contains(init, name),
+		slices.ContainsFunc(pod.Spec.EphemeralContainers, isNamed):
 		return name, nil
 	}
 	return "", apierrors.NewBadRequest(fmt.Sprintf("container %s is not valid for pod %s", name, pod.Name))
@@ -197,8 +216,25 @@ func logOptions(query url.Values, now time.Time) (out url.Values, limit int64, e
 	case seconds > 0:
 		out.Set("since", now.Add(-time.Duration(seconds)*time.Second).UTC().Format(time.RFC3339Nano))
 	}
+	if err := selectStream(query, out); err != nil {
+		return nil, 0, err
+	}
 	limit, err = wholeNumber(query, "limitBytes", 1)
 	return out, limit, err
+}
+
+// selectStream passes the parameter stream on, unless it selects all output.
+func selectStream(query, out url.Values) error {
+	switch stream := query.Get("stream"); {
+	case stream == "" || stream == corev1.LogStreamAll:
+	case stream != corev1.LogStreamStdout && stream != corev1.LogStreamStderr:
+		return apierrors.NewBadRequest(fmt.Sprintf("stream must be All, Stdout or Stderr, not %q", stream))
+	case query.Has("tailLines"):
+		return apierrors.NewBadRequest("tailLines can only be combined with stream=All")
+	default:
+		out.Set("stream", stream)
+	}
+	return nil
 }
 
 // wholeNumber reads an optional parameter. It returns 0 if it is absent.

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -29,20 +27,22 @@ func (a *API) notARead(r *http.Request, id Identity) error {
 	if !ok {
 		return methodNotAllowed(adviceFor(view, nil))
 	}
-	message := ""
-	if isRemote(at.sub) {
-		message = remoteAdvice(view, at, r.URL.Query())
-	} else {
-		message = refusal(view, subject(view, at), wishOf(r, at))
-		a.Log.Info("write refused", "user", id.Name, "method", r.Method, "path", r.URL.Path)
-	}
+	message := refusal(view, subject(view, at), wishOf(r, at))
+	a.Log.Info("write refused", "user", id.Name, "method", r.Method, "path", r.URL.Path)
 	err := methodNotAllowed(message)
 	err.ErrStatus.Details = &metav1.StatusDetails{Group: at.group, Kind: at.resource, Name: at.key.Name}
 	return err
 }
 
+// debugAdvice is for the forms of `kubectl debug` that create a Pod.
+const debugAdvice = "`kubectl debug` with --copy-to or for a node would create a Pod. " +
+	"Use `kubectl debug -it POD --image=IMAGE --target=CONTAINER` instead, or ssh for a node"
+
 // refusal says where in Git to make the change that the client wanted. obj is nil if it does not exist.
 func refusal(view *state.Snapshot, obj object.Object, w wish) string {
+	if w.command == "debug" {
+		return adviceFor(view, nil) + "\n" + debugAdvice
+	}
 	if text := w.nodeAdvice(view, obj); text != "" {
 		return text
 	}
@@ -118,39 +118,4 @@ func branchOf(c *object.Cluster) string {
 // clusterOf returns the Cluster, or an empty one if there is none yet.
 func clusterOf(view state.Reader) *object.Cluster {
 	return cmp.Or(tables.Cluster(view), &object.Cluster{})
-}
-
-// shortID is the length of a container ID as Docker shows it.
-const shortID = 12
-
-// remoteAdvice returns how to get access to a Pod without Mainstay.
-func remoteAdvice(view *state.Snapshot, at place, query url.Values) string {
-	pod, ok := state.Get[*corev1.Pod](view, at.key)
-	if !ok || pod.Spec.NodeName == "" {
-		return fmt.Sprintf("Mainstay only reads: it offers no %s", at.sub)
-	}
-	text := fmt.Sprintf("Mainstay only reads: it offers no %s; "+
-		"Pod %s runs on node %s, on whose Docker Engine you can use docker", at.sub, pod.Name, pod.Spec.NodeName)
-	id := containerID(pod, query.Get("container"))
-	switch {
-	case at.sub == "portforward" && pod.Status.PodIP != "":
-		return text + fmt.Sprintf("; from here, ssh -L 8080:%s:PORT %s leads localhost:8080 to it",
-			pod.Status.PodIP, pod.Spec.NodeName)
-	case at.sub == "exec" && id != "":
-		return text + fmt.Sprintf(": docker exec -it %s sh", id)
-	case at.sub == "attach" && id != "":
-		return text + ": docker attach " + id
-	}
-	return text
-}
-
-// containerID returns the short ID of a container on its engine, or "" if it is unknown. An empty name selects the
-// first container.
-func containerID(pod *corev1.Pod, name string) string {
-	for _, c := range pod.Status.ContainerStatuses {
-		if id, ok := strings.CutPrefix(c.ContainerID, "docker://"); ok && (name == "" || c.Name == name) {
-			return id[:min(len(id), shortID)]
-		}
-	}
-	return ""
 }

@@ -37,6 +37,9 @@ func (a *API) nodeReport(ctx context.Context, id Identity, req link.Report) erro
 			node = reportNode(tx, node, req.NodeStatus)
 		}
 		for _, s := range req.Statuses {
+			if pod, ok := boundPod(tx, node.Name, s.PodRef); ok {
+				showDebug(tx, pod, s.Debug)
+			}
 			reportPod(tx, node, s)
 		}
 		for _, v := range req.Volumes {

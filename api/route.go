@@ -83,6 +83,9 @@ func (a *API) authorized(w http.ResponseWriter, r *http.Request) error {
 	if review, ok := reviews[r.URL.Path]; ok && r.Method == http.MethodPost {
 		return review(a, w, r)
 	}
+	if handler := a.sessionHandler(r); handler != nil {
+		return handler(w, r)
+	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return a.notARead(r, callerOf(r))
 	}
@@ -164,8 +167,6 @@ func (a *API) read(w http.ResponseWriter, r *http.Request) error {
 		return a.get(w, q)
 	case at.sub == "log" && hasLogs(kind):
 		return a.logs(w, q)
-	case isRemote(at.sub):
-		return a.notARead(r, Identity{})
 	}
 	return notFound(r.URL.Path)
 }

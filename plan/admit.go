@@ -15,20 +15,23 @@ import (
 )
 
 // compareAdmitted is like compare, but leaves out what admission has added to a Pod: the repository never declared
-// that, so it must not count as a change.
+// that, so it must not count as a change. The same goes for debug containers.
 func (c *computation) compareAdmitted(d *Desired, change *Change) {
 	live, isPod := change.Before.(*corev1.Pod)
 	if !isPod {
 		c.compare(d, change)
 		return
 	}
-	change.Before = admit.Undo(live)
+	declared := *live
+	declared.Spec.EphemeralContainers = nil
+	change.Before = admit.Undo(&declared)
 	c.compare(d, change)
 	change.Before = live
 	after, changed := change.After.(*corev1.Pod)
 	if !changed {
 		return
 	}
+	after.Spec.EphemeralContainers = live.Spec.EphemeralContainers
 	kept := *after
 	admit.Redo(&kept, live)
 	if apiequality.Semantic.DeepEqual(live.Spec, kept.Spec) { // also if the repository now declares a former default
