@@ -44,7 +44,7 @@ func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(), getCommand(), describeCommand(), logsCommand(), eventsCommand(), hostsCommand(),
 		historyCommand(), waitCommand(), lintCommand(), planCommand(), diffCommand(), blameCommand(), versionCommand(),
-		topCommand(),
+		topCommand(), execCommand(), portForwardCommand(),
 	}
 }
 
@@ -96,9 +96,12 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) int {
 // report prints err and returns its exit code.
 func report(w io.Writer, err error) int {
 	var answer negative
+	var code exitCode
 	switch {
 	case err == nil:
 		return exitOK
+	case errors.As(err, &code):
+		return int(code)
 	case errors.As(err, &answer):
 		if answer.text != "" {
 			fmt.Fprintln(w, answer.text)

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -35,6 +36,7 @@ const (
 // client talks to one of a cluster's API servers: the one that answered last.
 type client struct {
 	web        *http.Client
+	config     *rest.Config // what web was made from; sessions need connections of their own
 	servers    []*url.URL   // at least one; the first is that of the kubeconfig's current context
 	current    atomic.Int32 // index in servers, modulo their number
 	kubeconfig string

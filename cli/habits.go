@@ -46,16 +46,9 @@ var habits = []habit{
 		"the cluster follows its branch by itself; `mainstay status` shows how far it is, and `mainstay wait` " +
 			"waits until a commit runs",
 	},
-	{
-		"exec, attach, shell, ssh, debug, cp",
-		"on the Pod's node, which `mainstay get pod NAME -o wide` names, `docker ps --filter " +
-			"label=mainstay.dev/pod-name=NAME` lists its containers for `docker exec`",
-	},
-	{
-		"port-forward, proxy",
-		"`mainstay get pod NAME -o wide` shows the Pod's address and node; `ssh -L 8080:ADDRESS:PORT NODE` leads " +
-			"localhost:8080 there",
-	},
+	{"shell, ssh", "`mainstay exec -it NAME -- sh` opens a shell in a Pod"},
+	{"attach, debug, cp", "use kubectl with the same kubeconfig; `mainstay exec NAME -- COMMAND` runs a command"},
+	{"proxy", "`mainstay port-forward NAME 8080:PORT` forwards localhost:8080 to a Pod"},
 	{
 		"why, trace, tree",
 		"`mainstay describe KIND NAME` says which commit, author, file and line it comes from, and what it belongs" +

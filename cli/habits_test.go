@@ -15,7 +15,7 @@ func TestCommandsOfOtherToolsAreAnsweredWithWhatToDoHere(t *testing.T) {
 		"rollout undo deploy/web":           "`git revert COMMIT` and push",
 		"rollout restart deploy/web":        "change anything in spec.template",
 		"rollout status deploy/web":         "`mainstay wait` waits until it runs",
-		"exec -it -n shop web-1 -- sh":      "label=mainstay.dev/pod-name=web-1`",
+		"shell -n shop web-1":               "`mainstay exec -it web-1 -- sh` opens a shell",
 		"delete pod web-1":                  "remove the manifest from the repository and push",
 		"scale deploy/web --replicas=3":     "edit the manifest and push",
 		"edit deploy web":                   "edit the manifest and push",

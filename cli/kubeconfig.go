@@ -112,6 +112,7 @@ func newClient(config *rest.Config, path, namespace string, others ...string) (*
 	}
 	c := &client{
 		web:        web,
+		config:     config,
 		servers:    []*url.URL{base},
 		kubeconfig: path,
 		namespace:  namespace,

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/client-go/tools/portforward"
+)
+
+// forwardOptions are the flags of `port-forward`.
+type forwardOptions struct {
+	connection
+	addresses []string
+}
+
+func portForwardCommand() *cobra.Command {
+	o := &forwardOptions{}
+	cmd := &cobra.Command{
+		Use:     "port-forward POD | KIND/NAME [LOCAL:]PORT...",
+		GroupID: GroupCluster,
+		Short:   "Forward local ports to a Pod",
+		Long: `Forwards TCP ports of this machine to a Pod until it is interrupted. This needs a role that allows
+pods/portforward.
+
+The Pod is chosen as for "mainstay logs". PORT is a number or a name: a port of the Service with service/NAME, and
+otherwise a port of the Pod. LOCAL defaults to the same number. With ":PORT" a free local port is chosen.`,
+		Example: `  mainstay port-forward db-0 5432
+  mainstay port-forward deploy/web 8080:80
+  mainstay port-forward service/web :http`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return usageError(cmd, errors.New("name a Pod and a port: `mainstay port-forward POD 8080:80`"))
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1:]) },
+	}
+	o.addFlags(cmd)
+	o.addNamespace(cmd)
+	cmd.Flags().StringSliceVar(&o.addresses, "address", []string{"localhost"}, "listen on this `ADDRESS`")
+	return cmd
+}
+
+func (o *forwardOptions) run(cmd *cobra.Command, target string, ports []string) error {
+	ctx := cmd.Context()
+	c, err := o.connection.open()
+	if err != nil {
+		return err
+	}
+	pod, err := findPod(ctx, c, target)
+	if err != nil {
+		return err
+	}
+	service, err := serviceOf(ctx, c, target)
+	if err != nil {
+		return err
+	}
+	for i := range ports {
+		if ports[i], err = resolvePort(ports[i], service, pod); err != nil {
+			return err
+		}
+	}
+	dialer, err := portforward.NewSPDYOverWebsocketDialerForStreaming(c.sessionURL(pod, "portforward"), c.config)
+	if err != nil {
+		return sessionError("forward to", pod, err)
+	}
+	forwarder, err := portforward.NewOnAddressesForStreaming(dialer, o.addresses, ports, ctx.Done(), nil,
+		cmd.OutOrStdout(), cmd.ErrOrStderr())
+	if err == nil {
+		err = forwarder.ForwardPorts()
+	}
+	return sessionError("forward to", pod, err)
+}
+
+// serviceOf returns the Service that target names, or nil if it names something else.
+func serviceOf(ctx context.Context, c *client, target string) (*corev1.Service, error) {
+	if !strings.Contains(target, "/") {
+		return nil, nil
+	}
+	t, err := parseSlash(target)
+	if err != nil || t.kind.Kind != "Service" {
+		return nil, err
+	}
+	return one[*corev1.Service](ctx, c, c.namespace, t.names[0])
+}
+
+// resolvePort turns [LOCAL:]PORT into LOCAL:NUMBER, with the number of the Pod's port. service may be nil.
+func resolvePort(arg string, service *corev1.Service, pod *corev1.Pod) (string, error) {
+	local, remote, both := strings.Cut(arg, ":")
+	if !both {
+		remote = arg
+	}
+	port := intstr.Parse(remote)
+	var known int32 // the number by which the user knows the port
+	if service != nil {
+		found, err := servicePortFor(service, port)
+		if err != nil {
+			return "", err
+		}
+		port, known = found.TargetPort, found.Port
+	}
+	number, err := podPortFor(pod, port)
+	if err != nil {
+		return "", err
+	}
+	if !both {
+		local = strconv.Itoa(int(cmp.Or(known, number)))
+	}
+	return fmt.Sprintf("%s:%d", local, number), nil
+}
+
+func servicePortFor(service *corev1.Service, port intstr.IntOrString) (corev1.ServicePort, error) {
+	for _, p := range service.Spec.Ports {
+		isTCP := cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP
+		if isTCP && (port == intstr.FromInt32(p.Port) || port == intstr.FromString(p.Name)) {
+			return p, nil
+		}
+	}
+	return corev1.ServicePort{}, no("service %q has no TCP port %q", service.Name, port.String())
+}
+
+func podPortFor(pod *corev1.Pod, port intstr.IntOrString) (int32, error) {
+	if port.Type == intstr.Int {
+		return port.IntVal, nil
+	}
+	for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
+		for _, p := range c.Ports {
+			if p.Name != "" && p.Name == port.StrVal {
+				return p.ContainerPort, nil
+			}
+		}
+	}
+	return 0, no("pod %q has no port named %q", pod.Name, port.StrVal)
+}
