@@ -11,6 +11,7 @@ import (
 )
 
 func TestKubectlDebug(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	before := c.await("runs", object.PodReady).Status.ContainerStatuses[0]
 	stdout, stderr, code := c.typed("ls\n", nil, "debug", "-i", "web", "--image=tools:1", "--target=main", "-c=shell")
@@ -42,6 +43,7 @@ func TestKubectlDebug(t *testing.T) {
 }
 
 func TestDebugContainersThatAreRefused(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	const valid = `"name":"d","image":"tools:1"`
 	for container, want := range map[string]string{

@@ -96,13 +96,10 @@ func startShellCluster(t *testing.T) *shellCluster {
 	})
 	web := pod("default", "web", "n1")
 	web.Spec.SecurityContext = &corev1.PodSecurityContext{} // a default that kubectl debug relies on
-	web.Spec.EnableServiceLinks = new(bool)
 	web.Spec.Containers[0].Stdin = true
 	web.Spec.Containers[0].ImagePullPolicy = corev1.PullIfNotPresent
 	web.Spec.Containers[0].Command = []string{"sh", "-c", "echo started; sleep 100000"}
-	home := cluster("home", "10.244.0.0/16")
-	home.Status.Level = object.Level
-	c.server = serve(t, api.Config{Agents: toAgent}, home, web)
+	c.server = serve(t, api.Config{Agents: toAgent}, home("store"), web)
 	statetest.Put(t, c.store, shellRights()...)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -111,7 +108,7 @@ func startShellCluster(t *testing.T) *shellCluster {
 	running.Go(func() {
 		err := node.Run(ctx, node.Config{
 			Name:     "n1",
-			Cluster:  home.Name,
+			Cluster:  "home",
 			Address:  agent.Listener.Addr().String(),
 			Client:   c.agent("n1"),
 			Runtime:  c.engine,
@@ -178,6 +175,7 @@ var transports = map[string][]string{
 }
 
 func TestKubectlExecAndAttach(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	large := strings.Repeat("0123456789abcde\n", 1<<16)
 	for transport, env := range transports {
@@ -229,6 +227,7 @@ func (o *oneSize) Next() *remotecommand.TerminalSize {
 var execProtocols = []string{"v5.channel.k8s.io", "v4.channel.k8s.io", "SPDY"}
 
 func TestTerminalSizesReachTheCommand(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	for _, protocol := range execProtocols {
 		var out bytes.Buffer
@@ -266,6 +265,7 @@ func (c *shellCluster) awaitEnd(why string) {
 }
 
 func TestASessionEndsWithItsClientOrItsRight(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	for _, protocol := range execProtocols {
 		ctx, leave := context.WithCancel(t.Context())
@@ -318,6 +318,7 @@ func TestKubectlPortForward(t *testing.T) {
 }
 
 func TestLogsOverWebSocket(t *testing.T) {
+	t.Parallel()
 	c := startShellCluster(t)
 	for protocol, want := range map[string]string{
 		"binary.k8s.io":        "started\n",
@@ -355,6 +356,7 @@ func TestLogsOverWebSocket(t *testing.T) {
 }
 
 func TestAnOldAgentIsNamed(t *testing.T) {
+	t.Parallel()
 	old := agentFunc(func(r *http.Request) (*http.Response, error) {
 		if strings.HasPrefix(r.URL.Path, link.PathLogs) {
 			return text(http.StatusOK, strings.NewReader("both streams\n")), nil
