@@ -5,7 +5,7 @@ export PATH := $(PATH):/usr/local/go/bin
 # Builds, vet and tests without the race detector use the same settings, so that they share the build cache.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
 
-.PHONY: build install uninstall deb test check lint bench fuzz mutate e2e chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: build install uninstall deb test check lint bench fuzz mutate e2e browser-test chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -38,8 +38,8 @@ check: lint test ## everything that must hold before a change lands
 lint: ## gofmt, length of lines, vet and staticcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	hack/long-lines.sh
-	$(STATIC) $(GO) vet -tags docker,chaos,quota ./...
-	$(STATIC) $(GO) tool -modfile=tools/go.mod staticcheck -tags docker,chaos,quota ./...
+	$(STATIC) $(GO) vet -tags docker,chaos,quota,browser ./...
+	$(STATIC) $(GO) tool -modfile=tools/go.mod staticcheck -tags docker,chaos,quota,browser ./...
 
 bench: ## run the benchmarks; docs/benchmarks.md holds the results and how they were taken
 	hack/prerequisites.sh test
@@ -55,6 +55,11 @@ mutate: ## plant faults in PKG, one at a time, and list those that its tests mis
 e2e: ## run only the end-to-end tests: a real binary, a real engine, a real repository
 	hack/prerequisites.sh test
 	$(GO) test -count=1 -v -timeout 45m ./e2e/...
+
+browser-test: ## test the web page in Chromium; PICTURES=DIR also writes screenshots
+	hack/prerequisites.sh browser-test
+	$(if $(PICTURES),mkdir -p $(PICTURES))
+	$(STATIC) $(GO) test -tags browser -count=1 -v ./api/webpage -run Browser -pictures '$(abspath $(PICTURES))'
 
 # Options of `make chaos`:
 #   DURATION  how long faults are injected, in all tests together

@@ -89,6 +89,7 @@ type API struct {
 	relay      relay
 	pages      pages
 	limits     limits
+	visitors   visitors
 	sessions   sessions
 	policies   policyCache
 	tickets    sync.Map // its keys are the *ticket of each open request that roles apply to

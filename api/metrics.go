@@ -45,7 +45,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 }
 
 // longRunning lists the resources whose requests stay open until something happens.
-var longRunning = []string{"node/pods", "node/files", "node/network", "log"}
+var longRunning = []string{"node/pods", "node/files", "node/network", "log", "page"}
 
 // start records the start of a request. The returned function records its end.
 func (m *metrics) start(r *http.Request) func(code int) {
@@ -71,6 +71,9 @@ func labelsOf(r *http.Request) (verb, resource string) {
 			return "call", "server"
 		}
 		return "call", "other"
+	}
+	if isForPage(r) {
+		return "get", "page"
 	}
 	at, ok := parsePath(r.URL.Path)
 	switch {

@@ -24,7 +24,7 @@ const mainstayPrefix = "/mainstay/v1/"
 
 // endpoints are all endpoints below mainstayPrefix, except the servers' own.
 var endpoints = []string{
-	"plan", "trace", "servers", "hosts", "join",
+	"plan", "trace", "servers", "hosts", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage",
 }
@@ -47,6 +47,9 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	case link.PathJoin:
 		return a.join(w, r)
 	}
+	if isForPage(r) {
+		return a.servePage(w, r)
+	}
 	id, err := a.authenticate(r)
 	if err != nil {
 		return err
@@ -61,6 +64,9 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	if strings.HasPrefix(r.URL.Path, ServerPrefix) {
 		return a.server(w, r, id)
+	}
+	if r.URL.Path == pageLinkPath {
+		return a.pageLink(w, r)
 	}
 	if r.URL.Path == tracePath {
 		return a.trace(w, r) // it needs the right to the object in its query

@@ -80,6 +80,8 @@ var allowed = map[string]string{
 	"node/storage":             "durable",
 	"node": "ingress object node/runtime node/link node/routing node/files node/usage durable " +
 		"node/eviction node/session",
+	"api/overview":        "object",
+	"api/webpage":         "",
 	"api/audit":           "",
 	"api/rbac":            "state state/roles",
 	"api/netpolicy":       "object state node/link",
@@ -103,6 +105,7 @@ var allowed = map[string]string{
 		"state/tables",
 	"server/admin": "durable server/backup server/join server/members server/peers server/trust socket",
 	"api": "ingress ingress/gateway ingress/rules object object/kube state state/hosts state/tables state/volumes " +
+		"api/overview api/webpage " +
 		"node/link node/usage api/netpolicy api/audit api/rbac state/roles",
 	"server/recovery": "durable gitsync/origin object server/backup server/datadir server/members server/peers " +
 		"server/pki server/trust state state/event state/raftlog state/tables state/volumes",

@@ -1,0 +1,174 @@
+// Package overview summarizes a cluster for the web page. Its functions are pure. They read only through a Lister, so
+// their results contain nothing that the reader may not see. Start at Of.
+package overview
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// Lister returns the objects of a kind that the reader may see, in a stable order.
+type Lister func(kind object.Kind) iter.Seq[object.Object]
+
+func all[T object.Object](list Lister) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for obj := range list(object.KindFor[T]()) {
+			if !yield(obj.(T)) {
+				return
+			}
+		}
+	}
+}
+
+// Health says how an object is doing. The values are ordered from good to bad.
+type Health int
+
+// The page has a color, a symbol and a word for each of these.
+const (
+	Idle Health = iota // finished, paused, or scaled to zero
+	Healthy
+	Changing
+	Failing
+)
+
+// Overview is everything that the page shows, except logs and the objects of a commit.
+type Overview struct {
+	Repository *Repository `json:"repository,omitempty"`
+	Commits    []Commit    `json:"commits,omitempty"` // the newest first
+	Workloads  []*Item     `json:"workloads,omitempty"`
+	Nodes      []Node      `json:"nodes,omitempty"`
+}
+
+// Repository is what the cluster follows.
+type Repository struct {
+	Location string `json:"location"`
+	Branch   string `json:"branch"`
+	InForce  string `json:"inForce"` // the name of a Commit
+	Error    string `json:"error,omitempty"`
+}
+
+// Commit is a Revision.
+type Commit struct {
+	Name string `json:"name"`
+	object.RevisionSpec
+	object.RevisionStatus
+}
+
+// Node is a machine. The Items of Pods say what runs on it.
+type Node struct {
+	Name    string `json:"name"`
+	Health  Health `json:"health"`
+	Status  string `json:"status"`
+	Reason  string `json:"reason,omitempty"`
+	Address string `json:"address,omitempty"`
+	CPU     int64  `json:"cpu"`    // allocatable, in millicores
+	Memory  int64  `json:"memory"` // allocatable, in bytes
+}
+
+// Of returns the overview of the objects that list returns.
+func Of(list Lister) Overview {
+	o := Overview{Commits: commits(list), Workloads: workloads(list)}
+	for c := range all[*object.Cluster](list) {
+		o.Repository = &Repository{
+			Location: c.Status.Repo,
+			Branch:   c.Status.Branch,
+			InForce:  c.Status.Revision,
+			Error:    c.Status.Error,
+		}
+	}
+	for node := range all[*corev1.Node](list) {
+		o.Nodes = append(o.Nodes, nodeOf(node))
+	}
+	return o
+}
+
+// commits leaves out the problems, which can be long. EffectOf has them.
+func commits(list Lister) (commits []Commit) {
+	for r := range all[*object.Revision](list) {
+		c := Commit{r.Name, r.Spec, r.Status}
+		if c.Message == "" && len(c.Problems) > 0 {
+			c.Message = c.Problems[0].Text()
+		}
+		c.Problems = nil
+		commits = append(commits, c)
+	}
+	slices.SortStableFunc(commits, func(a, b Commit) int { return cmp.Compare(b.Sequence, a.Sequence) })
+	return commits
+}
+
+var pressures = []corev1.NodeConditionType{corev1.NodeMemoryPressure, corev1.NodeDiskPressure, corev1.NodePIDPressure}
+
+func nodeOf(node *corev1.Node) Node {
+	n := Node{
+		Name:   node.Name,
+		Health: Healthy,
+		Status: "Ready",
+		CPU:    node.Status.Allocatable.Cpu().MilliValue(),
+		Memory: node.Status.Allocatable.Memory().Value(),
+	}
+	if len(node.Status.Addresses) > 0 {
+		n.Address = node.Status.Addresses[0].Address
+	}
+	if node.Spec.Unschedulable {
+		n.Health, n.Status = Idle, "Cordoned"
+	}
+	for _, pressure := range pressures {
+		if c := object.NodeCondition(node, pressure); c.Status == corev1.ConditionTrue {
+			n.Health, n.Status = Failing, string(pressure)
+			n.Reason = c.Message
+		}
+	}
+	if !object.NodeReady(node) {
+		n.Health, n.Status = Failing, "Not ready"
+		n.Reason = object.NodeCondition(node, corev1.NodeReady).Message
+	}
+	return n
+}
+
+// maxDeclarations keeps the answer small for a commit that declares a whole cluster.
+const maxDeclarations = 500
+
+// Effect is what the cluster has recorded about one commit's changes.
+type Effect struct {
+	Problems []object.Problem `json:"problems,omitempty"`
+	Objects  []Declaration    `json:"objects,omitempty"` // those that no later commit has changed
+	More     int              `json:"more,omitempty"`    // how many objects were left out
+}
+
+// Declaration says where a commit declares an object.
+type Declaration struct {
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	Path      string `json:"path"`
+	Line      int    `json:"line"`
+}
+
+// EffectOf returns the effect of the commit whose hash starts with prefix, and the Sources that the effect reveals.
+func EffectOf(list Lister, prefix string) (effect Effect, revealed []object.Object) {
+	for r := range all[*object.Revision](list) {
+		if strings.HasPrefix(r.Spec.Commit, prefix) {
+			effect.Problems = r.Status.Problems
+		}
+	}
+	for source := range all[*object.Source](list) {
+		if !strings.HasPrefix(source.Spec.Commit, prefix) {
+			continue
+		}
+		if len(revealed) == maxDeclarations {
+			effect.More++
+			continue
+		}
+		d := Declaration{Kind: source.Spec.Kind, Namespace: source.Namespace, Name: source.Spec.Name}
+		d.Path, d.Line = source.ChangedAt()
+		effect.Objects = append(effect.Objects, d)
+		revealed = append(revealed, source)
+	}
+	return effect, revealed
+}

@@ -1,0 +1,123 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/mainstay-cluster/mainstay/api/webpage"
+)
+
+// pageLinkPath is where a person gets a link that signs them in to the web page.
+const pageLinkPath = mainstayPrefix + "page-link"
+
+// maxSignIn limits the body of a request to sign in, which holds only the link's secret.
+const maxSignIn = 1 << 10
+
+// visitor is somebody who is signed in to the web page.
+type visitor struct {
+	Identity
+	authority string // the cluster's CAs when the link was made
+}
+
+type visitors = webpage.Sessions[visitor]
+
+// isForPage reports whether the web page answers a request. That includes a browser that opens the server's address.
+func isForPage(r *http.Request) bool {
+	fromBrowser := r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html")
+	return fromBrowser || strings.HasPrefix(r.URL.Path+"/", webpage.Prefix)
+}
+
+// servePage serves the web page and its data. Sessions count only here, so they cannot reach exec or any other part of
+// the API. Certificates and tokens do not count here.
+func (a *API) servePage(w http.ResponseWriter, r *http.Request) error {
+	webpage.Protect(w.Header())
+	name, ok := strings.CutPrefix(r.URL.Path, webpage.Prefix)
+	switch {
+	case !ok:
+		http.Redirect(w, r, webpage.Prefix, http.StatusFound)
+		return nil
+	case name == "session" && r.Method == http.MethodPost:
+		return a.signIn(w, r)
+	case name == "session" && r.Method == http.MethodDelete:
+		a.visitors.SignOut(w, r)
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
+		return methodNotAllowed("the web page only reads")
+	case strings.HasPrefix(name, "data/"):
+		return a.pageData(w, r, strings.TrimPrefix(name, "data/"))
+	case webpage.ServeFile(w, r):
+		return nil
+	}
+	return notFound(r.URL.Path)
+}
+
+// pageLink makes a link for the caller. It needs no right, because the session has only the caller's own rights.
+func (a *API) pageLink(w http.ResponseWriter, r *http.Request) error {
+	id := callerOf(r)
+	if id.isMachine() || id.ServiceAccount {
+		return forbidden(id.Name + " is not a person: only people can sign in to the web page")
+	}
+	if r.Method != http.MethodPost {
+		return methodNotAllowed("links to the web page are made with POST: run `mainstay open`")
+	}
+	holder := webpage.Holder[visitor]{Name: id.Name, Identity: visitor{id, a.authorityNow()}, Expires: id.Expires}
+	secret, expires, err := a.visitors.NewLink(holder)
+	if err != nil {
+		return unavailable(err.Error())
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	writeJSON(w, http.StatusOK, map[string]string{
+		"user":    id.Name,
+		"path":    webpage.Prefix + "#link=" + secret, // browsers never send the fragment, so no log can contain it
+		"expires": expires.UTC().Format(time.RFC3339),
+	})
+	return nil
+}
+
+func (a *API) signIn(w http.ResponseWriter, r *http.Request) error {
+	var body struct {
+		Link string `json:"link"`
+	}
+	// Another site cannot send this content type, so it cannot replace the visitor's session with one of its own.
+	isJSON := r.Header.Get("Content-Type") == "application/json"
+	if !isJSON || json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSignIn)).Decode(&body) != nil {
+		return apierrors.NewBadRequest("the request must be JSON with the secret of a link")
+	}
+	key, err := a.visitors.SignIn(w, r, body.Link)
+	switch {
+	case errors.Is(err, webpage.ErrNoLink):
+		return apierrors.NewUnauthorized(err.Error())
+	case err != nil:
+		return unavailable(err.Error())
+	}
+	writeJSON(w, http.StatusOK, map[string]string{"key": key})
+	return nil
+}
+
+// visitorOf returns the person whose session a request belongs to. A session ends when the cluster's CAs change,
+// because the certificate that started it may no longer be trusted.
+func (a *API) visitorOf(r *http.Request) (Identity, error) {
+	holder, ok := a.visitors.Holder(r)
+	if !ok || holder.Identity.authority != a.authorityNow() {
+		return Identity{}, apierrors.NewUnauthorized("your session has ended")
+	}
+	id := holder.Identity.Identity
+	if id.Revoked != nil && id.Revoked(a.Store.View()) {
+		return Identity{}, apierrors.NewUnauthorized("the credentials of " + id.Name + " have been revoked")
+	}
+	id.Expires = holder.Expires
+	return id, nil
+}
+
+func (a *API) authorityNow() string {
+	if a.Authority == nil {
+		return ""
+	}
+	return a.Authority()
+}

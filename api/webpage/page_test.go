@@ -1,0 +1,266 @@
+package webpage_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/api/webpage"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+const overviewPath = "/ui/data/overview"
+
+// headers are pairs of a name and a value.
+type headers []string
+
+func (c *cluster) do(method, path, body string, h headers) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(method, path, strings.NewReader(body))
+	for pair := range slices.Chunk(h, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
+	w := httptest.NewRecorder()
+	c.api.ServeHTTP(w, r)
+	return w
+}
+
+func (c *cluster) get(path string, h headers) *httptest.ResponseRecorder {
+	return c.do(http.MethodGet, path, "", h)
+}
+
+func (c *cluster) field(w *httptest.ResponseRecorder, name string) string {
+	c.t.Helper()
+	var answer map[string]string
+	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || answer[name] == "" {
+		c.t.Fatalf("no %s in the answer %d %s", name, w.Code, w.Body)
+	}
+	return answer[name]
+}
+
+// link returns the path and the fragment of a new link.
+func (c *cluster) link(person string) string {
+	w := c.do(http.MethodPost, "/mainstay/v1/page-link", "", headers{"Authorization", "Bearer " + person})
+	return c.field(w, "path")
+}
+
+func (c *cluster) use(link string) *httptest.ResponseRecorder {
+	body := fmt.Sprintf(`{"link": %q}`, strings.TrimPrefix(link, "/ui/#link="))
+	return c.do(http.MethodPost, "/ui/session", body, headers{"Content-Type", "application/json"})
+}
+
+// signIn returns the headers of a new session: first the cookie, then the key.
+func (c *cluster) signIn(person string) headers {
+	w := c.use(c.link(person))
+	cookie, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";")
+	return headers{"Cookie", cookie, webpage.KeyHeader, c.field(w, "key")}
+}
+
+func wantCode(t *testing.T, what string, w *httptest.ResponseRecorder, want int) {
+	t.Helper()
+	if w.Code != want {
+		t.Errorf("%s: got %d %s, want %d", what, w.Code, w.Body, want)
+	}
+}
+
+func TestALinkWorksOnceAndNotForLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t)
+		first, second := c.link("ada"), c.link("ada")
+		w := c.use(first)
+		wantCode(t, "first use", w, http.StatusOK)
+		if got := w.Header().Get("Set-Cookie"); !strings.HasSuffix(got, "; HttpOnly; Secure; SameSite=Strict") {
+			t.Errorf("cookie = %s", got)
+		}
+		wantCode(t, "second use", c.use(first), http.StatusUnauthorized)
+		time.Sleep(webpage.LinkLife)
+		wantCode(t, "late use", c.use(second), http.StatusUnauthorized)
+		w = c.do(http.MethodPost, "/mainstay/v1/page-link", "", headers{"Authorization", "Bearer program"})
+		wantCode(t, "a link for a program", w, http.StatusForbidden)
+	})
+}
+
+func TestASessionEnds(t *testing.T) {
+	for name, tc := range map[string]struct {
+		person string
+		end    func(c *cluster, session headers)
+	}{
+		"after a day's work":   {"ada", func(*cluster, headers) { time.Sleep(webpage.SessionLife) }},
+		"with the credentials": {"guest", func(*cluster, headers) { time.Sleep(time.Hour) }},
+		"on revocation":        {"ada", func(c *cluster, _ headers) { c.revoked.Store(true) }},
+		"when the CA changes":  {"ada", func(c *cluster, _ headers) { c.authority.Add(1) }},
+		"on signing out":       {"ada", func(c *cluster, s headers) { c.do(http.MethodDelete, "/ui/session", "", s) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := start(t)
+				session := c.signIn(tc.person)
+				wantCode(t, "before", c.get(overviewPath, session), http.StatusOK)
+				tc.end(c, session)
+				wantCode(t, "after", c.get(overviewPath, session), http.StatusUnauthorized)
+			})
+		})
+	}
+}
+
+func TestASessionOnlyReadsThePagesData(t *testing.T) {
+	c := start(t, shop()...)
+	session := c.signIn("ada")
+	for _, path := range []string{"/api/v1/pods", "/api/v1/namespaces/shop/pods/p/exec", "/mainstay/v1/page-link"} {
+		wantCode(t, "GET "+path, c.get(path, session), http.StatusUnauthorized)
+		wantCode(t, "POST "+path, c.do(http.MethodPost, path, "", session), http.StatusUnauthorized)
+	}
+	wantCode(t, "POST", c.do(http.MethodPost, overviewPath, "", session), http.StatusMethodNotAllowed)
+	wantCode(t, "a slash in a name", c.get("/ui/data/log?namespace=shop&pod=p/exec", session), http.StatusBadRequest)
+	wantCode(t, "only the cookie", c.get(overviewPath, session[:2]), http.StatusUnauthorized)
+	wantCode(t, "only the key", c.get(overviewPath, session[2:]), http.StatusUnauthorized)
+}
+
+func TestSessionsAreBounded(t *testing.T) {
+	c := start(t)
+	other, oldest := c.signIn("bob"), c.signIn("ada")
+	for range 16 {
+		c.signIn("ada")
+	}
+	wantCode(t, "the oldest of 17", c.get(overviewPath, oldest), http.StatusUnauthorized)
+	wantCode(t, "another person's", c.get(overviewPath, other), http.StatusOK)
+
+	var sessions webpage.Sessions[int]
+	for i := range 4097 {
+		_, _, err := sessions.NewLink(webpage.Holder[int]{Name: fmt.Sprint(i)})
+		if errors.Is(err, webpage.ErrFull) != (i == 4096) {
+			t.Fatalf("link %d: %v", i, err)
+		}
+	}
+}
+
+func TestPeopleSeeOnlyWhatTheyMayList(t *testing.T) {
+	c := start(t, slices.Concat(shop(),
+		grant("bob", "shop", "deployments", "replicasets", "pods", "pods/log", "sources"),
+		grant("eve", "shop", "deployments"))...)
+	logOf := func(namespace, name string) string {
+		return "/ui/data/log?namespace=" + namespace + "&pod=" + app(namespace, name, 5, "")[2].GetName()
+	}
+	paths := []string{
+		overviewPath, "/ui/data/commit?hash=" + commitHash(5), "/ui/data/commit?hash=" + commitHash(4),
+		logOf("shop", "storefront"),
+	}
+	forBob := []string{`"name":"checkout"`, "memory limit", `"path":"shop/checkout.yaml"`, "listening on"}
+	onlyAda := []string{`"search"`, "payment-key", "192.0.2.1", "Release", "git.example", "spec.replica"}
+	forAda := append(onlyAda, forBob...)
+	for person, want := range map[string][]string{"ada": forAda, "bob": forBob, "eve": forBob[:1], "guest": nil} {
+		session, seen := c.signIn(person), ""
+		for _, path := range paths {
+			seen += c.get(path, session).Body.String()
+		}
+		for _, text := range forAda {
+			if got := strings.Contains(seen, text); got != slices.Contains(want, text) {
+				t.Errorf("%s sees %s: %v\n%s", person, text, got, seen)
+			}
+		}
+	}
+	wantCode(t, "a log in another namespace", c.get(logOf("data", "search"), c.signIn("bob")), http.StatusForbidden)
+}
+
+func TestTheOverviewWaitsForAChangeThatThePersonMaySee(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, append(shop(), grant("bob", "shop", "deployments")...)...)
+		session := c.signIn("bob")
+		waiting := append(session, "If-None-Match", c.get(overviewPath, session).Header().Get("ETag"))
+		answers := make(chan *httptest.ResponseRecorder)
+		after := func(change func()) *httptest.ResponseRecorder {
+			go func() { answers <- c.get(overviewPath, waiting) }()
+			synctest.Wait()
+			change()
+			return <-answers
+		}
+		w := after(func() { statetest.Put(t, c.store, app("data", "queue", 5, "")...) })
+		wantCode(t, "a change in another namespace", w, http.StatusNotModified)
+
+		began := time.Now()
+		w = after(func() { statetest.Put(t, c.store, app("shop", "cart", 5, "")...) })
+		if took := time.Since(began); !strings.Contains(w.Body.String(), "cart") || took > time.Second {
+			t.Errorf("after %s: %d %s", took, w.Code, w.Body)
+		}
+
+		waiting = append(session, "If-None-Match", w.Header().Get("ETag"))
+		w = after(func() {
+			c.revoked.Store(true)
+			statetest.Put(t, c.store, app("shop", "coupons", 5, "")...)
+		})
+		wantCode(t, "revoked while waiting", w, http.StatusUnauthorized)
+	})
+}
+
+// firstView returns the paths that a browser loads for the first view.
+func firstView(t testing.TB) []string {
+	files, err := os.ReadDir("static")
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths := []string{overviewPath}
+	for _, file := range files {
+		paths = append(paths, webpage.Prefix+file.Name())
+	}
+	return paths
+}
+
+func (c *cluster) load(paths []string, session headers) (bytes int) {
+	for _, path := range paths {
+		w := c.get(path, append(session, "Accept-Encoding", "gzip"))
+		if w.Code != http.StatusOK {
+			c.t.Fatalf("%s: %d %s", path, w.Code, w.Body)
+		}
+		bytes += w.Body.Len()
+	}
+	return bytes
+}
+
+func TestTheFirstViewOfAThousandWorkloadsIsSmall(t *testing.T) {
+	c := start(t, large()...)
+	session := c.signIn("ada")
+	if n := strings.Count(c.get(overviewPath, session).Body.String(), `"kind":"Deployment"`); n != 1000 {
+		t.Errorf("the overview has %d Deployments, want 1000", n)
+	}
+	if size := c.load(firstView(t), session); size > 300_000 {
+		t.Errorf("the first view takes %d bytes, want at most 300 kB", size)
+	}
+}
+
+func BenchmarkFirstView(b *testing.B) {
+	c := start(b, large()...)
+	paths, session := firstView(b), c.signIn("ada")
+	var size int
+	for b.Loop() {
+		size = c.load(paths, session)
+	}
+	b.ReportMetric(float64(size)/1000, "kB")
+}
+
+func TestFilesNeedNothingFromElsewhereAndWriteNoMarkup(t *testing.T) {
+	c := start(t)
+	banned := regexp.MustCompile(`https?://[^"]*|innerHTML|outerHTML|insertAdjacentHTML|document\.write`)
+	for _, path := range firstView(t)[1:] {
+		w := c.get(path, nil)
+		wantCode(t, path, w, http.StatusOK)
+		if got := w.Header().Get("Content-Security-Policy"); !strings.HasPrefix(got, "default-src 'none';") {
+			t.Errorf("%s has the policy %q", path, got)
+		}
+		for _, found := range banned.FindAllString(w.Body.String(), -1) {
+			if found != "http://www.w3.org/2000/svg" { // the name of a namespace, which is never fetched
+				t.Errorf("%s contains %s", path, found)
+			}
+		}
+	}
+	wantCode(t, "a missing file", c.get("/ui/../page.go", nil), http.StatusNotFound)
+	wantCode(t, "a browser at the root", c.get("/", headers{"Accept", "text/html"}), http.StatusFound)
+	wantCode(t, "another client at the root", c.get("/", nil), http.StatusUnauthorized)
+}

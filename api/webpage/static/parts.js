@@ -1,0 +1,50 @@
+// Small pieces that several views use.
+import {h} from './dom.js';
+
+// The values of overview.Health.
+export const [idle, healthy, changing, failing] = [0, 1, 2, 3];
+export const healthNames = ['idle', 'healthy', 'changing', 'failing'];
+const symbols = ['–', '✓', '↻', '!'];
+
+// mark shows health by shape and color, and names it for screen readers.
+export const mark = health =>
+  h('span', {class: `mark ${healthNames[health]}`, role: 'img', 'aria-label': healthNames[health]}, symbols[health]);
+
+export const badge = (health, text) => h('span', {class: `badge ${healthNames[health]}`}, text);
+export const heading = text => h('h1', {tabindex: -1}, text);
+export const note = (...text) => h('p', {class: 'note'}, text);
+export const reason = (health, text) => text && h('p', {class: `reason ${healthNames[health]}`}, text);
+export const count = (n, noun) => `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`;
+export const link = (...parts) => '#/' + parts.map(encodeURIComponent).join('/');
+export const commitLink = hash => h('a', {class: 'hash', href: link('commits', hash)}, hash.slice(0, 7));
+export const facts = (...all) => h('p', {class: 'facts'}, all.filter(Boolean).map(fact => h('span', {}, fact)));
+export const keyOf = item => `${item.kind}/${item.namespace}/${item.name}`;
+
+export function duration(milliseconds) {
+  const seconds = Math.max(0, Math.round(milliseconds / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 172800) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86400)} days`;
+}
+
+export function ago(time) {
+  const date = new Date(time);
+  const passed = Date.now() - date;
+  return h('time', {datetime: time, title: date.toString()}, passed < 120000 ? 'just now' : `${duration(passed)} ago`);
+}
+
+// pageSize keeps the page quick, however large the cluster is.
+const pageSize = 50;
+
+// paged returns a list of the first items, with a button that shows more.
+export function paged(state, {key, items, row, attributes = {}, tag = 'ul'}) {
+  const shown = pageSize * (state.pages.get(key) ?? 1);
+  const left = items.length - shown;
+  return h(tag, {role: 'list', ...attributes},
+    items.slice(0, shown).map(row),
+    left > 0 && h('li', {class: 'more'},
+      h('button', {'data-action': 'more', 'data-target': key}, `Show more (${left.toLocaleString('en')} left)`)));
+}
+
+export const podsOf = items => items.flatMap(item => item.kind === 'Pod' ? item : podsOf(item.children ?? []));

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestOpenPrintsALinkAndTheFingerprint(t *testing.T) {
+	c := startCluster(t)
+	var out, errOut strings.Builder
+	args := []string{"open", "--no-browser", "--kubeconfig", c.kubeconfig}
+	code := Execute(t.Context(), testRoot(&out, &errOut), args)
+	if code != exitOK || !regexp.MustCompile(`^https://127.0.0.1:\d+/ui/#link=\w{26}\n$`).MatchString(out.String()) {
+		t.Errorf("exit code %d, output %q", code, &out)
+	}
+	if !regexp.MustCompile(`(?s)signs you in as ada.*\n  [0-9a-f]{64}\n`).MatchString(errOut.String()) {
+		t.Errorf("the explanation is %q", &errOut)
+	}
+}
+
+func TestOpenLocalForwardsOnlyThePage(t *testing.T) {
+	c := startCluster(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	printed, out := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer out.Close()
+		args := []string{"open", "--local", "--no-browser", "--kubeconfig", c.kubeconfig}
+		Execute(ctx, testRoot(out, io.Discard), args)
+	}()
+	defer func() {
+		cancel()
+		<-done
+	}()
+	line, _ := bufio.NewReader(printed).ReadString('\n')
+	origin, secret, ok := strings.Cut(strings.TrimSpace(line), "/ui/#link=")
+	if !ok {
+		t.Fatalf("it printed %q", line)
+	}
+	for path, want := range map[string]int{
+		"/ui/session":            http.StatusOK,
+		"/mainstay/v1/page-link": http.StatusNotFound,
+	} {
+		resp, err := http.Post(origin+path, "application/json", strings.NewReader(fmt.Sprintf(`{"link":%q}`, secret)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Errorf("POST %s: %s, want %d", path, resp.Status, want)
+		}
+	}
+}
