@@ -103,7 +103,10 @@ var allowed = map[string]string{
 	"server/duties":       "*",
 	"server/githost": "gitsync gitsync/origin object plan review server/join state " +
 		"state/tables",
-	"server/admin": "durable server/backup server/join server/members server/peers server/trust socket",
+	"server/users": "api object state state/tables",
+	"server/oidc":  "api server/users",
+	"server/admin": "durable server/backup server/join server/kubeconfig server/members server/peers server/trust " +
+		"server/users socket",
 	"api": "ingress ingress/gateway ingress/rules object object/kube state state/hosts state/tables state/volumes " +
 		"api/overview api/webpage " +
 		"node/link node/usage api/netpolicy api/audit api/rbac state/roles",
@@ -114,7 +117,8 @@ var allowed = map[string]string{
 		"node/eviction node/session server/datadir server/join server/memory server/pki server/serve",
 	"server": "*",
 	"cmd/mainstay": "cli gitsync/load/kustomize node/router object server server/admin server/agent server/backup " +
-		"server/githost server/join server/kubeconfig server/members server/recovery server/trust node/eviction",
+		"server/githost server/join server/kubeconfig server/members server/recovery server/trust node/eviction " +
+		"server/oidc server/users",
 	"testhost":          "",
 	"examples/hello":    "",
 	"packaging/man":     "",
@@ -137,6 +141,7 @@ var foreign = map[string]string{
 	"github.com/docker/docker/client":          "node/docker",
 	"github.com/hashicorp/raft":                "state/raftlog",
 	"github.com/vishvananda/netlink":           "node/podnet node/proxy node/nft node/announce",
+	"github.com/coreos/go-oidc":                "server/oidc",
 	"github.com/miekg/dns":                     "node/dns",
 	"golang.org/x/crypto/acme":                 "server/certificates",
 	"github.com/tg123/go-htpasswd":             "node/router",

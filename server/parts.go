@@ -29,9 +29,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
 	"github.com/mainstay-cluster/mainstay/server/members"
+	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/pki"
 	"github.com/mainstay-cluster/mainstay/server/trust"
+	"github.com/mainstay-cluster/mainstay/server/users"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -56,6 +58,8 @@ type server struct {
 	usage      usage.Table // what nodes and Pods use; filled while this server leads
 	duties     *duties.Duties
 	admin      *admin.Server
+	users      *users.Users
+	oidc       *oidc.Authenticator
 	kubeconfig *kubeconfig.File
 	api        *api.API
 	audit      *audit.Log
@@ -111,6 +115,10 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, err
 	}
+	idTokens, err := oidc.New(cfg.OIDC, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
 	entered, err := cfg.entry(advertise).Enter(ctx)
 	if err != nil {
 		return nil, err
@@ -135,6 +143,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 		look:      look,
 		pulls:     make(chan struct{}, 1),
 		webhooks:  webhooks,
+		oidc:      idTokens,
 		listening: listener.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(),
 		reachable: reachableAddress(listener),
 		forPods:   endpoint(advertise, listener),
@@ -192,12 +201,16 @@ func (s *server) addParts(entered *entry.Server, advertise string) {
 		HadNodes: entered.HadNodes,
 		Quiet:    duties.QuietTime,
 	}
+	s.users = &users.Users{Store: s.store, ReadIndex: s.peers.ReadIndex, Log: s.log}
 	s.admin = admin.New(s.peers, admin.Parts{
 		DataDir: s.cfg.DataDir,
 		Version: s.cfg.Version,
 		Members: s.members,
 		Trust:   s.trust,
 		Gate:    s.gate,
+
+		Users:      s.users,
+		Kubeconfig: s.kubeconfig,
 	})
 	s.audit = audit.New(filepath.Join(s.cfg.DataDir, "audit"), s.log)
 	s.api = api.New(s.apiConfig(toPeers))
@@ -231,6 +244,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 	return api.Config{
 		Store:     s.store,
 		Log:       s.log,
+		Tokens:    []api.TokenAuthenticator{s.users.Authenticate, s.oidc.Authenticate},
 		ReadIndex: s.peers.ReadIndex,
 		Leader:    s.peers.Leader,
 		Peers:     toPeers,

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/memory"
+	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	ForgeHookSecret string // file with the secret that authenticates the forge's webhooks
 	Webhooks        string // file of webhooks to call when a commit's rollout ends; see announce.ReadWebhooks
 	ForgeURL        string // see forge.Access.Trusted
+
+	OIDC oidc.Config // whose ID tokens the API accepts; see docs/users.md
 
 	// Only Up uses these; see agent.Config.
 	DockerHost     string
@@ -113,6 +116,7 @@ func (s *server) run(asked context.Context, listener net.Listener, extra ...part
 		s.catchUp,        // catches up with the leader, then maintains the kubeconfig
 		s.certifyService, // lets Pods verify this server as default/kubernetes
 		s.audit.Run,      // counts the refusals that the audit log skips
+		s.oidc.Run,       // fetches the OIDC issuer's keys when a token needs them
 		s.forgetOld,      // drops old changes from the store's feeds
 		memory.Adapt,     // tunes the garbage collector
 		lead,             // repository, scheduler and controllers, while this server leads

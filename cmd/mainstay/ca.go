@@ -28,7 +28,8 @@ other. Nothing is interrupted:
   3. finish   ends the trust in the former authority. It refuses as long as that would cut somebody off, and says whom.
 
 finish also ends the join tokens and the copies of kubeconfigs that were made before rotate. rotate writes a new
-kubeconfig on each server: hand it out again.
+kubeconfig on each server: hand it out again. The tokens of "mainstay user" stay valid, but their kubeconfigs need the
+new <data-dir>/ca.crt.
 
 Run it on a server, as root or as the user the server runs as.`,
 		Example: `  mainstay ca rotate

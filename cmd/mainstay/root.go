@@ -29,7 +29,7 @@ means differences, rejected is an error.`,
 	cmd.AddGroup(cli.Groups()...)
 	cli.AddConfigFlag(cmd)
 	cmd.AddCommand(upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(),
-		routerCommand(), buildCommand())
+		userCommand(), routerCommand(), buildCommand())
 	cmd.AddCommand(cli.Commands()...)
 	return cmd
 }

@@ -93,6 +93,7 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.Advertise, "advertise", "",
 		"`HOST:PORT` by which agents, Pods and other servers reach this one (default: --listen, or this host's "+
 			"address)")
+	addOIDCFlags(f, &cfg.OIDC)
 }
 
 func needRoot() error {

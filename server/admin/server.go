@@ -17,9 +17,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/join"
+	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/trust"
+	"github.com/mainstay-cluster/mainstay/server/users"
 	"github.com/mainstay-cluster/mainstay/socket"
 )
 
@@ -43,6 +45,9 @@ type Parts struct {
 	Members *members.Members
 	Trust   *trust.Trust
 	Gate    *join.Gate
+
+	Users      *users.Users
+	Kubeconfig *kubeconfig.File
 }
 
 // New returns this process's Server. On the leader, it also handles admin requests that other servers forward.
@@ -51,6 +56,8 @@ func New(p *peers.Peers, parts Parts) *Server {
 	p.HandleName(requestTransfer, s.transferLeadership)
 	peers.Handle(p, requestTokens, s.newToken)
 	peers.Handle(p, requestRevoke, s.Gate.RevokeToken)
+	peers.Handle(p, requestCreateUser, s.Users.Create)
+	peers.Handle(p, requestRevokeUser, s.Users.Revoke)
 	return s
 }
 
@@ -90,6 +97,9 @@ func (s *Server) handler() http.Handler {
 	mux.HandleFunc("GET /tokens", s.listTokens)
 	mux.HandleFunc("POST /tokens", s.createToken)
 	mux.HandleFunc("DELETE /tokens/{id}", s.revokeToken)
+	mux.HandleFunc("GET /users", s.listUsers)
+	mux.HandleFunc("POST /users", s.createUser)
+	mux.HandleFunc("DELETE /users", s.revokeUser)
 	mux.HandleFunc("GET /snapshot", s.sendBackup)
 	mux.HandleFunc("GET /servers", s.listServers)
 	mux.HandleFunc("DELETE /servers/{name}", s.removeServer)

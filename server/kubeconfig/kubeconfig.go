@@ -1,5 +1,5 @@
-// Package kubeconfig maintains the kubeconfig that users on a server's machine use to reach the API. Start at
-// File.Keep.
+// Package kubeconfig maintains the kubeconfig that users on a server's machine use to reach the API, and makes
+// those of other people. Start at File.Keep.
 package kubeconfig
 
 import (
@@ -73,15 +73,10 @@ func (f *File) Write() error {
 	if err != nil {
 		return err
 	}
-	config := clientcmdapi.NewConfig()
-	config.Clusters["mainstay"] = f.cluster(f.API)
-	config.AuthInfos["viewer"] = &clientcmdapi.AuthInfo{ClientCertificateData: cert, ClientKeyData: key}
-	config.Contexts["mainstay"] = &clientcmdapi.Context{Cluster: "mainstay", AuthInfo: "viewer"}
-	config.CurrentContext = "mainstay"
-	f.addServers(config)
-	content, err := clientcmd.Write(*config)
+	credentials := &clientcmdapi.AuthInfo{ClientCertificateData: cert, ClientKeyData: key}
+	content, err := f.encode(f.API, clientcmdapi.Context{AuthInfo: "viewer"}, credentials)
 	if err != nil {
-		return fmt.Errorf("write kubeconfig: %w", err)
+		return err
 	}
 	err = errors.Join(
 		durable.ReplaceFile(f.path(), content),
@@ -92,20 +87,36 @@ func (f *File) Write() error {
 	return nil
 }
 
+// ForUser returns a kubeconfig for a person's token. Its current context is the server at address. namespace may be "".
+func (f *File) ForUser(address, name, namespace, token string) ([]byte, error) {
+	user := clientcmdapi.Context{AuthInfo: name, Namespace: namespace}
+	return f.encode(address, user, &clientcmdapi.AuthInfo{Token: token})
+}
+
+// encode returns a kubeconfig whose current context is the server at address. It also has a context for every server,
+// with the address at which other machines reach it. kubectl uses one context at a time; our own commands try them all.
+func (f *File) encode(address string, user clientcmdapi.Context, credentials *clientcmdapi.AuthInfo) ([]byte, error) {
+	config := clientcmdapi.NewConfig()
+	config.AuthInfos[user.AuthInfo] = credentials
+	add := func(name, address string) {
+		config.Clusters[name] = f.cluster(address)
+		config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: user.AuthInfo, Namespace: user.Namespace}
+	}
+	config.CurrentContext = "mainstay"
+	add(config.CurrentContext, address)
+	for member := range state.List[*object.Server](f.Store.View(), "") {
+		if !member.Spec.Pending {
+			add("mainstay-"+member.Name, member.Spec.Address)
+		}
+	}
+	content, err := clientcmd.Write(*config)
+	if err != nil {
+		return nil, fmt.Errorf("encode kubeconfig: %w", err)
+	}
+	return content, nil
+}
+
 // cluster returns the entry for the server at address.
 func (f *File) cluster(address string) *clientcmdapi.Cluster {
 	return &clientcmdapi.Cluster{Server: "https://" + address, CertificateAuthorityData: f.Authority.TrustPEM()}
-}
-
-// addServers adds a context for every server, with the address at which other machines reach it. kubectl uses one
-// context at a time; our own commands try them all.
-func (f *File) addServers(config *clientcmdapi.Config) {
-	for member := range state.List[*object.Server](f.Store.View(), "") {
-		if member.Spec.Pending {
-			continue
-		}
-		name := "mainstay-" + member.Name
-		config.Clusters[name] = f.cluster(member.Spec.Address)
-		config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: "viewer"}
-	}
 }

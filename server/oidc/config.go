@@ -1,0 +1,94 @@
+package oidc
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+
+	"github.com/mainstay-cluster/mainstay/server/users"
+)
+
+// Config holds the --oidc-* flags. Without an Issuer, no ID token is accepted.
+type Config struct {
+	Issuer   string // an https URL, exactly as in the tokens' iss claim
+	ClientID string // must be among the tokens' audiences
+	CAFile   string // the CAs to trust for the issuer; "" means those of the system
+
+	UsernameClaim  string
+	UsernamePrefix string
+	GroupsClaim    string // "" means that people have no groups
+	GroupsPrefix   string
+}
+
+// Defaults returns the defaults of the flags. The prefixes keep the issuer's names apart from those of `user create`.
+func Defaults() Config {
+	return Config{
+		UsernameClaim:  "sub",
+		UsernamePrefix: "oidc:",
+		GroupsClaim:    "groups",
+		GroupsPrefix:   "oidc:",
+	}
+}
+
+// check returns an error if the flags are incomplete or cannot work.
+func (c Config) check() error {
+	if c.Issuer == "" {
+		if c != (Config{}) && c != Defaults() {
+			return errors.New("the --oidc-* flags have no effect without --oidc-issuer-url")
+		}
+		return nil
+	}
+	at, err := url.Parse(c.Issuer)
+	switch {
+	case err != nil || at.Scheme != "https" || at.Host == "" || at.User != nil || at.RawQuery+at.Fragment != "":
+		return errors.New("--oidc-issuer-url must be an https:// URL without a user, query or fragment")
+	case c.ClientID == "":
+		return errors.New("--oidc-issuer-url needs --oidc-client-id")
+	case c.UsernameClaim == "":
+		return errors.New("--oidc-username-claim cannot be empty")
+	case c.UsernamePrefix == "-" || c.GroupsPrefix == "-":
+		return errors.New(`to have no prefix, set --oidc-username-prefix or --oidc-groups-prefix to "", not to "-"`)
+	}
+	if err := users.CheckPerson(c.UsernamePrefix+"NAME", []string{c.GroupsPrefix + "GROUP"}); err != nil {
+		return fmt.Errorf("choose another --oidc-username-prefix or --oidc-groups-prefix: %w", err)
+	}
+	return nil
+}
+
+// client returns the client for requests to the issuer.
+func (c Config) client() (*http.Client, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if c.CAFile != "" {
+		certificates, err := os.ReadFile(c.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("read --oidc-ca-file: %w", err)
+		}
+		roots := x509.NewCertPool()
+		if !roots.AppendCertsFromPEM(certificates) {
+			return nil, fmt.Errorf("--oidc-ca-file %s contains no PEM certificate", c.CAFile)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	}
+	return &http.Client{Transport: guarded{transport}}, nil
+}
+
+// maxAnswer limits a discovery document or a key set. Real ones have a few kilobytes.
+const maxAnswer = 1 << 20
+
+// guarded limits the size of answers, and allows only HTTPS, even after a redirect.
+type guarded struct{ next http.RoundTripper }
+
+func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Scheme != "https" {
+		return nil, errors.New("only https:// is allowed")
+	}
+	resp, err := g.next.RoundTrip(r)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswer)
+	}
+	return resp, err
+}

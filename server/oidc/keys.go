@@ -1,0 +1,210 @@
+package oidc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	gooidc "github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+)
+
+const (
+	// fetchTimeout limits discovery and the request for the keys together.
+	fetchTimeout = 5 * time.Second
+	// fetchPause follows each fetch, so that tokens with invented key IDs cannot flood the issuer.
+	fetchPause = time.Second
+	// failurePause is how long tokens with unknown keys are refused without waiting, after a fetch has failed.
+	failurePause = 10 * time.Second
+	// refreshAfter is the age at which keys in use are fetched again, so that a withdrawn key stops working.
+	refreshAfter = 5 * time.Minute
+	// distrustAfter is the age at which keys are no longer used without a fetch. It is the longest outage of the
+	// issuer that goes unnoticed, and the longest that a withdrawn key can work.
+	distrustAfter = time.Hour
+	// maxLogged limits a logged error, which may quote the issuer's whole answer.
+	maxLogged = 500
+)
+
+// keySet holds public keys of the issuer.
+type keySet []jose.JSONWebKey
+
+// VerifySignature implements go-oidc's KeySet.
+func (keys keySet) VerifySignature(_ context.Context, token string) ([]byte, error) {
+	signed, err := jose.ParseSignedCompact(token, algorithms)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range keys {
+		if payload, err := signed.Verify(key); err == nil {
+			return payload, nil
+		}
+	}
+	return nil, errors.New("no key of the issuer has signed it")
+}
+
+// withID returns the keys with that ID. If id is "", it returns all of them.
+func (keys keySet) withID(id string) keySet {
+	return slices.DeleteFunc(slices.Clone(keys), func(key jose.JSONWebKey) bool { return id != "" && key.KeyID != id })
+}
+
+// keyCache keeps the issuer's keys. It replaces go-oidc's RemoteKeySet, which asks the issuer for every bad token and
+// keeps a withdrawn key for as long as tokens match a cached one.
+type keyCache struct {
+	fetch func(ctx context.Context) (keySet, error)
+	log   *slog.Logger
+	wake  chan struct{} // capacity 1: asks run for a fetch
+
+	mu      sync.Mutex
+	keys    keySet
+	fetched time.Time     // when keys were fetched
+	err     error         // of the last fetch
+	failed  time.Time     // when a fetch last failed
+	next    chan struct{} // closed when the next fetch to start has ended
+}
+
+func newKeyCache(fetch func(context.Context) (keySet, error), log *slog.Logger) *keyCache {
+	return &keyCache{
+		fetch: fetch,
+		log:   log,
+		wake:  make(chan struct{}, 1),
+		next:  make(chan struct{}),
+	}
+}
+
+// matching returns the keys with that ID, of which there may be none. It waits for a fetch only if it has none.
+func (c *keyCache) matching(ctx context.Context, id string) (keySet, error) {
+	keys, next, err := c.cached(id)
+	if len(keys) > 0 || err != nil {
+		return keys, err
+	}
+	select {
+	case <-next:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return nil, c.err
+	}
+	return c.keys.withID(id), nil
+}
+
+// cached returns the usable keys with that ID, and asks for a fetch if one is due. Without keys it returns either a
+// channel to wait on, or the error of a recent fetch.
+func (c *keyCache) cached(id string) (keys keySet, next <-chan struct{}, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	age := time.Since(c.fetched)
+	if age < distrustAfter {
+		keys = c.keys.withID(id)
+	}
+	failing := c.err != nil && time.Since(c.failed) < failurePause
+	switch {
+	case len(keys) > 0 && (age < refreshAfter || failing):
+		return keys, nil, nil
+	case failing:
+		return nil, nil, c.err
+	}
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+	return keys, c.next, nil
+}
+
+// run fetches the keys whenever it is asked to, until ctx ends.
+func (c *keyCache) run(ctx context.Context) error {
+	for {
+		select {
+		case <-c.wake:
+			c.refresh(ctx)
+		case <-ctx.Done():
+			return nil
+		}
+		select {
+		case <-time.After(fetchPause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// refresh fetches the keys once. Those who ask meanwhile wait for the fetch after it, because their key may be newer.
+func (c *keyCache) refresh(ctx context.Context) {
+	c.mu.Lock()
+	done := c.next
+	c.next = make(chan struct{})
+	c.mu.Unlock()
+	defer close(done)
+
+	bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	keys, err := c.fetch(bounded)
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("the keys of the OIDC issuer cannot be fetched", "err", fmt.Sprintf("%.*s", maxLogged, err))
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err = err; err != nil {
+		c.failed = time.Now()
+		return
+	}
+	c.keys, c.fetched = keys, time.Now()
+}
+
+// fetchKeys discovers where the issuer publishes its keys, and returns those that can verify a signature.
+func fetchKeys(ctx context.Context, client *http.Client, issuer string) (keySet, error) {
+	provider, err := gooidc.NewProvider(gooidc.ClientContext(ctx, client), issuer)
+	if err != nil {
+		return nil, fmt.Errorf("discover %s: %w", issuer, err)
+	}
+	var discovered struct {
+		Keys string `json:"jwks_uri"`
+	}
+	if err := provider.Claims(&discovered); err != nil {
+		return nil, fmt.Errorf("discover %s: %w", issuer, err)
+	}
+	keys, err := readKeys(ctx, client, discovered.Keys)
+	if err != nil {
+		return nil, fmt.Errorf("read the keys at %q: %w", discovered.Keys, err)
+	}
+	return keys, nil
+}
+
+func readKeys(ctx context.Context, client *http.Client, url string) (keySet, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Cache-Control", "no-cache")
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, errors.New(resp.Status)
+	}
+	var published struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	if err := json.NewDecoder(resp.Body).Decode(&published); err != nil {
+		return nil, err
+	}
+	var keys keySet
+	for _, raw := range published.Keys {
+		var key jose.JSONWebKey
+		// A key of an unknown type must not make the others unusable.
+		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}

@@ -1,0 +1,147 @@
+// Package oidc authenticates people by the ID tokens of an OpenID Connect issuer. It contacts the issuer only when a
+// token needs its keys, and never signs anybody in: a credential plugin on the client does. Start at
+// Authenticator.Authenticate.
+package oidc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	gooidc "github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/server/users"
+)
+
+// algorithms are the accepted signature algorithms. All are asymmetric, so a public key cannot be used to sign.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512,
+	jose.PS256, jose.PS384, jose.PS512,
+	jose.ES256, jose.ES384, jose.ES512,
+	jose.EdDSA,
+}
+
+// Authenticator checks the ID tokens of one issuer. Safe for concurrent use.
+type Authenticator struct {
+	cfg    Config
+	checks gooidc.Config
+	keys   *keyCache
+}
+
+// New returns an Authenticator, or an error if cfg is not valid. It does not contact the issuer.
+func New(cfg Config, log *slog.Logger) (*Authenticator, error) {
+	if err := cfg.check(); err != nil {
+		return nil, err
+	}
+	client, err := cfg.client()
+	if err != nil {
+		return nil, err
+	}
+	fetch := func(ctx context.Context) (keySet, error) { return fetchKeys(ctx, client, cfg.Issuer) }
+	a := &Authenticator{cfg: cfg, keys: newKeyCache(fetch, log)}
+	a.checks.ClientID = cfg.ClientID
+	for _, algorithm := range algorithms {
+		a.checks.SupportedSigningAlgs = append(a.checks.SupportedSigningAlgs, string(algorithm))
+	}
+	return a, nil
+}
+
+// Run fetches the issuer's keys when Authenticate needs them, until ctx ends.
+func (a *Authenticator) Run(ctx context.Context) error { return a.keys.run(ctx) }
+
+// Authenticate is an api.TokenAuthenticator for the issuer's ID tokens.
+func (a *Authenticator) Authenticate(ctx context.Context, token string) (api.Identity, bool, error) {
+	signed, ok := a.parse(token)
+	if !ok {
+		return api.Identity{}, false, nil
+	}
+	keys, err := a.keys.matching(ctx, signed.Headers[0].KeyID)
+	if err != nil { // the details are only logged, because the caller is not authenticated
+		const why = "this server cannot fetch the keys of the OIDC issuer: its log says why"
+		return api.Identity{}, false, apierrors.NewServiceUnavailable(why)
+	}
+	id, err := a.verify(ctx, token, keys)
+	if err != nil {
+		return api.Identity{}, false, fmt.Errorf("the ID token is not accepted: %w", err)
+	}
+	return id, true, nil
+}
+
+// parse reports whether a token claims to be signed by the issuer. It verifies nothing.
+func (a *Authenticator) parse(token string) (*jwt.JSONWebToken, bool) {
+	if a.cfg.Issuer == "" {
+		return nil, false
+	}
+	signed, err := jwt.ParseSigned(token, algorithms)
+	if err != nil {
+		return nil, false
+	}
+	var claims struct {
+		Issuer string `json:"iss"`
+	}
+	err = signed.UnsafeClaimsWithoutVerification(&claims)
+	return signed, err == nil && claims.Issuer == a.cfg.Issuer
+}
+
+// verify checks a token's signature, issuer, audience and lifetime, and returns its owner.
+func (a *Authenticator) verify(ctx context.Context, token string, keys keySet) (api.Identity, error) {
+	verified, err := gooidc.NewVerifier(a.cfg.Issuer, keys, &a.checks).Verify(ctx, token)
+	if err != nil {
+		return api.Identity{}, err
+	}
+	var claims map[string]any
+	if err := verified.Claims(&claims); err != nil {
+		return api.Identity{}, err
+	}
+	id, err := a.cfg.identity(claims)
+	id.Expires = verified.Expiry
+	return id, err
+}
+
+// identity returns the person that verified claims describe.
+func (c Config) identity(claims map[string]any) (api.Identity, error) {
+	name, _ := claims[c.UsernameClaim].(string)
+	if name == "" {
+		return api.Identity{}, fmt.Errorf("its claim %q is missing, empty or not a string", c.UsernameClaim)
+	}
+	// Issuers that manage all addresses themselves leave out email_verified.
+	if verified, ok := claims["email_verified"]; ok && c.UsernameClaim == "email" && verified != true {
+		return api.Identity{}, errors.New("the issuer has not verified the e-mail address")
+	}
+	groups, err := c.groups(claims)
+	if err != nil {
+		return api.Identity{}, err
+	}
+	id := api.Identity{Name: c.UsernamePrefix + name, Groups: groups}
+	if err := users.CheckPerson(id.Name, id.Groups); err != nil {
+		return api.Identity{}, err
+	}
+	return id, nil
+}
+
+// groups returns the groups in the claims, with their prefix. The claim may be one string or a list.
+func (c Config) groups(claims map[string]any) (groups []string, err error) {
+	claim := claims[c.GroupsClaim]
+	if c.GroupsClaim == "" || claim == nil {
+		return nil, nil
+	}
+	list, ok := claim.([]any)
+	if !ok {
+		list = []any{claim}
+	}
+	for _, item := range list {
+		group, ok := item.(string)
+		if !ok {
+			return nil, fmt.Errorf("its claim %q is neither a string nor a list of strings", c.GroupsClaim)
+		}
+		if group != "" {
+			groups = append(groups, c.GroupsPrefix+group)
+		}
+	}
+	return groups, nil
+}

@@ -1,0 +1,164 @@
+// Package users creates, lists and revokes people's bearer tokens, and authenticates requests with them. It stores only
+// hashes. It never decides what a person may do: api/rbac does. Start at Users.Create and Users.Authenticate.
+package users
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// A token is tokenPrefix, its ID, a dot and its secret.
+const (
+	tokenPrefix = "mainstay-user1."
+	idLength    = 12 // 60 random bits; the store refuses a duplicate
+)
+
+// Users keeps people's tokens in the store. All fields are required. Safe for concurrent use.
+type Users struct {
+	Store *state.Store
+	// ReadIndex waits until Store has every write that any server acknowledged before the call.
+	ReadIndex func(ctx context.Context) error
+	Log       *slog.Logger
+
+	caughtUp atomic.Bool // the store has been up to date at least once
+}
+
+// Created is a new token.
+type Created struct {
+	Token   string    `json:"token"`
+	Expires time.Time `json:"expires"`
+	Earlier int       `json:"earlier"` // how many other valid tokens the person has
+}
+
+// Listed is a token without its secret.
+type Listed struct {
+	Name    string    `json:"name"`
+	Groups  []string  `json:"groups"`
+	ID      string    `json:"id"`
+	Created time.Time `json:"created"`
+	Expires time.Time `json:"expires"`
+	Expired bool      `json:"expired"`
+}
+
+// Create makes a token, which cannot be retrieved later. The person's other tokens stay valid. Only the leader can do
+// it.
+func (u *Users) Create(ctx context.Context, w Wanted) (Created, error) {
+	if err := w.Check(); err != nil {
+		return Created{}, err
+	}
+	id := strings.ToLower(rand.Text()[:idLength])
+	created := Created{
+		Token:   tokenPrefix + id + "." + strings.ToLower(rand.Text()),
+		Expires: time.Now().Add(w.TTL).Truncate(time.Second), // the store keeps whole seconds
+	}
+	stored := &object.UserToken{ObjectMeta: metav1.ObjectMeta{Name: id}}
+	stored.Spec = object.UserTokenSpec{
+		User:    w.Name,
+		Groups:  slices.Compact(slices.Sorted(slices.Values(w.Groups))),
+		Hash:    hash(created.Token),
+		Expires: metav1.NewTime(created.Expires),
+	}
+	_, err := u.Store.Update(ctx, func(tx *state.Txn) error {
+		created.Earlier = len(slices.DeleteFunc(tokensOf(tx, w.Name), hasExpired))
+		tx.Create(stored)
+		return nil
+	})
+	if errors.Is(err, state.ErrLevel) && tables.Cluster(u.Store.View()) == nil {
+		err = errors.New("the cluster is not set up yet: `mainstay status` says what it is waiting for")
+	}
+	if err != nil {
+		return Created{}, fmt.Errorf("create user %s: %w", w.Name, err)
+	}
+	u.Log.Info("user token created", "user", w.Name, "groups", stored.Spec.Groups, "token", id, "ttl", w.TTL)
+	return created, nil
+}
+
+// List returns all tokens by name, and each person's newest first.
+func (u *Users) List(ctx context.Context) ([]Listed, error) {
+	if err := u.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	list := []Listed{}
+	for t := range state.List[*object.UserToken](u.Store.View(), "") {
+		list = append(list, Listed{
+			Name:    t.Spec.User,
+			Groups:  append([]string{}, t.Spec.Groups...),
+			ID:      t.Name,
+			Created: t.CreationTimestamp.Time,
+			Expires: t.Spec.Expires.Time,
+			Expired: hasExpired(t),
+		})
+	}
+	slices.SortFunc(list, func(a, b Listed) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID))
+	})
+	return list, nil
+}
+
+// Revoke deletes all tokens of a person, and returns how many there were. Only the leader can do it.
+func (u *Users) Revoke(ctx context.Context, name string) (count int, err error) {
+	if err := u.catchUp(ctx); err != nil { // a new leader may not have applied the person's last token yet
+		return 0, err
+	}
+	_, err = u.Store.Update(ctx, func(tx *state.Txn) error {
+		tokens := tokensOf(tx, name)
+		count = len(tokens)
+		for _, t := range tokens {
+			tx.Delete(t)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, fmt.Errorf("revoke user %s: %w", name, err)
+	}
+	if count > 0 {
+		u.Log.Info("user revoked", "user", name, "tokens", count)
+	}
+	return count, nil
+}
+
+// catchUpTimeout outlasts an election, and is shorter than the time that clients wait for an answer.
+const catchUpTimeout = 8 * time.Second
+
+// catchUp waits until the store has every token that was created or revoked before the call.
+func (u *Users) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, catchUpTimeout, fmt.Errorf("no answer within %s", catchUpTimeout))
+	defer cancel()
+	if err := u.ReadIndex(ctx); err != nil {
+		return fmt.Errorf("this server cannot tell whether its list of users is current: %w", err)
+	}
+	u.caughtUp.Store(true)
+	return nil
+}
+
+func tokensOf(r state.Reader, name string) (tokens []*object.UserToken) {
+	for t := range state.List[*object.UserToken](r, "") {
+		if t.Spec.User == name {
+			tokens = append(tokens, t)
+		}
+	}
+	return tokens
+}
+
+func hasExpired(t *object.UserToken) bool { return !time.Now().Before(t.Spec.Expires.Time) }
+
+// hash needs neither salt nor stretching, because a token's secret has 128 random bits.
+func hash(token string) []byte {
+	sum := sha256.Sum256([]byte(token))
+	return sum[:]
+}

@@ -1,0 +1,155 @@
+package users
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+func newUsers(t *testing.T) *Users {
+	cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+	cluster.Name = "demo"
+	return &Users{
+		Store:     statetest.New(t, cluster),
+		ReadIndex: func(context.Context) error { return nil },
+		Log:       slog.New(slog.DiscardHandler),
+	}
+}
+
+func create(t *testing.T, u *Users, name string, groups ...string) Created {
+	t.Helper()
+	created, err := u.Create(t.Context(), Wanted{Name: name, Groups: groups, TTL: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return created
+}
+
+func accepted(t *testing.T, u *Users, token string) api.Identity {
+	t.Helper()
+	id, ok, err := u.Authenticate(t.Context(), token)
+	if !ok || err != nil {
+		t.Fatalf("the token is refused: %v", err)
+	}
+	return id
+}
+
+func refused(t *testing.T, u *Users, token, want string) {
+	t.Helper()
+	if _, ok, err := u.Authenticate(t.Context(), token); ok || err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("accepted: %t, error: %v; want %q", ok, err, want)
+	}
+}
+
+func TestATokenNamesItsOwnerUntilItExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUsers(t)
+		token := create(t, u, "ada", "shop", "ops", "shop").Token
+		id := accepted(t, u, token)
+		if id.Name != "ada" || !slices.Equal(id.Groups, []string{"ops", "shop"}) ||
+			time.Until(id.Expires) != time.Hour {
+			t.Errorf("identity = %+v", id)
+		}
+		time.Sleep(time.Hour - time.Nanosecond)
+		accepted(t, u, token)
+		time.Sleep(time.Nanosecond)
+		refused(t, u, token, "the token of ada expired")
+		if list, err := u.List(t.Context()); err != nil || len(list) != 1 || !list[0].Expired {
+			t.Errorf("list = %+v, %v", list, err)
+		}
+	})
+}
+
+func TestOnlyTheWholeTokenIsAcceptedAndOnlyItsHashIsStored(t *testing.T) {
+	u := newUsers(t)
+	token := create(t, u, "ada").Token
+	parts := strings.Split(token, ".")
+	for _, wrong := range []string{tokenPrefix, tokenPrefix + parts[1], token[:len(token)-1], token + "a"} {
+		refused(t, u, wrong, errUnknown.Error())
+	}
+	if _, ok, err := u.Authenticate(t.Context(), "a.b.c"); ok || err != nil {
+		t.Errorf("another authenticator's token: %t, %v", ok, err)
+	}
+	stored, err := json.Marshal(lookUp(u.Store.View(), parts[1]))
+	if err != nil || !strings.Contains(string(stored), "ada") || strings.Contains(string(stored), parts[2]) {
+		t.Errorf("stored: %s, %v", stored, err)
+	}
+}
+
+func TestRevokingEndsOnePersonsTokensForGood(t *testing.T) {
+	u := newUsers(t)
+	first, second := create(t, u, "ada", "shop"), create(t, u, "ada")
+	grace := create(t, u, "grace", "shop")
+	if second.Earlier != 1 || grace.Earlier != 0 {
+		t.Errorf("earlier tokens: %d and %d, want 1 and 0", second.Earlier, grace.Earlier)
+	}
+	open := accepted(t, u, first.Token)
+	if count, err := u.Revoke(t.Context(), "ada"); count != 2 || err != nil {
+		t.Fatalf("revoked %d tokens: %v", count, err)
+	}
+	accepted(t, u, create(t, u, "ada", "shop").Token)
+	refused(t, u, first.Token, "revoked")
+	refused(t, u, second.Token, "revoked")
+	if !open.Revoked(u.Store.View()) || accepted(t, u, grace.Token).Revoked(u.Store.View()) {
+		t.Error("want the open requests of ada to end, and those of grace to continue")
+	}
+}
+
+func TestAServerThatHasNotCaughtUpTrustsNoToken(t *testing.T) {
+	u := newUsers(t)
+	token := create(t, u, "ada").Token
+	noQuorum := errors.New("no quorum")
+	trouble := noQuorum
+	u.ReadIndex = func(context.Context) error { return trouble }
+	if _, _, err := u.Authenticate(t.Context(), token); !apierrors.IsServiceUnavailable(err) {
+		t.Errorf("before catching up: %v, want 503", err)
+	}
+	trouble = nil
+	accepted(t, u, token)
+	trouble = noQuorum
+	accepted(t, u, token)
+	if _, _, err := u.Authenticate(t.Context(), tokenPrefix+"newer.secret"); !apierrors.IsServiceUnavailable(err) {
+		t.Errorf("a token that may be on its way: %v, want 503", err)
+	}
+}
+
+func TestCreateChecksNamesAndLifetime(t *testing.T) {
+	for name, tc := range map[string]struct {
+		wanted Wanted
+		want   string // part of the error; "" for none
+	}{
+		"an e-mail address": {Wanted{"ada@example.com", []string{"Shop Team"}, LongestTTL}, ""},
+		"a viewer":          {Wanted{"ada", []string{api.GroupViewers}, time.Hour}, ""},
+		"a service account": {Wanted{"system:serviceaccount:shop:web", nil, time.Hour}, "reserved"},
+		"the built-in user": {Wanted{Viewer, nil, time.Hour}, "reserved"},
+		"system:masters":    {Wanted{"ada", []string{"shop", "system:masters"}, time.Hour}, "reserved"},
+		"nodes":             {Wanted{"ada", []string{api.GroupNodes}, time.Hour}, "reserved"},
+		"servers":           {Wanted{"ada", []string{api.GroupServers}, time.Hour}, "reserved"},
+		"no name":           {Wanted{"", nil, time.Hour}, "empty"},
+		"a line break":      {Wanted{"ada\ngrace", nil, time.Hour}, "cannot be printed"},
+		"a leading space":   {Wanted{"ada", []string{" shop"}, time.Hour}, "space"},
+		"a long name":       {Wanted{strings.Repeat("a", maxNameBytes+1), nil, time.Hour}, "at most"},
+		"too many groups":   {Wanted{"ada", make([]string, maxGroups+1), time.Hour}, "at most"},
+		"no lifetime":       {Wanted{"ada", nil, 0}, "--ttl"},
+		"too long a life":   {Wanted{"ada", nil, LongestTTL + 1}, "--ttl"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := newUsers(t).Create(t.Context(), tc.wanted)
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("error = %v, want %q", err, tc.want)
+			}
+		})
+	}
+}
