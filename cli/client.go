@@ -11,12 +11,10 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
@@ -224,13 +222,9 @@ func (c *client) failureOf(resp *http.Response) error {
 	}
 	switch {
 	case f.code == http.StatusUnauthorized:
-		f.text = fmt.Sprintf("the server %s does not accept the credentials in %s\n"+
-			"They belong to another cluster, or to one whose data directory was deleted: "+
-			"use the kubeconfig in the server's data directory.",
-			c.server().Host, c.kubeconfig)
+		f.text = c.unauthorizedText(resp.Request, f.status.Message)
 	case f.code == http.StatusForbidden:
-		f.text = fmt.Sprintf("the server %s does not allow this with the credentials in %s: %s",
-			c.server().Host, c.kubeconfig, f.status.Message)
+		f.text = c.forbiddenText(f.status.Message)
 	case f.status.Message != "":
 		f.text = f.status.Message
 	default:
@@ -257,6 +251,9 @@ func (c *client) explain(ctx context.Context, err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
+	}
+	if failed := c.pluginFailure(err); failed != nil {
+		return failed
 	}
 	text := "no server answers at %s: %s\nIs `mainstay up` running there? The address is from %s."
 	return advice{fmt.Sprintf(text, c.server().Host, err, c.kubeconfig), err}
@@ -299,24 +296,14 @@ func (c *client) getList(ctx context.Context, r request, answer any) error {
 	return err
 }
 
-// listWorkloads returns all objects that run Pods from a template, in all namespaces.
-func listWorkloads(ctx context.Context, c *client, query url.Values) ([]object.Object, error) {
-	kinds := object.Workloads()
-	found := make([][]object.Object, len(kinds))
-	g, ctx := errgroup.WithContext(ctx)
-	for i, kind := range kinds {
-		g.Go(func() (err error) { found[i], err = listKind(ctx, c, kind, query); return err })
-	}
-	err := g.Wait()
-	return slices.Concat(found...), err
-}
-
-// listKind is like list for a kind known only at run time. It lists all namespaces.
-func listKind(ctx context.Context, c *client, kind object.Kind, query url.Values) ([]object.Object, error) {
+// listKind is like list for a kind known only at run time.
+func listKind(
+	ctx context.Context, c *client, kind object.Kind, namespace string, query url.Values,
+) ([]object.Object, error) {
 	var answer struct {
 		Items []json.RawMessage `json:"items"`
 	}
-	if err := c.getList(ctx, request{path: pathOf(kind, "", ""), query: query}, &answer); err != nil {
+	if err := c.getList(ctx, request{path: pathOf(kind, namespace, ""), query: query}, &answer); err != nil {
 		return nil, err
 	}
 	objects := make([]object.Object, len(answer.Items))
@@ -336,7 +323,8 @@ func one[T object.Object](ctx context.Context, c *client, namespace, name string
 	return obj, c.get(ctx, request{path: pathOf(k, namespace, name)}, obj)
 }
 
-// exists reports whether any namespace has an object of kind k that matches query, which may be nil.
+// exists reports whether any namespace has an object of kind k that matches query, which may be nil. It reports
+// false to a user who may not list all namespaces.
 func (c *client) exists(ctx context.Context, k object.Kind, query url.Values) (bool, error) {
 	var answer struct {
 		Items []json.RawMessage `json:"items"`
@@ -344,7 +332,7 @@ func (c *client) exists(ctx context.Context, k object.Kind, query url.Values) (b
 	first := url.Values{"limit": {"1"}}
 	maps.Copy(first, query)
 	err := c.get(ctx, request{path: pathOf(k, "", ""), query: first}, &answer)
-	return len(answer.Items) > 0, err
+	return len(answer.Items) > 0, unlessForbidden(err)
 }
 
 // checkNamespace returns a negative answer if the client's namespace does not exist. The default one always does.
@@ -356,5 +344,5 @@ func (c *client) checkNamespace(ctx context.Context) error {
 	if isNotFound(err) {
 		return no("there is no namespace %q", c.namespace)
 	}
-	return err
+	return unlessForbidden(err)
 }

@@ -21,7 +21,7 @@ func TestAKindThatTheServerDoesNotKnowHasNoObjects(t *testing.T) {
 	if volumes, _, err := list[*corev1.PersistentVolume](t.Context(), c, "", nil); err != nil || len(volumes) > 0 {
 		t.Errorf("volumes = %v, %v", volumes, err)
 	}
-	sets, err := listKind(t.Context(), c, object.Workloads()[0], nil)
+	sets, err := listKind(t.Context(), c, object.Workloads()[0], "", nil)
 	if err != nil || len(sets) > 0 {
 		t.Errorf("workloads = %v, %v", sets, err)
 	}

@@ -36,10 +36,10 @@ func (d *description) write(ctx context.Context) (string, error) {
 		return "", err
 	}
 	d.outside()
-	if err := d.allocated(ctx); err != nil {
+	if err := d.unlessHidden("Requested", d.allocated(ctx)); err != nil {
 		return "", err
 	}
-	if err := d.usedBy(ctx); err != nil {
+	if err := d.unlessHidden("Used By", d.usedBy(ctx)); err != nil {
 		return "", err
 	}
 	if err := d.conditions(); err != nil {
@@ -49,11 +49,11 @@ func (d *description) write(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, r := range relationsOf(d.obj) {
-		if err := d.relation(ctx, r); err != nil {
+		if err := d.unlessHidden(r.title, d.relation(ctx, r)); err != nil {
 			return "", err
 		}
 	}
-	err := d.events(ctx)
+	err := d.unlessHidden("Events", d.events(ctx))
 	return d.String(), err
 }
 

@@ -34,7 +34,7 @@ func isNode(k object.Kind) bool {
 func describeNodes(ctx context.Context, c *client, table *metav1.Table) error {
 	pods, err := podsByNode(ctx, c)
 	if err != nil {
-		return err
+		return unlessForbidden(err) // kubectl's columns need no right to list Pods
 	}
 	at := columnNamed(table, "Age")
 	table.ColumnDefinitions = slices.Insert(table.ColumnDefinitions, at, metav1.TableColumnDefinition{Name: "Pods"})

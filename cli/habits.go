@@ -180,7 +180,7 @@ func nearFlag(cmd *cobra.Command, err error) error {
 	if !errors.As(err, &unknown) {
 		return err
 	}
-	aboutAll := cmd.Flags().Lookup("namespace") == nil
+	aboutAll := cmd.Flags().Lookup("namespace") == nil || cmd.Name() == "status" // its -n is only a fallback
 	if aboutAll && slices.Contains([]string{"A", "n", "all-namespaces", "namespace"}, unknown.GetSpecifiedName()) {
 		return advice{fmt.Sprintf("%s: `%s` is about all namespaces anyway", err, cmd.CommandPath()), err}
 	}

@@ -43,7 +43,9 @@ that a cluster would reject have changed nothing, and are left out.`,
   mainstay history deployment/web
   mainstay history -o json | jq -r '.[] | select(.phase == "Failed") | .commit'`,
 		Args: AtMostOneArg("KIND/NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, "")[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return needsCommits(o.run(cmd, append(args, "")[0]))
+		},
 	}
 	o.addFlags(cmd)
 	o.addNamespace(cmd)

@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -33,7 +33,10 @@ the commit in force, the servers, the nodes, the Pods, what is not ready and why
 
 If too few servers answer for anything to be written, it says so, and shows what the one that it asked has.
 
-Exits with 0 if the branch's head is in force and everything it declares runs, else with 1.`,
+Exits with 0 if the branch's head is in force and everything it declares runs, else with 1.
+
+It leaves out what you may not see, and says so. If that includes commits, it exits with 0 when your
+workloads are ready.`,
 		Example: `  mainstay status
   mainstay status -o json | jq .converged
   watch mainstay status`,
@@ -41,6 +44,8 @@ Exits with 0 if the branch's head is in force and everything it declares runs, e
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	o.addFlags(cmd)
+	const usage = "the namespace to show if you may not see all of them (default the kubeconfig's)"
+	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", usage)
 	o.output = AddOutput(cmd)
 	return cmd
 }
@@ -69,6 +74,11 @@ type Status struct {
 	// NoQuorum says why nothing can be written. If it is set, all other fields reflect Server's local state, which may
 	// be out of date.
 	NoQuorum string `json:"noQuorum,omitempty"`
+
+	// Namespace is set if the user may not list all Pods. The status then covers only this namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// Hidden names the resources that the user may not list. The fields that depend on them are empty.
+	Hidden []string `json:"hidden,omitempty"`
 }
 
 // Repository is what the cluster knows about its repository.
@@ -144,7 +154,8 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	servers, err := readServers(cmd.Context(), c)
-	if err != nil {
+	serversHidden := isForbidden(err)
+	if err != nil && !serversHidden {
 		return err
 	}
 	var query url.Values
@@ -156,12 +167,19 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if hint := cmd.ErrOrStderr(); o.namespace != "" && facts.namespace == "" && widthOf(hint) > 0 {
+		fmt.Fprintln(hint, "Note: you may see all namespaces, so this is the status of the whole cluster.")
+	}
+	if serversHidden {
+		facts.hidden = append(facts.hidden, "servers")
+	}
 	if unusable := servers.unusableRepository(); unusable != nil && facts.cluster.Name == "" {
 		facts.cluster.Status = *unusable
 	}
 	now := time.Now()
 	s := facts.status(now)
 	s.Server = c.server().Host
+	s.limitTo(facts)
 	s.addServers(servers)
 	if s.NoQuorum == "" { // logs cannot be read without a quorum
 		addLastWords(cmd.Context(), c, s.NotReady)
@@ -171,7 +189,7 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 	} else {
 		err = printStatus(cmd.OutOrStdout(), s, now)
 	}
-	if err == nil && !s.Converged {
+	if err == nil && !s.isFine() {
 		return errSaidNo
 	}
 	return err
@@ -188,21 +206,9 @@ type facts struct {
 	workloads []object.Object
 	events    []*corev1.Event
 	hosts     []ingress.Name
-}
 
-func readFacts(ctx context.Context, c *client, query url.Values) (*facts, error) {
-	f := &facts{}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() (err error) { f.cluster, err = clusterOf(ctx, c, query); return err })
-	g.Go(func() (err error) { f.revisions, _, err = list[*object.Revision](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.nodes, _, err = list[*corev1.Node](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.pods, _, err = list[*corev1.Pod](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.volumes, _, err = list[*corev1.PersistentVolume](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.services, _, err = list[*corev1.Service](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.workloads, err = listWorkloads(ctx, c, query); return err })
-	g.Go(func() (err error) { f.events, _, err = list[*corev1.Event](ctx, c, "", query); return err })
-	g.Go(func() (err error) { f.hosts, err = readHosts(ctx, c); return err })
-	return f, g.Wait()
+	namespace string   // if not "", namespaced objects are from this namespace only
+	hidden    []string // the resources that the user may not list
 }
 
 // clusterOf returns the cluster's Cluster object, or an empty one if there is none yet.

@@ -40,6 +40,7 @@ func printStatus(w io.Writer, s Status, now time.Time) error {
 	p.notes(s)
 	p.notReady(s.NotReady)
 	p.warnings(s.Warnings)
+	p.hidden(s)
 	return p.err
 }
 
@@ -66,7 +67,9 @@ func (p *statusPrinter) verdict(s Status) {
 	mark := "✓"
 	colour := green
 	text := "Converged: what the branch says is what runs"
-	if !s.Converged {
+	if s.hidesCommits() {
+		mark, colour, text = s.workloadVerdict()
+	} else if !s.Converged {
 		mark = "●"
 		colour = yellow
 		text = "Not converged: " + headline(s)
@@ -99,6 +102,25 @@ func isBad(s Status) bool {
 
 // summary returns the rows with labels, from Branch to Pods.
 func (p *statusPrinter) summary(s Status) [][]cell {
+	rows := append(p.commits(s), p.servers(s)...)
+	if !s.hides("nodes") {
+		rows = append(rows, p.label("Nodes", nodesText(s.Nodes)))
+	}
+	for _, n := range s.Nodes.NotReady {
+		rows = append(rows, []cell{{"", ""}, {n.Name + ": " + n.Reason, yellow}})
+	}
+	for _, paused := range s.Paused {
+		rows = append(rows, []cell{{"", ""}, {oneLine(paused), yellow}})
+	}
+	rows = append(rows, p.label("Pods", podsText(s.Pods)))
+	return slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+}
+
+// commits returns the rows about the branch and the commit in force.
+func (p *statusPrinter) commits(s Status) [][]cell {
+	if s.hidesCommits() {
+		return nil
+	}
 	rows := [][]cell{p.label("Branch", p.branch(s))}
 	if s.Repository.Error != "" && s.Repository.Head != "" {
 		rows = append(rows, []cell{{"", ""}, {oneLine(s.Repository.Error), red}})
@@ -112,16 +134,7 @@ func (p *statusPrinter) summary(s Status) [][]cell {
 	} else {
 		rows = append(rows, p.label("In force", "nothing yet"))
 	}
-	rows = append(rows, p.servers(s)...)
-	rows = append(rows, p.label("Nodes", nodesText(s.Nodes)))
-	for _, n := range s.Nodes.NotReady {
-		rows = append(rows, []cell{{"", ""}, {n.Name + ": " + n.Reason, yellow}})
-	}
-	for _, paused := range s.Paused {
-		rows = append(rows, []cell{{"", ""}, {oneLine(paused), yellow}})
-	}
-	rows = append(rows, p.label("Pods", podsText(s.Pods)))
-	return slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+	return rows
 }
 
 // servers returns the rows about servers. There are none if the only server works.

@@ -47,7 +47,7 @@ the branch as the cluster knows it now. Exits with
 		Example: `  git push && mainstay wait
   mainstay wait --commit 3f2a9c1 --timeout 5m`,
 		Args: NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return needsCommits(o.run(cmd)) },
 	}
 	o.addFlags(cmd)
 	const usage = "the `COMMIT`: a hash or the beginning of one, or a ref of the repository here (default HEAD)"

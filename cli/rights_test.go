@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/node/usage"
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+var graceOnly = []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: "grace"}}
+
+func clusterRoleRef(name string) rbacv1.RoleRef {
+	return rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: name}
+}
+
+func graceIn(namespace, role string) *rbacv1.RoleBinding {
+	return &rbacv1.RoleBinding{ObjectMeta: meta(namespace, role), RoleRef: clusterRoleRef(role), Subjects: graceOnly}
+}
+
+func graceEverywhere(role string) *rbacv1.ClusterRoleBinding {
+	return &rbacv1.ClusterRoleBinding{ObjectMeta: meta("", role), RoleRef: clusterRoleRef(role), Subjects: graceOnly}
+}
+
+func reading(name, group string, resources ...string) *rbacv1.ClusterRole {
+	rule := rbacv1.PolicyRule{Verbs: []string{"get", "list", "watch"}, APIGroups: []string{group}, Resources: resources}
+	return &rbacv1.ClusterRole{ObjectMeta: meta("", name), Rules: []rbacv1.PolicyRule{rule}}
+}
+
+// startForGrace starts a converged cluster with the namespaces shop and bank. Its kubeconfig has Grace's token.
+func startForGrace(t *testing.T, rights ...object.Object) *testCluster {
+	t.Helper()
+	authenticate := func(_ context.Context, token string) (api.Identity, bool, error) {
+		if token != "grace-token" {
+			return api.Identity{}, false, errors.New("the token has been revoked")
+		}
+		return api.Identity{Name: "grace"}, true, nil
+	}
+	change := func(cfg *api.Config) {
+		cfg.Tokens = []api.TokenAuthenticator{authenticate}
+		cfg.Usage = &usage.Table{}
+	}
+	cluster := clusterAt(commit1, commit1[:12])
+	cluster.Status.Level = object.Level
+	n1 := node("n1")
+	n1.Annotations = map[string]string{api.AddressAnnotation: "127.0.0.1:1"} // c.agent answers instead
+	objects := []object.Object{
+		cluster, revision(commit1, 1, object.RevisionConverged), &corev1.Namespace{ObjectMeta: meta("", "shop")},
+		n1, readyPod("shop", "cart"), readyPod("bank", "vault"),
+	}
+	c := startWith(t, change, append(objects, rights...)...)
+	c.logLines = "hello\n"
+	c.editKubeconfig(t, testToken, "grace-token")
+	return c
+}
+
+func (c *testCluster) editKubeconfig(t *testing.T, old, replacement string) {
+	t.Helper()
+	text, err := os.ReadFile(c.kubeconfig)
+	if err == nil {
+		err = os.WriteFile(c.kubeconfig, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// says checks a command's exit code and that it prints all of want, but never the name of the Pod in bank.
+func (c *testCluster) says(t *testing.T, command string, code int, want ...string) {
+	t.Helper()
+	got := c.run(t, strings.Fields(command)...)
+	all := got.out + got.err
+	for _, text := range want {
+		if got.code != code || !strings.Contains(all, text) || strings.Contains(all, "vault") {
+			t.Errorf("%s: exit code %d, want %d and %q:\n%s", command, got.code, code, text, all)
+		}
+	}
+}
+
+func TestCommandsShowOneNamespaceAndNameMissingRights(t *testing.T) {
+	c := startForGrace(t, graceIn("shop", "view"))
+	c.says(t, "get pods -n shop", exitOK, "cart")
+	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
+	c.says(t, "events -n shop", exitOK, "No events in shop namespace.")
+	c.says(t, "get pods -n bank", exitError, `cannot list resource "pods"`, `"bank"`, "ask for a RoleBinding")
+	c.says(t, "get pods -A", exitError, "needs a ClusterRoleBinding")
+	c.says(t, "describe pod cart -n shop", exitOK, "cart", "Events:")
+	c.says(t, "logs cart -n shop", exitOK, "hello")
+	c.says(t, "top nodes", exitError, `cannot list resource "nodes"`)
+	c.says(t, "status -n shop", exitOK, "✓ Namespace shop: all workloads are ready",
+		"Pods outside namespace shop, clusters, hosts, nodes, persistentvolumes, revisions, servers.")
+	c.says(t, "status -n shop -o json", exitOK, `"converged": false`, `"namespace": "shop"`)
+	c.says(t, "status", exitError, `in the namespace "default"`, "with -n")
+	c.says(t, "history", exitError, "you may not see the cluster's commits", "revisions and clusters")
+	c.says(t, "wait --commit "+commit1, exitError, "you may not see the cluster's commits")
+}
+
+func TestHintsAndDetailsNeedNoFurtherRights(t *testing.T) {
+	c := startForGrace(t, reading("pods", "", "pods", "services"), graceIn("shop", "pods"),
+		reading("events", "", "events"), graceIn("bank", "events"),
+		reading("nodes", "", "nodes"), graceEverywhere("nodes"))
+	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
+	c.says(t, "events -n bank", exitOK, "No events in bank namespace.")
+	c.says(t, "describe pod cart -n shop", exitOK, `<hidden> User "grace" cannot list resource "events"`)
+	c.says(t, "describe node n1", exitOK, `<hidden> User "grace" cannot list resource "pods"`)
+	c.says(t, "get nodes", exitOK, "n1")
+}
+
+func TestStatusOfANamespaceFailsWhileAWorkloadIsNotReady(t *testing.T) {
+	c := startForGrace(t, graceIn("default", "view"), deployment("web", 2, 1))
+	c.says(t, "status", exitNegative, "● Namespace default: 1 workload not ready", "web")
+}
+
+func TestTheRightToCommitsIsEnoughToFollowThem(t *testing.T) {
+	commits := reading("commits", "mainstay.dev", "revisions", "clusters")
+	c := startForGrace(t, graceIn("shop", "view"), commits, graceEverywhere("commits"))
+	c.says(t, "history", exitOK, "Change 11")
+	c.says(t, "wait --commit "+commit1, exitOK, "converged")
+	c.says(t, "status -n shop", exitOK, "✓ Converged", "In force", "Pods outside namespace shop")
+}
+
+func TestARefusedTokenIsExplainedByTheServer(t *testing.T) {
+	c := startForGrace(t)
+	c.editKubeconfig(t, "grace-token", "old-token")
+	c.says(t, "get pods", exitError, "does not accept the credentials", "the token has been revoked")
+}
+
+func TestACredentialPluginProvidesTheToken(t *testing.T) {
+	const version = "client.authentication.k8s.io/v1"
+	const credential = `{"apiVersion": "` + version + `", "kind": "ExecCredential", "status": {"token": "grace-token"}}`
+	c := startForGrace(t, graceIn("shop", "view"))
+	c.editKubeconfig(t, `token: "grace-token"`,
+		"exec: {apiVersion: "+version+", interactiveMode: Never, command: echo, args: ['"+credential+"']}")
+	c.says(t, "get pods -n shop", exitOK, "cart")
+	c.editKubeconfig(t, "command: echo", `command: "false"`)
+	c.says(t, "get pods -n shop", exitError, "the credential plugin in", "exit code 1")
+}
