@@ -273,6 +273,21 @@ func TestOriginsNeedTheRightToTheDeclaredObject(t *testing.T) {
 	}
 }
 
+func TestTheSourceOfACustomObjectNeedsTheRightToItsKind(t *testing.T) {
+	kind := object.Kind{Resource: "widgets", Custom: true}
+	kind.Group = "example.com"
+	meta := metav1.ObjectMeta{Namespace: "shop", Name: object.SourceName(kind, "a")}
+	widget := source(meta, "example.com/v1", "Widget", "a", "widget.yaml", 1)
+	role := oneRule("widgets", "list", "widgets sources")
+	g := guard(t, append(team(), widget, role, bind("maker", "widgets", "shop"))...)
+	for user, want := range map[string]bool{"maker": true, "reader": false} {
+		_, body := g.call(user, "GET "+ownGroup+"/namespaces/shop/sources", "")
+		if strings.Contains(body, "widget.yaml") != want {
+			t.Errorf("%s: %s, want the Source of the widget: %t", user, body, want)
+		}
+	}
+}
+
 func TestDetailsOfCommitsNeedTheRightToEverything(t *testing.T) {
 	revision := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: "abc"}}
 	revision.Status.Message = "Secret vault/key is wrong"

@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -76,7 +77,7 @@ func (s *sight) see(obj object.Object) object.Object {
 
 // accessToDeclared returns the access to the object of a Source that corresponds to the request.
 func (s *sight) accessToDeclared(source *object.Source) Access {
-	kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
+	kind, ok := declaredKind(source)
 	if !ok {
 		return everything
 	}
@@ -84,6 +85,19 @@ func (s *sight) accessToDeclared(source *object.Source) Access {
 		return getting(kind, source.Namespace, source.Spec.Name)
 	}
 	return Access{Verb: s.access.Verb, Group: kind.Group, Resource: kind.Resource, Namespace: source.Namespace}
+}
+
+// declaredKind returns the kind of a Source's object. Of a custom kind it returns only what rules refer to, which the
+// Source's name contains. So it also works when the definition has been deleted.
+func declaredKind(source *object.Source) (object.Kind, bool) {
+	stored, isCustom := strings.CutPrefix(source.Name, object.KindFor[*object.CustomObject]().Resource+".")
+	if !isCustom {
+		return object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
+	}
+	definition, _, _ := strings.Cut(stored, ":")
+	kind := object.Kind{Namespaced: source.Namespace != ""}
+	kind.Resource, kind.Group, _ = strings.Cut(definition, ".")
+	return kind, true
 }
 
 // withoutDetails returns a Revision without the texts that name objects and files of any namespace.
