@@ -26,8 +26,9 @@ import (
 var (
 	// public paths need no credentials. Joining takes a token in the body.
 	public = regexp.MustCompile(`^/(livez|readyz|healthz|mainstay/v1/join)$`)
-	// forAllUsers are discovery, and questions about the caller.
-	forAllUsers = regexp.MustCompile(`^/(version|openapi.*|api(/[^/]*)?|apis(/[^/]*){0,2}|.*/selfsubject\w+)/?$`)
+	// forAllUsers are discovery, questions about the caller, and a link to the web page with the caller's own rights.
+	forAllUsers = regexp.MustCompile(
+		`^/(version|openapi.*|api(/[^/]*)?|apis(/[^/]*){0,2}|.*/selfsubject\w+|mainstay/v1/page-link)/?$`)
 )
 
 // inspect calls visit for every node of the Go files that match a pattern, except tests.
@@ -80,6 +81,9 @@ func TestP14EveryEndpointAsksForARight(t *testing.T) {
 		}
 	}
 	for _, path := range slices.DeleteFunc(paths, public.MatchString) {
+		if code, body := g.call("", "GET /ui/data"+path, ""); code != http.StatusUnauthorized {
+			t.Errorf("the web page's data at %s without a session: %d %s", path, code, body)
+		}
 		for _, request := range []string{"GET " + path, "POST " + path} {
 			if code, body := g.call("", request, "{}"); code != http.StatusUnauthorized {
 				t.Errorf("%s without credentials: %d %s", request, code, body)
@@ -91,7 +95,6 @@ func TestP14EveryEndpointAsksForARight(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d paths", len(paths))
 }
 
 // P14: a handler beside the API is not covered by its roles, so each one needs a reason.
