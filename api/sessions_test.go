@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/net/websocket"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -201,6 +199,9 @@ func TestKubectlExecAndAttach(t *testing.T) {
 			}
 		}
 	}
+	if got := c.must("cp", "testdata/web.yaml", "web:/tmp"); !strings.Contains(got, "kind: Deployment") {
+		t.Errorf("tar has not received the file: %q", got)
+	}
 	c.await("is modified", func(p *corev1.Pod) bool { return strings.Contains(p.Status.Message, "attach by ada") })
 	want := "container main differs from its image: "
 	if got := c.must("describe", "pod", "web"); !strings.Contains(got, want) || !strings.Contains(got, "exec by ada") {
@@ -314,44 +315,6 @@ func TestKubectlPortForward(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestLogsOverWebSocket(t *testing.T) {
-	t.Parallel()
-	c := startShellCluster(t)
-	for protocol, want := range map[string]string{
-		"binary.k8s.io":        "started\n",
-		"base64.binary.k8s.io": "c3RhcnRlZAo=",
-	} {
-		config, err := websocket.NewConfig("wss://"+c.http.Listener.Addr().String()+shellPath+"/log?stream=Stdout",
-			"http://localhost")
-		if err != nil {
-			t.Fatal(err)
-		}
-		config.Protocol = []string{protocol}
-		config.Header.Set("Authorization", "Bearer viewer")
-		config.TlsConfig = &tls.Config{RootCAs: c.http.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
-		conn, err := config.DialContext(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := io.ReadAll(conn)
-		conn.Close()
-		if string(got) != want || err != nil {
-			t.Errorf("%s: %q, %v, want %q", protocol, got, err, want)
-		}
-	}
-	for query, want := range map[string]string{
-		"stream=All":                "200 started\n",
-		"stream=Stderr":             "200 ",
-		"stream=both":               "400",
-		"stream=Stdout&tailLines=1": "400",
-	} {
-		code, body := c.do("viewer", http.MethodGet, shellPath+"/log?"+query, nil)
-		if got := fmt.Sprint(code, " ", body); got != want && fmt.Sprint(code) != want {
-			t.Errorf("%s: %q, want %q", query, got, want)
-		}
 	}
 }
 

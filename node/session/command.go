@@ -39,6 +39,9 @@ func (m *Manager) command(w http.ResponseWriter, q request, kind string) error {
 		}
 	}
 	run := process(func(ctx context.Context, streams runtime.Streams) (int, error) {
+		if !options.Stdin {
+			streams.Stdin = nil // an empty input would close that of the container
+		}
 		if d != nil {
 			defer m.useDebugger(d, kind)()
 		} else if kind == "exec" || options.Stdin {
@@ -137,6 +140,7 @@ func (p process) serveV5(w http.ResponseWriter, r *http.Request, options *remote
 	defer conn.Close()
 	sizes := json.NewDecoder(channels[sizeChannel])
 	streams := runtime.Streams{
+		Stdin:  channels[stdinChannel],
 		Stdout: channels[stdoutChannel],
 		Stderr: channels[stderrChannel],
 		TTY:    options.TTY,
@@ -144,9 +148,6 @@ func (p process) serveV5(w http.ResponseWriter, r *http.Request, options *remote
 			ok = sizes.Decode(&size) == nil
 			return size, ok
 		}),
-	}
-	if options.Stdin {
-		streams.Stdin = channels[stdinChannel]
 	}
 	_ = json.NewEncoder(channels[statusChannel]).Encode(outcome(p.run(r.Context(), streams))) // the client may be gone
 }

@@ -142,6 +142,7 @@ func (m *Manager) launch(ctx context.Context, d *debugger, target string) (id st
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	c := corev1.Container(d.spec.EphemeralContainerCommon)
+	c.StdinOnce = c.Stdin // otherwise the engine would cut off the output when a piped input ends
 	image, err := m.rt.EnsureImage(ctx, c.Image, c.ImagePullPolicy, nil)
 	if err != nil {
 		return "", err

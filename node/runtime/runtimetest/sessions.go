@@ -18,7 +18,7 @@ import (
 // EchoPort is the only port on which the Pods of a Fake listen. It sends back what it receives.
 const EchoPort = 7
 
-// ExecSession implements runtime.Sessions. It knows the commands of Exec and these: `cat` copies its input,
+// ExecSession implements runtime.Sessions. It knows the commands of Exec and these: `cat` and `tar` copy their input,
 // `warn WORDS` writes to Stderr, `stty size` prints the terminal's size, and `hang` prints a line and runs until it is
 // killed. When the command has ended, the Fake records a call of the method "SessionEnded".
 func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s runtime.Streams) (int, error) {
@@ -32,7 +32,7 @@ func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s r
 	defer func() { _ = f.enter(ctx, callOn("SessionEnded", c)) }() // the command cannot fail any more
 	var err error
 	switch command[0] {
-	case "cat":
+	case "cat", "tar":
 		err = echo(ctx, s, c.done)
 	case "warn":
 		_, err = fmt.Fprintln(s.Stderr, strings.Join(command[1:], " "))
