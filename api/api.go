@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/api/accounts"
 	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/usage"
@@ -28,6 +29,8 @@ type Config struct {
 	Store *state.Store
 	Log   *slog.Logger
 
+	// AccountKeys returns the keys for the tokens of service accounts. If nil, Pods get no tokens.
+	AccountKeys func() accounts.Keys
 	// Tokens are asked in turn for the owner of a bearer token.
 	Tokens []TokenAuthenticator
 	// Revoked reports whether a client certificate has been revoked. See Identity.Revoked. It may be nil.

@@ -46,7 +46,7 @@ func (a *API) checkCertificate(r *http.Request, id Identity) (Identity, error) {
 
 // authenticateToken returns the owner of a bearer token. A token never makes its owner a server or a node.
 func (a *API) authenticateToken(ctx context.Context, token string) (Identity, error) {
-	for _, authenticator := range a.Tokens {
+	for _, authenticator := range append([]TokenAuthenticator{a.authenticateAccount}, a.Tokens...) {
 		id, ok, err := authenticator(ctx, token)
 		_, hasStatus := err.(apierrors.APIStatus)
 		switch {

@@ -68,6 +68,10 @@ func (a *API) answerNode(w http.ResponseWriter, r *http.Request, id Identity, en
 		return answer(w, r, func(ctx context.Context, req link.PullRequest) (any, error) {
 			return a.nodePull(ctx, id, req)
 		})
+	case "tokens":
+		return answer(w, r, func(ctx context.Context, req link.TokensRequest) (any, error) {
+			return a.nodeTokens(ctx, id, req)
+		})
 	case "network":
 		return a.nodeNetwork(w, r, id)
 	case "events":

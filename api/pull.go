@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admit"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -30,7 +31,7 @@ func (a *API) nodePull(ctx context.Context, id Identity, req link.PullRequest) (
 		if err != nil {
 			return resp, err
 		}
-		named = pullSecretsOf(req.Pod.Namespace, spec, req.Image)
+		named = pullSecretsOf(view, req.Pod.Namespace, spec, req.Image)
 	} else if named, err = pullSecretsAhead(view, req.Node, req.Image); err != nil {
 		return resp, err
 	}
@@ -42,12 +43,12 @@ func (a *API) nodePull(ctx context.Context, id Identity, req link.PullRequest) (
 	return resp, nil
 }
 
-// pullSecretsOf returns the keys of the spec's pull Secrets, or nil if the spec does not use the image.
-func pullSecretsOf(namespace string, spec *corev1.PodSpec, image string) (named []state.Key) {
+// pullSecretsOf returns the keys of the pull Secrets of a spec or its account, or nil if it does not use the image.
+func pullSecretsOf(view state.Reader, namespace string, spec *corev1.PodSpec, image string) (named []state.Key) {
 	if !slices.Contains(object.PodImages(spec), image) {
 		return nil
 	}
-	for _, ref := range spec.ImagePullSecrets {
+	for _, ref := range admit.PullSecrets(view, namespace, spec) {
 		named = append(named, state.Key{Namespace: namespace, Name: ref.Name})
 	}
 	return named
@@ -65,7 +66,7 @@ func pullSecretsAhead(view state.Reader, name, image string) (named []state.Key,
 	}
 	for pod := range state.ListBy(view, tables.PodsByNode, name) {
 		if spec := successor(view, pod); spec != nil {
-			named = append(named, pullSecretsOf(pod.Namespace, spec, image)...)
+			named = append(named, pullSecretsOf(view, pod.Namespace, spec, image)...)
 		}
 	}
 	return named, nil

@@ -95,5 +95,6 @@ func decodeReview(r *http.Request, into runtime.Object) error {
 func reviewScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
 	utilruntime.Must(authorizationv1.AddToScheme(scheme))
+	utilruntime.Must(authenticationv1.AddToScheme(scheme))
 	return scheme
 }

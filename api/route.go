@@ -26,7 +26,7 @@ const mainstayPrefix = "/mainstay/v1/"
 var endpoints = []string{
 	"plan", "trace", "servers", "hosts", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
-	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage",
+	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
 }
 
 // kubernetesMajor and kubernetesMinor are the version of the types and defaults that Mainstay shares with Kubernetes.
@@ -91,6 +91,9 @@ func (a *API) authorized(w http.ResponseWriter, r *http.Request) error {
 	}
 	if handler := a.sessionHandler(r); handler != nil {
 		return handler(w, r)
+	}
+	if review := a.delegatedReview(r); review != nil {
+		return review(w, r)
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return a.notARead(r, callerOf(r))

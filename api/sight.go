@@ -55,7 +55,7 @@ func (s *sight) see(obj object.Object) object.Object {
 	case nil:
 		return nil
 	case *corev1.Secret:
-		if s.whole && o.Namespace == s.access.Namespace && o.Name == s.access.Name {
+		if s.whole && s.covers(o) {
 			return o
 		}
 	case *object.Source:
@@ -73,6 +73,12 @@ func (s *sight) see(obj object.Object) object.Object {
 		}
 	}
 	return visible(s.kind, obj)
+}
+
+// covers reports whether a Secret is among those that the request was authorized for.
+func (s *sight) covers(secret *corev1.Secret) bool {
+	return (s.access.Namespace == "" || s.access.Namespace == secret.Namespace) &&
+		(s.access.Name == "" || s.access.Name == secret.Name)
 }
 
 // accessToDeclared returns the access to the object of a Source that corresponds to the request.

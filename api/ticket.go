@@ -60,11 +60,11 @@ func (t *ticket) may(access Access) bool {
 	return allowed
 }
 
-// maySeeValues reports whether the caller is a program with a rule that names the Secret of the access.
+// maySeeValues reports whether the caller is a program with a rule that names the Secrets of the access.
 func (t *ticket) maySeeValues(access Access) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	named := t.id.ServiceAccount && isSecret(access) && t.decided[access] && t.policy.AllowsByName(t.id.user(), access)
+	named := t.id.ServiceAccount && isSecret(access) && t.decided[access] && t.policy.AllowsValues(t.id.user(), access)
 	if named {
 		t.values = &access
 	}
@@ -139,7 +139,7 @@ func (t *ticket) review() error {
 // changedDecision returns an error if a decision no longer holds. If the caller has only gained rights, the error
 // makes a client list again. The caller holds t.mu.
 func (t *ticket) changedDecision() (err error) {
-	if t.values != nil && !t.policy.AllowsByName(t.id.user(), *t.values) {
+	if t.values != nil && !t.policy.AllowsValues(t.id.user(), *t.values) {
 		return t.lost()
 	}
 	for access, before := range t.decided {

@@ -34,7 +34,7 @@ data: {generation: "%d", filler: %s}
 
 // seen returns the generation that the API shows. The error is errMix if it shows objects of several commits.
 func (c *cluster) seen() (string, error) {
-	out, err := c.try("get", "configmaps", "-o", "json")
+	out, err := c.try("get", "configmaps", "--field-selector", "metadata.name!=kube-root-ca.crt", "-o", "json")
 	if err != nil {
 		return "", err
 	}

@@ -131,6 +131,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.tools.recorder.run,
 		a.pull.run,
 		a.keep.run,
+		a.tools.files.Tokens.Run,
 		a.archive.run,
 		a.poll,
 		a.watchNode,

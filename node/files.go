@@ -35,6 +35,7 @@ type podVolumes struct {
 // mountFiles writes the files that a container needs. If the Pod has run before, the mounted files already exist, so
 // its containers can restart without a server or after a ConfigMap was deleted (P5).
 func (w *worker) mountFiles(ctx context.Context, s start) (missing error) {
+	w.files.Tokens.Wait(ctx, s.pod.UID)
 	if s.first {
 		ctx, cancel := context.WithTimeoutCause(ctx, filesTimeout, errNoFilesYet)
 		defer cancel()
@@ -42,7 +43,7 @@ func (w *worker) mountFiles(ctx context.Context, s start) (missing error) {
 			return &runtime.MountError{Volume: firstOfFiles(s.pod), Err: err}
 		}
 	}
-	return w.writeFiles(ctx, s.pod)
+	return errors.Join(w.lackOfTokens(s.pod), w.writeFiles(ctx, s.pod))
 }
 
 // writeFiles updates the files of all volumes whose content is known.
@@ -53,13 +54,14 @@ func (w *worker) writeFiles(ctx context.Context, pod *corev1.Pod) error {
 		return nil
 	}
 	known := w.files.Known(pod.UID)
+	hasTokens := w.files.Tokens.Lack(pod.UID) == nil
 	data := envData{Pod: pod, Allocatable: maps.Clone(w.allocatable)}
 	resource := func(ref *corev1.ResourceFieldSelector) (string, error) {
 		return data.resource(&corev1.Container{}, ref)
 	}
 	var errs []error
 	for _, v := range object.MountedVolumes(&pod.Spec) {
-		if !files.Holds(v) || !known && v.DownwardAPI == nil {
+		if !files.Holds(v) || !known && v.DownwardAPI == nil || !hasTokens && len(object.VolumeTokens(v)) > 0 {
 			continue
 		}
 		content, err := w.files.Project(pod, v, resource)
@@ -102,7 +104,7 @@ func (w *worker) syncFiles(ctx context.Context) {
 	w.stale = false
 	pod := w.desired.Pod
 	w.probing.Go(func() {
-		err := w.writeFiles(ctx, pod)
+		err := errors.Join(w.writeFiles(ctx, pod), w.writeAccount(ctx, pod))
 		if err == nil || ctx.Err() != nil {
 			return
 		}

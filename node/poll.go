@@ -119,6 +119,7 @@ func (a *agent) once(ctx context.Context, after uint64, wait metav1.Duration) (u
 	if a.cfg.Told != nil {
 		a.cfg.Told(resp.Authority)
 	}
+	a.tools.files.Tokens.Told(resp.Authority)
 	a.archive.change(resp.Records)
 	a.apply(ctx, resp)
 	a.pull.want(resp.Pull)

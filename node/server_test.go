@@ -114,6 +114,8 @@ func (s *server) answer(r *http.Request) (any, error) {
 		return s.files(r.Context(), req), nil
 	case link.PathPull:
 		return decode(r, s.secretsFor)
+	case link.PathTokens:
+		return decode(r, s.tokens)
 	case link.PathEvents:
 		return decode(r, s.record)
 	case link.PathNetwork:

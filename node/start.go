@@ -61,6 +61,7 @@ func (w *worker) start(ctx context.Context, s start) (effect, error) {
 		Command:   command,
 		Args:      args,
 		Volumes:   volumesOf(config),
+		Account:   w.mountAccount(ctx, s),
 		Secrets:   func(image string) runtime.PullSecrets { return w.pullSecrets(s.pod, image).fetch },
 	})
 	if errors.Is(err, runtime.ErrNoFiles) && missing != nil {

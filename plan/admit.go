@@ -41,10 +41,10 @@ func (c *computation) compareAdmitted(d *Desired, change *Change) {
 	c.policy().Admit(after) // a new spec gets this commit's defaults, whether the Pod is replaced or resized
 }
 
-// policy returns the classes and LimitRanges that the repository declares.
+// policy returns the accounts, classes and LimitRanges that the repository declares.
 func (c *computation) policy() *admit.Policy {
 	if c.admission == nil {
-		c.admission = &admit.Policy{}
+		c.admission = &admit.Policy{Accounts: admit.HasAccounts(c.r)}
 		for i := range c.desired {
 			c.admission.Add(c.desired[i].Object)
 		}

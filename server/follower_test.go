@@ -73,7 +73,10 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-const configMaps = "/api/v1/namespaces/default/configmaps"
+const (
+	configMaps    = "/api/v1/namespaces/default/configmaps"
+	withoutRootCA = "fieldSelector=metadata.name!%3Dkube-root-ca.crt"
+)
 
 // An agent that only knows a follower works like any other. Its token is made there and it joins there, its reports
 // reach the leader, and every server can read its logs.
@@ -227,7 +230,7 @@ func TestAWatchGoesOnWithAnotherServer(t *testing.T) {
 	}
 	for _, i := range []int{others[0], others[1], leader} {
 		ctx, cancel := context.WithTimeout(t.Context(), hung)
-		resp := c.ask(ctx, t, i, configMaps+"?watch=true&resourceVersion="+version)
+		resp := c.ask(ctx, t, i, configMaps+"?watch=true&"+withoutRootCA+"&resourceVersion="+version)
 		var names []string
 		names, version = heard(t, bufio.NewScanner(resp.Body), 10)
 		got = append(got, names...)

@@ -26,8 +26,8 @@ var allowed = map[string]string{
 	"state/tables":           "object ingress/gateway ingress/rules state",
 	"state/event":            "object state",
 	"state/volumes":          "object state state/tables",
-	"state/admit":            "object state state/volumes",
 	"state/roles":            "object state",
+	"state/admit":            "object state state/tables state/volumes",
 	"state/hosts":            "ingress ingress/gateway ingress/rules object state state/tables",
 	"state/raftlog":          "state durable",
 	"state/statetest":        "object state state/tables",
@@ -84,6 +84,7 @@ var allowed = map[string]string{
 	"api/webpage":         "",
 	"api/audit":           "",
 	"api/rbac":            "state state/roles",
+	"api/accounts":        "object state",
 	"api/netpolicy":       "object state node/link",
 	"api/netpolicy/suite": "",
 	"cli":                 "ingress object object/kube plan gitsync/load",
@@ -109,7 +110,7 @@ var allowed = map[string]string{
 		"server/users socket",
 	"api": "ingress ingress/gateway ingress/rules object object/kube state state/hosts state/tables state/volumes " +
 		"api/overview api/webpage " +
-		"node/link node/usage api/netpolicy api/audit api/rbac state/roles",
+		"node/link node/usage api/netpolicy api/accounts api/audit api/rbac state/admit state/roles",
 	"server/recovery": "durable gitsync/origin object server/backup server/datadir server/members server/peers " +
 		"server/pki server/trust state state/event state/raftlog state/tables state/volumes",
 	"server/agent": "durable ingress node node/announce node/dns node/docker node/firewall node/link node/loopback " +

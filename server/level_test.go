@@ -105,7 +105,8 @@ func TestNothingNewIsWrittenBeforeAllServersReadIt(t *testing.T) {
 	c.create(t, leader, "known")
 	for _, s := range c.servers {
 		until(t, s, "servers of both versions work together", func(r state.Reader) bool {
-			return state.Len[*corev1.ConfigMap](r) == 1
+			_, ok := state.Get[*corev1.ConfigMap](r, state.Key{Namespace: "default", Name: "known"})
+			return ok
 		})
 	}
 	refused(others[0])

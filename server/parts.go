@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/api/accounts"
 	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/announce"
@@ -262,5 +263,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 		Authority: s.authority.Mark,
 		Servers:   s.peers.Requests(),
 		Members:   s.members.ListSoon,
+
+		AccountKeys: func() accounts.Keys { return accounts.Keys(s.authority.TokenKeys()) },
 	}
 }

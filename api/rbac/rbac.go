@@ -38,6 +38,7 @@ type Access struct {
 type Policy struct {
 	authorizer *kuberbac.RBACAuthorizer
 	resolver   *validation.DefaultRuleResolver
+	written    *validation.DefaultRuleResolver // see AllowsValues
 }
 
 // New returns the policy of r, including the built-in roles and bindings.
@@ -60,7 +61,11 @@ func New(r state.Reader) *Policy {
 			o.clusterBindings = append(o.clusterBindings, binding)
 		}
 	}
-	return &Policy{authorizer: kuberbac.New(o, o, o, o), resolver: validation.NewDefaultRuleResolver(o, o, o, o)}
+	return &Policy{
+		authorizer: kuberbac.New(o, o, o, o),
+		resolver:   validation.NewDefaultRuleResolver(o, o, o, o),
+		written:    o.written(),
+	}
 }
 
 // Unchanged reports whether two snapshots are known to have the same policy. It takes constant time.
@@ -87,7 +92,11 @@ func (p *Policy) AllowsByName(u User, access Access) bool {
 // Rules returns the rules that apply to the user in a namespace, or in the whole cluster if it is "". They must not be
 // modified.
 func (p *Policy) Rules(u User, namespace string) []rbacv1.PolicyRule {
-	rules, _ := p.resolver.RulesFor(context.Background(), info(u), namespace) // a missing role grants nothing
+	return rulesFor(p.resolver, u, namespace)
+}
+
+func rulesFor(resolver *validation.DefaultRuleResolver, u User, namespace string) []rbacv1.PolicyRule {
+	rules, _ := resolver.RulesFor(context.Background(), info(u), namespace) // a missing role grants nothing
 	return rules
 }
 

@@ -1,5 +1,5 @@
-// Package classes creates the built-in PriorityClasses, and updates existing Pods when a class or a LimitRange changes.
-// It never causes a container to restart. Start at Controllers.
+// Package classes creates the built-in PriorityClasses, and updates existing Pods when a class, a LimitRange or a
+// ServiceAccount changes. It never causes a container to restart. Start at Controllers.
 package classes
 
 import (
@@ -34,6 +34,7 @@ func Controllers() []engine.Controller {
 			Triggers: []engine.Trigger{
 				engine.EachMany(addIfOutdated), // finds Pods that were admitted just before a change, or adopted
 				engine.EachMany(podsOfClass),
+				engine.EachMany(podsOfAccount),
 				engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
 					waitingPods(r, "", add)
 				}),
@@ -69,6 +70,15 @@ func addIfOutdated(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 func podsOfClass(r state.Reader, class *schedulingv1.PriorityClass, add func(state.Key)) {
 	for pod := range state.List[*corev1.Pod](r, "") {
 		if name := pod.Spec.PriorityClassName; name == class.Name || name == "" && class.GlobalDefault {
+			addIfOutdated(r, pod, add)
+		}
+	}
+}
+
+// podsOfAccount adds the Pods that have a ServiceAccount, unless they are up to date.
+func podsOfAccount(r state.Reader, account *corev1.ServiceAccount, add func(state.Key)) {
+	for pod := range state.List[*corev1.Pod](r, account.Namespace) {
+		if object.AccountOf(&pod.Spec) == account.Name {
 			addIfOutdated(r, pod, add)
 		}
 	}

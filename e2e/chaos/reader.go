@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	// partsPath lists the objects that carry their commit's generation. No other ConfigMaps exist there.
+	// partsPath lists the objects that carry their commit's generation.
 	partsPath = "/api/v1/namespaces/default/configmaps"
+	// onlyParts selects all of them, and leaves out the one other ConfigMap.
+	onlyParts = "fieldSelector=metadata.name!%3Dkube-root-ca.crt"
 	// maxPause is the longest pause between two reads of a client.
 	maxPause = 80 * time.Millisecond
 	pageSize = 7 // some commits fit on one page, others need many
@@ -84,7 +86,7 @@ func (r *reader) current(ctx context.Context, read *history.Read) error {
 func (r *reader) pages(ctx context.Context, read *history.Read) error {
 	next := ""
 	for {
-		query := "?limit=" + strconv.Itoa(pageSize) + "&continue=" + url.QueryEscape(next)
+		query := "&limit=" + strconv.Itoa(pageSize) + "&continue=" + url.QueryEscape(next)
 		var err error
 		if next, err = r.page(ctx, read, query); err != nil || next == "" {
 			return err
@@ -95,14 +97,14 @@ func (r *reader) pages(ctx context.Context, read *history.Read) error {
 // local lists the objects from the server's local state.
 func (r *reader) local(ctx context.Context, read *history.Read) error {
 	read.Level = history.Local
-	return r.list(ctx, read, "?resourceVersion=0")
+	return r.list(ctx, read, "&resourceVersion=0")
 }
 
 // atLeast lists the objects at the newest version that this client has seen, or a later one.
 func (r *reader) atLeast(ctx context.Context, read *history.Read) error {
 	read.Level = history.AtLeast
 	read.Wanted = max(1, r.newest)
-	return r.list(ctx, read, fmt.Sprintf("?resourceVersion=%d", read.Wanted))
+	return r.list(ctx, read, fmt.Sprintf("&resourceVersion=%d", read.Wanted))
 }
 
 // one reads a single object, one that every commit has.
@@ -125,7 +127,7 @@ func (r *reader) list(ctx context.Context, read *history.Read, query string) err
 // page reads one page and adds its objects to read. It returns the continue token of the next page.
 func (r *reader) page(ctx context.Context, read *history.Read, query string) (next string, err error) {
 	var p page
-	if err := r.get(ctx, r.server, partsPath+query, &p); err != nil {
+	if err := r.get(ctx, r.server, partsPath+"?"+onlyParts+query, &p); err != nil {
 		return "", err
 	}
 	for _, m := range p.Items {

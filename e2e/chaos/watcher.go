@@ -74,7 +74,7 @@ func (w *watcher) relist(ctx context.Context) error {
 // list returns the resourceVersions of all objects by name, and that of the list.
 func (w *watcher) list(ctx context.Context, s *server) (objects map[string]uint64, version uint64, err error) {
 	var p page
-	if err := w.get(ctx, s, watchedPaths[w.kind], &p); err != nil {
+	if err := w.get(ctx, s, watchedPaths[w.kind]+"?"+onlyParts, &p); err != nil {
 		return nil, 0, err
 	}
 	objects = map[string]uint64{}
@@ -91,7 +91,7 @@ func (w *watcher) list(ctx context.Context, s *server) (objects map[string]uint6
 func (w *watcher) follow(ctx context.Context, s *server) error {
 	ctx, cancel := context.WithTimeout(ctx, upTo(w.rng, maxStay))
 	defer cancel()
-	query := fmt.Sprintf("?watch=1&allowWatchBookmarks=true&resourceVersion=%d", w.newest())
+	query := fmt.Sprintf("?%s&watch=1&allowWatchBookmarks=true&resourceVersion=%d", onlyParts, w.newest())
 	body, err := w.open(ctx, s, watchedPaths[w.kind]+query)
 	if gone := (*statusError)(nil); errors.As(err, &gone) && gone.code == http.StatusGone {
 		return errExpired

@@ -14,11 +14,12 @@ var admissionKinds = []string{"PriorityClass", "RuntimeClass", "LimitRange", "Ho
 type admissionFacts struct {
 	matters bool // see admit.Matters
 	stated  admit.Stated
+	account *accountFacts // nil if there is nothing to check
 }
 
 // admissionOf returns the facts of obj. written is its manifest, including the fields that are dropped.
 func admissionOf(obj object.Object, written *value) admissionFacts {
-	f := admissionFacts{matters: admit.Matters(obj)}
+	f := admissionFacts{matters: admit.Matters(obj), account: accountOf(obj, written)}
 	if spec, at := object.PodSpec(obj); spec != nil {
 		if v, _, found := written.place(at); found {
 			f.stated.Priority = scalar(v.get("priority"))

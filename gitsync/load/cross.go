@@ -36,6 +36,7 @@ func (c *cross) checkMissing(all []located, missed *unread) {
 		c.references(d, missed)
 		c.storage(d, missed)
 		c.roles(d, missed)
+		c.account(d, missed)
 	}
 	c.classTargets(missed)
 	c.order(all, missed)
@@ -102,7 +103,7 @@ func (c *cross) references(d located, missed *unread) {
 		id := identity{kind: ref.kind, namespace: d.id.namespace, name: ref.name}
 		target, ok := c.byIdentity[id]
 		switch {
-		case !ok && (ref.item || missed.mayDeclare(ref.kind, ref.name)):
+		case !ok && (ref.item || ref.isRootCA() || missed.mayDeclare(ref.kind, ref.name)):
 		case ref.pull:
 			if why := unfitToPull(target, ok); why != "" {
 				c.add(d.problem(ref.at, ref.field, "Secret %s %s", id.shown(), why))

@@ -53,6 +53,9 @@ func factsOf(obj object.Object, v *value) facts {
 		f.service(svc, v)
 		f.balancer(svc, v)
 	}
+	if account, ok := obj.(*corev1.ServiceAccount); ok {
+		f.accountSecrets(account, v)
+	}
 	if obj.GetAnnotations()[object.BeforeAnnotation] != "" {
 		_, f.before, _ = v.place(beforeField)
 	}

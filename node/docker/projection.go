@@ -43,6 +43,9 @@ func (r *Runtime) WriteFiles(_ context.Context, p *corev1.Pod, volume string, fi
 		return err
 	}
 	v := volumes{pod: p, dir: dir}
+	if volume == runtime.AccountVolume {
+		return r.writeAccount(p.UID, files)
+	}
 	declared := v.volume(volume)
 	if declared == nil {
 		return errNoVolume

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -150,5 +151,5 @@ func (r *Runtime) removePod(ctx context.Context, uid types.UID) error {
 	if err := r.releaseClaims(dir); err != nil {
 		return err
 	}
-	return removeFiles(dir)
+	return errors.Join(os.RemoveAll(r.accountDir(uid)), removeFiles(dir))
 }

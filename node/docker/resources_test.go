@@ -26,6 +26,7 @@ func TestResourcesOnARealEngine(t *testing.T) {
 	f.host.StopEngine(t)
 	f.host.StartEngine(t, "--add-runtime", "second=runc", "--add-runtime", "gvisor=runc")
 	t.Run("resizing", f.testResizing)
+	t.Run("the token of a service account", f.testAccountVolume)
 	t.Run("a second runtime", f.testSecondRuntime)
 	t.Run("a runtime that takes the address", f.testTakenAddress)
 	t.Run("a volume of huge pages", f.testHugePages)

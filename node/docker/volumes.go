@@ -37,6 +37,9 @@ func (r *Runtime) prepareMounts(
 		}
 		mounts = append(mounts, prepared)
 	}
+	if cfg.Account {
+		mounts = append(mounts, r.accountMount(cfg.Pod.UID))
+	}
 	for _, file := range []struct {
 		target string
 		write  func() (string, error)

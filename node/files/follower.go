@@ -1,5 +1,6 @@
-// Package files tracks the ConfigMaps and Secrets that a node needs, for its Pods and its router, and turns volumes
-// into files. It writes nothing: Secrets are only in memory here. Start at Follower.
+// Package files tracks the ConfigMaps, Secrets and service account tokens that a node needs, for its Pods and its
+// router, and turns volumes into files. It writes nothing: Secrets and tokens are only in memory here. Start at
+// Follower.
 package files
 
 import (
@@ -46,6 +47,7 @@ type Config struct {
 // polls only while at least one is needed. Safe for concurrent use.
 type Follower struct {
 	Config
+	Tokens *Tokens // of the same Pods; it has its own Run
 
 	mu     sync.Mutex
 	pods   map[types.UID]*pod        // Pods that mount a ConfigMap or Secret; guarded by mu
@@ -72,15 +74,17 @@ type known struct {
 func New(cfg Config) *Follower {
 	return &Follower{
 		Config: cfg,
+		Tokens: newTokens(cfg),
 		pods:   map[types.UID]*pod{},
 		known:  known{objects: map[string]object.Object{}},
 		wake:   make(chan struct{}, 1),
 	}
 }
 
-// Add starts following the ConfigMaps and Secrets that a Pod mounts. It does nothing for a Pod that it follows already,
-// or that mounts no ConfigMap and no Secret.
+// Add starts following the ConfigMaps, Secrets and tokens that a Pod mounts. It does nothing for a Pod that it follows
+// already, or that mounts none.
 func (f *Follower) Add(p *corev1.Pod) {
+	f.Tokens.add(p)
 	var keys []string
 	for ref := range object.MountedReferences(&p.Spec) {
 		keys = append(keys, ref.In(p.Namespace))
@@ -108,6 +112,7 @@ func (f *Follower) ask() {
 
 // Remove stops following a Pod. Removing the last Pod clears the cache, unless the router needs Secrets.
 func (f *Follower) Remove(uid types.UID) {
+	f.Tokens.remove(uid)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.pods, uid)

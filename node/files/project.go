@@ -13,6 +13,7 @@ import (
 	"k8s.io/kubectl/pkg/util/fieldpath"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -30,6 +31,7 @@ type Resource func(ref *corev1.ResourceFieldSelector) (string, error)
 func (f *Follower) Project(p *corev1.Pod, v *corev1.Volume, resource Resource) ([]runtime.File, error) {
 	t := tree{pod: p, resource: resource, files: map[string]runtime.File{}}
 	t.objects = f.mountedBy(p.UID)
+	t.tokens = f.Tokens.of(p.UID).tokens.Projected
 	switch {
 	case v.ConfigMap != nil:
 		t.mode = fileMode(v.ConfigMap.DefaultMode, corev1.ConfigMapVolumeSourceDefaultMode)
@@ -75,6 +77,7 @@ func fileMode(mode *int32, standard int32) os.FileMode { return os.FileMode(ptr.
 type tree struct {
 	pod      *corev1.Pod
 	objects  map[string]object.Object // by kind/namespace/name
+	tokens   []link.Token
 	resource Resource
 	mode     os.FileMode // default for files that set no mode
 	files    map[string]runtime.File
@@ -99,6 +102,8 @@ func (t *tree) sources(sources []corev1.VolumeProjection) {
 			t.secret(s.Secret.Name, s.Secret.Items, s.Secret.Optional)
 		case s.DownwardAPI != nil:
 			t.downward(s.DownwardAPI.Items)
+		case s.ServiceAccountToken != nil:
+			t.token(s.ServiceAccountToken)
 		default:
 			t.lack("this version of the agent does not know one of the sources")
 		}

@@ -231,6 +231,7 @@ type ContainerConfig struct {
 	Env       []string // NAME=value, every reference resolved
 	Command   []string // Container's, with every $(reference) resolved
 	Args      []string // likewise
+	Account   bool     // mount AccountVolume, which WriteFiles must have created
 	// Volumes maps the Pod's claim names to their volumes. A claim that is missing here uses the volume that an earlier
 	// container of the Pod was started with.
 	Volumes map[string]corev1.PersistentVolume

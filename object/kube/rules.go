@@ -206,12 +206,15 @@ func ofType[T object.Object](rule func(T) field.ErrorList) func(object.Object) f
 // storage.
 
 func createPod(p *core.Pod) field.ErrorList {
+	nameAccount(p)
 	opts := pod.GetValidationOptionsFromPodSpecAndMeta(&p.Spec, nil, &p.ObjectMeta, nil)
 	opts.ResourceIsPod = true
 	return corevalidation.ValidatePodCreate(p, opts)
 }
 
 func updatePod(p, old *core.Pod) field.ErrorList {
+	nameAccount(p)
+	nameAccount(old)
 	opts := pod.GetValidationOptionsFromPodSpecAndMeta(&p.Spec, &old.Spec, &p.ObjectMeta, &old.ObjectMeta)
 	opts.ResourceIsPod = true
 	return corevalidation.ValidatePodUpdate(p, old, opts)

@@ -1,8 +1,11 @@
 package kube
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/kubernetes/pkg/apis/core"
 
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -29,4 +32,10 @@ func (r *review) defaultAccount(at *field.Path, spec map[string]any) {
 	if spec["automountServiceAccountToken"] == true {
 		r.idle[at.Child("automountServiceAccountToken").String()] = true
 	}
+}
+
+// nameAccount sets the default account in a copy of a Pod. Kubernetes validates Pods after admission has done so, and
+// refuses a projected token otherwise.
+func nameAccount(p *core.Pod) {
+	p.Spec.ServiceAccountName = cmp.Or(p.Spec.ServiceAccountName, object.DefaultAccount)
 }

@@ -37,6 +37,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/controllers/roles"
 	"github.com/mainstay-cluster/mainstay/controllers/service"
+	"github.com/mainstay-cluster/mainstay/controllers/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
 	"github.com/mainstay-cluster/mainstay/forge"
@@ -90,6 +91,7 @@ func Controllers(beats *nodelife.Heartbeats) []engine.Controller {
 			certificate.Controller(),
 			quota.Controller(),
 			roles.Controller(),
+			serviceaccount.Controller(),
 		},
 		classes.Controllers(),
 		timed,

@@ -28,6 +28,7 @@ type Rank struct {
 // additions are the values that admission adds to a Pod. They never replace a value that the Pod has.
 type additions struct {
 	Rank
+	Account
 	Handler      string                                 `json:"handler,omitempty"`
 	Overhead     corev1.ResourceList                    `json:"overhead,omitempty"`
 	NodeSelector map[string]string                      `json:"nodeSelector,omitempty"`
@@ -36,12 +37,18 @@ type additions struct {
 }
 
 func (a additions) empty() bool {
-	return a.Rank == Rank{} && a.Handler == "" &&
+	return a.Rank == Rank{} && a.Account.empty() && a.Handler == "" &&
 		len(a.Overhead)+len(a.NodeSelector)+len(a.Tolerations)+len(a.Resources) == 0
 }
 
 // recorded returns what admission has added to a Pod. A record that cannot be read counts as empty.
 func recorded(pod *corev1.Pod) additions {
+	a := decodeRecord(pod)
+	a.Account = a.Account.fromRecord(pod)
+	return a
+}
+
+func decodeRecord(pod *corev1.Pod) additions {
 	text, admitted := pod.Annotations[recordAnnotation]
 	if !admitted {
 		return additions{}
@@ -65,6 +72,7 @@ func (a additions) missingIn(pod *corev1.Pod) additions {
 	if spec.PreemptionPolicy != nil {
 		a.PreemptionPolicy = nil
 	}
+	a.Account = a.Account.missingIn(spec)
 	a.Overhead = without(a.Overhead, spec.Overhead)
 	a.NodeSelector = without(a.NodeSelector, spec.NodeSelector)
 	a.Tolerations = withoutTolerations(a.Tolerations, spec.Tolerations)
@@ -84,7 +92,8 @@ func (a additions) missingIn(pod *corev1.Pod) additions {
 
 // addTo adds a to the Pod and records it there. It replaces the Pod's maps and slices instead of changing them.
 func (a additions) addTo(pod *corev1.Pod) {
-	if a.empty() {
+	a.Account.fill(&pod.Spec)
+	if a.Account = a.Account.toRecord(); a.empty() {
 		return
 	}
 	a.fill(&pod.Spec)
@@ -100,7 +109,7 @@ func (a additions) addTo(pod *corev1.Pod) {
 	pod.Annotations = with(pod.Annotations, annotations)
 }
 
-// fill adds a to a spec, without a record.
+// fill adds a to a spec, without the account and without a record.
 func (a additions) fill(spec *corev1.PodSpec) {
 	if a.PriorityClassName != "" {
 		spec.PriorityClassName = a.PriorityClassName
@@ -130,6 +139,7 @@ func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
 	if a.PreemptionPolicy != nil {
 		spec.PreemptionPolicy = nil
 	}
+	a.Account.removeFrom(spec)
 	spec.Overhead = without(spec.Overhead, a.Overhead)
 	spec.NodeSelector = without(spec.NodeSelector, a.NodeSelector)
 	spec.Tolerations = withoutTolerations(spec.Tolerations, a.Tolerations)

@@ -34,15 +34,18 @@ func SystemClasses() []*schedulingv1.PriorityClass {
 	}
 }
 
-// Policy holds the classes and LimitRanges that apply to new Pods. The zero value has only the SystemClasses.
+// Policy holds the accounts, classes and LimitRanges that apply to new Pods. The zero value has only the SystemClasses.
 type Policy struct {
+	Accounts bool // Pods get an account: see HasAccounts
+
+	accounts   map[state.Key]*corev1.ServiceAccount
 	priorities map[string]*schedulingv1.PriorityClass
 	fallback   *schedulingv1.PriorityClass // the global default; nil if there is none
 	runtimes   map[string]*nodev1.RuntimeClass
 	ranges     map[string][]*corev1.LimitRange // by namespace, ordered by name
 }
 
-// Add adds a class or a LimitRange. It ignores objects of other kinds.
+// Add adds a ServiceAccount, a class or a LimitRange. It ignores objects of other kinds.
 func (p *Policy) Add(obj object.Object) {
 	switch o := obj.(type) {
 	case *schedulingv1.PriorityClass:
@@ -50,6 +53,8 @@ func (p *Policy) Add(obj object.Object) {
 		if o.GlobalDefault && p.fallback == nil {
 			p.fallback = o
 		}
+	case *corev1.ServiceAccount:
+		put(&p.accounts, state.KeyOf(o), o)
 	case *nodev1.RuntimeClass:
 		put(&p.runtimes, o.Name, o)
 	case *corev1.LimitRange:
@@ -72,6 +77,7 @@ func put[M ~map[K]V, K comparable, V any](m *M, key K, value V) {
 // policyFor returns the part of the store's policy that applies to a Pod.
 func policyFor(r state.Reader, pod *corev1.Pod) *Policy {
 	p := &Policy{}
+	p.addAccountOf(r, pod)
 	if name := pod.Spec.PriorityClassName; name == "" {
 		for class := range state.List[*schedulingv1.PriorityClass](r, "") {
 			if class.GlobalDefault {
@@ -97,7 +103,7 @@ func (p *Policy) Admit(pod *corev1.Pod) { p.offer(pod).missingIn(pod).addTo(pod)
 
 // offer returns everything that the policy has for a Pod, including what the Pod sets itself.
 func (p *Policy) offer(pod *corev1.Pod) additions {
-	a := additions{Rank: p.rank(&pod.Spec)}
+	a := additions{Rank: p.rank(&pod.Spec), Account: p.account(pod)}
 	if name := ptr.Deref(pod.Spec.RuntimeClassName, ""); name != "" {
 		p.offerRuntime(&a, name)
 	}

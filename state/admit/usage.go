@@ -132,7 +132,9 @@ func Used(r state.Reader, quota *corev1.ResourceQuota) corev1.ResourceList {
 			continue
 		}
 		for obj := range state.ListKind(r, kind, quota.Namespace) {
-			add(total, usage(obj, defaultClass), 1)
+			if !isProvided(r, obj) {
+				add(total, usage(obj, defaultClass), 1)
+			}
 		}
 	}
 	used := make(corev1.ResourceList, len(quota.Spec.Hard))

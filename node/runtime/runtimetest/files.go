@@ -20,6 +20,9 @@ func (f *Fake) WriteFiles(ctx context.Context, p *corev1.Pod, volume string, fil
 	if f.files[p.UID] == nil {
 		f.files[p.UID] = map[string][]runtime.File{}
 	}
+	if volume == runtime.AccountVolume && len(files) == 0 {
+		files = f.files[p.UID][volume]
+	}
 	f.files[p.UID][volume] = slices.Clone(files)
 	return nil
 }
