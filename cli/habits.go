@@ -56,7 +56,7 @@ var habits = []habit{
 	},
 	{"validate, check, verify, test", "`mainstay lint` finds what a cluster would reject"},
 	{"ps, ls, list", "`mainstay get pods -A` lists what runs"},
-	{"open, ui, dashboard, web", "`mainstay status` shows everything on one screen"},
+	{"ui, dashboard, web", "`mainstay open` shows the cluster in a browser"},
 	{"start, init, install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this machine"},
 	{
 		"stop, down, uninstall, destroy",

@@ -162,6 +162,7 @@ async function start() {
   }
   if (!hasKey()) return leave('');
   Object.assign(state, {overview: null, signedOut: null});
+  render();
   following = new AbortController();
   follow(following.signal);
 }
