@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
@@ -69,6 +70,9 @@ type Config struct {
 	Members func(ctx context.Context) (any, error)
 	// Seen is called each time a node shows that it is alive. It must not block.
 	Seen func(node string)
+	// Heard returns the last heartbeat of a node that this server received as the leader. If nil, readers see only the
+	// heartbeats that are stored.
+	Heard func(node string) (at time.Time, ok bool)
 	// Usage receives the agents' usage reports while this server leads. If nil, metrics.k8s.io is not served.
 	Usage *usage.Table
 	// Authority returns the fingerprint of the cluster's CA for agents. If nil, agents get none.
@@ -90,6 +94,8 @@ type API struct {
 	reports    departures
 	admissions chan admission // read by runAdmissions
 	relay      relay
+	beats      beats
+	cpu        cpuCounters
 	pages      pages
 	limits     limits
 	visitors   visitors
@@ -111,7 +117,7 @@ func New(cfg Config) *API {
 		end:        end,
 		admissions: make(chan admission),
 		metrics:    newMetrics(cfg.Metrics),
-		documents:  sync.OnceValue(func() documents { return describe(served(cfg.Store)) }),
+		documents:  sync.OnceValue(func() documents { return describe(described(cfg.Store)) }),
 	}
 }
 
@@ -139,6 +145,7 @@ func (a *API) Run(ctx context.Context) error {
 	g.Go(func() error { return a.network.run(ctx, a.Store) })
 	g.Go(func() error { return a.runAdmissions(ctx) })
 	g.Go(func() error { return a.runUsage(ctx) })
+	g.Go(func() error { return a.runBeats(ctx) })
 	g.Go(func() error { return a.runTickets(ctx) })
 	g.Go(func() error { return a.becomeCurrent(ctx) })
 	return g.Wait()

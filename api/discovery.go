@@ -29,6 +29,9 @@ func (a *API) discovery(w http.ResponseWriter, r *http.Request) bool {
 			writeJSON(w, http.StatusOK, groupList(path, kinds))
 		}
 		return true
+	case "/openapi/v2":
+		a.documents().v2.serve(w, r)
+		return true
 	case "/openapi/v3":
 		writeJSON(w, http.StatusOK, a.documents().index)
 		return true
@@ -41,7 +44,7 @@ func (a *API) discovery(w http.ResponseWriter, r *http.Request) bool {
 
 // listed returns the kinds that can be read, in the order in which kubectl shows them.
 func (a *API) listed() []object.Kind {
-	return slices.SortedFunc(slices.Values(append(served(a.Store), a.usageKinds()...)), object.ByResource)
+	return slices.SortedFunc(slices.Values(append(readable(a.Store), a.usageKinds()...)), object.ByResource)
 }
 
 // groupDiscovery answers /api/v1, /apis/<group> and /apis/<group>/<version>.

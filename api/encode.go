@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/mainstay-cluster/mainstay/object"
-	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
 // form is how objects are encoded. All forms are JSON; clients that prefer protobuf accept it, too.
@@ -116,7 +115,7 @@ func (e encoder) bookmark(version string, annotations map[string]string) ([]byte
 
 // table returns a Table of visible objects.
 func (e encoder) table(objs []object.Object, meta metav1.ListMeta) *metav1.Table {
-	table := kube.Table(e.kind, objs)
+	table := tableOf(e.kind, objs)
 	table.TypeMeta = metav1.TypeMeta{Kind: "Table", APIVersion: metaGroup + "/v1"}
 	table.ListMeta = meta
 	for i := range table.Rows {

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"strconv"
 
@@ -35,6 +36,9 @@ func (a *API) collection(w http.ResponseWriter, q request) error {
 	if err != nil {
 		return err
 	}
+	if isAbsent(q.kind) {
+		opts.FieldSelector = nil // its fields are unknown, and there is nothing to select from
+	}
 	f, err := newFilter(q.kind, q.key.Namespace, opts.LabelSelector, opts.FieldSelector)
 	if err != nil {
 		return err
@@ -43,12 +47,13 @@ func (a *API) collection(w http.ResponseWriter, q request) error {
 	if opts.Watch {
 		return a.watch(q.r.Context(), w, watcher{
 			api:     a,
+			source:  a.sourceOf(q.kind),
 			encoder: q.encoder(),
 			filter:  f,
 			opts:    opts,
 		})
 	}
-	return a.list(w, q, listing{q.encoder(), f, opts})
+	return compressed(w, q.r, func(w http.ResponseWriter) error { return a.list(w, q, listing{q.encoder(), f, opts}) })
 }
 
 // encoder returns the encoder for the form that the client asked for.
@@ -76,7 +81,7 @@ func (a *API) get(w http.ResponseWriter, q request) error {
 		return err
 	}
 	sight := a.sightOf(q.r, q.kind)
-	obj, _ := state.GetKind(view, q.kind, q.key) // nil if there is none
+	obj := a.sourceOf(q.kind).get(view, q.key)
 	if obj = sight.see(obj); obj == nil {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
 	}
@@ -97,17 +102,23 @@ type listing struct {
 }
 
 func (a *API) list(w http.ResponseWriter, q request, l listing) error {
-	view, after, err := a.page(q, l.opts)
+	at, after, err := a.page(q, l.opts)
 	if err != nil {
 		return err
 	}
-	objs, left := l.choose(view, after)
+	all, err := a.sourceOf(q.kind).list(at, l.namespace)
+	if err != nil {
+		return a.notKept(at.version, after)
+	}
+	objs, left := l.choose(all, after)
 	l.sight.record(objs...)
-	meta := metav1.ListMeta{ResourceVersion: formatVersion(view.Version)}
+	meta := metav1.ListMeta{ResourceVersion: formatVersion(at.version)}
 	if left > 0 {
 		last := objs[len(objs)-1]
-		meta.Continue = token{Version: view.Version, Namespace: last.GetNamespace(), Name: last.GetName()}.String()
-		a.pages.keep(view)
+		meta.Continue = token{Version: at.version, Namespace: last.GetNamespace(), Name: last.GetName()}.String()
+		if at.version == at.view.Version {
+			a.pages.keep(at.view)
+		}
 		if l.everything() {
 			meta.RemainingItemCount = &left
 		}
@@ -120,8 +131,8 @@ func (a *API) list(w http.ResponseWriter, q request, l listing) error {
 
 // choose returns the matching objects that follow the key after, up to the limit. left is the number of objects that
 // remain. With a selector, left is at most 1, because an exact count would mean testing every object.
-func (l listing) choose(view *state.Snapshot, after *state.Key) (objs []object.Object, left int64) {
-	for obj := range state.ListKind(view, l.kind, l.namespace) {
+func (l listing) choose(all iter.Seq[object.Object], after *state.Key) (objs []object.Object, left int64) {
+	for obj := range all {
 		if after != nil && !isAfter(state.KeyOf(obj), *after) {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 type documents struct {
 	index any
 	byGV  map[string][]byte // "api/v1", "apis/apps/v1"
+	v2    swagger
 }
 
 type jsonMap = map[string]any
@@ -22,13 +23,10 @@ type jsonMap = map[string]any
 // describe returns the OpenAPI v3 documents for kinds. They also list write operations, so that kubectl sends the write
 // and prints our refusal instead of complaining about the schema.
 func describe(kinds []object.Kind) documents {
-	docs := documents{byGV: map[string][]byte{}}
+	docs := documents{byGV: map[string][]byte{}, v2: newSwagger(kinds)}
 	paths := jsonMap{}
 	for _, gv := range groupVersions(kinds) {
-		name := "apis/" + gv.String()
-		if gv.Group == "" {
-			name = "api/" + gv.Version
-		}
+		name := pathOf(gv)
 		body, err := json.Marshal(documentOf(gv, "/"+name, kinds))
 		if err != nil {
 			panic("api: the OpenAPI description cannot be encoded: " + err.Error()) // it is made of maps and strings
@@ -39,6 +37,14 @@ func describe(kinds []object.Kind) documents {
 	}
 	docs.index = jsonMap{"paths": paths}
 	return docs
+}
+
+// pathOf returns the path of a group and version, without the leading slash.
+func pathOf(gv schema.GroupVersion) string {
+	if gv.Group == "" {
+		return "api/" + gv.Version
+	}
+	return "apis/" + gv.String()
 }
 
 func (a *API) document(w http.ResponseWriter, gv string) bool {

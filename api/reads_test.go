@@ -52,7 +52,7 @@ func TestPagesAreOneState(t *testing.T) {
 	if first.ResourceVersion != third.ResourceVersion {
 		t.Errorf("versions %s and %s differ between pages", first.ResourceVersion, third.ResourceVersion)
 	}
-	other := serve(t, api.Config{Store: s.store}) // another server, or this one after a restart
+	other := serve(t, api.Config{Store: statetest.Run(t, state.Fork(s.store.View(), time.Now))}) // has no history
 	status := other.refused("viewer", "GET", "/api/v1/pods?limit=1&continue="+url.QueryEscape(first.Continue), nil)
 	if status.Code != http.StatusGone || status.Reason != metav1.StatusReasonExpired {
 		t.Errorf("a page of an unknown state: %+v, want 410 Expired", status)
@@ -92,7 +92,7 @@ func TestParametersOfReads(t *testing.T) {
 		"":                                     200,
 		"resourceVersion=1":                    200,
 		newest + "&resourceVersionMatch=Exact": 200,
-		"resourceVersion=1&resourceVersionMatch=Exact": 410,
+		"resourceVersion=1&resourceVersionMatch=Exact": 200,
 
 		"resourceVersion=0&resourceVersionMatch=Exact": 422,
 		"resourceVersion=1&resourceVersionMatch=Soon":  422,

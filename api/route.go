@@ -40,10 +40,8 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	switch r.URL.Path {
-	case "/livez":
-		return plain(w, "ok")
-	case "/readyz", "/healthz":
-		return a.health(w)
+	case "/livez", "/readyz", "/healthz":
+		return a.health(w, r)
 	case link.PathJoin:
 		return a.join(w, r)
 	}
@@ -113,6 +111,10 @@ func (a *API) server(w http.ResponseWriter, r *http.Request, id Identity) error 
 	if r.URL.Path == usagePath && a.Usage != nil {
 		return a.relayedUsage(w, r)
 	}
+	if r.URL.Path == beatsPath && a.Heard != nil {
+		writeJSON(w, http.StatusOK, a.ownBeats())
+		return nil
+	}
 	if a.Servers == nil {
 		return notFound(r.URL.Path)
 	}
@@ -149,7 +151,7 @@ func (a *API) members(w http.ResponseWriter, r *http.Request) error {
 
 // read serves the Kubernetes API.
 func (a *API) read(w http.ResponseWriter, r *http.Request) error {
-	if a.discovery(w, r) {
+	if tagged(w, r, a.discovery) {
 		return nil
 	}
 	at, ok := parsePath(r.URL.Path)
@@ -159,7 +161,10 @@ func (a *API) read(w http.ResponseWriter, r *http.Request) error {
 	if kind, ok := at.kind(a.usageKinds()); ok && at.sub == "" {
 		return a.top(w, r, kind, at.key)
 	}
-	kind, ok := at.kind(served(a.Store))
+	if isResourceMetrics(at) && a.Usage != nil {
+		return a.resourceMetrics(w, r, at.key.Name)
+	}
+	kind, ok := at.kind(readable(a.Store))
 	if !ok {
 		return notFound(r.URL.Path)
 	}
@@ -232,13 +237,6 @@ func (p place) kind(kinds []object.Kind) (object.Kind, bool) {
 		return object.Kind{}, false
 	}
 	return kinds[i], p.namespaced || !kinds[i].Namespaced || p.key.Name == ""
-}
-
-func (a *API) health(w http.ResponseWriter) error {
-	if err := a.checkReady(); err != nil {
-		return err
-	}
-	return plain(w, "ok")
 }
 
 // checkReady returns an error while this server does not know the whole cluster.

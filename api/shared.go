@@ -98,12 +98,16 @@ func (s *watcher) encodeChange(version state.Version, obj object.Object, gone bo
 		gone:    gone,
 	}
 	e, count := s.encoder, s.api.metrics.encoded
-	return s.api.shared.of(key, func() ([]byte, error) {
+	encode := func() ([]byte, error) {
 		count.Inc()
 		if gone {
 			obj = obj.DeepCopyObject().(object.Object)
 			obj.SetResourceVersion(formatVersion(version))
 		}
 		return e.one(obj)
-	})
+	}
+	if _, ok := s.source.(converted); !ok {
+		return encode() // one version may stand for several changes
+	}
+	return s.api.shared.of(key, encode)
 }

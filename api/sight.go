@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -65,6 +66,10 @@ func (s *sight) see(obj object.Object) object.Object {
 	case *corev1.Event:
 		// Events about the Cluster are in the namespace default, but they quote the repository and its forge.
 		if o.InvolvedObject.APIVersion == object.GroupVersion.String() && !s.ticket.may(readCluster) {
+			return nil
+		}
+	case *eventsv1.Event:
+		if s.see(toCoreEvent(o)) == nil {
 			return nil
 		}
 	case *object.Revision:

@@ -59,7 +59,7 @@ func (a *API) nodeUsage(w http.ResponseWriter, r *http.Request, id Identity) err
 			return nil, err
 		}
 		if leader, err := a.leader(ctx); leader == "" && err == nil {
-			a.Usage.Put(&report)
+			a.putUsage(&report)
 		} else {
 			a.relay.add(&report)
 		}
@@ -80,7 +80,7 @@ func (a *API) relayedUsage(w http.ResponseWriter, r *http.Request) error {
 	r.Body = http.MaxBytesReader(w, r.Body, maxNodeBody)
 	return answer(w, r, func(_ context.Context, reports []usage.Report) (any, error) {
 		for _, report := range reports {
-			a.Usage.Put(&report)
+			a.putUsage(&report)
 		}
 		return nil, nil
 	})
@@ -101,6 +101,7 @@ func (a *API) runUsage(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-prune.C:
 			a.Usage.Prune()
+			a.cpu.prune(a.Usage)
 		case <-send.C:
 			if err := a.relayUsage(ctx, a.relay.take()); err != nil {
 				a.Log.Debug("usage reports dropped", "err", err)
@@ -122,7 +123,7 @@ func (a *API) relayUsage(ctx context.Context, reports []*usage.Report) error {
 	}
 	if leader == "" { // this server was elected meanwhile
 		for _, report := range reports {
-			a.Usage.Put(report)
+			a.putUsage(report)
 		}
 		return nil
 	}

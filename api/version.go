@@ -117,40 +117,56 @@ func parseVersion(s string) (state.Version, error) {
 }
 
 // page returns the state for a list, and the key after which the list begins.
-func (a *API) page(q request, opts *metainternal.ListOptions) (*state.Snapshot, *state.Key, error) {
-	if opts.Continue == "" {
-		if opts.ResourceVersionMatch != metav1.ResourceVersionMatchExact {
-			view, err := a.viewAt(q.r.Context(), opts.ResourceVersion)
-			return view, nil, err
+func (a *API) page(q request, opts *metainternal.ListOptions) (moment, *state.Key, error) {
+	ctx := q.r.Context()
+	if opts.Continue != "" {
+		t, err := parseToken(opts.Continue)
+		if err != nil {
+			return moment{}, nil, err
 		}
+		at, err := a.exactly(ctx, t.Version)
+		return at, &state.Key{Namespace: t.Namespace, Name: t.Name}, err
+	}
+	if opts.ResourceVersionMatch == metav1.ResourceVersionMatchExact {
 		v, err := parseVersion(opts.ResourceVersion)
 		if err != nil {
-			return nil, nil, err
+			return moment{}, nil, err
 		}
-		view, err := a.exactly(q.r.Context(), v)
-		return view, nil, err
+		at, err := a.exactly(ctx, v)
+		return at, nil, err
 	}
-	t, err := parseToken(opts.Continue)
+	view, err := a.viewAt(ctx, opts.ResourceVersion)
 	if err != nil {
-		return nil, nil, err
+		return moment{}, nil, err
 	}
-	view, err := a.exactly(q.r.Context(), t.Version)
-	return view, &state.Key{Namespace: t.Namespace, Name: t.Name}, err
+	return a.momentOf(view), nil, nil
 }
 
 // exactly returns the state at version v.
-func (a *API) exactly(ctx context.Context, v state.Version) (*state.Snapshot, error) {
-	view, err := a.waitFor(ctx, v)
-	if err != nil || view.Version == v {
-		return view, err
+func (a *API) exactly(ctx context.Context, v state.Version) (moment, error) {
+	if _, err := a.waitFor(ctx, v); err != nil {
+		return moment{}, err
 	}
 	if view, ok := a.pages.at(v); ok {
-		return view, nil
+		return a.momentOf(view), nil
 	}
-	return nil, expired(fmt.Sprintf("the state at version %d is not kept any more: list again from the start", v))
+	return a.momentAt(ctx, v)
 }
 
-func expired(message string) error {
+// notKept returns the error for a list at a version that is too old. after is nil unless the list is continued. In
+// that case the error has a token with which the client can read the rest from the current state.
+func (a *API) notKept(v state.Version, after *state.Key) error {
+	err := expired(fmt.Sprintf("the state at version %d is not kept any more: list again from the start", v))
+	if after != nil {
+		view := a.Store.View()
+		a.pages.keep(view)
+		err.ErrStatus.Continue = token{Version: view.Version, Namespace: after.Namespace, Name: after.Name}.String()
+		err.ErrStatus.Message += ", or continue with the token in this answer if the list need not be consistent"
+	}
+	return err
+}
+
+func expired(message string) *apierrors.StatusError {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status:  metav1.StatusFailure,
 		Code:    http.StatusGone,

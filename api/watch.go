@@ -40,7 +40,8 @@ var (
 
 // watcher is one watch. An object that starts to match its filter is ADDED, and one that ceases to match is DELETED.
 type watcher struct {
-	api *API
+	api    *API
+	source source
 	encoder
 	filter
 	opts *metainternal.ListOptions
@@ -61,19 +62,19 @@ func (a *API) watch(ctx context.Context, w http.ResponseWriter, s watcher) error
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.limit, errWatchOver)
 	defer cancel()
-	after, err := s.begin(ctx)
+	changes, err := s.begin(ctx)
 	if err != nil {
 		return err
 	}
-	err = s.follow(ctx, state.ChangesOf(a.Store, s.kind, after))
+	err = s.follow(ctx, changes)
 	if errors.Is(err, errWatchOver) || errors.Is(err, errEnding) || ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// begin sends the existing objects if the client wants them. It returns the version after which changes follow.
-func (s *watcher) begin(ctx context.Context) (state.Version, error) {
+// begin sends the existing objects if the client wants them. It returns the changes that follow.
+func (s *watcher) begin(ctx context.Context) (feed, error) {
 	rv := s.opts.ResourceVersion
 	initial := rv == "" || rv == "0"
 	if s.opts.SendInitialEvents != nil {
@@ -81,47 +82,56 @@ func (s *watcher) begin(ctx context.Context) (state.Version, error) {
 	}
 	view, err := s.api.viewAt(ctx, rv)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	after := view.Version
-	if !initial && rv != "" && rv != "0" {
-		after, _ = parseVersion(rv) // viewAt has parsed it
-		if err := s.checkAvailable(ctx, after); err != nil {
-			return 0, err
-		}
+	if initial {
+		rv = ""
+	}
+	changes, err := s.open(ctx, view, rv)
+	if err != nil {
+		return nil, err
 	}
 	s.due = view
 	s.out.Header().Set("Content-Type", "application/json")
 	s.out.Header().Set("Cache-Control", "no-cache, private")
 	s.out.WriteHeader(http.StatusOK)
 	if !initial {
-		return after, s.flush()
+		return changes, s.flush()
 	}
-	for obj := range state.ListKind(view, s.kind, s.namespace) {
+	existing, err := s.source.list(s.api.momentOf(view), s.namespace)
+	if err != nil {
+		return nil, err
+	}
+	for obj := range existing {
 		if obj = s.sees(obj); obj == nil {
 			continue
 		}
 		if err := s.send(watch.Added, obj); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	if s.opts.SendInitialEvents != nil && s.opts.AllowWatchBookmarks {
 		if err := s.mark(view.Version, map[string]string{metav1.InitialEventsAnnotationKey: "true"}); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
-	return after, s.flush()
+	return changes, s.flush()
 }
 
-// checkAvailable returns an error if the changes after a version have been compacted.
-func (s *watcher) checkAvailable(ctx context.Context, after state.Version) error {
-	now, stop := context.WithCancel(ctx)
-	stop() // with a canceled context, the feed answers at once
-	_, err := state.ChangesOf(s.api.Store, s.kind, after).Next(now, make([]state.Change[object.Object], 1))
-	if errors.Is(err, state.ErrCompacted) {
-		return tooOld(after)
+// open returns the feed that follows view or, if the client resumes, the version that it names.
+func (s *watcher) open(ctx context.Context, view *state.Snapshot, resumeAt string) (feed, error) {
+	after := s.api.momentOf(view)
+	if resumeAt != "" && resumeAt != "0" {
+		v, err := parseVersion(resumeAt)
+		if err != nil {
+			return nil, err
+		}
+		if after, err = s.api.momentAt(ctx, v); err != nil {
+			return nil, err
+		}
 	}
-	return nil
+	changes, err := s.source.changes(after, s.namespace)
+	return changes, orTooOld(err, after.version)
 }
 
 func tooOld(after state.Version) error {
@@ -129,8 +139,8 @@ func tooOld(after state.Version) error {
 }
 
 // follow sends changes until ctx ends or the client disconnects.
-func (s *watcher) follow(ctx context.Context, feed *state.Feed[object.Object]) error {
-	changes := make([]state.Change[object.Object], watchBatch)
+func (s *watcher) follow(ctx context.Context, feed feed) error {
+	changes := make([]change, watchBatch)
 	for {
 		quiet, cancel := context.WithTimeoutCause(ctx, bookmarkEvery, errBookmarkDue)
 		err := s.copy(quiet, feed, changes)
@@ -150,9 +160,7 @@ func (s *watcher) follow(ctx context.Context, feed *state.Feed[object.Object]) e
 }
 
 // copy sends changes until reading the feed fails, at the latest when ctx ends. changes is its buffer.
-func (s *watcher) copy(
-	ctx context.Context, feed *state.Feed[object.Object], changes []state.Change[object.Object],
-) error {
+func (s *watcher) copy(ctx context.Context, feed feed, changes []change) error {
 	for {
 		n, err := feed.Next(ctx, changes)
 		if err != nil {
@@ -190,7 +198,7 @@ func (s *watcher) periodic() error {
 	return s.flush()
 }
 
-func (s *watcher) change(c state.Change[object.Object]) error {
+func (s *watcher) change(c change) error {
 	s.sent = c.Version
 	was, is := s.sees(c.Old), s.sees(c.New)
 	what, obj := watch.Modified, is

@@ -256,6 +256,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 		Audit:     s.audit,
 		Version:   s.cfg.Version,
 		Seen:      s.beats.Seen,
+		Heard:     s.beats.Heard,
 		Usage:     &s.usage,
 		Agents:    s.agents(),
 		Join:      s.letIn,

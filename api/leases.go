@@ -1,0 +1,154 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// leaseSeconds is the duration of a node's Lease. The value is the kubelet's.
+const leaseSeconds = 40
+
+var errRenewalsDue = errors.New("renewals are due")
+
+// leaseSource makes a Lease for each node that has joined. It is renewed by the node's heartbeats.
+type leaseSource struct{ beats *beats }
+
+// leaseOf returns the Lease of a stored Node. It returns nil if obj is nil or the node has not joined.
+func (s leaseSource) leaseOf(obj object.Object) object.Object {
+	node, ok := obj.(*corev1.Node)
+	if !ok || !object.Joined(node) {
+		return nil
+	}
+	renewed := later(s.beats.last(node.Name), node.CreationTimestamp.Time)
+	for _, c := range node.Status.Conditions {
+		if c.Status != corev1.ConditionUnknown {
+			renewed = later(renewed, c.LastHeartbeatTime.Time)
+		}
+	}
+	owner := metav1.OwnerReference{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}
+	return &coordinationv1.Lease{
+		TypeMeta: typeOf(leasesKind),
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:         corev1.NamespaceNodeLease,
+			Name:              node.Name,
+			UID:               derivedUID(leasesKind, string(node.UID)),
+			ResourceVersion:   node.ResourceVersion,
+			CreationTimestamp: node.CreationTimestamp,
+			OwnerReferences:   []metav1.OwnerReference{owner},
+		},
+		Spec: coordinationv1.LeaseSpec{
+			HolderIdentity:       ptr.To(node.Name),
+			LeaseDurationSeconds: ptr.To[int32](leaseSeconds),
+			RenewTime:            ptr.To(metav1.NewMicroTime(renewed)),
+		},
+	}
+}
+
+func hasLeases(namespace string) bool {
+	return namespace == "" || namespace == corev1.NamespaceNodeLease
+}
+
+func (s leaseSource) get(view *state.Snapshot, key state.Key) object.Object {
+	node, ok := state.Get[*corev1.Node](view, state.Key{Name: key.Name})
+	if !ok || !hasLeases(key.Namespace) {
+		return nil
+	}
+	return s.leaseOf(node)
+}
+
+func (s leaseSource) list(at moment, namespace string) (iter.Seq[object.Object], error) {
+	if !hasLeases(namespace) {
+		return absent{}.list(at, namespace)
+	}
+	nodes, err := at.list(object.KindFor[*corev1.Node](), "")
+	if err != nil {
+		return nil, err
+	}
+	return func(yield func(object.Object) bool) {
+		for node := range nodes {
+			if lease := s.leaseOf(node); lease != nil && !yield(lease) {
+				return
+			}
+		}
+	}, nil
+}
+
+func (s leaseSource) changes(after moment, namespace string) (feed, error) {
+	if !hasLeases(namespace) {
+		return absent{}, nil
+	}
+	nodes, err := after.changes(object.KindFor[*corev1.Node]())
+	return &leaseFeed{
+		leaseSource: s,
+		store:       after.store,
+		nodes:       nodes,
+		version:     after.version,
+		due:         time.Now().Add(beatsEvery),
+	}, err
+}
+
+// leaseFeed reports Leases that come and go with their nodes, and renewals. A renewal has no version of its own. It
+// gets that of the feed's position, so that a client can resume from it.
+type leaseFeed struct {
+	leaseSource
+	store   *state.Store
+	nodes   feed
+	version state.Version // of the last change read
+	due     time.Time     // when to look for renewals next
+	sent    beatTimes
+	backlog backlog
+}
+
+// Next implements feed.
+func (f *leaseFeed) Next(ctx context.Context, buf []change) (int, error) {
+	return f.backlog.next(buf, func() error {
+		if !time.Now().Before(f.due) {
+			f.addRenewals()
+			return nil
+		}
+		until, cancel := context.WithDeadlineCause(ctx, f.due, errRenewalsDue)
+		defer cancel()
+		n, err := f.nodes.Next(until, buf)
+		for _, c := range buf[:n] {
+			f.version = c.Version
+			if was, is := f.leaseOf(c.Old), f.leaseOf(c.New); (was == nil) != (is == nil) {
+				f.backlog = append(f.backlog, change{Version: c.Version, Old: was, New: is})
+			}
+		}
+		clear(buf[:n])
+		if errors.Is(err, errRenewalsDue) {
+			return nil
+		}
+		return err
+	})
+}
+
+// addRenewals adds a change for each node with a heartbeat that has not been sent.
+func (f *leaseFeed) addRenewals() {
+	f.due = time.Now().Add(beatsEvery)
+	sent := beatTimes{}
+	for node := range state.List[*corev1.Node](f.store.View(), "") {
+		if version, _ := parseVersion(node.ResourceVersion); version > f.version {
+			continue // the client may not know the node yet
+		}
+		sent[node.Name] = f.beats.last(node.Name)
+		if !sent[node.Name].After(f.sent[node.Name]) {
+			continue
+		}
+		if lease := f.leaseOf(node); lease != nil {
+			lease.SetResourceVersion(formatVersion(f.version))
+			f.backlog = append(f.backlog, change{Version: f.version, Old: lease, New: lease})
+		}
+	}
+	f.sent = sent
+}

@@ -1,0 +1,113 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+
+	openapiv2 "github.com/google/gnostic-models/openapiv2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mainstay-cluster/mainstay/object"
+)
+
+// swaggerProtobuf is the media type of OpenAPI v2 in protobuf. Clients ask for it with "@" instead of the last dot but
+// one, which is not valid in a Content-Type.
+const swaggerProtobuf = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
+
+// swagger is the OpenAPI v2 document. Each encoding is made when it is first requested.
+type swagger struct {
+	json, protobuf func() ([]byte, error)
+}
+
+func newSwagger(kinds []object.Kind) swagger {
+	asJSON := sync.OnceValues(func() ([]byte, error) { return json.Marshal(swaggerOf(kinds)) })
+	return swagger{asJSON, sync.OnceValues(func() ([]byte, error) {
+		text, err := asJSON()
+		if err != nil {
+			return nil, err
+		}
+		document, err := openapiv2.ParseDocument(text)
+		if err != nil {
+			return nil, err
+		}
+		return proto.MarshalOptions{Deterministic: true}.Marshal(document)
+	})}
+}
+
+func (s swagger) serve(w http.ResponseWriter, r *http.Request) {
+	media, encode := "application/json", s.json
+	if strings.Contains(strings.ReplaceAll(r.Header.Get("Accept"), "@", "."), swaggerProtobuf) {
+		media, encode = swaggerProtobuf, s.protobuf
+	}
+	body, err := encode()
+	if err != nil {
+		writeJSON(w, http.StatusInternalServerError, statusOf(fmt.Errorf("encode OpenAPI v2: %w", err)))
+		return
+	}
+	w.Header().Set("Content-Type", media)
+	_, _ = w.Write(body) // an error means that the client has disconnected
+}
+
+// swaggerOf converts the OpenAPI v3 documents of kinds into one document of version 2.
+func swaggerOf(kinds []object.Kind) jsonMap {
+	paths, definitions := jsonMap{}, jsonMap{}
+	for _, gv := range groupVersions(kinds) {
+		document := documentOf(gv, "/"+pathOf(gv), kinds)
+		for path, operations := range document["paths"].(jsonMap) {
+			for _, op := range operations.(jsonMap) {
+				downgradeOperation(op.(jsonMap))
+			}
+			paths[path] = operations
+		}
+		for name, schema := range document["components"].(jsonMap)["schemas"].(jsonMap) {
+			// A kind's type may also occur inside another kind, and lacks its group and version there.
+			if _, isKind := schema.(jsonMap)["x-kubernetes-group-version-kind"]; isKind || definitions[name] == nil {
+				definitions[name] = downgradeSchema(schema.(jsonMap))
+			}
+		}
+	}
+	return jsonMap{
+		"swagger":     "2.0",
+		"info":        jsonMap{"title": "Mainstay", "version": kubernetesMajor + "." + kubernetesMinor},
+		"paths":       paths,
+		"definitions": definitions,
+	}
+}
+
+// downgradeOperation converts an operation to version 2 in place.
+func downgradeOperation(op jsonMap) {
+	ok := op["responses"].(jsonMap)["200"].(jsonMap)
+	ok["schema"] = downgradeSchema(ok["content"].(jsonMap)["application/json"].(jsonMap)["schema"].(jsonMap))
+	delete(ok, "content")
+	parameters, _ := op["parameters"].([]any)
+	for _, p := range parameters {
+		delete(p.(jsonMap), "schema")
+		p.(jsonMap)["type"] = "string"
+	}
+}
+
+// downgradeSchema converts a schema to version 2 in place, and returns it.
+func downgradeSchema(schema jsonMap) jsonMap {
+	if all, ok := schema["allOf"].([]any); ok {
+		schema["$ref"] = all[0].(jsonMap)["$ref"]
+		delete(schema, "allOf")
+	}
+	if ref, ok := schema["$ref"].(string); ok {
+		schema["$ref"] = "#/definitions/" + strings.TrimPrefix(ref, schemaRef(""))
+	}
+	// Clients validate manifests with this document, but Go's types make some fields look required that are not.
+	delete(schema, "required")
+	for _, key := range []string{"items", "additionalProperties"} {
+		if inner, ok := schema[key].(jsonMap); ok {
+			downgradeSchema(inner)
+		}
+	}
+	properties, _ := schema["properties"].(jsonMap)
+	for _, property := range properties {
+		downgradeSchema(property.(jsonMap))
+	}
+	return schema
+}
