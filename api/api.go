@@ -56,6 +56,8 @@ type Config struct {
 	Ready func() error
 	// Plan returns what the manifests of a request would do. The result is sent as JSON. If nil, there are no plans.
 	Plan func(ctx context.Context, req PlanRequest) (any, error)
+	// DryRun returns what a commit would do to one object. If nil, dry runs are refused like writes.
+	DryRun func(ctx context.Context, req DryRunRequest) (DryRunResult, error)
 	// Agents sends requests to agents, at https://<node name>, for logs and sessions. If nil, there are none.
 	Agents http.RoundTripper
 	// Join admits a machine that has a join token. from is the address of its request. If nil, no machine can join.

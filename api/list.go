@@ -81,7 +81,7 @@ func (a *API) get(w http.ResponseWriter, q request) error {
 		return err
 	}
 	sight := a.sightOf(q.r, q.kind)
-	obj := a.sourceOf(q.kind).get(view, q.key)
+	obj := a.lookUp(view, q)
 	if obj = sight.see(obj); obj == nil {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
 	}

@@ -71,7 +71,7 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	access := accessOf(r)
 	if rightsFor(access) == nil {
-		return a.write(r, access)
+		return a.writeOrTry(w, r, access)
 	}
 	if err := a.authorize(r, access); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// swaggerProtobuf is the media type of OpenAPI v2 in protobuf. Clients ask for it with "@" instead of the last dot but
-// one, which is not valid in a Content-Type.
+// swaggerProtobuf is the media type of OpenAPI v2 in protobuf. Clients may ask for it with "v2@v1.0", but
+// that is not valid in a Content-Type.
 const swaggerProtobuf = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 
 // swagger is the OpenAPI v2 document. Each encoding is made when it is first requested.

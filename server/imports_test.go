@@ -102,6 +102,7 @@ var allowed = map[string]string{
 	"server/heartbeats":   "controllers/nodelife server/peers state",
 	"server/certificates": "object state state/hosts state/tables",
 	"server/duties":       "*",
+	"server/dryrun":       "api gitsync gitsync/load object plan state",
 	"server/githost": "gitsync gitsync/origin object plan review server/join state " +
 		"state/tables",
 	"server/users": "api object state state/tables",

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/agent"
+	"github.com/mainstay-cluster/mainstay/server/dryrun"
 	"github.com/mainstay-cluster/mainstay/server/duties"
 	"github.com/mainstay-cluster/mainstay/server/entry"
 	"github.com/mainstay-cluster/mainstay/server/githost"
@@ -251,6 +252,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) api.Config {
 		Peers:     toPeers,
 		Ready:     s.ready,
 		Plan:      s.plan,
+		DryRun:    dryrun.Run,
 		Metrics:   s.registry,
 		Exporter:  promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{}),
 		Audit:     s.audit,

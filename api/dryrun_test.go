@@ -1,0 +1,230 @@
+package api_test
+
+import (
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/server/dryrun"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+const (
+	declaredWeb = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, labels: {old: label}}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec: {containers: [{name: main, image: "web:1", envFrom: [{secretRef: {name: db}}]}]}
+`
+	// declaredCustom is there because a dry run loads all other declarations again, and must not trip over any.
+	declaredCustom = `apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: toys.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {kind: Toy, plural: toys}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+---
+{apiVersion: example.com/v1, kind: Toy, metadata: {name: ball}}
+`
+	declaredSecret = "{apiVersion: v1, kind: Secret, metadata: {name: db}, " +
+		"immutable: true, stringData: {password: %s}}"
+	declaredService = "{apiVersion: v1, kind: Service, metadata: {name: %s}, " +
+		"spec: {type: NodePort, ports: [{port: 80, nodePort: 30080}]}}"
+	webPath    = "/apis/apps/v1/namespaces/default/deployments/web"
+	secretPath = "/api/v1/namespaces/default/secrets/db"
+	applyPatch = "application/apply-patch+yaml"
+)
+
+// committed serves a cluster that has applied a commit. The user bob may read Deployments and nothing else. The test
+// fails if anything is written afterwards.
+func committed(t *testing.T) *server {
+	files := map[string][]byte{
+		"web.yaml":     []byte(declaredWeb),
+		"custom.yaml":  []byte(declaredCustom),
+		"secret.yaml":  fmt.Appendf(nil, declaredSecret, canary),
+		"service.yaml": fmt.Appendf(nil, declaredService, "first"),
+	}
+	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(problems, err)
+	}
+	s := serve(t, api.Config{DryRun: dryrun.Run, Tokens: []api.TokenAuthenticator{byName}},
+		home(""), readerOf("apps", "deployments"), bind("bob", "reader", "default"), pod("default", "made", ""))
+	version := statetest.Update(t, s.store, func(tx *state.Txn) {
+		p, _ := plan.Compute(gitsync.Desired(set), gitsync.Rules, tx)
+		plan.Apply(tx, p, plan.Commit{Hash: "abc"}, time.Now())
+	})
+	t.Cleanup(func() {
+		if s.store.View().Version != version {
+			t.Error("P1: a dry run has written to the store")
+		}
+	})
+	return s
+}
+
+// changedLines returns the lines that a diff adds and removes, without indentation.
+func changedLines(diff string) (lines []string) {
+	for line := range strings.Lines(diff) {
+		if strings.HasPrefix(line, "+ ") || strings.HasPrefix(line, "- ") {
+			lines = append(lines, line[:1]+strings.TrimSpace(line[1:]))
+		}
+	}
+	return lines
+}
+
+func manifestFile(t *testing.T, text string) string {
+	file := filepath.Join(t.TempDir(), "manifest.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// The parts share a server, because it takes a while to encode the OpenAPI document that kubectl asks for.
+func TestKubectlTriesChanges(t *testing.T) {
+	s := committed(t)
+	t.Run("diff", func(t *testing.T) { checkDiff(t, s) })
+	t.Run("dry run", func(t *testing.T) { checkDryRuns(t, s) })
+}
+
+func checkDiff(t *testing.T, s *server) {
+	t.Parallel()
+	if stdout, stderr, err := s.run("diff", "-f", manifestFile(t, declaredWeb)); err != nil || stdout+stderr != "" {
+		t.Errorf("the manifest in force differs: %v\n%s%s", err, stdout, stderr)
+	}
+	edit := strings.NewReplacer("web:1", "web:2", "  replicas: 2\n", "", "old", "new")
+	file := manifestFile(t, edit.Replace(declaredWeb))
+	want := []string{"-old: label", "+new: label", "-replicas: 2", "+replicas: 1", "-image: web:1", "+image: web:2"}
+	for _, mode := range []string{"--server-side=false", "--server-side"} {
+		stdout, stderr, _ := s.run("diff", mode, "-f", file) // it exits with 1
+		if diff := cmp.Diff(want, changedLines(stdout)); diff != "" || stderr != "" {
+			t.Errorf("kubectl diff %s (-want +got):\n%s%s", mode, diff, stderr)
+		}
+	}
+}
+
+func checkDryRuns(t *testing.T, s *server) {
+	t.Parallel()
+	file := manifestFile(t, strings.Replace(declaredWeb, "replicas: 2", "replicas: 5", 1))
+	const fields = " -o=jsonpath={.spec.replicas},{.spec.revisionHistoryLimit}"
+	for command, want := range map[string]string{
+		"apply -f " + file + fields:                "5,10",
+		"replace -f " + file + fields:              "5,10",
+		"create deploy new --image=new:1" + fields: "1,10",
+		"delete secret db":                         "Secret default/db is not declared",
+	} {
+		stdout, stderr, err := s.run(strings.Fields(command + " --dry-run=server")...)
+		if err != nil || !strings.Contains(stdout+stderr, want) {
+			t.Errorf("kubectl %s: %v\n%s%s\nwant %q", command, err, stdout, stderr, want)
+		}
+	}
+}
+
+func TestDryRunsThatFail(t *testing.T) {
+	s := committed(t)
+	const services, try = "/api/v1/namespaces/default/services", "?dryRun=All"
+	web := func(old, new string) string { return strings.ReplaceAll(declaredWeb, old, new) }
+	for name, tc := range map[string]struct {
+		user, request, body string
+		code                int
+		has                 string
+	}{
+		"unknown field":   {"bob", "PUT " + webPath + try, web("replicas", "replica"), 422, "replicas"},
+		"immutable field": {"bob", "PUT " + webPath + try, web("app: web", "app: x"), 422, "spec.selector"},
+		"another name":    {"bob", "PUT " + webPath + try, web("name: web", "name: x"), 422, "the URL names"},
+		"stale":           {"bob", "PUT " + webPath + try, web("name: web", `resourceVersion: "1"`), 409, "changed"},
+		"malformed":       {"bob", "PUT " + webPath + try, "[", 400, "cannot be read"},
+		"unknown mode":    {"bob", "PUT " + webPath + "?dryRun=Some", declaredWeb, 400, "All"},
+		"missing":         {"bob", "DELETE " + webPath + "2" + try, "", 404, "not found"},
+		"no right":        {"bob", "DELETE " + secretPath + try, "", 403, "cannot get"},
+		"no right or one": {"bob", "DELETE " + secretPath + "2" + try, "", 403, "cannot get"},
+		"a node":          {"n1", "DELETE " + webPath + try, "", 403, "node n1"},
+		"exists":          {"viewer", "POST " + services + try, fmt.Sprintf(declaredService, "first"), 409, "exists"},
+		"port taken":      {"viewer", "POST " + services + try, fmt.Sprintf(declaredService, "x"), 422, "taken"},
+		"not declared":    {"viewer", "DELETE /api/v1/namespaces/default/pods/made" + try, "", 405, "through Git"},
+		"a real deletion": {"viewer", "DELETE " + webPath, "{}", 405, "web.yaml"},
+		"a real update":   {"viewer", "PUT " + webPath, declaredWeb, 405, "web.yaml"},
+	} {
+		method, path, _ := strings.Cut(tc.request, " ")
+		got := s.refused(tc.user, method, path, tc.body)
+		if int(got.Code) != tc.code || !strings.Contains(got.Message, tc.has) {
+			t.Errorf("%s: %d %s, want %d with %q", name, got.Code, got.Message, tc.code, tc.has)
+		}
+	}
+}
+
+// answerTo returns the status, warnings and body of the answer to a dry run of a patch.
+func (s *server) answerTo(user, path, media, patch string) string {
+	s.t.Helper()
+	url := s.http.URL + path + "?dryRun=All"
+	req, err := http.NewRequestWithContext(s.t.Context(), http.MethodPatch, url, strings.NewReader(patch))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+user)
+	req.Header.Set("Content-Type", media)
+	req.Header.Set("Kubectl-Command", "kubectl diff")
+	resp, err := s.http.Client().Do(req)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return fmt.Sprintf("%d %q %s", resp.StatusCode, resp.Header["Warning"], body)
+}
+
+func TestP11DryRunsDoNotConfirmAGuess(t *testing.T) {
+	s := committed(t)
+	for media, tc := range map[string]struct{ patch, code string }{
+		applyPatch:                               {strings.Replace(declaredSecret, "stringData", "data", 1), "200"},
+		"application/merge-patch+json":           {`{"data":{"password":"%s"}}`, "200"},
+		"application/strategic-merge-patch+json": {`{"data":{"password":"%s"}}`, "200"},
+		"application/json-patch+json":            {`[{"op":"test","path":"/data/password","value":"%s"}]`, "400"},
+	} {
+		var answers []string
+		for _, guess := range []string{canary, "wrong"} {
+			patch := fmt.Sprintf(tc.patch, base64.StdEncoding.EncodeToString([]byte(guess)))
+			answers = append(answers, s.answerTo("viewer", secretPath, media, patch))
+		}
+		checkNoSecret(t, media, answers[0])
+		if len(slices.Compact(answers)) != 1 || !strings.HasPrefix(answers[0], tc.code) {
+			t.Errorf("%s: %q, want the same %s for a right and a wrong guess", media, answers, tc.code)
+		}
+	}
+	_, out := s.do("viewer", "GET", secretPath, nil, "Kubectl-Command", "kubectl diff")
+	checkNoSecret(t, "kubectl diff", out)
+}
+
+func TestP14DryRunsDoNotTellWhatElseExists(t *testing.T) {
+	s := committed(t)
+	dangling := strings.Replace(declaredWeb, "name: db", "name: nope", 1)
+	for user, warned := range map[string]bool{"viewer": true, "bob": false} {
+		got := s.answerTo(user, webPath, applyPatch, dangling)
+		if !strings.HasPrefix(got, "200") || strings.Contains(got, "is not declared") != warned {
+			t.Errorf("%s got %s, want 200 with a warning about the Secret: %t", user, got, warned)
+		}
+	}
+}

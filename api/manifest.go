@@ -1,0 +1,196 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"mime"
+	"net/http"
+
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/validate/content"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
+	"sigs.k8s.io/yaml"
+
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// maxPatchSteps limits the operations of a JSON patch.
+const maxPatchSteps = 1000
+
+// protobufMagic starts every body in Kubernetes' protobuf.
+const protobufMagic = "k8s\x00"
+
+// setByServer are the fields of metadata that a client sends back from a live object. No manifest has them.
+var setByServer = []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"}
+
+// unreadable is the error for a malformed body. It does not quote the body, which may hold a Secret.
+func unreadable() error { return apierrors.NewBadRequest("the body of the request cannot be read") }
+
+func (d *dryRun) patchType() types.PatchType {
+	if d.r.Method != http.MethodPatch {
+		return ""
+	}
+	media, _, _ := mime.ParseMediaType(d.r.Header.Get("Content-Type")) // "" if it is malformed
+	return types.PatchType(media)
+}
+
+// isApply reports whether the request is a server-side apply, whose patch is the whole manifest.
+func (d *dryRun) isApply() bool { return d.patchType() == types.ApplyYAMLPatchType }
+
+// decodeProtobuf decodes a body that starts with protobufMagic.
+func decodeProtobuf(body []byte, into any) error {
+	message, ok := into.(interface{ Unmarshal([]byte) error })
+	var envelope runtime.Unknown
+	if !ok || envelope.Unmarshal(body[len(protobufMagic):]) != nil || message.Unmarshal(envelope.Raw) != nil {
+		return unreadable()
+	}
+	return nil
+}
+
+// deleteOptions returns the options in the body. If they are unreadable, the request counts as a real deletion, which
+// is refused.
+func (d *dryRun) deleteOptions() (opts metav1.DeleteOptions) {
+	if bytes.HasPrefix(d.body, []byte(protobufMagic)) {
+		_ = decodeProtobuf(d.body, &opts)
+	} else {
+		_ = json.Unmarshal(d.body, &opts)
+	}
+	return opts
+}
+
+// document returns the object or the merge patch in the body, and nil for other requests. For a create, it also takes
+// the object's name from there.
+func (d *dryRun) document() (sent jsonMap, err error) {
+	if d.r.Method == http.MethodDelete || d.patchType() == types.JSONPatchType {
+		return nil, nil
+	}
+	text, err := d.bodyAsJSON()
+	if err != nil || utiljson.Unmarshal(text, &sent) != nil || sent == nil {
+		return nil, unreadable()
+	}
+	if d.r.Method == http.MethodPost {
+		d.key.Name, _ = metadataIn(sent)["name"].(string)
+	}
+	if d.key.Name == "" || len(content.IsPathSegmentName(d.key.Name)) > 0 {
+		return nil, apierrors.NewBadRequest("a manifest needs a valid metadata.name; generateName is not supported")
+	}
+	return sent, nil
+}
+
+func (d *dryRun) bodyAsJSON() ([]byte, error) {
+	if json.Valid(d.body) {
+		return d.body, nil
+	}
+	if !bytes.HasPrefix(d.body, []byte(protobufMagic)) {
+		return yaml.YAMLToJSONStrict(d.body)
+	}
+	obj := d.kind.New()
+	if err := decodeProtobuf(d.body, obj); err != nil {
+		return nil, err
+	}
+	obj.GetObjectKind().SetGroupVersionKind(d.kind.GroupVersionKind)
+	return json.Marshal(obj)
+}
+
+// metadataIn returns the metadata of a document, or nil.
+func metadataIn(document jsonMap) jsonMap {
+	metadata, _ := document["metadata"].(jsonMap)
+	return metadata
+}
+
+// manifest returns the manifest that a commit would have in place of the write, or nil for a deletion.
+func (d *dryRun) manifest(view *state.Snapshot, sent jsonMap) ([]byte, error) {
+	if d.r.Method == http.MethodDelete {
+		return nil, nil
+	}
+	manifest := sent
+	if d.r.Method == http.MethodPatch && !d.isApply() {
+		text, err := d.patched(view, sent)
+		if err != nil {
+			return nil, err
+		}
+		if manifest = nil; utiljson.Unmarshal(text, &manifest) != nil {
+			return nil, unreadable()
+		}
+	}
+	if metadata := metadataIn(manifest); metadata != nil {
+		for _, field := range setByServer {
+			delete(metadata, field)
+		}
+		if metadata["namespace"] == nil && d.kind.Namespaced {
+			metadata["namespace"] = d.key.Namespace
+		}
+		annotations, _ := metadata["annotations"].(jsonMap)
+		if delete(annotations, corev1.LastAppliedConfigAnnotation); annotations != nil && len(annotations) == 0 {
+			delete(metadata, "annotations")
+		}
+	}
+	return json.Marshal(manifest)
+}
+
+// patched returns the object's declaration with the request's patch applied.
+func (d *dryRun) patched(view *state.Snapshot, sent jsonMap) ([]byte, error) {
+	annotations, _ := metadataIn(sent)["annotations"].(jsonMap)
+	if whole, ok := annotations[corev1.LastAppliedConfigAnnotation].(string); ok && whole != "" {
+		return []byte(whole), nil // `kubectl apply` sends the whole manifest along
+	}
+	text, err := d.base(view)
+	if err != nil {
+		return nil, err
+	}
+	switch d.patchType() {
+	case types.StrategicMergePatchType:
+		text, err = strategicpatch.StrategicMergePatch(text, d.body, d.kind.New())
+	case types.MergePatchType:
+		text, err = jsonpatch.MergePatch(text, d.body)
+	case types.JSONPatchType:
+		text, err = applySteps(text, d.body)
+	default:
+		const why = "a patch must be a JSON patch, a merge patch, a strategic merge patch, or an apply patch in YAML"
+		return nil, apierrors.NewGenericServerResponse(
+			http.StatusUnsupportedMediaType, "", d.kind.GroupResource(), d.key.Name, why, 0, false)
+	}
+	switch {
+	case err != nil && d.kind.Redact != nil:
+		return nil, unreadable()
+	case err != nil:
+		return nil, apierrors.NewBadRequest("the patch does not apply to the object's manifest: " + err.Error())
+	}
+	return text, nil
+}
+
+// base returns what a patch is applied to. For a Secret that is what readers see, since a patch can test values.
+func (d *dryRun) base(view *state.Snapshot) ([]byte, error) {
+	if live, ok := state.GetKind(view, d.kind, d.key); ok && d.kind.Redact != nil {
+		return json.Marshal(d.kind.Redact(live))
+	}
+	if declared, ok := declarationOf(view, d.kind, d.key); ok && d.kind.Redact == nil {
+		return declared, nil
+	}
+	apiVersion, kind := d.kind.ToAPIVersionAndKind()
+	return json.Marshal(jsonMap{"apiVersion": apiVersion, "kind": kind, "metadata": jsonMap{"name": d.key.Name}})
+}
+
+// applySteps applies a JSON patch. It refuses copy, with which a small patch could double a document again and again.
+func applySteps(document, patch []byte) ([]byte, error) {
+	steps, err := jsonpatch.DecodePatch(patch)
+	if err != nil {
+		return nil, err
+	}
+	if len(steps) > maxPatchSteps {
+		return nil, errors.New("it has too many operations")
+	}
+	for _, step := range steps {
+		if step.Kind() == "copy" {
+			return nil, errors.New("the operation copy is not supported: use add")
+		}
+	}
+	return steps.Apply(document)
+}
