@@ -41,6 +41,8 @@ var actions = []Access{
 var summaries = map[string][]Access{
 	mainstayPrefix + "plan":    {everything},
 	mainstayPrefix + "servers": {{Verb: "list", Group: object.GroupVersion.Group, Resource: "servers"}},
+
+	mainstayPrefix + "custom-resources": {everything}, // it is made from Pods and roles, too
 	mainstayPrefix + "hosts": {
 		{Verb: "list", Resource: "services"},
 		{Verb: "list", Group: "networking.k8s.io", Resource: "ingresses"},

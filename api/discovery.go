@@ -33,11 +33,11 @@ func (a *API) discovery(w http.ResponseWriter, r *http.Request) bool {
 		a.documents().v2.serve(w, r)
 		return true
 	case "/openapi/v3":
-		writeJSON(w, http.StatusOK, a.documents().index)
+		writeJSON(w, http.StatusOK, a.openAPIIndex())
 		return true
 	}
 	if gv, ok := strings.CutPrefix(path, "/openapi/v3/"); ok {
-		return a.document(w, gv)
+		return a.document(w, gv) || a.customDocument(w, gv)
 	}
 	return a.groupDiscovery(w, strings.Split(strings.TrimPrefix(path, "/"), "/"))
 }
@@ -67,7 +67,7 @@ func (a *API) groupDiscovery(w http.ResponseWriter, parts []string) bool {
 	case len(kinds) == 0:
 		return false
 	case version == "":
-		writeJSON(w, http.StatusOK, legacyGroup(kinds[0].GroupVersion()))
+		writeJSON(w, http.StatusOK, legacyGroup(versionsByGroup(kinds)[0]))
 	default:
 		writeJSON(w, http.StatusOK, resourceList(kinds))
 	}
@@ -82,21 +82,24 @@ func groupList(path string, kinds []object.Kind) any {
 		}
 	}
 	list := metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}}
-	for _, gv := range groupVersions(kinds) {
-		group := legacyGroup(gv)
+	for _, versions := range versionsByGroup(kinds) {
+		group := legacyGroup(versions)
 		group.TypeMeta = metav1.TypeMeta{}
 		list.Groups = append(list.Groups, group)
 	}
 	return list
 }
 
-func legacyGroup(gv schema.GroupVersion) metav1.APIGroup {
-	version := metav1.GroupVersionForDiscovery{GroupVersion: gv.String(), Version: gv.Version}
+func legacyGroup(gvs []schema.GroupVersion) metav1.APIGroup {
+	var versions []metav1.GroupVersionForDiscovery
+	for _, gv := range gvs {
+		versions = append(versions, metav1.GroupVersionForDiscovery{GroupVersion: gv.String(), Version: gv.Version})
+	}
 	return metav1.APIGroup{
 		TypeMeta:         metav1.TypeMeta{Kind: "APIGroup", APIVersion: "v1"},
-		Name:             gv.Group,
-		Versions:         []metav1.GroupVersionForDiscovery{version},
-		PreferredVersion: version,
+		Name:             gvs[0].Group,
+		Versions:         versions,
+		PreferredVersion: versions[0],
 	}
 }
 
@@ -140,8 +143,8 @@ func aggregated(w http.ResponseWriter, r *http.Request, kinds []object.Kind) boo
 			TypeMeta: metav1.TypeMeta{Kind: kind, APIVersion: apidiscoveryv2.GroupName + "/" + version},
 			Items:    []apidiscoveryv2.APIGroupDiscovery{},
 		}
-		for _, gv := range groupVersions(kinds) {
-			list.Items = append(list.Items, groupOf(gv, kinds))
+		for _, versions := range versionsByGroup(kinds) {
+			list.Items = append(list.Items, groupOf(versions, kinds))
 		}
 		body, err := json.Marshal(list)
 		if err != nil {
@@ -155,7 +158,15 @@ func aggregated(w http.ResponseWriter, r *http.Request, kinds []object.Kind) boo
 	return false
 }
 
-func groupOf(gv schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIGroupDiscovery {
+func groupOf(versions []schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIGroupDiscovery {
+	group := apidiscoveryv2.APIGroupDiscovery{ObjectMeta: metav1.ObjectMeta{Name: versions[0].Group}}
+	for _, gv := range versions {
+		group.Versions = append(group.Versions, versionOfGroup(gv, kinds))
+	}
+	return group
+}
+
+func versionOfGroup(gv schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIVersionDiscovery {
 	version := apidiscoveryv2.APIVersionDiscovery{
 		Version:   gv.Version,
 		Freshness: apidiscoveryv2.DiscoveryFreshnessCurrent,
@@ -165,10 +176,7 @@ func groupOf(gv schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIGrou
 			version.Resources = append(version.Resources, resourceOf(k))
 		}
 	}
-	return apidiscoveryv2.APIGroupDiscovery{
-		ObjectMeta: metav1.ObjectMeta{Name: gv.Group},
-		Versions:   []apidiscoveryv2.APIVersionDiscovery{version},
-	}
+	return version
 }
 
 func resourceOf(k object.Kind) apidiscoveryv2.APIResourceDiscovery {

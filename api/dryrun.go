@@ -233,7 +233,7 @@ func withLastApplied(r *http.Request, view *state.Snapshot, kind object.Kind, ob
 // lookUp returns the object that a request names, or nil. `kubectl diff` gets it in the same form as the result of its
 // dry run, so that heartbeats do not show as differences.
 func (a *API) lookUp(view *state.Snapshot, q request) object.Object {
-	if a.DryRun == nil || !isDiff(q.r) || !q.kind.Declarable {
+	if a.DryRun == nil || !isDiff(q.r) || !q.kind.Declarable || q.kind.Custom {
 		return a.sourceOf(q.kind).get(view, q.key)
 	}
 	if obj, ok := state.GetKind(view, q.kind, q.key); ok {

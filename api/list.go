@@ -159,7 +159,7 @@ func isAfter(k, other state.Key) bool {
 
 // write streams the list. It holds only one encoded object at a time.
 func (l listing) write(w http.ResponseWriter, objs []object.Object, meta metav1.ListMeta) error {
-	gv, kind := l.kind.GroupVersion().String(), l.kind.Kind+"List"
+	gv, kind := l.kind.GroupVersion().String(), l.kind.ListName()
 	if l.form == asMetadata {
 		gv, kind = metaGroup+"/v1", "PartialObjectMetadataList"
 	}

@@ -68,7 +68,7 @@ func methodNotAllowed(message string) *apierrors.StatusError {
 
 // subject returns the object that a path names, or nil.
 func subject(view *state.Snapshot, at place) object.Object {
-	kind, ok := at.kind(object.Kinds())
+	kind, ok := at.kind(append(object.Kinds(), state.CustomKinds(view)...))
 	if !ok || at.key.Name == "" || !state.Has(view, kind) {
 		return nil
 	}

@@ -24,7 +24,7 @@ const mainstayPrefix = "/mainstay/v1/"
 
 // endpoints are all endpoints below mainstayPrefix, except the servers' own.
 var endpoints = []string{
-	"plan", "trace", "servers", "hosts", "join", "page-link",
+	"plan", "trace", "servers", "hosts", "custom-resources", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
 }
@@ -127,6 +127,8 @@ func (a *API) own(w http.ResponseWriter, r *http.Request) error {
 	switch strings.TrimPrefix(r.URL.Path, mainstayPrefix) {
 	case "plan":
 		return a.plan(w, r)
+	case "custom-resources":
+		return a.customResources(w, r)
 	case "servers":
 		return a.members(w, r)
 	case "hosts":

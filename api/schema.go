@@ -30,6 +30,9 @@ var leaves = map[reflect.Type]jsonMap{
 
 // root adds the schemas of a kind and of all types that it uses, and returns the name of the first.
 func (s schemas) root(k object.Kind) string {
+	if k.Custom {
+		return s.custom(k)
+	}
 	t := reflect.TypeOf(k.New()).Elem()
 	name := s.add(t)
 	s.defs[name].(jsonMap)["x-kubernetes-group-version-kind"] = []any{gvkMap(k)}

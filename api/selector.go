@@ -25,6 +25,7 @@ type filter struct {
 // pointer on the way counts as "".
 type fieldTest struct {
 	index [][]int
+	path  string // replaces index for custom kinds
 	want  string
 	not   bool
 }
@@ -40,6 +41,11 @@ func newFilter(k object.Kind, namespace string, byLabel labels.Selector, byField
 	if byField == nil {
 		return f, nil
 	}
+	if k.Custom {
+		var err error
+		f.tests, err = customTests(k, byField)
+		return f, err
+	}
 	t := reflect.TypeOf(k.New()).Elem()
 	for _, r := range byField.Requirements() {
 		index, ok := fieldIndex(t, r.Field)
@@ -47,7 +53,7 @@ func newFilter(k object.Kind, namespace string, byLabel labels.Selector, byField
 			const why = "field label not supported: %s is no field of a %s that a selector can compare"
 			return f, apierrors.NewBadRequest(fmt.Sprintf(why, r.Field, k.Kind))
 		}
-		f.tests = append(f.tests, fieldTest{index, r.Value, r.Operator == "!="})
+		f.tests = append(f.tests, fieldTest{index: index, want: r.Value, not: r.Operator == "!="})
 	}
 	return f, nil
 }
@@ -59,7 +65,7 @@ func (f filter) matches(obj object.Object) bool {
 		return false
 	}
 	for _, t := range f.tests {
-		if (fieldValue(obj, t.index) == t.want) == t.not {
+		if (t.valueIn(obj) == t.want) == t.not {
 			return false
 		}
 	}

@@ -59,7 +59,9 @@ func described(s *state.Store) []object.Kind {
 }
 
 // readable returns the kinds that can be listed and watched.
-func readable(s *state.Store) []object.Kind { return append(described(s), absentKinds()...) }
+func readable(s *state.Store) []object.Kind {
+	return slices.Concat(described(s), absentKinds(), state.CustomKinds(s.View()))
+}
 
 // sourceOf returns the source of a readable kind.
 func (a *API) sourceOf(kind object.Kind) source {

@@ -112,7 +112,7 @@ func find(view state.Reader, apiVersion, kind string, key state.Key) (object.Obj
 // trace serves GET /mainstay/v1/trace.
 func (a *API) trace(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
-	kind, ok := object.ByName(query.Get("kind"))
+	kind, ok := anyKindNamed(a.Store.View(), query.Get("kind"))
 	if !ok {
 		kind = object.Kind{Resource: strings.ToLower(query.Get("kind")), Namespaced: true}
 	}

@@ -16,9 +16,10 @@ func (a *API) write(r *http.Request, access Access) error {
 		return err
 	}
 	if !a.mayHearAdvice(r) {
-		return methodNotAllowed("Mainstay is changed through Git: edit the manifests and push")
+		refused := methodNotAllowed("Mainstay is changed through Git: edit the manifests and push")
+		return a.adviseController(r, access, refused)
 	}
-	return a.notARead(r, callerOf(r))
+	return a.adviseController(r, access, a.notARead(r, callerOf(r)))
 }
 
 // readOf returns the access that reads what a write would change.

@@ -69,7 +69,7 @@ type SetField struct {
 }
 
 func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
-	t, err := parseSlash(name)
+	t, err := withCustomKinds(parseSlash, name, o.declaredKinds(cmd.Context(), o.at))
 	if err != nil {
 		return err
 	}

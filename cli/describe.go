@@ -46,7 +46,7 @@ Without a name all objects of the kind are shown. Exits with 1 if an object that
 }
 
 func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
-	targets, err := parseTargets(args)
+	targets, err := withCustomKinds(parseTargets, args, o.servedKinds(cmd.Context()))
 	if err != nil {
 		return err
 	}

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -153,11 +151,8 @@ func differences(before, after []load.Object) (all []ObjectDifference, same int)
 
 // byIdentity compares objects in the order of load.Set.
 func byIdentity(a, b load.Object) int {
-	rank := func(o load.Object) int {
-		return slices.IndexFunc(object.Kinds(), func(k object.Kind) bool { return k.GroupKind() == o.Kind.GroupKind() })
-	}
 	return cmp.Or(
-		cmp.Compare(rank(a), rank(b)),
+		compareKinds(a.Kind, b.Kind),
 		cmp.Compare(a.Object.GetNamespace(), b.Object.GetNamespace()),
 		cmp.Compare(a.Object.GetName(), b.Object.GetName()),
 	)

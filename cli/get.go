@@ -66,7 +66,7 @@ many Pods are ready, is empty.`,
 }
 
 func (o *getOptions) run(cmd *cobra.Command, args []string) error {
-	targets, err := parseTargets(args)
+	targets, err := withCustomKinds(parseTargets, args, o.customKinds(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func merge(targets []target) []target {
 	var merged []target
 	for _, t := range targets {
 		last := len(merged) - 1
-		if last >= 0 && merged[last].kind.Kind == t.kind.Kind && len(t.names) > 0 {
+		if last >= 0 && merged[last].kind.GroupKind() == t.kind.GroupKind() && len(t.names) > 0 {
 			merged[last].names = slices.Concat(merged[last].names, t.names)
 			continue
 		}

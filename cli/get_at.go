@@ -180,6 +180,9 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 
 // isUnknown reports whether only a cluster could fill a cell of a declared object.
 func isUnknown(k object.Kind, column string, value any) bool {
+	if k.Custom { // its columns show what it declares
+		return value == nil || value == "<unknown>"
+	}
 	if k.Kind == "DaemonSet" && column == "Desired" { // it depends on the nodes
 		return true
 	}

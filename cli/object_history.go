@@ -25,7 +25,7 @@ type ObjectCommit struct {
 
 // runFor prints the commits that changed one object.
 func (o *historyOptions) runFor(cmd *cobra.Command, name string) error {
-	t, err := parseSlash(name)
+	t, err := withCustomKinds(parseSlash, name, o.declaredKinds(cmd.Context(), o.at))
 	if err != nil {
 		return err
 	}

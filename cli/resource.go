@@ -18,16 +18,16 @@ type target struct {
 
 // parseTargets parses the arguments of get and describe: "pods", "pods,svc", "all", "pod web db" or
 // "pod/web deploy/web".
-func parseTargets(args []string) ([]target, error) {
+func parseTargets(args []string, custom ...object.Kind) ([]target, error) {
 	if len(args) == 0 {
 		return nil, fmt.Errorf("say what kind of object: %s", kindList())
 	}
 	if strings.Contains(args[0], "/") {
-		return parseSlashed(args)
+		return parseSlashed(args, custom)
 	}
 	var targets []target
 	for word := range strings.SplitSeq(args[0], ",") {
-		kinds, err := kindsNamed(word)
+		kinds, err := kindsNamed(word, custom)
 		if err != nil {
 			return nil, err
 		}
@@ -41,10 +41,10 @@ func parseTargets(args []string) ([]target, error) {
 	return targets, nil
 }
 
-func parseSlashed(args []string) ([]target, error) {
+func parseSlashed(args []string, custom []object.Kind) ([]target, error) {
 	var targets []target
 	for _, arg := range args {
-		t, err := parseSlash(arg)
+		t, err := parseSlash(arg, custom...)
 		if err != nil {
 			return nil, err
 		}
@@ -54,20 +54,21 @@ func parseSlashed(args []string) ([]target, error) {
 }
 
 // parseSlash parses KIND/NAME.
-func parseSlash(arg string) (target, error) {
+func parseSlash(arg string, custom ...object.Kind) (target, error) {
 	word, name, ok := strings.Cut(arg, "/")
 	if !ok || name == "" || strings.Contains(name, "/") {
 		return target{}, fmt.Errorf("%q must be KIND/NAME, such as deployment/web", arg)
 	}
-	k, err := kindNamed(word)
+	k, err := kindNamed(word, custom)
 	return target{k, []string{name}}, err
 }
 
 // kindsNamed returns the kinds of a category such as "all", or the one kind that word names.
-func kindsNamed(word string) ([]object.Kind, error) {
+func kindsNamed(word string, custom []object.Kind) ([]object.Kind, error) {
 	var kinds []object.Kind
-	for _, k := range object.Kinds() {
-		if slices.Contains(k.Categories, strings.ToLower(word)) {
+	for _, k := range slices.Concat(object.Kinds(), custom) {
+		otherVersion := func(found object.Kind) bool { return found.GroupKind() == k.GroupKind() }
+		if slices.Contains(k.Categories, strings.ToLower(word)) && !slices.ContainsFunc(kinds, otherVersion) {
 			kinds = append(kinds, k)
 		}
 	}
@@ -75,17 +76,18 @@ func kindsNamed(word string) ([]object.Kind, error) {
 		slices.SortFunc(kinds, object.ByResource) // as kubectl does: Pods first
 		return kinds, nil
 	}
-	k, err := kindNamed(word)
+	k, err := kindNamed(word, custom)
 	return []object.Kind{k}, err
 }
 
-func kindNamed(word string) (object.Kind, error) {
-	k, ok := object.ByName(word)
+func kindNamed(word string, custom []object.Kind) (object.Kind, error) {
+	k, ok := object.Named(slices.Concat(object.Kinds(), custom), word)
 	if !ok {
 		if meant := nearKinds(strings.ToLower(word)); len(meant) > 0 {
-			return k, fmt.Errorf("there is no kind %q; did you mean %s?", word, strings.Join(meant, " or "))
+			const text = "there is no kind %q; did you mean %s?"
+			return k, unknownKind{fmt.Errorf(text, word, strings.Join(meant, " or "))}
 		}
-		return k, fmt.Errorf("there is no kind %q. The kinds are %s", word, kindList())
+		return k, unknownKind{fmt.Errorf("there is no kind %q. The kinds are %s", word, kindList())}
 	}
 	return k, nil
 }

@@ -71,6 +71,8 @@ type Status struct {
 	Paused     []string       `json:"paused,omitempty"` // what the cluster does not do at the moment, and why
 	Servers    []Server       `json:"servers,omitempty"`
 
+	CustomResources []CustomResource `json:"customResources,omitempty"`
+
 	// NoQuorum says why nothing can be written. If it is set, all other fields reflect Server's local state, which may
 	// be out of date.
 	NoQuorum string `json:"noQuorum,omitempty"`
@@ -181,6 +183,9 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 	s.Server = c.server().Host
 	s.limitTo(facts)
 	s.addServers(servers)
+	if s.CustomResources, err = readCustomResources(cmd.Context(), c, query); err != nil {
+		return err
+	}
 	if s.NoQuorum == "" { // logs cannot be read without a quorum
 		addLastWords(cmd.Context(), c, s.NotReady)
 	}

@@ -113,7 +113,8 @@ func (p *statusPrinter) summary(s Status) [][]cell {
 		rows = append(rows, []cell{{"", ""}, {oneLine(paused), yellow}})
 	}
 	rows = append(rows, p.label("Pods", podsText(s.Pods)))
-	return slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+	rows = slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+	return append(rows, p.customResources(s.CustomResources)...)
 }
 
 // commits returns the rows about the branch and the commit in force.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -135,8 +136,8 @@ func cellText(v any) string {
 		return "<none>"
 	case string:
 		return oneLine(v)
-	case float64: // all numbers in tables are whole
-		return fmt.Sprintf("%.0f", v)
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
 	return fmt.Sprint(v)
 }
