@@ -93,6 +93,7 @@ func TestAUserSurvivesARotationAndARestore(t *testing.T) {
 	running, stop := s.control(t)
 	until(t, running, "users can be stored", knowsUsers)
 	ada, _ := s.newUser(t, "ada")
+	until(t, running, "the store has the CA", func(r state.Reader) bool { return state.Len[*object.Authority](r) > 0 })
 	if _, err := s.admin().RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
