@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"io"
 	"net/http"
 	"os"
@@ -93,14 +94,17 @@ func TestAUserSurvivesARotationAndARestore(t *testing.T) {
 	running, stop := s.control(t)
 	until(t, running, "users can be stored", knowsUsers)
 	ada, _ := s.newUser(t, "ada")
-	until(t, running, "the store has the CA", func(r state.Reader) bool { return state.Len[*object.Authority](r) > 0 })
+	eventually(t, "the server has not adopted the CA from its store", func() bool {
+		stored, ok := state.Get[*object.Authority](running.store.View(), state.Key{Name: object.AuthorityName})
+		cert, key, _ := running.authority.Export()
+		return ok && bytes.Equal(stored.Spec.Certificates, cert) && bytes.Equal(stored.Spec.Key, key)
+	})
 	if _, err := s.admin().RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the rotation cannot be finished", func() bool {
-		_, err := s.admin().FinishRotation(t.Context(), nil)
-		return err == nil
-	})
+	if _, err := s.admin().FinishRotation(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
 	eventually(t, "ca.crt lacks the new CA", func() bool {
 		ada.CAData, _ = os.ReadFile(filepath.Join(s.data, kubeconfig.AuthorityFile))
 		return running.authority.Former() == "" && string(ada.CAData) == string(running.authority.TrustPEM())
