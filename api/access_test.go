@@ -247,9 +247,19 @@ func TestCanIListsNoWrites(t *testing.T) {
 }
 
 func TestP11OnlyAProgramWhoseRoleNamesASecretReadsItsValue(t *testing.T) {
-	g := guard(t, team()...)
+	everybody := bind("system:authenticated", "secrets", "shop").(*rbacv1.RoleBinding)
+	everybody.Subjects[0].Kind = rbacv1.GroupKind
+	g := guard(t, append(team(), oneRule("secrets", "get list", "secrets"), everybody,
+		oneRule("any-db", "get list", "*", "db"), bind("program-wildcard", "any-db", "shop"))...)
 	value := base64.StdEncoding.EncodeToString([]byte(canary))
-	for user, want := range map[string]bool{"program": true, "program-2": false, "named": false, "root": false} {
+	for user, want := range map[string]bool{
+		"program":          true,
+		"program-2":        false,
+		"program-wildcard": false,
+		"program-unbound":  false,
+		"named":            false,
+		"root":             false,
+	} {
 		for _, path := range []string{"/db", "?fieldSelector=" + url.QueryEscape("metadata.name=db")} {
 			code, body := g.call(user, "GET "+shopSecrets+path, "")
 			if code != http.StatusOK || strings.Contains(body, value) != want {

@@ -34,7 +34,7 @@ func (a *API) debug(w http.ResponseWriter, r *http.Request, key state.Key) error
 	if err != nil {
 		return err
 	}
-	pod, err := a.enterablePod(r.Context(), key)
+	pod, err := a.enterablePod(r, key)
 	if err != nil {
 		return err
 	}

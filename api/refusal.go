@@ -27,7 +27,7 @@ func (a *API) notARead(r *http.Request, id Identity) error {
 	if !ok {
 		return methodNotAllowed(adviceFor(view, nil))
 	}
-	message := refusal(view, subject(view, at), wishOf(r, at))
+	message := refusal(view, a.visibleSubject(r, view, at), wishOf(r, at))
 	a.Log.Info("write refused", "user", id.Name, "method", r.Method, "path", r.URL.Path)
 	err := methodNotAllowed(message)
 	err.ErrStatus.Details = &metav1.StatusDetails{Group: at.group, Kind: at.resource, Name: at.key.Name}

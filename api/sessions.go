@@ -56,7 +56,7 @@ func (a *API) session(w http.ResponseWriter, r *http.Request, at place) error {
 	if err := checkUpgrade(r, at.sub); err != nil {
 		return err
 	}
-	pod, err := a.enterablePod(r.Context(), at.key)
+	pod, err := a.enterablePod(r, at.key)
 	if err != nil {
 		return err
 	}
@@ -101,9 +101,13 @@ func checkUpgrade(r *http.Request, sub string) error {
 }
 
 // enterablePod returns a Pod that has not finished, and whose agent can be reached.
-func (a *API) enterablePod(ctx context.Context, key state.Key) (*corev1.Pod, error) {
-	view, err := a.consistent(ctx)
+func (a *API) enterablePod(r *http.Request, key state.Key) (*corev1.Pod, error) {
+	view, err := a.consistent(r.Context())
 	if err != nil {
+		return nil, err
+	}
+	// A follower may have learned only now that the caller's right has ended.
+	if err := a.ticketOf(r).check(); err != nil {
 		return nil, err
 	}
 	pod, ok := state.Get[*corev1.Pod](view, key)

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // write answers a request that would change something. The refusal says where the object is declared, so it needs the
@@ -40,18 +41,24 @@ func readOf(write Access) Access {
 	return read
 }
 
+// visibleSubject returns the object that a write is about, or nil if it is absent or hidden from the caller.
+func (a *API) visibleSubject(r *http.Request, view *state.Snapshot, at place) object.Object {
+	obj := subject(view, at)
+	if obj == nil {
+		return nil
+	}
+	if sight := a.sightFor(r, object.KindOf(obj), readOf(accessOf(r))); sight.see(obj) == nil {
+		return nil
+	}
+	return obj
+}
+
 // mayHearAdvice reports whether the caller may read everything that the refusal of a write would mention: the owners
 // of the object, the node that is drained, or else the repository.
 func (a *API) mayHearAdvice(r *http.Request) bool {
 	view, t := a.Store.View(), a.ticketOf(r)
 	at, _ := parsePath(r.URL.Path) // for other paths there is no subject
-	obj := subject(view, at)
-	if obj != nil {
-		sight := a.sightFor(r, object.KindOf(obj), readOf(accessOf(r)))
-		if sight.see(obj) == nil {
-			obj = nil
-		}
-	}
+	obj := a.visibleSubject(r, view, at)
 	if obj == nil {
 		return t.may(readCluster)
 	}

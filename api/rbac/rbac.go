@@ -81,22 +81,14 @@ func (p *Policy) Allows(u User, access Access) bool {
 	return decision == authorizer.DecisionAllow
 }
 
-// AllowsByName is like Allows, but counts only rules that list the object in resourceNames.
-func (p *Policy) AllowsByName(u User, access Access) bool {
-	asked := attributes(u, access)
-	return access.Name != "" && slices.ContainsFunc(p.Rules(u, access.Namespace), func(rule rbacv1.PolicyRule) bool {
-		return len(rule.ResourceNames) > 0 && kuberbac.RuleAllows(asked, &rule)
-	})
-}
-
 // Rules returns the rules that apply to the user in a namespace, or in the whole cluster if it is "". They must not be
 // modified.
 func (p *Policy) Rules(u User, namespace string) []rbacv1.PolicyRule {
-	return rulesFor(p.resolver, u, namespace)
+	return rulesFor(p.resolver, info(u), namespace)
 }
 
-func rulesFor(resolver *validation.DefaultRuleResolver, u User, namespace string) []rbacv1.PolicyRule {
-	rules, _ := resolver.RulesFor(context.Background(), info(u), namespace) // a missing role grants nothing
+func rulesFor(resolver *validation.DefaultRuleResolver, u user.Info, namespace string) []rbacv1.PolicyRule {
+	rules, _ := resolver.RulesFor(context.Background(), u, namespace) // a missing role grants nothing
 	return rules
 }
 

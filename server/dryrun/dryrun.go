@@ -64,6 +64,10 @@ func alone(ctx context.Context, req api.DryRunRequest) (api.DryRunResult, error)
 	case plan.Replace:
 		result.Warnings = []string{fmt.Sprintf("%s %s would be deleted and created again", req.Kind.Kind, req.Key)}
 	}
+	if result.Object == nil && len(problems) == 0 { // a Job that was deleted after it finished
+		result.Object = desired[0].Object
+		result.Warnings = []string{fmt.Sprintf("%s %s has finished and would not run again", req.Kind.Kind, req.Key)}
+	}
 	return result, nil
 }
 

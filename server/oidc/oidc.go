@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	gooidc "github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
@@ -116,6 +117,9 @@ func (c Config) identity(claims map[string]any) (api.Identity, error) {
 	groups, err := c.groups(claims)
 	if err != nil {
 		return api.Identity{}, err
+	}
+	if slices.Contains(groups, api.GroupViewers) { // It needs no binding in Git.
+		return api.Identity{}, fmt.Errorf("the group %q is reserved", api.GroupViewers)
 	}
 	id := api.Identity{Name: c.UsernamePrefix + name, Groups: groups}
 	if err := users.CheckPerson(id.Name, id.Groups); err != nil {

@@ -180,6 +180,7 @@ func TestWithoutPrefixesReservedNamesAreRefused(t *testing.T) {
 	}
 	for _, reserved := range []claims{
 		{"sub": "system:serviceaccount:shop:web"},
+		{"sub": "ada", "groups": "mainstay:viewers"},
 		{"sub": "ada", "groups": []any{"mainstay:nodes"}},
 	} {
 		if id, err := cfg.identity(reserved); err == nil {

@@ -44,7 +44,7 @@ func BuiltIn() []*rbacv1.ClusterRole {
 		role("system:auth-delegator", "",
 			rule("create", "authentication.k8s.io", "tokenreviews"),
 			rule("create", "authorization.k8s.io", "subjectaccessreviews")),
-		role("system:monitoring", "", paths("get", "/metrics"), rule("get", "", "nodes/metrics")),
+		role("system:monitoring", "", paths("get", "/metrics"), rule("get", "", "nodes/metrics nodes/proxy")),
 	}
 }
 
