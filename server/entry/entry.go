@@ -133,7 +133,7 @@ func (cfg Config) enter(ctx context.Context) (datadir.Server, *pki.Authority, er
 			return self, nil, err
 		}
 	case cfg.Name != "" && cfg.Name != self.Name:
-		return self, nil, fmt.Errorf("--name: the data directory %s belongs to server %s and cannot be given to %s: "+
+		return self, nil, fmt.Errorf("--name: the data directory %s is that of server %s and cannot be given to %s: "+
 			"leave out --name, or give another --data-dir", cfg.DataDir, self.Name, cfg.Name)
 	}
 	if self.Joined && !pki.Kept(cfg.pki()) {
