@@ -29,9 +29,11 @@ uninstall: ## remove what install put there; containers, configuration and data 
 deb: $(BIN)/mainstay.1 ## make a Debian package in bin/
 	packaging/deb.sh
 
+# The end-to-end tests take longest and mostly wait, so they start first and get an extra slot. `make lint` runs vet.
+PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 test: ## run every test, with the race detector; installs what they need
 	hack/prerequisites.sh test
-	CGO_ENABLED=1 $(GO) test -race -tags docker -timeout 45m ./...
+	CGO_ENABLED=1 $(GO) test -race -tags docker -vet=off -p $(PACKAGES) -timeout 45m ./e2e ./...
 
 check: lint test ## everything that must hold before a change lands
 
