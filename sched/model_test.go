@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 // model is a slow and obvious scheduler for the clusters of randomCluster. It keeps no counts: every answer comes from
@@ -289,7 +291,7 @@ func (m model) allows(victims []*corev1.Pod) bool {
 func (m model) victimsOn(p *corev1.Pod, n *corev1.Node) ([]*corev1.Pod, bool) {
 	candidates := m.without(func(o *corev1.Pod) bool {
 		return o.Spec.NodeName != n.Name || o.DeletionTimestamp != nil ||
-			*o.Spec.Priority >= *p.Spec.Priority || needsNear(p, o)
+			*o.Spec.Priority >= *p.Spec.Priority || needsNear(p, o) || object.IsDaemonPod(o)
 	}).pods
 	slices.SortFunc(candidates, func(a, b *corev1.Pod) int {
 		return cmp.Or(int(*a.Spec.Priority-*b.Spec.Priority), cmp.Compare(b.Namespace+b.Name, a.Namespace+a.Name))

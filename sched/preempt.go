@@ -149,6 +149,9 @@ func (v *View) mayEvict(r *resident, d *demand) bool {
 	if r.priority >= priorityOf(d.pod) || r.pod.Spec.NodeName == "" {
 		return false
 	}
+	if object.IsDaemonPod(r.pod) {
+		return false // Its replacement could go to no other node, so the DaemonSet would never be available again.
+	}
 	if d.peers != nil && len(d.peers.together) > 0 && v.matches(r.pod, d.peers.together[0].selectors...) {
 		return false // d needs such Pods near it.
 	}

@@ -33,6 +33,11 @@ func serving(node string) podOption {
 	}
 }
 
+func daemon(p *corev1.Pod) {
+	ownedBy("logs")(p)
+	p.OwnerReferences[0].Kind = "DaemonSet"
+}
+
 func aBudget(app string, minAvailable int) *policyv1.PodDisruptionBudget {
 	return &policyv1.PodDisruptionBudget{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: app, UID: "budget"},
@@ -124,6 +129,10 @@ func TestBindPreemptsAtTheLowestCost(t *testing.T) {
 		},
 		"not a Pod whose manifest names its node": {
 			cluster(declaration, ranked("x", 1, 4, a), ranked("y", 2, 4, b), ranked("p", 9, 4)),
+			[]string{"y"},
+		},
+		"not a DaemonSet's Pod": {
+			cluster(ranked("x", 1, 4, a, daemon), ranked("y", 2, 4, b), ranked("p", 9, 4)),
 			[]string{"y"},
 		},
 		"only on the node that the Pod names": {

@@ -147,6 +147,9 @@ func randomCluster(seed uint64) (m model, waiting []*corev1.Pod) {
 		if d.oneIn(12) {
 			terminating(p)
 		}
+		if i == 0 && seed%4 == 0 {
+			daemon(p)
+		}
 		m.pods = append(m.pods, p)
 	}
 	if d.oneIn(2) {
