@@ -54,10 +54,13 @@ type rollout struct {
 	set     *appsv1.DaemonSet // as it was read, except that holdBack may give it an earlier template
 	history *podcontrol.History
 
+	critical bool // new Pods start even on a node under pressure
+
 	// The nodes that the template allows, by name:
 	open   []slot   // those that should run a Pod of the newest template
 	closed []slot   // those whose taints keep new Pods away
 	away   []string // those that would be open if they were Ready
+	spared []string // those that keep an outdated Pod while they are under pressure
 
 	awaited      int32 // nodes in away that still count as desired
 	misscheduled int32 // Ready nodes that have a Pod but would not get a new one

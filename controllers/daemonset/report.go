@@ -72,7 +72,7 @@ func (r *rollout) progressing(after *appsv1.DaemonSet) appsv1.DaemonSetCondition
 		Type:               object.DaemonSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            cmp.Or(r.held, r.waits, r.awayMessage()),
+		Message:            cmp.Or(r.held, r.waits, r.awayMessage(), r.sparedMessage()),
 		LastTransitionTime: progress.Since,
 	}
 }
@@ -86,6 +86,14 @@ func (r *rollout) awayMessage() string {
 		return "node " + r.away[0] + " is not Ready, and catches up when it is back"
 	}
 	return "nodes " + firstOf(r.away, ", ") + " are not Ready, and catch up when they are back"
+}
+
+// sparedMessage names the nodes whose update is put off, or returns "" if there are none.
+func (r *rollout) sparedMessage() string {
+	if len(r.spared) == 0 {
+		return ""
+	}
+	return "the update waits for disk or PID pressure to end on " + firstOf(r.spared, ", ")
 }
 
 // firstOf joins the first namesShown items, and counts the rest.

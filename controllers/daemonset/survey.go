@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
@@ -19,6 +21,9 @@ import (
 // or whose engine is restarting takes less, so a commit does not converge before its Pod has run there.
 const awaitNode = time.Minute
 
+// criticalPriority is the priority from which an agent starts a Pod under any pressure.
+const criticalPriority = 2_000_000_000
+
 // slot holds a DaemonSet's Pods on one Ready node. It has two only during a surge.
 type slot struct {
 	node     *corev1.Node
@@ -30,12 +35,13 @@ type slot struct {
 // main returns the Pod that represents the node in the status, or nil. During a surge this is the outdated one.
 func (s *slot) main() *corev1.Pod { return cmp.Or(s.outdated, s.newest) }
 
-// survey sorts the nodes into r.open, r.closed and r.away, and deletes the Pods that belong on none of them.
+// survey sorts the nodes into r.open, r.closed, r.away and r.spared, and deletes the Pods that belong on none.
 func (r *rollout) survey() {
 	byNode := r.podsByNode()
 	sample := &corev1.Pod{Spec: r.set.Spec.Template.Spec}
 	sample.Namespace = r.set.Namespace
 	admit.Pod(r.tx, sample) // A RuntimeClass adds a node selector and tolerations.
+	r.critical = ptr.Deref(sample.Spec.Priority, 0) >= criticalPriority
 	allowed := placementOf(&sample.Spec)
 	r.open = make([]slot, 0, r.set.Status.DesiredNumberScheduled)
 	for node := range state.List[*corev1.Node](r.tx, "") {
@@ -66,7 +72,11 @@ func (r *rollout) surveyNode(node *corev1.Node, may access, pods []*corev1.Pod) 
 			r.await(node)
 		}
 	case may == open:
-		r.open = append(r.open, r.slotOf(node, pods))
+		if s := r.slotOf(node, pods); r.spares(&s) {
+			r.spared = append(r.spared, node.Name)
+		} else {
+			r.open = append(r.open, s)
+		}
 	case may == closed:
 		if s := r.slotOf(node, r.stopUnbound(pods)); s.main() != nil {
 			r.closed = append(r.closed, s)
@@ -75,6 +85,17 @@ func (r *rollout) surveyNode(node *corev1.Node, may access, pods []*corev1.Pod) 
 	default:
 		r.stopAll(pods)
 	}
+}
+
+// spares reports whether a rolling update must leave a healthy Pod alone, because its node may refuse to start the
+// successor. Memory pressure does not count: daemon Pods are admitted despite it.
+func (r *rollout) spares(s *slot) bool {
+	rolls := r.set.Spec.UpdateStrategy.Type != appsv1.OnDeleteDaemonSetStrategyType
+	if !rolls || r.critical || s.newest != nil || s.outdated == nil || !podcontrol.Healthy(s.outdated) {
+		return false
+	}
+	return object.NodeCondition(s.node, corev1.NodeDiskPressure).Status == corev1.ConditionTrue ||
+		object.NodeCondition(s.node, corev1.NodePIDPressure).Status == corev1.ConditionTrue
 }
 
 // await records a node that would get a Pod if it were Ready.
