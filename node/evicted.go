@@ -10,6 +10,7 @@ import (
 	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 // evictionOrder tells a worker to evict its Pod. The zero value is no order.
@@ -37,9 +38,12 @@ func (w *worker) takeEviction(order evictionOrder) {
 	w.recorder.warning(w.desired.Pod, "", reasonEvicted, order.Message)
 }
 
+// isEvicted reports whether the Pod has been evicted. Its phase shows that only once its containers have stopped.
+func (w *worker) isEvicted() bool { return w.ledger.eviction(w.ref.UID).Message != "" }
+
 // setDisruption adds the condition that tells controllers that the Pod did not fail by its own fault.
 func setDisruption(s *corev1.PodStatus, d desired, o *observed) {
-	if o.Disrupted.IsZero() || s.Reason != reasonEvicted {
+	if o.Disrupted.IsZero() || object.FinalPhase(s.Phase) && s.Reason != reasonEvicted {
 		return
 	}
 	older := func(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget }

@@ -21,6 +21,12 @@ func setPhase(s *corev1.PodStatus, d desired, o *observed) {
 		s.Reason, s.Message = o.Last.Reason, o.Last.Message
 	}
 	if o.Evicted != "" && !object.FinalPhase(o.Last.Phase) {
+		if o.anyAlive() { // Controllers replace a Pod that has ended, and the two must not run side by side.
+			if object.FinalPhase(s.Phase) { // Only sidecars are left.
+				s.Phase = corev1.PodRunning
+			}
+			return
+		}
 		s.Phase = corev1.PodFailed
 		s.Reason = reasonEvicted
 		s.Message = o.Evicted

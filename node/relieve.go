@@ -193,7 +193,7 @@ func runningIDs(pod *corev1.Pod) map[string]string {
 
 // evictable reports whether the Pod is still active and not being removed anyway. w may be nil.
 func (w *worker) evictable() bool {
-	if w == nil {
+	if w == nil || w.isEvicted() {
 		return false
 	}
 	w.mu.Lock()

@@ -125,7 +125,11 @@ func TestASoftThresholdGivesTheNodeAndThePodTime(t *testing.T) {
 		}
 		c.wantsCalls("StopContainer")
 		c.after(19 * time.Second)
-		c.wants("uid-first", "Failed app#0:Ready")
+		stopping := &corev1.Pod{Status: c.server.status("uid-first")}
+		target := object.PodCondition(stopping, corev1.DisruptionTarget)
+		if object.PodFinished(stopping) || object.PodReady(stopping) || target.Status != corev1.ConditionTrue {
+			t.Errorf("during its grace period the Pod is %s, with %+v", describe(&stopping.Status), target)
+		}
 		c.wantsCalls("StopContainer", "first")
 		c.after(11 * time.Second)
 		c.wantsEvicted("uid-first", "memory")

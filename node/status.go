@@ -135,7 +135,8 @@ func containerStatus(d desired, o *observed, c *corev1.Container) corev1.Contain
 		s.State.Running = &corev1.ContainerStateRunning{StartedAt: seconds(last.Started)}
 		h := o.healthOf(last)
 		s.Started = &h.Started
-		s.Ready = h.Started && h.Ready && last.State == runtime.Running && o.here(last) && !o.ended(last)
+		s.Ready = h.Started && h.Ready && last.State == runtime.Running && o.here(last) && !o.ended(last) &&
+			o.Evicted == ""
 	case last.State == runtime.Created:
 		s.State.Waiting = waiting(d, o, c)
 	default:

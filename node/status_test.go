@@ -407,6 +407,14 @@ func TestPhaseAtTheEndOfAPod(t *testing.T) {
 			seen: seen(sandboxed, made(0), inPhase(corev1.PodFailed)),
 			want: corev1.PodFailed,
 		},
+		"evicted, still running": {
+			seen: seen(sandboxed, made(0), evicted),
+			want: corev1.PodRunning,
+		},
+		"evicted, stopped": {
+			seen: seen(sandboxed, made(0, exited(0, 0)), evicted),
+			want: corev1.PodFailed,
+		},
 		"succeeded, then evicted": {
 			seen: seen(inPhase(corev1.PodSucceeded), evicted),
 			want: corev1.PodSucceeded,
