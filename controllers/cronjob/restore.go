@@ -42,3 +42,14 @@ func (r *run) restore() {
 		r.emit(corev1.EventTypeNormal, "Restored", "Restored job "+job.Name+" from the Pods that nodes have reported")
 	}
 }
+
+// awaitsAdoption reports whether one of the CronJob's Jobs has yet to adopt a Pod. If the next run replaced that Job
+// now, the Pod would keep running.
+func (r *run) awaitsAdoption() bool {
+	for pod := range state.ListBy(r.tx, tables.OrphanJobPods, r.cron.Namespace+"/"+r.cron.Name) {
+		if job, ok := podcontrol.JobOf(r.tx, pod); ok && metav1.IsControlledBy(job, r.cron) {
+			return true
+		}
+	}
+	return false
+}

@@ -17,6 +17,8 @@ const (
 	manyMissed = 100
 	// recheck is the longest time between two looks at the clock. Timers do not notice when the clock is set.
 	recheck = 30 * time.Second
+	// adoptionCheck is the longest time between two checks whether restored Jobs have adopted their Pods.
+	adoptionCheck = time.Second
 	// clockError is how far in the future the last run must lie before it is blamed on a wrong clock. After a smaller
 	// step back, the CronJob waits, so that no run is repeated.
 	clockError = 24 * time.Hour
@@ -27,6 +29,9 @@ const (
 func (r *run) startIfDue() (time.Duration, error) {
 	if ptr.Deref(r.cron.Spec.Suspend, false) {
 		return 0, nil
+	}
+	if r.awaitsAdoption() {
+		return adoptionCheck, nil
 	}
 	schedule, err := kube.Schedule(r.cron)
 	if err != nil {
