@@ -85,6 +85,7 @@ func (r *run) countFailure(pod *corev1.Pod) {
 	action, why := judge(r.job.Spec.PodFailurePolicy, pod)
 	if action != batchv1.PodFailurePolicyActionIgnore {
 		r.job.Status.Failed++
+		r.interruption = podcontrol.Interruption(pod)
 	}
 	if action == batchv1.PodFailurePolicyActionFailJob {
 		r.fatal = cmp.Or(r.fatal, why)

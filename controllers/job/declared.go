@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -114,7 +115,7 @@ func (r *run) explain() string {
 	if verdict.Type != batchv1.JobFailureTarget {
 		return ""
 	}
-	if how := podcontrol.LastFailure(r.tx, r.job); how != "" {
+	if how := cmp.Or(r.interruption, podcontrol.LastFailure(r.tx, r.job)); how != "" {
 		return how + " (" + verdict.Message + ")"
 	}
 	if len(r.active) == 0 {

@@ -64,6 +64,8 @@ type run struct {
 	failed    indexes
 	backoff   backoff
 	fatal     string // why the Pod failure policy fails the Job; "" if it does not
+
+	interruption string // why the cluster stopped the last Pod that this run counted as failed; "" if it did not
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {

@@ -33,6 +33,25 @@ func LastFailure(r state.Reader, job *batchv1.Job) string {
 	return last
 }
 
+// interrupted begins the Failure of a JobResult if the cluster stopped the Job's last Pod. Results are stored, so this
+// text must not change.
+const interrupted = "it was interrupted: "
+
+// Interruption says why the cluster stopped a Pod, for example because its node was lost. It returns "" if the cluster
+// did not.
+func Interruption(pod *corev1.Pod) string {
+	c := object.PodCondition(pod, corev1.DisruptionTarget)
+	if c.Status != corev1.ConditionTrue {
+		return ""
+	}
+	return interrupted + "Pod " + pod.Name + ": " + object.OneLine(cmp.Or(c.Message, c.Reason))
+}
+
+// Interrupted reports whether a Job's failure is one that Interruption describes.
+func Interrupted(result *object.JobResult) bool {
+	return strings.HasPrefix(result.Spec.Failure, interrupted)
+}
+
 // failureOf says how and when a Pod failed, as the text that follows its name. how is "" if it has not failed.
 func failureOf(pod *corev1.Pod) (how string, at time.Time) {
 	if pod.Status.Phase == corev1.PodSucceeded {

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -16,8 +17,11 @@ import (
 // cost more: they change constantly, mostly in ways that do not matter here.
 const recheckInterval = 10 * time.Second
 
-// startWithin is how long the Pods of a node have to start once the node is Ready again.
+// startWithin is how long the Pods of a node have to start once the node has recovered.
 const startWithin = object.ProgressDeadline
+
+// pressures are the conditions under which a Ready node turns Pods away.
+var pressures = []corev1.NodeConditionType{corev1.NodeMemoryPressure, corev1.NodeDiskPressure, corev1.NodePIDPressure}
 
 // circumstances holds the inputs for deciding whether a revision is to blame for a failure.
 type circumstances struct {
@@ -40,11 +44,14 @@ func (c circumstances) excuse(open []lagging) (why string) {
 	return why
 }
 
-// excuseOf is like excuse for a single workload or declared Pod.
+// excuseOf is like excuse for a single workload, declared Pod or JobResult.
 func (c circumstances) excuseOf(failed object.Object) (why string) {
 	namespace := failed.GetNamespace()
 	if !changedIn(c, namespace) {
 		return "nothing in namespace " + namespace + " was changed"
+	}
+	if result, ok := failed.(*object.JobResult); ok && podcontrol.Interrupted(result) {
+		return "Job " + result.Spec.Job + " did not fail by its own fault"
 	}
 	for _, pod := range lackingPods(c, failed) {
 		if why = c.troubleFor(pod); why == "" {
@@ -97,18 +104,30 @@ func (c circumstances) troubleFor(pod *corev1.Pod) string {
 	return ""
 }
 
-// troubleOf describes why a node may not be running its Pods, or returns "". A node that became Ready during the
+// troubleOf describes why a node may not be running its Pods, or returns "". A node that has recovered during the
 // rollout gets startWithin to start them.
 func (c circumstances) troubleOf(node *corev1.Node) string {
 	ready := object.NodeCondition(node, corev1.NodeReady)
-	back := ready.LastTransitionTime.Time
 	switch {
 	case ready.Status != corev1.ConditionTrue:
 		return fmt.Sprintf("node %s is not Ready", node.Name)
-	case back.After(c.begun) && c.now.Before(back.Add(startWithin)):
+	case c.isRecent(ready.LastTransitionTime.Time):
 		return fmt.Sprintf("node %s became Ready only recently", node.Name)
 	}
+	for _, kind := range pressures {
+		switch pressure := object.NodeCondition(node, kind); {
+		case pressure.Status == corev1.ConditionTrue:
+			return fmt.Sprintf("node %s has %s", node.Name, kind)
+		case c.isRecent(pressure.LastTransitionTime.Time):
+			return fmt.Sprintf("node %s had %s until recently", node.Name, kind)
+		}
+	}
 	return ""
+}
+
+// isRecent reports whether a node recovered during the rollout, and less than startWithin ago.
+func (c circumstances) isRecent(recovered time.Time) bool {
+	return recovered.After(c.begun) && c.now.Before(recovered.Add(startWithin))
 }
 
 // forgetLastGood deletes the earlier declarations that were kept for a rollback. The revision in force works, so no

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -203,5 +204,63 @@ func TestARevisionThatHasEndedIsNotJudgedAgain(t *testing.T) {
 	got, _ := state.Get[*object.Revision](s.View(), state.KeyOf(one))
 	if got.Status.Phase != object.RevisionSuperseded {
 		t.Errorf("the revision that has ended is %s", got.Status.Phase)
+	}
+}
+
+func TestACommitIsNotBlamedForANodeUnderPressure(t *testing.T) {
+	const begun, now = 100, 1000 // in seconds; judged runs at now
+	for _, kind := range []corev1.NodeConditionType{"MemoryPressure", "DiskPressure", "PIDPressure"} {
+		for name, tc := range map[string]struct {
+			on     string
+			status corev1.ConditionStatus
+			since  int64
+			taken  bool
+		}{
+			"the Pod's node has it": {on: "n1", status: corev1.ConditionTrue},
+			"the Pod finds no node": {status: corev1.ConditionTrue},
+			"it has just ended":     {on: "n1", status: corev1.ConditionFalse, since: now - 1},
+			"it ended long ago":     {on: "n1", status: corev1.ConditionFalse, since: begun + 1, taken: true},
+			"another node has it":   {on: "n2", status: corev1.ConditionTrue, taken: true},
+		} {
+			n1 := node("n1", corev1.ConditionTrue)
+			n1.Status.Conditions = append(n1.Status.Conditions,
+				corev1.NodeCondition{Type: kind, Status: tc.status, LastTransitionTime: metav1.Unix(tc.since, 0)})
+			s := statetest.New(t, n1, node("n2", corev1.ConditionTrue))
+			statetest.Put(t, s, stuckDeployment("default", tc.on)...)
+			activated := func(rev *object.Revision) { rev.Status.ActivatedAt = new(metav1.Unix(begun, 0)) }
+			message, taken := judged(t, s, true, "good", "default", activated)
+			if taken != tc.taken || strings.Contains(message, string(kind)) == taken {
+				t.Errorf("%s, %s: taken back: %t; %s", kind, name, taken, message)
+			}
+		}
+	}
+}
+
+func TestACommitIsNotBlamedForAnInterruptedJob(t *testing.T) {
+	pod := &corev1.Pod{ObjectMeta: named("default", "migrate-a")}
+	pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}}
+	interrupted := podcontrol.Interruption(pod)
+	for failure, want := range map[string]bool{
+		interrupted: false,
+		"Pod migrate-a exited with code 1: " + interrupted: true,
+	} {
+		source := &object.Source{ObjectMeta: named("default", "jobs.migrate")}
+		source.Annotations = map[string]string{object.RunAnnotation: "run"}
+		source.Spec = object.SourceSpec{APIVersion: "batch/v1", Kind: "Job", Name: "migrate"}
+		result := &object.JobResult{ObjectMeta: named("default", object.JobResultName("migrate", "run"))}
+		result.Spec = object.JobResultSpec{Job: "migrate", Run: "run", Failure: failure}
+		s := statetest.New(t)
+		statetest.Put(t, s, &object.Cluster{
+			ObjectMeta: metav1.ObjectMeta{Name: "home"},
+			Status:     object.ClusterStatus{Level: object.Level},
+		})
+		statetest.Put(t, s, source, result, &object.LastGood{ObjectMeta: named("default", "any")})
+		open := unfinished(s.View())
+		if len(open) != 1 || !open[0].failed {
+			t.Fatalf("%q does not fail the revision", failure)
+		}
+		if why := (circumstances{Reader: s.View()}).excuse(open); (why == "") != want {
+			t.Errorf("the excuse for %q is %q", failure, why)
+		}
 	}
 }

@@ -135,6 +135,8 @@ func bare(r state.Reader, pod *corev1.Pod) *lagging {
 		return laggingWith("%s: %s", name, object.Resizing(pod))
 	case pod.Status.Phase == corev1.PodSucceeded || object.PodReady(pod):
 		return nil
+	case object.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet:
+		return laggingWith("%s was evicted by node %s and will be created again", name, pod.Spec.NodeName)
 	case pod.Status.Phase == corev1.PodFailed:
 		return &lagging{failed: true, object: pod, message: func() string { return join(name+" failed", stuck(pod)) }}
 	}

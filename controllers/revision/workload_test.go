@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -34,5 +35,21 @@ func TestShortfallCountsOldPods(t *testing.T) {
 		if got := shortfall(&status); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestADeclaredPodThatItsNodeEvictedHasNotFailed(t *testing.T) {
+	view := statetest.New(t).View()
+	pod := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodFailed, Reason: "Evicted"}}
+	if !bare(view, pod).failed {
+		t.Error("a Pod that exceeded its own limit does not fail the revision")
+	}
+	pod.Status.Conditions = []corev1.PodCondition{{
+		Type:   corev1.DisruptionTarget,
+		Status: corev1.ConditionTrue,
+		Reason: corev1.PodReasonTerminationByKubelet,
+	}}
+	if got := bare(view, pod); got == nil || got.failed {
+		t.Errorf("a Pod that will be created again is judged as %+v", got)
 	}
 }

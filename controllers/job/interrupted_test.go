@@ -1,0 +1,67 @@
+package job
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+func TestTheResultSaysWhetherTheLastPodWasInterrupted(t *testing.T) {
+	crash := func(w *world) { w.exit(1) }
+	lose := func(phase corev1.PodPhase) func(*world) {
+		return func(w *world) {
+			pod := w.active()[0]
+			w.with(pod, func(tx *state.Txn, pod *corev1.Pod, now time.Time) { podcontrol.Delete(tx, pod, now) })
+			w.report(w.newest(pod), corev1.PodStatus{Phase: phase, Conditions: []corev1.PodCondition{
+				{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Message: "node n1 is lost"},
+			}})
+			w.sync()
+		}
+	}
+	for name, tc := range map[string]struct {
+		first, last func(*world)
+		want        bool
+	}{
+		"the last Pod is terminating": {crash, lose(corev1.PodRunning), true},
+		"the last Pod is given up":    {crash, lose(corev1.PodFailed), true},
+		"only an earlier Pod is lost": {lose(corev1.PodRunning), crash, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := start(t, batchv1.JobSpec{BackoffLimit: new(int32(1))})
+			statetest.Put(t, w.store, &object.Source{
+				ObjectMeta: metav1.ObjectMeta{
+					Namespace:   key.Namespace,
+					Name:        object.SourceName(object.KindOf(w.job()), key.Name),
+					Annotations: map[string]string{object.RunAnnotation: object.JobHash(w.job())},
+				},
+				Spec: object.SourceSpec{APIVersion: "batch/v1", Kind: "Job", Name: key.Name},
+			})
+			tc.first(w)
+			w.wait(firstDelay)
+			tc.last(w)
+			results := slices.Collect(state.List[*object.JobResult](w.store.View(), ""))
+			if len(results) != 1 {
+				t.Fatalf("%d results; the Job has %s", len(results), w.summary())
+			}
+			failure := results[0].Spec.Failure
+			if podcontrol.Interrupted(results[0]) != tc.want || strings.Contains(failure, "n1 is lost") != tc.want {
+				t.Errorf("the failure is %q", failure)
+			}
+		})
+	}
+}
+
+func (w *world) newest(pod *corev1.Pod) *corev1.Pod {
+	pod, _ = state.Get[*corev1.Pod](w.store.View(), state.KeyOf(pod))
+	return pod
+}
