@@ -129,11 +129,13 @@ func setOf(all []located, files int) Set {
 		if a.rank != b.rank {
 			return cmp.Compare(a.rank, b.rank)
 		}
-		return cmp.Or(
-			strings.Compare(a.id.kind, b.id.kind), // all custom kinds have the same rank
-			strings.Compare(a.id.namespace, b.id.namespace),
-			strings.Compare(a.id.name, b.id.name),
-		)
+		if a.id.kind != b.id.kind { // all custom kinds have the same rank
+			return strings.Compare(a.id.kind, b.id.kind)
+		}
+		if a.id.namespace != b.id.namespace {
+			return strings.Compare(a.id.namespace, b.id.namespace)
+		}
+		return strings.Compare(a.id.name, b.id.name)
 	})
 	for i, d := range all {
 		path, at := d.where(d.at)

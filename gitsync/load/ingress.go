@@ -63,7 +63,8 @@ func (c *cross) ingresses(all []located, missed *unread) {
 // ingressClasses returns the declared classes. It reports a problem if more than one is marked as the default.
 func (c *cross) ingressClasses(all []located) (classes []*networkingv1.IngressClass) {
 	var first *located
-	for _, d := range all {
+	for i := range all {
+		d := &all[i]
 		class, ok := d.Object.(*networkingv1.IngressClass)
 		if !ok {
 			continue
@@ -72,7 +73,7 @@ func (c *cross) ingressClasses(all []located) (classes []*networkingv1.IngressCl
 		switch {
 		case !object.IsDefaultIngressClass(class):
 		case first == nil:
-			first = &d
+			first = d
 		default:
 			const text = "is a second default class; the first is declared at %s"
 			field := "metadata.annotations[" + networkingv1.AnnotationIsDefaultIngressClass + "]"
