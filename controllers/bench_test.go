@@ -91,7 +91,7 @@ func BenchmarkSettled(b *testing.B) {
 func BenchmarkDeploymentChange(b *testing.B) {
 	store := bigCluster(b)
 	key := state.Key{Namespace: "default", Name: "app7"}
-	n := 0
+	n, controllers := 0, all()
 	for b.Loop() {
 		n++
 		if _, err := store.Update(b.Context(), func(tx *state.Txn) error {
@@ -103,7 +103,7 @@ func BenchmarkDeploymentChange(b *testing.B) {
 		}); err != nil {
 			b.Fatal(err)
 		}
-		for _, c := range all() {
+		for _, c := range controllers {
 			if c.Name == "deployment" || c.Name == "revision" {
 				if _, err := store.Update(b.Context(), func(tx *state.Txn) error {
 					_, err := c.Reconcile(tx, key, time.Now())
