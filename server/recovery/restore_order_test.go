@@ -34,33 +34,64 @@ func TestARestoredClusterKeepsItsPodsWhateverControllerComesFirst(t *testing.T) 
 		t.Fatalf("%d Pods run before the restore, want 7", len(running))
 	}
 	decide := duties.Controllers(nodelife.NewHeartbeats(now))
-	for i, first := range decide {
-		for j, second := range decide {
-			if i == j {
-				continue
-			}
-			restored := statetest.Run(t, state.Fork(saved.View(), func() time.Time { return now }))
-			statetest.Update(t, restored, func(tx *state.Txn) {
-				if err := forget(tx, now); err != nil {
-					t.Fatal(err)
-				}
-			})
-			bringBack(t, restored, saved)
-			for _, order := range [][]engine.Controller{{first}, {second}, decide} {
-				if err := engine.Settle(t.Context(), restored, order, now); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if got, want := keptOf(restored), keptOf(saved); !slices.Equal(got, want) {
-				t.Errorf("after %s and %s: claims and templates %v, want %v", first.Name, second.Name, got, want)
-			}
-			if got := podsOf(restored); !slices.Equal(got, running) {
-				t.Errorf("after %s and %s: Pods %v, want %v", first.Name, second.Name, got, running)
-			}
-			for event := range state.List[*corev1.Event](restored.View(), "") {
-				t.Errorf("after %s and %s: %s %s", first.Name, second.Name, event.Reason, event.Message)
+	restored := fork(t, saved, now)
+	statetest.Update(t, restored, func(tx *state.Txn) {
+		if err := forget(tx, now); err != nil {
+			t.Fatal(err)
+		}
+	})
+	bringBack(t, restored, saved)
+	// after returns a fork of s on which c has come to rest, or nil if c wrote nothing. Such a c is not worth trying
+	// first: the outcome would be the same as without it.
+	after := func(s *state.Store, c engine.Controller) *state.Store {
+		next := fork(t, s, now)
+		settle(t, next, now, c)
+		if next.View().Version == s.View().Version {
+			return nil
+		}
+		return next
+	}
+	check := func(s *state.Store, order string) {
+		s = fork(t, s, now)
+		settle(t, s, now, decide...)
+		if got, want := keptOf(s), keptOf(saved); !slices.Equal(got, want) {
+			t.Errorf("after %s: claims and templates %v, want %v", order, got, want)
+		}
+		if got := podsOf(s); !slices.Equal(got, running) {
+			t.Errorf("after %s: Pods %v, want %v", order, got, running)
+		}
+		for event := range state.List[*corev1.Event](s.View(), "") {
+			t.Errorf("after %s: %s %s", order, event.Reason, event.Message)
+		}
+	}
+	check(restored, "none")
+	pairs := 0
+	for _, first := range decide {
+		one := after(restored, first)
+		if one == nil {
+			continue
+		}
+		check(one, first.Name)
+		for _, second := range decide {
+			if two := after(one, second); two != nil {
+				check(two, first.Name+" and "+second.Name)
+				pairs++
 			}
 		}
+	}
+	if pairs < 6 {
+		t.Errorf("only %d pairs of controllers wrote anything", pairs)
+	}
+}
+
+func fork(t *testing.T, s *state.Store, now time.Time) *state.Store {
+	return statetest.Run(t, state.Fork(s.View(), func() time.Time { return now }))
+}
+
+func settle(t *testing.T, s *state.Store, now time.Time, controllers ...engine.Controller) {
+	t.Helper()
+	if err := engine.Settle(t.Context(), s, controllers, now); err != nil {
+		t.Fatal(err)
 	}
 }
 
