@@ -143,6 +143,20 @@ func drop(tx *knftables.Transaction, present map[element]string, held map[netip.
 	return left
 }
 
+// targets returns the addresses to which ports are forwarded.
+func (r *rules) targets(ctx context.Context) (addresses []netip.Addr, err error) {
+	nft, err := r.open()
+	if err != nil {
+		return nil, err
+	}
+	present, err := r.elements(ctx, nft)
+	for _, value := range present {
+		address, _ := netip.ParseAddr(strings.Fields(value)[0])
+		addresses = append(addresses, address)
+	}
+	return addresses, err
+}
+
 // elements returns the value of each slot in the table's maps. A missing table has none.
 func (r *rules) elements(ctx context.Context, nft knftables.Interface) (map[element]string, error) {
 	present := map[element]string{}

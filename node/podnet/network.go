@@ -106,7 +106,7 @@ func (n *Network) Plug(ctx context.Context, s Sandbox) (netip.Addr, error) {
 
 // plug gives the sandbox an address. It makes the link last: a complete link means that everything else is done.
 func (n *Network) plug(ctx context.Context, s Sandbox) (netip.Addr, error) {
-	address, err := n.reserve()
+	address, err := n.reserve(ctx)
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -143,7 +143,7 @@ func (n *Network) expose(ctx context.Context, address netip.Addr, ports []HostPo
 }
 
 // reserve makes the gateway if there is none, and picks a free address.
-func (n *Network) reserve() (netip.Addr, error) {
+func (n *Network) reserve(ctx context.Context) (netip.Addr, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := n.ensureGateway(); err != nil {
@@ -151,7 +151,8 @@ func (n *Network) reserve() (netip.Addr, error) {
 	}
 	if n.pool == nil {
 		n.pool = newPool(n.config.Pods)
-		if err := n.refill(); err != nil {
+		if err := n.refill(ctx); err != nil {
+			n.pool = nil // it does not know the addresses in use
 			return netip.Addr{}, err
 		}
 	}
@@ -159,7 +160,7 @@ func (n *Network) reserve() (netip.Addr, error) {
 	if ok {
 		return address, nil
 	}
-	if err := n.refill(); err != nil {
+	if err := n.refill(ctx); err != nil {
 		return netip.Addr{}, err
 	}
 	if address, ok = n.pool.take(); !ok {
@@ -168,13 +169,21 @@ func (n *Network) reserve() (netip.Addr, error) {
 	return address, nil
 }
 
-// refill frees the addresses of links that are gone.
-func (n *Network) refill() error {
-	ports, err := n.Addresses()
+// refill frees the addresses of links that are gone. An address stays taken while host ports are forwarded to it,
+// because its next holder would inherit them.
+func (n *Network) refill(ctx context.Context) error {
+	used, err := n.Addresses()
 	if err != nil {
 		return err
 	}
-	n.pool.reset(ports)
+	targets, err := n.rules.targets(ctx)
+	if err != nil {
+		return err
+	}
+	for _, address := range targets {
+		used[address.String()] = address
+	}
+	n.pool.reset(used)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/testhost"
@@ -147,3 +148,16 @@ var carrier = regexp.MustCompile(`(?m)^(\S+ +)(UP|DOWN|UNKNOWN|LOWERLAYERDOWN) |
 
 // configured returns a list of links without their momentary state.
 func configured(links string) string { return carrier.ReplaceAllString(links, "$1") }
+
+// A restarted agent may hand out its first address between the end of a link and the removal of its host ports.
+func TestANewSandboxInheritsNoHostPorts(t *testing.T) {
+	n := open(t, "inherit")
+	plug(t, n, "one", HostPort{HostPort: 8080, Port: 80})
+	restarted := open(t, "inherit")
+	run(t, "ip link delete "+n.names.port("one"))
+	plug(t, restarted, "two")
+	check(t, restarted.Unplug(t.Context(), "one"))
+	if got := run(t, "nft list map ip "+n.Name()+" "+anyPorts); strings.Contains(got, "8080") {
+		t.Errorf("the port outlives its sandbox:\n%s", got)
+	}
+}
