@@ -77,7 +77,7 @@ func newKeyCache(fetch func(context.Context) (keySet, error), log *slog.Logger) 
 	}
 }
 
-// matching returns the keys with that ID, of which there may be none. It waits for a fetch only if it has none.
+// matching returns the keys with the given ID, if any. It waits for a fetch only if no such key is cached.
 func (c *keyCache) matching(ctx context.Context, id string) (keySet, error) {
 	keys, next, err := c.cached(id)
 	if len(keys) > 0 || err != nil {
