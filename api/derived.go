@@ -67,6 +67,8 @@ func tableOf(kind object.Kind, objs []object.Object) *metav1.Table {
 		return kube.Table(object.KindFor[*corev1.Event](), core)
 	case endpointsKind.GroupVersionKind:
 		return tableWith(kind, objs, "Endpoints", endpointsCell)
+	case autoscalersV1Kind.GroupVersionKind:
+		return tableWith(kind, objs, "Reference", referenceCell)
 	case leasesKind.GroupVersionKind:
 		return tableWith(kind, objs, "Holder", func(obj object.Object) string {
 			return *obj.(*coordinationv1.Lease).Spec.HolderIdentity

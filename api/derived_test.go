@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -212,5 +213,60 @@ func TestP14EventsAboutTheClusterAreHiddenInBothGroups(t *testing.T) {
 	_, out := g.call("bob", "GET /apis/events.k8s.io/v1/namespaces/default/events", "")
 	if !strings.Contains(out, "of-pod") || strings.Contains(out, "of-cluster") {
 		t.Errorf("got %s, want only the Event about the Pod", out)
+	}
+}
+
+func TestAutoscalersAreServedInBothVersions(t *testing.T) {
+	cpu := func(percent int32) *autoscalingv2.ResourceMetricSource {
+		target := autoscalingv2.MetricTarget{Type: autoscalingv2.UtilizationMetricType, AverageUtilization: &percent}
+		return &autoscalingv2.ResourceMetricSource{Name: corev1.ResourceCPU, Target: target}
+	}
+	memory := cpu(90)
+	memory.Name = corev1.ResourceMemory
+	stored := &autoscalingv2.HorizontalPodAutoscaler{}
+	stored.Namespace, stored.Name = "default", "web"
+	stored.Spec.MaxReplicas = 9
+	for _, source := range []*autoscalingv2.ResourceMetricSource{cpu(60), memory} {
+		metric := autoscalingv2.MetricSpec{Type: autoscalingv2.ResourceMetricSourceType, Resource: source}
+		stored.Spec.Metrics = append(stored.Spec.Metrics, metric)
+	}
+	s := serve(t, api.Config{}, home(""), stored)
+	const fields = "jsonpath={.apiVersion} {.spec.maxReplicas} {.spec.targetCPUUtilizationPercentage}"
+	for name, want := range map[string]string{
+		"hpa": "autoscaling/v2 9 ",
+		"horizontalpodautoscalers.v1.autoscaling": "autoscaling/v1 9 60",
+	} {
+		if got := s.must("get", name, "web", "-o", fields); got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+}
+
+// Generic clients, such as controller-runtime's, only send what discovery lists.
+func TestEveryReviewInDiscoveryIsAnswered(t *testing.T) {
+	s := serve(t, api.Config{}, home(""), oneRule("all", "*", "*"), bind("ada", "all", ""))
+	_, groups, err := s.clientset().Discovery().ServerGroupsAndResources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const body = `{"spec": {"token": "x", "user": "bob", "resourceAttributes": {"namespace": "default"}}}`
+	answered := 0
+	for _, group := range groups {
+		for _, resource := range group.APIResources {
+			if !slices.Equal(resource.Verbs, []string{"create"}) {
+				continue
+			}
+			path := "/apis/" + group.GroupVersion
+			if resource.Namespaced {
+				path += "/namespaces/default"
+			}
+			if code, out := s.do("viewer", "POST", path+"/"+resource.Name, body); code != http.StatusCreated {
+				t.Errorf("%s: %d %s", resource.Name, code, out)
+			}
+			answered++
+		}
+	}
+	if answered != 6 {
+		t.Errorf("discovery lists %d reviews, want 6", answered)
 	}
 }

@@ -7,8 +7,11 @@ import (
 	"strings"
 
 	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -42,9 +45,60 @@ func (a *API) discovery(w http.ResponseWriter, r *http.Request) bool {
 	return a.groupDiscovery(w, strings.Split(strings.TrimPrefix(path, "/"), "/"))
 }
 
-// listed returns the kinds that can be read, in the order in which kubectl shows them.
+// listed returns the kinds that can be read and the reviews, in the order in which kubectl shows them.
 func (a *API) listed() []object.Kind {
-	return slices.SortedFunc(slices.Values(append(readable(a.Store), a.usageKinds()...)), object.ByResource)
+	kinds := slices.Concat(readable(a.Store), a.usageKinds(), reviewKinds())
+	slices.SortStableFunc(kinds, object.ByResource)
+	return kinds
+}
+
+// reviewKinds returns the kinds of the questions that clients send as a POST. Generic clients find them by discovery.
+func reviewKinds() (kinds []object.Kind) {
+	for _, gvk := range []schema.GroupVersionKind{
+		authenticationv1.SchemeGroupVersion.WithKind("SelfSubjectReview"),
+		authenticationv1.SchemeGroupVersion.WithKind("TokenReview"),
+		authorizationv1.SchemeGroupVersion.WithKind("LocalSubjectAccessReview"),
+		authorizationv1.SchemeGroupVersion.WithKind("SelfSubjectAccessReview"),
+		authorizationv1.SchemeGroupVersion.WithKind("SelfSubjectRulesReview"),
+		authorizationv1.SchemeGroupVersion.WithKind("SubjectAccessReview"),
+	} {
+		kinds = append(kinds, object.Kind{
+			GroupVersionKind: gvk,
+			Resource:         strings.ToLower(gvk.Kind) + "s",
+			Namespaced:       strings.HasPrefix(gvk.Kind, "Local"),
+		})
+	}
+	return kinds
+}
+
+// verbsOf returns the verbs that discovery lists for a kind.
+func verbsOf(k object.Kind) metav1.Verbs {
+	switch k.Group {
+	case metricsv1beta1.GroupName:
+		return metav1.Verbs{"get", "list"}
+	case authenticationv1.GroupName, authorizationv1.GroupName:
+		return metav1.Verbs{"create"}
+	}
+	return verbs
+}
+
+// subresource is an entry of discovery below a kind.
+type subresource struct {
+	name, kind string
+	verbs      metav1.Verbs
+}
+
+func subresourcesOf(k object.Kind) []subresource {
+	if !hasLogs(k) {
+		return nil
+	}
+	session := metav1.Verbs{"create", "get"}
+	return []subresource{
+		{"attach", "PodAttachOptions", session},
+		{"exec", "PodExecOptions", session},
+		{"log", k.Kind, metav1.Verbs{"get"}},
+		{"portforward", "PodPortForwardOptions", session},
+	}
 }
 
 // groupDiscovery answers /api/v1, /apis/<group> and /apis/<group>/<version>.
@@ -118,12 +172,12 @@ func resourceList(kinds []object.Kind) metav1.APIResourceList {
 			ShortNames:   k.ShortNames,
 			Categories:   k.Categories,
 		})
-		if hasLogs(k) {
+		for _, sub := range subresourcesOf(k) {
 			list.APIResources = append(list.APIResources, metav1.APIResource{
-				Name:       k.Resource + "/log",
-				Namespaced: true,
-				Kind:       k.Kind,
-				Verbs:      metav1.Verbs{"get"},
+				Name:       k.Resource + "/" + sub.name,
+				Namespaced: k.Namespaced,
+				Kind:       sub.kind,
+				Verbs:      sub.verbs,
 			})
 		}
 	}
@@ -193,9 +247,12 @@ func resourceOf(k object.Kind) apidiscoveryv2.APIResourceDiscovery {
 	if k.Namespaced {
 		d.Scope = apidiscoveryv2.ScopeNamespace
 	}
-	if hasLogs(k) {
-		log := apidiscoveryv2.APISubresourceDiscovery{Subresource: "log", ResponseKind: &gvk, Verbs: []string{"get"}}
-		d.Subresources = append(d.Subresources, log)
+	for _, sub := range subresourcesOf(k) {
+		d.Subresources = append(d.Subresources, apidiscoveryv2.APISubresourceDiscovery{
+			Subresource:  sub.name,
+			ResponseKind: &metav1.GroupVersionKind{Group: k.Group, Version: k.Version, Kind: sub.kind},
+			Verbs:        sub.verbs,
+		})
 	}
 	return d
 }

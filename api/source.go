@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
@@ -55,7 +56,7 @@ var (
 
 // described returns the stored and the derived kinds. These have a schema.
 func described(s *state.Store) []object.Kind {
-	return append(served(s), endpointsKind, eventsKind, leasesKind)
+	return append(served(s), endpointsKind, eventsKind, leasesKind, autoscalersV1Kind)
 }
 
 // readable returns the kinds that can be listed and watched.
@@ -71,6 +72,8 @@ func (a *API) sourceOf(kind object.Kind) source {
 		return endpointsSource{}
 	case eventsKind.GroupVersionKind:
 		return converted{object.KindFor[*corev1.Event](), toEventsV1}
+	case autoscalersV1Kind.GroupVersionKind:
+		return converted{object.KindFor[*autoscalingv2.HorizontalPodAutoscaler](), toAutoscalerV1}
 	case leasesKind.GroupVersionKind:
 		return leaseSource{&a.beats}
 	case node.GroupVersionKind:

@@ -35,14 +35,6 @@ func (a *API) usageKinds() []object.Kind {
 	}
 }
 
-// verbsOf returns the verbs that discovery lists for a kind.
-func verbsOf(k object.Kind) metav1.Verbs {
-	if k.Group == metricsv1beta1.GroupName {
-		return metav1.Verbs{"get", "list"}
-	}
-	return verbs
-}
-
 // top answers a request for one of usageKinds. Only the leader has all reports, so followers forward the request.
 func (a *API) top(w http.ResponseWriter, r *http.Request, kind object.Kind, key state.Key) error {
 	leader, err := a.leader(r.Context())
