@@ -80,6 +80,8 @@ func (a *API) answerNode(w http.ResponseWriter, r *http.Request, id Identity, en
 		})
 	case "usage":
 		return a.nodeUsage(w, r, id)
+	case "scrape":
+		return answer(w, r, func(_ context.Context, req link.Scrape) (any, error) { return a.nodeScrape(r, id, req) })
 	case "renew":
 		return a.renew(w, r, id)
 	}

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -92,15 +93,9 @@ func (t *cpuTimes) plus(report *usage.Report) *cpuTimes {
 	return next
 }
 
-// isResourceMetrics reports whether a path is /api/v1/nodes/<name>/proxy/metrics/resource.
-func isResourceMetrics(at place) bool {
-	return at.group == "" && at.version == "v1" && at.resource == "nodes" && !at.namespaced &&
-		at.sub == "proxy/metrics/resource"
-}
-
-// resourceMetrics answers with what a node and its Pods use, under the names that the kubelet uses. It leaves out the
-// Pods that the caller may not list.
-func (a *API) resourceMetrics(w http.ResponseWriter, r *http.Request, node string) error {
+// resourceMetrics answers with what a node and its Pods use, as the kubelet does at path. It leaves out the Pods
+// that the caller may not list.
+func (a *API) resourceMetrics(w http.ResponseWriter, r *http.Request, node, path string) error {
 	leader, err := a.leader(r.Context())
 	if err != nil {
 		return unavailable("only the leader knows what nodes and Pods use, and no server leads at the moment")
@@ -109,27 +104,23 @@ func (a *API) resourceMetrics(w http.ResponseWriter, r *http.Request, node strin
 		return a.forwardRead(w, r, leader)
 	}
 	view := a.Store.View()
-	if _, ok := state.Get[*corev1.Node](view, state.Key{Name: node}); !ok {
-		return apierrors.NewNotFound(corev1.Resource("nodes"), node)
+	known, err := knownNode(view, node)
+	if err != nil {
+		return err
 	}
 	times := a.cpu.of(node)
 	if times == nil || a.Usage.Get(node) == nil {
 		return unavailable("node " + node + " has not reported its usage recently")
 	}
 	e := exposition{at: times.report.At, samples: map[string][]byte{}}
-	e.add("resource_scrape_error", "", 0)
-	if total := times.report.Total; total != nil {
-		e.add("node_cpu_usage_seconds_total", "", times.node)
-		e.add("node_memory_working_set_bytes", "", float64(total.Memory))
-	}
+	e.cadvisor = path == link.PathContainerMetrics
+	e.addNode(known, times)
 	for pod := range state.ListBy(view, tables.PodsByNode, node) {
 		if a.allowed(callerOf(r), Access{Verb: "list", Resource: "pods", Namespace: pod.Namespace}) {
 			e.addPod(pod, times)
 		}
 	}
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	_, err = w.Write(e.text())
-	return err
+	return writeMetrics(w, e.text())
 }
 
 // resourceFamilies are the metrics in the order in which they are written.
@@ -137,6 +128,8 @@ var resourceFamilies = []struct{ name, kind, help string }{
 	{"container_cpu_usage_seconds_total", "counter", "CPU time that the container has used."},
 	{"container_memory_working_set_bytes", "gauge", "Working set of the container."},
 	{"container_start_time_seconds", "gauge", "When the container started, in Unix time."},
+	{"machine_cpu_cores", "gauge", "CPU cores of the node."},
+	{"machine_memory_bytes", "gauge", "Memory of the node."},
 	{"node_cpu_usage_seconds_total", "counter", "CPU time that the node has used."},
 	{"node_memory_working_set_bytes", "gauge", "Working set of the node."},
 	{"pod_cpu_usage_seconds_total", "counter", "CPU time that the Pod's containers have used."},
@@ -146,13 +139,42 @@ var resourceFamilies = []struct{ name, kind, help string }{
 
 // exposition collects samples in Prometheus' text format.
 type exposition struct {
-	at      time.Time
-	samples map[string][]byte // by metric
+	at       time.Time
+	samples  map[string][]byte // by metric
+	cadvisor bool              // use cAdvisor's names and labels, in which the node is the container with the id "/"
 }
 
 func (e exposition) add(metric, labels string, value float64) {
 	e.samples[metric] = fmt.Appendf(e.samples[metric], "%s%s %g %d\n", metric, labels, value, e.at.UnixMilli())
 }
+
+func (e exposition) addNode(node *corev1.Node, times *cpuTimes) {
+	prefix, labels := "node", ""
+	if e.cadvisor {
+		prefix, labels = "container", `{id="/"}`
+		e.add("machine_cpu_cores", "", node.Status.Capacity.Cpu().AsApproximateFloat64())
+		e.add("machine_memory_bytes", "", node.Status.Capacity.Memory().AsApproximateFloat64())
+	} else {
+		e.add("resource_scrape_error", "", 0)
+	}
+	if total := times.report.Total; total != nil {
+		e.add(prefix+"_cpu_usage_seconds_total", labels, times.node)
+		e.add(prefix+"_memory_working_set_bytes", labels, float64(total.Memory))
+	}
+}
+
+// labelsOf returns the labels of a container. Queries for cAdvisor usually select containers by image!="".
+func (e exposition) labelsOf(pod *corev1.Pod, container string) string {
+	labels := fmt.Sprintf("container=%q,namespace=%q,pod=%q", container, pod.Namespace, pod.Name)
+	all := slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers)
+	if i := slices.IndexFunc(all, func(c corev1.Container) bool { return c.Name == container }); e.cadvisor && i >= 0 {
+		labels += `,image="` + labelEscapes.Replace(all[i].Image) + `"`
+	}
+	return "{" + labels + "}"
+}
+
+// labelEscapes are the only escapes in Prometheus' text format. It rejects the others that %q writes.
+var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
 func (e exposition) addPod(pod *corev1.Pod, times *cpuTimes) {
 	uid := string(pod.UID)
@@ -160,11 +182,10 @@ func (e exposition) addPod(pod *corev1.Pod, times *cpuTimes) {
 	if len(containers) == 0 || object.PodFinished(pod) {
 		return
 	}
-	ofPod := fmt.Sprintf("namespace=%q,pod=%q", pod.Namespace, pod.Name)
 	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
 	var memory int64
 	for _, c := range containers {
-		labels := fmt.Sprintf("{container=%q,%s}", c.Name, ofPod)
+		labels := e.labelsOf(pod, c.Name)
 		e.add("container_cpu_usage_seconds_total", labels, times.containers[containerKey{uid, c.Name}])
 		e.add("container_memory_working_set_bytes", labels, float64(c.Memory))
 		memory += c.Memory
@@ -174,8 +195,11 @@ func (e exposition) addPod(pod *corev1.Pod, times *cpuTimes) {
 			}
 		}
 	}
-	e.add("pod_cpu_usage_seconds_total", "{"+ofPod+"}", times.pods[uid])
-	e.add("pod_memory_working_set_bytes", "{"+ofPod+"}", float64(memory))
+	if !e.cadvisor {
+		labels := fmt.Sprintf("{namespace=%q,pod=%q}", pod.Namespace, pod.Name)
+		e.add("pod_cpu_usage_seconds_total", labels, times.pods[uid])
+		e.add("pod_memory_working_set_bytes", labels, float64(memory))
+	}
 }
 
 func (e exposition) text() []byte {

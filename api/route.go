@@ -27,6 +27,7 @@ var endpoints = []string{
 	"plan", "trace", "servers", "hosts", "custom-resources", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
+	"node/scrape",
 }
 
 // kubernetesMajor and kubernetesMinor are the version of the types and defaults that Mainstay shares with Kubernetes.
@@ -163,8 +164,8 @@ func (a *API) read(w http.ResponseWriter, r *http.Request) error {
 	if kind, ok := at.kind(a.usageKinds()); ok && at.sub == "" {
 		return a.top(w, r, kind, at.key)
 	}
-	if isResourceMetrics(at) && a.Usage != nil {
-		return a.resourceMetrics(w, r, at.key.Name)
+	if path, ok := metricsPath(at); ok && a.Usage != nil {
+		return a.nodeMetrics(w, r, at.key.Name, path)
 	}
 	kind, ok := at.kind(readable(a.Store))
 	if !ok {

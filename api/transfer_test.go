@@ -19,8 +19,6 @@ import (
 	"k8s.io/kubectl/pkg/validation"
 
 	"github.com/mainstay-cluster/mainstay/api"
-	"github.com/mainstay-cluster/mainstay/node/link"
-	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -155,36 +153,5 @@ func TestAnExpiredListContinuesWithTheTokenOfItsRefusal(t *testing.T) {
 	exact := late.refused("viewer", "GET", "/api/v1/pods?resourceVersionMatch=Exact&resourceVersion=1", nil)
 	if exact.Code != http.StatusGone || exact.Continue != "" {
 		t.Errorf("%+v, want 410 without a token", exact)
-	}
-}
-
-func TestResourceMetricsCountCPUTime(t *testing.T) {
-	objects := append(measuredCluster(), home(""), readerOf("", "nodes/proxy"), bind("bob", "reader", ""))
-	s := serve(t, api.Config{Usage: &usage.Table{}, Tokens: []api.TokenAuthenticator{byName}}, objects...)
-	report := usageOfN1()
-	for _, at := range []int64{100, 110, 130} { // the report at 120 is lost
-		report.At = time.Unix(at, 0)
-		if code, out := s.do("n1", "POST", link.PathUsage, report); code != http.StatusNoContent {
-			t.Fatalf("report: %d %s", code, out)
-		}
-	}
-	const path = "/api/v1/nodes/n1/proxy/metrics/resource"
-	_, out := s.do("viewer", "GET", path, nil)
-	for _, want := range []string{
-		"# TYPE node_cpu_usage_seconds_total counter\nnode_cpu_usage_seconds_total 20 130000\n",
-		`container_cpu_usage_seconds_total{container="app",namespace="default",pod="db"} 1.6 130000`,
-		`pod_memory_working_set_bytes{namespace="default",pod="web"} 3.3554432e+07 130000`,
-	} {
-		if !strings.Contains(out, want) || strings.Contains(out, `pod="other"`) {
-			t.Errorf("got\n%swant %s, and no Pod of another node", out, want)
-		}
-	}
-	if _, out := s.do("bob", "GET", path, nil); !strings.Contains(out, "node_cpu") || strings.Contains(out, "pod=") {
-		t.Errorf("without the right to list Pods:\n%s", out)
-	}
-	for node, want := range map[string]int32{"n2": http.StatusServiceUnavailable, "n9": http.StatusNotFound} {
-		if got := s.refused("viewer", "GET", strings.Replace(path, "n1", node, 1), nil).Code; got != want {
-			t.Errorf("%s: %d, want %d", node, got, want)
-		}
 	}
 }

@@ -121,7 +121,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	config := n.config(host, client, listener.Addr().String())
 	config.Sessions = session.New(host.Runtime, dir, n.Log)
-	g.Go(func() error { return n.serve(ctx, listener, host, config.Sessions) })
+	g.Go(func() error { return n.serve(ctx, listener, routes(host, config.Sessions, n.metrics(host, client))) })
 	g.Go(func() error { return n.renew(ctx, client) })
 	g.Go(func() error { return node.Run(ctx, config) })
 	return g.Wait()

@@ -10,9 +10,6 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/link"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -39,18 +36,20 @@ func listen(ip netip.Addr) (net.Listener, error) {
 	return nil, fmt.Errorf("listen for servers: no port of %s is free", ip)
 }
 
-// serve serves logs and sessions to servers, and metrics, until ctx ends.
-func (n *Node) serve(ctx context.Context, listener net.Listener, host Host, sessions *session.Manager) error {
+// routes serves logs and sessions to servers, and metrics.
+func routes(host Host, sessions *session.Manager, metrics http.Handler) http.Handler {
 	handler := http.NewServeMux()
-	sources := prometheus.Gatherers{n.Registry}
-	if host.Metrics != nil {
-		sources = append(sources, host.Metrics)
-	}
-	metrics := promhttp.HandlerFor(sources, promhttp.HandlerOpts{})
 	handler.Handle("GET "+link.PathLogs, serve.Only(node.LogHandler(host.Runtime, sessions), pki.GroupServers))
 	handler.Handle(link.PathSessions, serve.Only(sessions, pki.GroupServers))
-	handler.Handle("GET /metrics", serve.Only(metrics, pki.GroupServers, pki.GroupViewers))
+	for _, path := range link.MetricsPaths() {
+		handler.Handle("GET "+path, metrics)
+	}
 	handler.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
+	return handler
+}
+
+// serve serves the agent's port until ctx ends.
+func (n *Node) serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
 	web := &http.Server{Handler: serve.Current(handler, n.Identity.Worth), TLSConfig: n.Identity.ServerTLS()}
 	return serve.TLS(ctx, web, listener, n.Log)
 }

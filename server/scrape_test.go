@@ -1,0 +1,48 @@
+package server
+
+import (
+	"crypto/tls"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/node/link"
+)
+
+func TestAnAgentServesMetricsToATokenThatAServerAccepts(t *testing.T) {
+	s := newSite(t, map[string]string{"web.yaml": web})
+	running, _ := s.start(t)
+	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "users can be stored", knowsUsers)
+	ada, _ := s.newUser(t, "ada")
+	address, err := api.AgentAddress(running.store.View(), "n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// As in Prometheus' examples: a node's certificate has its name, not its address.
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	defer transport.CloseIdleConnections()
+	check := func(path, token string, wantCode int, want string) {
+		t.Helper()
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+path, nil)
+		req.Header.Set("Authorization", token)
+		resp, err := transport.RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != wantCode || !strings.Contains(string(body), want) {
+			t.Errorf("%s: %s %.300s, want %d and %q", path, resp.Status, body, wantCode, want)
+		}
+	}
+	check(link.PathMetrics, "Bearer "+ada.BearerToken, http.StatusOK, "mainstay_node_actions_total")
+	if _, err := s.admin().RevokeUser(t.Context(), "ada"); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range link.MetricsPaths() {
+		check(path, "", http.StatusUnauthorized, "bring a")
+		check(path, "Bearer "+ada.BearerToken, http.StatusUnauthorized, `"reason":"Unauthorized"`)
+	}
+}
