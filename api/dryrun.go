@@ -1,6 +1,8 @@
 package api
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -90,7 +92,7 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 // dryRunOf returns nil unless r is a dry run for one object of a kind that Git can declare.
 func (a *API) dryRunOf(r *http.Request) (*dryRun, error) {
 	at, _ := parsePath(r.URL.Path) // other paths name no kind
-	kind, ok := at.kind(served(a.Store))
+	kind, ok := at.kind(append(served(a.Store), state.CustomKinds(a.Store.View())...))
 	modes := r.URL.Query()["dryRun"]
 	switch {
 	case a.DryRun == nil, !ok, !kind.Declarable, at.sub != "", kind.Namespaced != at.namespaced:
@@ -143,13 +145,28 @@ func (d *dryRun) isDeclarable(view *state.Snapshot) bool {
 	return declared || d.r.Method != http.MethodPatch || d.isApply() || d.kind.Keep != nil
 }
 
+// declarationOf returns the manifest in force for an object.
 func declarationOf(view *state.Snapshot, kind object.Kind, key state.Key) ([]byte, bool) {
 	key.Name = object.SourceName(kind, key.Name)
 	source, ok := state.Get[*object.Source](view, key)
 	if !ok {
 		return nil, false
 	}
-	return source.Spec.Declared, true
+	return ManifestOf(source), true
+}
+
+// ManifestOf returns the manifest that a Source records. That of a custom object includes its schema's defaults.
+func ManifestOf(source *object.Source) []byte {
+	if source.Spec.Kind != object.KindFor[*object.CustomObject]().Kind {
+		return source.Spec.Declared
+	}
+	var stored object.CustomObject
+	err := json.Unmarshal(source.Spec.Declared, &stored)
+	manifest, encodeErr := json.Marshal(stored.Unwrap())
+	if err = errors.Join(err, encodeErr); err != nil {
+		panic(fmt.Sprintf("api: Source %s is not JSON: %v", source.Name, err)) // the loader has encoded it
+	}
+	return manifest
 }
 
 // try answers with what a commit of the manifest would do.
@@ -233,7 +250,7 @@ func withLastApplied(r *http.Request, view *state.Snapshot, kind object.Kind, ob
 // lookUp returns the object that a request names, or nil. `kubectl diff` gets it in the same form as the result of its
 // dry run, so that heartbeats do not show as differences.
 func (a *API) lookUp(view *state.Snapshot, q request) object.Object {
-	if a.DryRun == nil || !isDiff(q.r) || !q.kind.Declarable || q.kind.Custom {
+	if a.DryRun == nil || !isDiff(q.r) || !q.kind.Declarable {
 		return a.sourceOf(q.kind).get(view, q.key)
 	}
 	if obj, ok := state.GetKind(view, q.kind, q.key); ok {

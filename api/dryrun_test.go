@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/api"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/server/dryrun"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -64,12 +65,17 @@ func committed(t *testing.T) *server {
 		"secret.yaml":  fmt.Appendf(nil, declaredSecret, canary),
 		"service.yaml": fmt.Appendf(nil, declaredService, "first"),
 	}
+	return serveCommit(t, files, readerOf("apps", "deployments"))
+}
+
+// serveCommit is like committed for any files. reader is the role of bob in the namespace default.
+func serveCommit(t *testing.T, files map[string][]byte, reader object.Object) *server {
 	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
 	if err != nil || len(problems) > 0 {
 		t.Fatal(problems, err)
 	}
 	s := serve(t, api.Config{DryRun: dryrun.Run, Tokens: []api.TokenAuthenticator{byName}},
-		home(""), readerOf("apps", "deployments"), bind("bob", "reader", "default"), pod("default", "made", ""))
+		home(""), reader, bind("bob", "reader", "default"), pod("default", "made", ""))
 	version := statetest.Update(t, s.store, func(tx *state.Txn) {
 		p, _ := plan.Compute(gitsync.Desired(set), gitsync.Rules, tx)
 		plan.Apply(tx, p, plan.Commit{Hash: "abc"}, time.Now())

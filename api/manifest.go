@@ -147,6 +147,9 @@ func (d *dryRun) patched(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 	}
 	switch d.patchType() {
 	case types.StrategicMergePatchType:
+		if d.kind.Custom { // as in Kubernetes
+			return nil, unsupportedPatch("custom resources have no strategic merge patch: use --type=merge or json")
+		}
 		text, err = strategicpatch.StrategicMergePatch(text, d.body, d.kind.New())
 	case types.MergePatchType:
 		text, err = jsonpatch.MergePatch(text, d.body)
@@ -154,8 +157,7 @@ func (d *dryRun) patched(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 		text, err = applySteps(text, d.body)
 	default:
 		const why = "a patch must be a JSON patch, a merge patch, a strategic merge patch, or an apply patch in YAML"
-		return nil, apierrors.NewGenericServerResponse(
-			http.StatusUnsupportedMediaType, "", d.kind.GroupResource(), d.key.Name, why, 0, false)
+		return nil, unsupportedPatch(why)
 	}
 	switch {
 	case err != nil && d.kind.Redact != nil:
@@ -164,6 +166,15 @@ func (d *dryRun) patched(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 		return nil, apierrors.NewBadRequest("the patch does not apply to the object's manifest: " + err.Error())
 	}
 	return text, nil
+}
+
+func unsupportedPatch(why string) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status:  metav1.StatusFailure,
+		Code:    http.StatusUnsupportedMediaType,
+		Reason:  metav1.StatusReasonUnsupportedMediaType,
+		Message: why,
+	}}
 }
 
 // base returns what a patch is applied to. For a Secret that is what readers see, since a patch can test values.

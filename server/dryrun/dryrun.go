@@ -4,8 +4,9 @@ package dryrun
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/api"
@@ -43,13 +44,15 @@ func Run(ctx context.Context, req api.DryRunRequest) (api.DryRunResult, error) {
 // alone validates the manifest and merges it into the live object.
 func alone(ctx context.Context, req api.DryRunRequest) (api.DryRunResult, error) {
 	loader := load.Loader{Part: true}
-	set, problems, err := loader.Load(ctx, load.Files(map[string][]byte{fileOf(req.Kind, req.Key): req.Manifest}, ""))
+	set, problems, err := loader.Load(ctx, treeAlone(req))
 	if err != nil || len(problems) > 0 {
 		return api.DryRunResult{Problems: problems}, err
 	}
 	desired := gitsync.Desired(set)
-	if len(desired) != 1 || desired[0].Kind.GroupKind() != req.Kind.GroupKind() ||
-		state.KeyOf(desired[0].Object) != req.Key {
+	if req.Kind.Custom && len(desired) > 0 {
+		desired = desired[1:] // without the definition: custom kinds come last
+	}
+	if len(desired) != 1 || !isSubject(req, desired[0].Kind, state.KeyOf(desired[0].Object)) {
 		mismatch := object.Problem{Message: "the manifest must declare exactly the object that the URL names"}
 		return api.DryRunResult{Problems: []object.Problem{mismatch}}, nil
 	}
@@ -68,7 +71,23 @@ func alone(ctx context.Context, req api.DryRunRequest) (api.DryRunResult, error)
 		result.Object = desired[0].Object
 		result.Warnings = []string{fmt.Sprintf("%s %s has finished and would not run again", req.Kind.Kind, req.Key)}
 	}
+	if req.Kind.Custom {
+		result.Object = req.Kind.Present(result.Object)
+	}
 	return result, nil
+}
+
+// treeAlone returns the request's manifest, and the definition in force if its kind is a custom one. That needs no
+// right to read definitions, because OpenAPI shows their schemas to everybody.
+func treeAlone(req api.DryRunRequest) load.Tree {
+	files := map[string][]byte{fileOf(req.Kind, req.Key): req.Manifest}
+	if req.Kind.Custom {
+		kind, key := object.KindOf(req.Kind.Definition), state.KeyOf(req.Kind.Definition)
+		if source, ok := state.Get[*object.Source](req.View, state.Key{Name: object.SourceName(kind, key.Name)}); ok {
+			files[fileOf(kind, key)] = source.Spec.Declared
+		}
+	}
+	return load.Files(files, "")
 }
 
 // uncompared returns a declared Secret under the identity of the live one. It never looks at the live values.
@@ -97,23 +116,25 @@ func neighbours(req api.DryRunRequest) (sources []*object.Source) {
 	return sources
 }
 
+// isSubject reports whether a kind and key, as the store has them, name the object of a request.
 func isSubject(req api.DryRunRequest, kind object.Kind, key state.Key) bool {
+	if req.Kind.Custom {
+		req.Kind, req.Key.Name = storedCustom(), req.Kind.StoredName(req.Key.Name)
+	}
 	return kind.GroupKind() == req.Kind.GroupKind() && key == req.Key
 }
 
 // together checks the change against everything else that is declared. kubectl sends one manifest at a time, so what
 // another manifest of the same commit could solve, such as a missing ConfigMap, is only a warning.
 func together(ctx context.Context, req api.DryRunRequest) (problems []object.Problem, warnings []string, err error) {
-	tree, err := treeAfter(req)
-	if err != nil {
-		return nil, nil, err
-	}
+	files, custom := filesAfter(req)
 	loader := load.Loader{Part: true}
-	if _, problems, err = loader.Load(ctx, tree); err != nil || len(problems) > 0 {
+	if _, problems, err = loader.Load(ctx, load.Files(files, "")); err != nil || len(problems) > 0 {
 		return problems, nil, err
 	}
 	loader.Part = false
-	set, solvable, err := loader.Load(ctx, tree)
+	maps.Copy(files, custom) // only now, because the commit that changes a definition can also change its objects
+	set, solvable, err := loader.Load(ctx, load.Files(files, ""))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -135,42 +156,38 @@ func together(ctx context.Context, req api.DryRunRequest) (problems []object.Pro
 	return nil, warnings, nil
 }
 
-// treeAfter returns the declarations in force with the request's change, one in each file.
-func treeAfter(req api.DryRunRequest) (load.Tree, error) {
-	files := map[string][]byte{}
+// filesAfter returns the declarations in force with the request's change, one in each file. The custom objects other
+// than the request's are returned separately.
+func filesAfter(req api.DryRunRequest) (files, custom map[string][]byte) {
+	files, custom = map[string][]byte{}, map[string][]byte{}
 	for source := range state.List[*object.Source](req.View, "") {
-		kind, key, ok := plan.Declares(source)
-		if !ok || isSubject(req, kind, key) {
-			continue
+		switch kind, key, ok := plan.Declares(source); {
+		case !ok || isSubject(req, kind, key):
+		case kind.GroupKind() == storedCustom().GroupKind():
+			custom[fileOf(kind, key)] = api.ManifestOf(source)
+		default:
+			files[fileOf(kind, key)] = api.ManifestOf(source)
 		}
-		manifest, err := manifestOf(kind, source)
-		if err != nil {
-			return nil, fmt.Errorf("read the declaration of %s: %w", key, err)
-		}
-		files[fileOf(kind, key)] = manifest
 	}
 	if req.Manifest != nil {
 		files[fileOf(req.Kind, req.Key)] = req.Manifest
 	}
-	return load.Files(files, ""), nil
+	return files, custom
 }
 
-// manifestOf returns the manifest that a Source records. Custom objects are recorded in their stored form.
-func manifestOf(kind object.Kind, source *object.Source) ([]byte, error) {
-	stored, isCustom := kind.New().(*object.CustomObject)
-	if !isCustom {
-		return source.Spec.Declared, nil
-	}
-	if err := json.Unmarshal(source.Spec.Declared, stored); err != nil {
-		return nil, err
-	}
-	return json.Marshal(stored.Unwrap())
-}
+func storedCustom() object.Kind { return object.KindFor[*object.CustomObject]() }
+
+// maxName leaves room for a hash within the 255 bytes that the name of a file may have.
+const maxName = 180
 
 // fileOf returns the name under which a declaration is loaded. Problems with other objects mention it.
 func fileOf(kind object.Kind, key state.Key) string {
 	if kind.Singleton {
 		return "mainstay.yaml"
 	}
-	return fmt.Sprintf("%s_%s_%s.json", kind.GroupResource(), key.Namespace, key.Name)
+	name := fmt.Sprintf("%s_%s_%s", kind.GroupResource(), key.Namespace, key.Name)
+	if len(name) > maxName {
+		name = fmt.Sprintf("%.*s_%x", maxName, name, sha256.Sum256([]byte(name)))
+	}
+	return name + ".json"
 }
