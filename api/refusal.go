@@ -27,7 +27,11 @@ func (a *API) notARead(r *http.Request, id Identity) error {
 	if !ok {
 		return methodNotAllowed(adviceFor(view, nil))
 	}
-	message := refusal(view, a.visibleSubject(r, view, at), wishOf(r, at))
+	obj, w := a.visibleSubject(r, view, at), wishOf(r, at)
+	message := refusal(view, obj, w)
+	if obj != nil && w.patch.Spec.Replicas != nil {
+		message = cmp.Or(scaleRefusal(view, obj, w, a.autoscalersOf(r, view, obj)), message)
+	}
 	a.Log.Info("write refused", "user", id.Name, "method", r.Method, "path", r.URL.Path)
 	err := methodNotAllowed(message)
 	err.ErrStatus.Details = &metav1.StatusDetails{Group: at.group, Kind: at.resource, Name: at.key.Name}
