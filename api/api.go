@@ -119,7 +119,7 @@ func New(cfg Config) *API {
 		end:        end,
 		admissions: make(chan admission),
 		metrics:    newMetrics(cfg.Metrics),
-		documents:  sync.OnceValue(func() documents { return describe(described(cfg.Store)) }),
+		documents:  sync.OnceValue(func() documents { return describe(cfg.Store) }),
 	}
 }
 

@@ -9,21 +9,23 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // documents is the OpenAPI description of the API: one document per group and version, and an index with their URLs.
 type documents struct {
 	index any
 	byGV  map[string][]byte // "api/v1", "apis/apps/v1"
-	v2    swagger
+	v2    *swaggerCache
 }
 
 type jsonMap = map[string]any
 
-// describe returns the OpenAPI v3 documents for kinds. They also list write operations, so that kubectl sends the write
-// and prints our refusal instead of complaining about the schema.
-func describe(kinds []object.Kind) documents {
-	docs := documents{byGV: map[string][]byte{}, v2: newSwagger(kinds)}
+// describe returns the OpenAPI documents for a store's kinds. They also list write operations, so that kubectl sends
+// the write and prints our refusal instead of complaining about the schema.
+func describe(store *state.Store) documents {
+	kinds := described(store)
+	docs := documents{byGV: map[string][]byte{}, v2: &swaggerCache{store: store}}
 	paths := jsonMap{}
 	for _, gv := range groupVersions(kinds) {
 		name := pathOf(gv)

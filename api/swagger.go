@@ -3,14 +3,19 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/google/gnostic-models/compiler"
 	openapiv2 "github.com/google/gnostic-models/openapiv2"
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // swaggerProtobuf is the media type of OpenAPI v2 in protobuf. Clients may ask for it with "v2@v1.0", but
@@ -22,6 +27,30 @@ type swagger struct {
 	json, protobuf func() ([]byte, error)
 }
 
+// swaggerCache holds the document for the definitions that were in force at the last request.
+type swaggerCache struct {
+	store *state.Store
+
+	mu          sync.Mutex
+	definitions string  // their versions; guarded by mu
+	last        swagger // guarded by mu
+}
+
+// current returns the document for the built-in kinds and the current custom ones.
+func (c *swaggerCache) current() swagger {
+	custom := state.CustomKinds(c.store.View())
+	var definitions strings.Builder
+	for _, k := range custom {
+		definitions.WriteString(definitionVersion(k))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last.json == nil || c.definitions != definitions.String() {
+		c.last, c.definitions = newSwagger(append(described(c.store), custom...)), definitions.String()
+	}
+	return c.last
+}
+
 func newSwagger(kinds []object.Kind) swagger {
 	asJSON := sync.OnceValues(func() ([]byte, error) { return json.Marshal(swaggerOf(kinds)) })
 	return swagger{asJSON, sync.OnceValues(func() ([]byte, error) {
@@ -29,7 +58,7 @@ func newSwagger(kinds []object.Kind) swagger {
 		if err != nil {
 			return nil, err
 		}
-		document, err := openapiv2.ParseDocument(text)
+		document, err := parseSwagger(text)
 		if err != nil {
 			return nil, err
 		}
@@ -37,7 +66,39 @@ func newSwagger(kinds []object.Kind) swagger {
 	})}
 }
 
-func (s swagger) serve(w http.ResponseWriter, r *http.Request) {
+// parseSwagger is like openapiv2.ParseDocument. That one reads JSON as YAML, and so fails on control characters and
+// long keys, which any definition may have.
+func parseSwagger(text []byte) (*openapiv2.Document, error) {
+	var document any
+	if err := json.Unmarshal(text, &document); err != nil {
+		return nil, err
+	}
+	root := nodeOfJSON(document)
+	return openapiv2.NewDocument(root, compiler.NewContextWithExtensions("$root", root, nil, nil))
+}
+
+func nodeOfJSON(value any) *yaml.Node {
+	switch value := value.(type) {
+	case jsonMap:
+		node := compiler.NewMappingNode()
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			node.Content = append(node.Content, nodeOfJSON(key), nodeOfJSON(value[key]))
+		}
+		return node
+	case []any:
+		node := compiler.NewSequenceNode()
+		for _, item := range value {
+			node.Content = append(node.Content, nodeOfJSON(item))
+		}
+		return node
+	case bool:
+		return compiler.NewScalarNodeForBool(value)
+	}
+	return compiler.NewScalarNodeForString(fmt.Sprint(value)) // the document has no numbers
+}
+
+func (c *swaggerCache) serve(w http.ResponseWriter, r *http.Request) {
+	s := c.current()
 	media, encode := "application/json", s.json
 	if strings.Contains(strings.ReplaceAll(r.Header.Get("Accept"), "@", "."), swaggerProtobuf) {
 		media, encode = swaggerProtobuf, s.protobuf
@@ -62,11 +123,13 @@ func swaggerOf(kinds []object.Kind) jsonMap {
 			}
 			paths[path] = operations
 		}
-		for name, schema := range document["components"].(jsonMap)["schemas"].(jsonMap) {
-			// A kind's type may also occur inside another kind, and lacks its group and version there.
-			if _, isKind := schema.(jsonMap)["x-kubernetes-group-version-kind"]; isKind || definitions[name] == nil {
-				definitions[name] = downgradeSchema(schema.(jsonMap))
-			}
+		if object.IsBuiltInGroup(gv.Group) {
+			addDefinitions(definitions, document)
+		}
+	}
+	for _, k := range kinds {
+		if k.Custom && definitions[customSchemaName(k)] == nil { // it must not replace a built-in type
+			definitions[customSchemaName(k)] = customV2(k)
 		}
 	}
 	return jsonMap{
@@ -74,6 +137,16 @@ func swaggerOf(kinds []object.Kind) jsonMap {
 		"info":        jsonMap{"title": "Mainstay", "version": kubernetesMajor + "." + kubernetesMinor},
 		"paths":       paths,
 		"definitions": definitions,
+	}
+}
+
+// addDefinitions adds the schemas of a built-in group's OpenAPI v3 document.
+func addDefinitions(definitions, document jsonMap) {
+	for name, schema := range document["components"].(jsonMap)["schemas"].(jsonMap) {
+		// A kind's type may also occur inside another kind, and lacks its group and version there.
+		if _, isKind := schema.(jsonMap)["x-kubernetes-group-version-kind"]; isKind || definitions[name] == nil {
+			definitions[name] = downgradeSchema(schema.(jsonMap))
+		}
 	}
 }
 
