@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"io"
 	"net/http"
 	"os"
@@ -94,11 +93,7 @@ func TestAUserSurvivesARotationAndARestore(t *testing.T) {
 	running, stop := s.control(t)
 	until(t, running, "users can be stored", knowsUsers)
 	ada, _ := s.newUser(t, "ada")
-	eventually(t, "the server has not adopted the CA from its store", func() bool {
-		stored, ok := state.Get[*object.Authority](running.store.View(), state.Key{Name: object.AuthorityName})
-		cert, key, _ := running.authority.Export()
-		return ok && bytes.Equal(stored.Spec.Certificates, cert) && bytes.Equal(stored.Spec.Key, key)
-	})
+	until(t, running, "the CA is stored", func(r state.Reader) bool { return state.Len[*object.Authority](r) == 1 })
 	if _, err := s.admin().RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func (a *Authority) Next() (certPEM, keyPEM []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	next.generation = now.generation + 1
+	next.generation = max(now.generation, 1) + 1 // a store may hold the first generation before this server adopts it
 	next.former = now.cert
 	next.past = now.past
 	if next.bridge, err = certifyAuthority(next.cert, now); err != nil {

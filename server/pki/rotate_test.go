@@ -301,3 +301,12 @@ func TestRotationsEndConnectionsOfTheFormerCA(t *testing.T) {
 		t.Errorf("after the rotation, a new connection is worth %v", got)
 	}
 }
+
+// A new server records its CA in the store, and adopts it from there a moment later.
+func TestARotationMayBeginBeforeTheFirstGenerationIsAdopted(t *testing.T) {
+	a := open(t, t.TempDir())
+	cert, key, err := a.Next()
+	adopt(t, a.First, a)
+	adopt(t, func() ([]byte, []byte, error) { return cert, key, err }, a)
+	adopt(t, a.Last, a)
+}
