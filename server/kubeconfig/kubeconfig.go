@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
@@ -39,6 +40,8 @@ type File struct {
 	Authority *pki.Authority
 	Store     *state.Store
 	Log       *slog.Logger
+
+	writing sync.Mutex // Keep and a change of the CA may write at the same time
 }
 
 func (f *File) path() string { return filepath.Join(f.DataDir, "kubeconfig") }
@@ -67,8 +70,10 @@ func (f *File) Keep(ctx context.Context) error {
 	return nil
 }
 
-// Write replaces the file atomically.
+// Write replaces the file atomically. Safe for concurrent use.
 func (f *File) Write() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
 	cert, key, err := f.Authority.Issue(pki.Identity{Name: "viewer", Group: pki.GroupViewers})
 	if err != nil {
 		return err
