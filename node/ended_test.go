@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -66,6 +67,53 @@ func TestAnEndedPodTakesNothing(t *testing.T) {
 				c.restart()
 				c.after(time.Minute)
 				check("after a prune")
+			})
+		})
+	}
+}
+
+// Controllers replace a Pod that has ended, and the scheduler gives its resources away.
+func TestAPodEndsOnlyWhenAllItsContainersHaveStopped(t *testing.T) {
+	never, sidecar := policy(corev1.RestartPolicyNever), withSidecar("proxy")
+	for name, tc := range map[string]struct {
+		pod           *corev1.Pod
+		during, after corev1.PodPhase
+		reason        string
+	}{
+		"past its deadline": {
+			pod:    aPod("job", deadlined(2)),
+			during: corev1.PodRunning,
+			after:  corev1.PodFailed,
+			reason: reasonDeadline,
+		},
+		"completed, and past its deadline while its sidecar stops": {
+			pod:    aPod("job", never, sidecar, running("exit 0"), deadlined(10)),
+			during: corev1.PodRunning,
+			after:  corev1.PodSucceeded,
+		},
+		"an init container has failed beside a sidecar": {
+			pod:    aPod("job", never, sidecar, withInit("failing")),
+			during: corev1.PodPending,
+			after:  corev1.PodFailed,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(c *cluster) {
+				c.engine.Behave(func(cfg runtime.ContainerConfig) runtimetest.Behaviour {
+					if cfg.Container.Name == "failing" {
+						return runtimetest.Behaviour{Exits: true, ExitCode: 1}
+					}
+					return runtimetest.Behaviour{Exits: len(cfg.Command) > 0, RunFor: time.Second, IgnoresTerm: true}
+				})
+				c.server.bind(tc.pod)
+				c.after(20 * time.Second)
+				if s := c.server.status("uid-job"); s.Phase != tc.during || readyIn(&s) == corev1.ConditionTrue {
+					t.Errorf("in its grace period it is %q, want %s and not ready", c.server.show("uid-job"), tc.during)
+				}
+				c.after(20 * time.Second)
+				if s := c.server.status("uid-job"); s.Phase != tc.after || s.Reason != tc.reason {
+					t.Errorf("afterwards it is %s %q, want %s %q", s.Phase, s.Reason, tc.after, tc.reason)
+				}
 			})
 		})
 	}

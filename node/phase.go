@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -15,29 +16,43 @@ import (
 // setPhase derives the Pod's phase from its containers. A Pod that has ended stays in its phase.
 func setPhase(s *corev1.PodStatus, d desired, o *observed) {
 	s.Phase = phaseOf(s, d, o)
-	if object.FinalPhase(o.Last.Phase) {
+	switch {
+	case object.FinalPhase(o.Last.Phase):
 		s.Phase = o.Last.Phase
+	case o.anyAlive(): // Controllers replace a Pod that has ended, and the two must not run side by side.
+		if object.FinalPhase(s.Phase) { // Only sidecars are left.
+			s.Phase = unfinishedPhase(d, o)
+		}
+	case o.Evicted != "":
+		s.Phase = corev1.PodFailed
+		s.Reason, s.Message = reasonEvicted, o.Evicted
+		return
+	case overdue(d, o):
+		s.Phase = corev1.PodFailed
+		s.Reason, s.Message = reasonDeadline, messageDeadline
+		return
 	}
 	if s.Phase == o.Last.Phase {
 		s.Reason, s.Message = o.Last.Reason, o.Last.Message
 	}
-	if o.Evicted != "" && !object.FinalPhase(o.Last.Phase) {
-		if o.anyAlive() { // Controllers replace a Pod that has ended, and the two must not run side by side.
-			if object.FinalPhase(s.Phase) { // Only sidecars are left.
-				s.Phase = corev1.PodRunning
-			}
-			return
-		}
-		s.Phase = corev1.PodFailed
-		s.Reason = reasonEvicted
-		s.Message = o.Evicted
-		return
+}
+
+// unfinishedPhase returns the phase of a Pod that only waits for its sidecars to stop.
+func unfinishedPhase(d desired, o *observed) corev1.PodPhase {
+	if appHasRun(d, o) {
+		return corev1.PodRunning
 	}
-	if _, over := deadline(d, o); over && s.Phase != corev1.PodSucceeded && o.Last.Phase != corev1.PodFailed {
-		s.Phase = corev1.PodFailed
-		s.Reason = reasonDeadline
-		s.Message = messageDeadline
-	}
+	return corev1.PodPending
+}
+
+// overdue reports whether the Pod's deadline has passed before its app containers had ended for good. Exit codes cannot
+// tell: a container that is stopped may exit with 0.
+func overdue(d desired, o *observed) bool {
+	at, over := deadline(d, o)
+	return over && slices.ContainsFunc(d.Pod.Spec.Containers, func(c corev1.Container) bool {
+		last := o.latest(c.Name)
+		return last == nil || last.State != runtime.Exited || restarts(d.Pod, last) || !last.endedAt().Before(at)
+	})
 }
 
 // phaseOf returns the phase that the containers alone suggest.

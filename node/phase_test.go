@@ -157,7 +157,7 @@ func TestPhaseOfAPodWithInitContainers(t *testing.T) {
 }
 
 func TestReasonOfAPodPastItsDeadline(t *testing.T) {
-	o := seen(sandboxed, made(0))
+	o := seen(sandboxed, made(0, exited(0, 0)))
 	pod := aPod("p", deadlined(600)) // it ends just now
 	o.Last = podStatus(wanted(pod), o)
 	if o.Last.Phase != corev1.PodFailed || o.Last.Reason != reasonDeadline || o.Last.Message != messageDeadline {

@@ -136,7 +136,7 @@ func containerStatus(d desired, o *observed, c *corev1.Container) corev1.Contain
 		h := o.healthOf(last)
 		s.Started = &h.Started
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running && o.here(last) && !o.ended(last) &&
-			o.Evicted == ""
+			o.Evicted == "" && !overdue(d, o)
 	case last.State == runtime.Created:
 		s.State.Waiting = waiting(d, o, c)
 	default:

@@ -427,6 +427,16 @@ func TestPhaseAtTheEndOfAPod(t *testing.T) {
 		"running past its deadline": {
 			pod:  aPod("p", deadlined(1)),
 			seen: seen(sandboxed, made(0)),
+			want: corev1.PodRunning,
+		},
+		"stopped at its deadline, with code 0": {
+			pod:  aPod("p", deadlined(1), policy(corev1.RestartPolicyNever)),
+			seen: seen(sandboxed, made(0, exited(0, 0))),
+			want: corev1.PodFailed,
+		},
+		"waited for a restart at its deadline": {
+			pod:  aPod("p", deadlined(599)),
+			seen: seen(sandboxed, made(0, exited(0, time.Minute))),
 			want: corev1.PodFailed,
 		},
 		"deleted, ended": {
