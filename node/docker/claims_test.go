@@ -259,6 +259,25 @@ func TestAShareThatIsDeclaredAnewIsMountedFromItsNewPlace(t *testing.T) {
 	}
 }
 
+// The engine's volume for a share that Git declares holds only the share's address.
+func TestCleanupForgetsSharesThatGitDeclares(t *testing.T) {
+	f := newFixture(t)
+	share := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "share"}}
+	share.Spec.NFS = &corev1.NFSVolumeSource{Server: "127.0.0.1", Path: "/srv"}
+	data := localVolume("data", "1Gi", nil)
+	data.Spec.CSI.Driver = object.DockerVolumes
+	for pv, stays := range map[*corev1.PersistentVolume]bool{share: false, &data: true} {
+		name, err := f.engineVolume(t.Context(), pv)
+		check(t, err)
+		check(t, f.Cleanup(t.Context()))
+		left, err := f.inspectVolume(t.Context(), name)
+		check(t, err)
+		if (left != nil) != stays {
+			t.Errorf("volume %s stays: %t, want %t", name, !stays, stays)
+		}
+	}
+}
+
 // This engine cannot mount images. The error must say which version can.
 func TestImageVolumesNeedANewEngine(t *testing.T) {
 	f := newFixture(t)

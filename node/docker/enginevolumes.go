@@ -195,25 +195,48 @@ func makePublic(root, name string) error {
 	return os.Chmod(path, publicDirMode)
 }
 
-// engineVolumes returns the PersistentVolumes that Mainstay provisioned with Docker volume drivers.
-func (r *Runtime) engineVolumes(ctx context.Context) (all []corev1.PersistentVolume, err error) {
+// listEngineVolumes returns the cluster's Docker volumes by name, each with the PersistentVolume that it was made for.
+func (r *Runtime) listEngineVolumes(ctx context.Context) (map[string]*corev1.PersistentVolume, error) {
 	ctx, cancel := within(ctx, readTimeout, "list volumes")
 	defer cancel()
 	list, err := r.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: r.ours()})
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", because(ctx, err))
 	}
+	all := map[string]*corev1.PersistentVolume{}
 	for _, v := range list.Volumes {
 		var pv corev1.PersistentVolume
-		if json.Unmarshal([]byte(v.Labels[labelVolume]), &pv) == nil && object.MadeVolume(&pv) {
-			all = append(all, pv)
+		if json.Unmarshal([]byte(v.Labels[labelVolume]), &pv) == nil {
+			all[v.Name] = &pv
 		}
 	}
 	return all, nil
 }
 
-// eraseEngineVolume removes the engine's volume for a PersistentVolume. If Mainstay provisioned the PersistentVolume,
-// its directory on a share is removed too.
+// engineVolumes returns the PersistentVolumes that Mainstay provisioned with Docker volume drivers.
+func (r *Runtime) engineVolumes(ctx context.Context) (made []corev1.PersistentVolume, err error) {
+	all, err := r.listEngineVolumes(ctx)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if object.MadeVolume(all[name]) {
+			made = append(made, *all[name])
+		}
+	}
+	return made, err
+}
+
+// forgetShares removes the Docker volumes for the shares that Git declares. The data on the shares stays.
+func (r *Runtime) forgetShares(ctx context.Context) error {
+	all, err := r.listEngineVolumes(ctx)
+	for name, pv := range all {
+		if pv.Spec.NFS != nil {
+			err = errors.Join(err, r.removeEngineVolume(ctx, name))
+		}
+	}
+	return err
+}
+
+// eraseEngineVolume removes the engine's volume for a PersistentVolume that Mainstay provisioned, and its directory on
+// a share. The data of volumes that Git declares is never erased.
 func (r *Runtime) eraseEngineVolume(ctx context.Context, volume string) error {
 	name := engineName(volume)
 	v, err := r.inspectVolume(ctx, name)
@@ -234,6 +257,10 @@ func (r *Runtime) eraseEngineVolume(ctx context.Context, volume string) error {
 			return err
 		}
 	}
+	return r.removeEngineVolume(ctx, name)
+}
+
+func (r *Runtime) removeEngineVolume(ctx context.Context, name string) error {
 	ctx, cancel := within(ctx, changeTimeout, "remove volume "+name)
 	defer cancel()
 	if err := r.cli().VolumeRemove(ctx, name, false); err != nil && !cerrdefs.IsNotFound(err) {

@@ -247,7 +247,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 	for _, p := range pods {
 		errs = append(errs, r.RemovePod(ctx, p.Pod.UID))
 	}
-	errs = append(errs, r.removeAccounts())
+	errs = append(errs, r.removeAccounts(), r.forgetShares(ctx))
 	return errors.Join(append(errs, r.volumes.Release(ctx), r.net().Cleanup(ctx), r.removePause(ctx),
 		os.RemoveAll(r.RouterDir()), os.RemoveAll(filepath.Join(r.config.DataDir, programsDir)))...)
 }
