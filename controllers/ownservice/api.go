@@ -23,6 +23,12 @@ const (
 	port     = 443
 )
 
+// SilentAnnotation is "true" on a Server that does not answer the leader.
+const SilentAnnotation = "mainstay.dev/silent"
+
+// Silent reports whether Pods are kept away from a server because it does not answer.
+func Silent(s *object.Server) bool { return s.Annotations[SilentAnnotation] == "true" }
+
 var (
 	apiKey    = state.Key{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 	apiLabels = map[string]string{"component": "apiserver", "provider": "kubernetes"}
@@ -41,10 +47,10 @@ func reconcileAPI(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error
 	return 0, nil
 }
 
-// serverEndpoints returns the addresses at which Pods reach the servers, sorted.
+// serverEndpoints returns the addresses at which Pods reach the servers that answer, sorted.
 func serverEndpoints(r state.Reader) (all []netip.AddrPort) {
 	for s := range state.List[*object.Server](r, "") {
-		if at, err := netip.ParseAddrPort(s.Spec.Endpoint); err == nil && at.Addr().Is4() {
+		if at, err := netip.ParseAddrPort(s.Spec.Endpoint); err == nil && at.Addr().Is4() && !Silent(s) {
 			all = append(all, at)
 		}
 	}

@@ -145,6 +145,7 @@ func (d *Duties) Run(ctx context.Context) error {
 			return err
 		}
 		g.Go(func() error { return d.Members.RaiseLevel(ctx) })
+		g.Go(func() error { return d.markSilentServers(ctx) })
 		d.announce(ctx, g)
 		d.review(ctx, g)
 		if cluster.Status.Revision != "" && !object.IsRecovering(cluster) {
