@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const widgetDefinition = `apiVersion: apiextensions.k8s.io/v1
@@ -94,4 +95,40 @@ func TestCustomObjectsArePlannedAndTakenBack(t *testing.T) {
 	if got := storedWidgets(s.View()); got != first {
 		t.Errorf("after a rollback: %s, want %s", got, first)
 	}
+}
+
+// An earlier version did not check CEL rules, so the commit in force may break one.
+func TestACommitInForceThatBreaksARuleLosesNothing(t *testing.T) {
+	const widget = "{apiVersion: example.com/v1, kind: Widget, metadata: {name: a}, size: %d}"
+	cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+	cluster.Name = "home"
+	r, store := newRepo(t), statetest.New(t, cluster)
+	definition := fmt.Sprintf(widgetDefinition, 1)
+	r.write("crd.yaml", definition)
+	r.write("a.yaml", fmt.Sprintf(widget, 7))
+	old := follow(t, store, gitsync.Config{Repo: r.dir})
+	first := r.put("config", "1")
+	old.active(first)
+	old.stop()
+
+	const rule = "x-kubernetes-validations: [{rule: self < 5}], "
+	r.write("crd.yaml", strings.Replace(definition, "default:", rule+"default:", 1))
+	unchecked := r.commit("add a rule")
+	statetest.Update(t, store, func(tx *state.Txn) { // as the earlier version would have recorded it
+		active := &object.Revision{Spec: revision(tx, first).Spec, Status: revision(tx, first).Status}
+		active.Name = gitsync.RevisionName(unchecked)
+		tx.Create(active)
+		cluster := object.Shallow(tables.Cluster(tx)).(*object.Cluster)
+		cluster.Status.Head, cluster.Status.Revision = unchecked, active.Name
+		tx.SetStatus(cluster)
+	})
+	c := follow(t, store, gitsync.Config{Repo: r.dir})
+	c.rejected(r.put("config", "2"))
+	view := store.View()
+	got := fmt.Sprintln(status(view).Revision, value(view, "config"), storedWidgets(view))
+	if want := fmt.Sprintln(gitsync.RevisionName(unchecked), "1", `w1 a{"size":7}`); got != want {
+		t.Errorf("in force: %swant %s", got, want)
+	}
+	r.write("a.yaml", fmt.Sprintf(widget, 4))
+	c.active(r.commit("follow the rule"))
 }

@@ -4,7 +4,6 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/mainstay-cluster/mainstay/object"
-	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
 // webhookNotes says of an admission webhook that it has no effect.
@@ -27,10 +26,6 @@ func definitionNotes(d located) (notes []object.Problem) {
 	if object.IsBuiltInGroup(crd.Spec.Group) {
 		const text = "has no effect: Mainstay has its own kinds for the group %s, so you can remove it"
 		return []object.Problem{d.problem(d.at, "", text, crd.Spec.Group)}
-	}
-	if n := kube.UncheckedRules(crd); n > 0 {
-		const text = "the rules in x-kubernetes-validations are not checked (it has %d); the rest of the schema is"
-		notes = append(notes, d.problem(d.at, "", text, n))
 	}
 	if object.ConvertsByWebhook(crd) {
 		const text = "no conversion webhook will be asked, so only the storage version is served"

@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object/kube"
 )
 
-// maxCustomSteps limits the work of checking all custom objects of a tree, and with it what their defaults can add. See
-// kube.Schemas.
+// maxCustomSteps limits the work of checking all custom objects and CEL rules of a tree, and with it what defaults can
+// add. See kube.Schemas.
 const maxCustomSteps = 256 << 20
 
 // resolved is the result of checking a candidate against one definition.
@@ -41,7 +41,8 @@ type resolver struct {
 // definition is a CustomResourceDefinition of the tree.
 type definition struct {
 	located
-	kinds []object.Kind
+	kinds  []object.Kind
+	usable bool // it is valid, and so are its rules
 }
 
 // resolveCustom removes the candidates from all, and resolves them.
@@ -52,7 +53,7 @@ func resolveCustom(all []located, missed *unread, partial bool) ([]located, *res
 		if crd, ok := d.Object.(*object.Definition); ok {
 			r.checkNames(d, crd, names)
 			kind := schema.GroupKind{Group: crd.Spec.Group, Kind: crd.Spec.Names.Kind}
-			r.definitions[kind] = &definition{d, object.CustomKinds(crd)}
+			r.definitions[kind] = &definition{d, object.CustomKinds(crd), d.valid && r.checkRules(d, crd)}
 		}
 		r.notes = append(r.notes, webhookNotes(d)...)
 		r.notes = append(r.notes, definitionNotes(d)...)
@@ -88,7 +89,7 @@ func (r *resolver) resolve(d located) {
 		r.undefined(d)
 		return
 	}
-	if !def.valid || r.steps > maxCustomSteps { // either has been reported
+	if !def.usable || r.steps > maxCustomSteps { // either has been reported
 		return
 	}
 	i := slices.IndexFunc(def.kinds, func(k object.Kind) bool { return k.Version == gvk.Version })
@@ -121,8 +122,13 @@ func (r *resolver) report(d located, wrong []object.Problem, result *resolved) {
 	for _, err := range result.errs {
 		r.problems = append(r.problems, d.schemaProblem(err))
 	}
-	if r.steps += result.steps; r.steps > maxCustomSteps {
-		const text = "the custom objects up to this one take too much work to check: simplify their schemas"
+	r.spend(d, result.steps)
+}
+
+// spend counts the work of checking a custom object or a definition.
+func (r *resolver) spend(d located, steps int) {
+	if r.steps += steps; r.steps > maxCustomSteps {
+		const text = "the custom resources up to this one take too much work to check: simplify their schemas"
 		r.problems = append(r.problems, d.problem(d.at, "", text))
 	}
 }

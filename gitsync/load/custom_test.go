@@ -44,7 +44,6 @@ func TestWhatHasNoEffectGetsANote(t *testing.T) {
 		"hooks.yaml:1: has no effect: no webhook will be asked to check objects",
 		"hooks.yaml:8: has no effect: no webhook will be asked to change objects",
 		"knative.yaml:1: no conversion webhook will be asked, so only the storage version is served",
-		"widgets.yaml:1: the rules in x-kubernetes-validations are not checked (it has 1); the rest of the schema is",
 		"knative.yaml:11: is deprecated by CustomResourceDefinition services.serving.knative.dev (knative.yaml:1)",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -40,6 +40,7 @@ type declaration struct {
 	valid     bool        // it has passed decoding and validation
 	candidate *candidate  // set while the object's kind is unknown
 	stored    *storedForm // set for a custom object
+	rules     *rulesCheck // set for a CustomResourceDefinition
 }
 
 // manifest is one parsed file. All loads that meet the same content share it, so it must not be modified.
@@ -211,6 +212,7 @@ func (r *reader) object(v *value) {
 		facts:    factsOf(obj, v),
 
 		admission: admission,
+		rules:     rulesCheckFor(obj),
 		valid:     len(r.problems.list)+r.problems.omitted == known,
 	})
 }

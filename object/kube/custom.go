@@ -21,9 +21,12 @@ const (
 	maxErrors  = 100     // for one object or definition
 )
 
-// Schemas checks custom objects against their schemas. It caches compiled patterns. The zero value is ready to use. It
-// is not safe for concurrent use.
-type Schemas struct{ patterns map[string]*pattern }
+// Schemas checks custom objects against their schemas. It caches compiled patterns and rules. The zero value is ready
+// to use. It is not safe for concurrent use.
+type Schemas struct {
+	patterns map[string]*pattern
+	rules    map[*props]ruleCache // by the schema of a version; nil if that has no rules
+}
 
 // pattern is a compiled regular expression, with the number of instructions in its program.
 type pattern struct {
@@ -31,11 +34,11 @@ type pattern struct {
 	size int
 }
 
-// Complete sets the defaults of obj and validates it. The definition of k must be valid. The errors never contain
-// values of obj, which may be secret. steps measures the work; it depends only on obj and the schema.
+// Complete sets the defaults of obj and validates it. Validate and CheckRules must accept the definition of k. The
+// errors never contain values of obj, which may be secret. steps measures the work; it does not depend on the caches.
 func (s *Schemas) Complete(k object.Kind, obj *object.Custom) (errs field.ErrorList, steps int) {
 	if s.patterns == nil {
-		s.patterns = map[string]*pattern{}
+		s.patterns, s.rules = map[string]*pattern{}, map[*props]ruleCache{}
 	}
 	c := newChecker(s.patterns)
 	meta := obj.ObjectMeta
@@ -50,7 +53,23 @@ func (s *Schemas) Complete(k object.Kind, obj *object.Custom) (errs field.ErrorL
 	c.value(nil, &root, content)
 	maps.DeleteFunc(content, func(name string, _ any) bool { return isHeader(name) })
 	obj.Fields = c.encode(content)
-	return c.result(nil), c.steps
+	rules := s.rulesOf(k.DefinedVersion().Schema.OpenAPIV3Schema)
+	if errs = c.result(nil); len(errs) > 0 || rules == nil { // rules rely on the types
+		return errs, c.steps
+	}
+	e := evaluator{checker{limit: maxRuleSteps}, rules}
+	e.walk(nil, &root, obj.Content()) // decoded again, so that 1.0 is a whole number
+	return e.result(nil), c.steps + e.steps
+}
+
+func (s *Schemas) rulesOf(root *props) ruleCache {
+	if _, known := s.rules[root]; !known {
+		s.rules[root] = nil
+		if hasRules(root) {
+			s.rules[root] = ruleCache{}
+		}
+	}
+	return s.rules[root]
 }
 
 func isHeader(name string) bool { return name == "apiVersion" || name == "kind" || name == "metadata" }
@@ -59,6 +78,7 @@ func isHeader(name string) bool { return name == "apiVersion" || name == "kind" 
 type checker struct {
 	errs     field.ErrorList
 	steps    int
+	limit    int
 	patterns map[string]*pattern
 	paid     map[string]bool // the patterns whose compilation has been counted
 }
@@ -67,7 +87,7 @@ func newChecker(patterns map[string]*pattern) *checker {
 	if patterns == nil {
 		patterns = map[string]*pattern{}
 	}
-	return &checker{patterns: patterns, paid: map[string]bool{}}
+	return &checker{limit: maxSteps, patterns: patterns, paid: map[string]bool{}}
 }
 
 func (c *checker) add(errs ...*field.Error) {
@@ -80,7 +100,7 @@ func (c *checker) spend(steps int) bool {
 	return !c.exhausted()
 }
 
-func (c *checker) exhausted() bool { return c.steps > maxSteps }
+func (c *checker) exhausted() bool { return c.steps > c.limit }
 
 // result returns the errors. If the checks were cut short, it returns one error that says so.
 func (c *checker) result(at *field.Path) field.ErrorList {

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// Kubernetes' own validation of definitions would link a CEL interpreter and most of an API server.
+// Kubernetes' own validation of definitions would link most of an API server.
 
 // Limits that keep discovery documents and tables small.
 const (

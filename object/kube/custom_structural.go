@@ -111,6 +111,9 @@ func (c *checker) branch(at *field.Path, s *props) {
 	if s.Default != nil {
 		c.add(field.Forbidden(at.Child("default"), "is not allowed below allOf, anyOf, oneOf and not"))
 	}
+	if len(s.XValidations) > 0 {
+		c.add(field.Forbidden(at.Child(rulesKeyword), "is not allowed below allOf, anyOf, oneOf and not"))
+	}
 	c.keywords(at, s)
 }
 
@@ -141,14 +144,4 @@ func (c *checker) checkDefault(at *field.Path, s *props) {
 	value := c.decode(s.Default.Raw)
 	c.complete(at.Child("default"), s, value)
 	c.value(at.Child("default"), s, value)
-}
-
-// UncheckedRules returns how many CEL rules (x-kubernetes-validations) the schemas of a definition have.
-func UncheckedRules(d *apiextensionsv1.CustomResourceDefinition) (n int) {
-	for _, v := range d.Spec.Versions {
-		if v.Schema != nil && v.Schema.OpenAPIV3Schema != nil {
-			walkSchema(nil, v.Schema.OpenAPIV3Schema, func(_ *field.Path, s *props) { n += len(s.XValidations) })
-		}
-	}
-	return n
 }
