@@ -28,7 +28,7 @@ spec:
             type: object
             properties:
               size: {type: integer, maximum: 9}
-              tail: {type: string}
+              tail: {type: string, x-kubernetes-validations: [{rule: "self != ''", message: is empty}]}
               colour: {type: string, default: red}
   - {name: v2, served: true, storage: false, schema: *schema}
 `
@@ -116,6 +116,7 @@ func TestDryRunsOfCustomResourcesAreCheckedLikeCommits(t *testing.T) {
 		"new":            {"bob", kitesPath + "/c", applyPatch, kite("name: a", "name: c"), 201, `"colour":"red"`},
 		"JSON patch":     {"bob", kitesPath + "/a", "application/json-patch+json", `[]`, 200, `"tail":"long"`},
 		"too large":      {"bob", kitesPath + "/a", merge, `{"spec":{"size":10}}`, 422, "spec.size: must be at most 9"},
+		"breaks a rule":  {"bob", kitesPath + "/a", merge, `{"spec":{"tail":""}}`, 422, "spec.tail: is empty"},
 		"unknown field":  {"bob", kitesPath + "/a", applyPatch, kite("tail", "tale"), 422, "unknown field"},
 		"another name":   {"bob", kitesPath + "/c", applyPatch, declaredKite, 422, "the URL names"},
 		"another kind":   {"bob", kitesPath + "/a", applyPatch, kite("Kite", "Toy"), 422, "the URL names"},

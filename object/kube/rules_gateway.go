@@ -11,8 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// The Gateway API defines its validation as CEL rules in the schemas of its custom resources. A CEL interpreter would
-// add several megabytes to the program, so the rules are reimplemented here.
+// The Gateway API defines its validation as CEL rules in the schemas of its custom resources. The program does not
+// contain these schemas, and compiling their rules would slow down every command, so the rules are reimplemented here.
 
 // check collects the validation errors of a Gateway API object.
 type check struct{ errs field.ErrorList }

@@ -9,8 +9,7 @@ import (
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 )
 
-// No webhook is ever called, so only names and addresses are checked. Kubernetes' own validation would link a CEL
-// interpreter.
+// No webhook is ever called, so only names and addresses are checked.
 
 func createMutatingWebhooks(c *admissionregistration.MutatingWebhookConfiguration) field.ErrorList {
 	errs := validateMeta(&c.ObjectMeta)
