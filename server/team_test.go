@@ -210,21 +210,30 @@ kind: Pod
 metadata: {name: first}
 spec: {serviceAccountName: puller, containers: [{name: app, image: "private:1"}]}
 ---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: second}
+spec:
+  selector: {matchLabels: {app: second}}
+  template:
+    metadata: {labels: {app: second}}
+    spec: {serviceAccountName: puller, containers: [{name: app, image: "private:2"}]}
+---
 apiVersion: v1
 kind: Pod
 metadata: {name: waiting}
-spec: {containers: [{name: app, image: "private:2"}]}
+spec: {containers: [{name: app, image: "private:3"}]}
 `
 
 func TestImagesArePulledWithTheSecretsOfTheAccount(t *testing.T) {
 	s := newSite(t, map[string]string{"pods.yaml": privatePods})
-	s.host.SetPrivate("private:1", "registry")
-	s.host.SetPrivate("private:2", "registry")
+	for _, image := range []string{"private:1", "private:2", "private:3"} {
+		s.host.SetPrivate(image, "registry")
+	}
 	running, _ := s.start(t)
-	until(t, running, "only the Pod whose account has the Secret runs", func(r state.Reader) bool {
-		first, ok := state.Get[*corev1.Pod](r, state.Key{Namespace: "default", Name: "first"})
-		waiting, _ := state.Get[*corev1.Pod](r, state.Key{Namespace: "default", Name: "waiting"})
-		return ok && object.PodReady(first) && strings.Contains(fmt.Sprint(waiting.Status), "unauthorized")
+	until(t, running, "only the Pods whose account has the Secret run", func(r state.Reader) bool {
+		waiting, ok := state.Get[*corev1.Pod](r, state.Key{Namespace: "default", Name: "waiting"})
+		return ok && readyCount(r) == 2 && strings.Contains(fmt.Sprint(waiting.Status), "unauthorized")
 	})
 	const account = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: default}, " +
 		"imagePullSecrets: [{name: registry}]}"
