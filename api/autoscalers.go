@@ -1,11 +1,14 @@
 package api
 
 import (
+	"encoding/json"
+
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // autoscalersV1Kind is the older version of HorizontalPodAutoscaler. Dashboards still read it.
@@ -15,6 +18,10 @@ var autoscalersV1Kind = object.Kind{
 	ShortNames:       []string{"hpa"},
 	Namespaced:       true,
 	New:              func() object.Object { return &autoscalingv1.HorizontalPodAutoscaler{} },
+}
+
+func isAutoscalerV1(k object.Kind) bool {
+	return k.GroupVersionKind == autoscalersV1Kind.GroupVersionKind
 }
 
 // toAutoscalerV1 converts a stored autoscaler to autoscaling/v1, whose only metric is the utilization of cpu.
@@ -46,6 +53,17 @@ func toAutoscalerV1(obj object.Object) object.Object {
 		}
 	}
 	return v1
+}
+
+// autoscalerV1Declaration returns the manifest in force for an autoscaler, as far as autoscaling/v1 can express it.
+func autoscalerV1Declaration(view *state.Snapshot, key state.Key) ([]byte, bool) {
+	declared, ok := declarationOf(view, object.KindFor[*autoscalingv2.HorizontalPodAutoscaler](), key)
+	stored := &autoscalingv2.HorizontalPodAutoscaler{}
+	if !ok || json.Unmarshal(declared, stored) != nil {
+		return nil, false
+	}
+	declared, err := json.Marshal(toAutoscalerV1(stored))
+	return declared, err == nil
 }
 
 func referenceCell(obj object.Object) string {

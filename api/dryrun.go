@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -48,6 +49,7 @@ type DryRunResult struct {
 type dryRun struct {
 	r    *http.Request
 	kind object.Kind
+	form object.Kind // of the body and the answer; it differs from kind only for autoscaling/v1
 	key  state.Key
 	body []byte
 }
@@ -92,7 +94,11 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 // dryRunOf returns nil unless r is a dry run for one object of a kind that Git can declare.
 func (a *API) dryRunOf(r *http.Request) (*dryRun, error) {
 	at, _ := parsePath(r.URL.Path) // other paths name no kind
-	kind, ok := at.kind(append(served(a.Store), state.CustomKinds(a.Store.View())...))
+	form, ok := at.kind(readable(a.Store))
+	kind := form
+	if isAutoscalerV1(form) {
+		kind = object.KindFor[*autoscalingv2.HorizontalPodAutoscaler]()
+	}
 	modes := r.URL.Query()["dryRun"]
 	switch {
 	case a.DryRun == nil, !ok, !kind.Declarable, at.sub != "", kind.Namespaced != at.namespaced:
@@ -106,7 +112,13 @@ func (a *API) dryRunOf(r *http.Request) (*dryRun, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the request: %w", err)
 	}
-	d := &dryRun{r: r, kind: kind, key: at.key, body: body}
+	d := &dryRun{
+		r:    r,
+		kind: kind,
+		form: form,
+		key:  at.key,
+		body: body,
+	}
 	if r.Method == http.MethodDelete {
 		modes = append(modes, d.deleteOptions().DryRun...)
 	}
@@ -147,6 +159,9 @@ func (d *dryRun) isDeclarable(view *state.Snapshot) bool {
 
 // declarationOf returns the manifest in force for an object.
 func declarationOf(view *state.Snapshot, kind object.Kind, key state.Key) ([]byte, bool) {
+	if isAutoscalerV1(kind) {
+		return autoscalerV1Declaration(view, key)
+	}
 	key.Name = object.SourceName(kind, key.Name)
 	source, ok := state.Get[*object.Source](view, key)
 	if !ok {
@@ -202,7 +217,10 @@ func (a *API) try(w http.ResponseWriter, d *dryRun, view *state.Snapshot, manife
 	if _, exists := state.GetKind(view, d.kind, d.key); !exists {
 		code = http.StatusCreated
 	}
-	writeJSON(w, code, withLastApplied(d.r, view, d.kind, visible(d.kind, result.Object)))
+	if isAutoscalerV1(d.form) {
+		result.Object = toAutoscalerV1(result.Object)
+	}
+	writeJSON(w, code, withLastApplied(d.r, view, d.form, visible(d.kind, result.Object)))
 	return nil
 }
 
@@ -251,7 +269,11 @@ func withLastApplied(r *http.Request, view *state.Snapshot, kind object.Kind, ob
 // dry run, so that heartbeats do not show as differences.
 func (a *API) lookUp(view *state.Snapshot, q request) object.Object {
 	if a.DryRun == nil || !isDiff(q.r) || !q.kind.Declarable {
-		return a.sourceOf(q.kind).get(view, q.key)
+		obj := a.sourceOf(q.kind).get(view, q.key)
+		if obj != nil && isAutoscalerV1(q.kind) {
+			return withLastApplied(q.r, view, q.kind, obj)
+		}
+		return obj
 	}
 	if obj, ok := state.GetKind(view, q.kind, q.key); ok {
 		return withLastApplied(q.r, view, q.kind, obj)

@@ -234,3 +234,23 @@ func TestP14DryRunsDoNotTellWhatElseExists(t *testing.T) {
 		}
 	}
 }
+
+func TestKubectlDiffTakesTheOlderVersionOfAnAutoscaler(t *testing.T) {
+	const autoscaler = `apiVersion: autoscaling/v1
+kind: HorizontalPodAutoscaler
+metadata: {name: web}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}
+  maxReplicas: 9
+  targetCPUUtilizationPercentage: %d
+`
+	const secret, limit = "envFrom: [{secretRef: {name: db}}]", "resources: {limits: {cpu: 1}}"
+	web := strings.NewReplacer(secret, limit, "  replicas: 2\n", "").Replace(declaredWeb)
+	files := map[string][]byte{"web.yaml": []byte(web), "scale.yaml": fmt.Appendf(nil, autoscaler, 60)}
+	s := serveCommit(t, files, readerOf("apps", "deployments"))
+	stdout, stderr, _ := s.run("diff", "-f", manifestFile(t, fmt.Sprintf(autoscaler, 70)))
+	want := []string{"-targetCPUUtilizationPercentage: 60", "+targetCPUUtilizationPercentage: 70"}
+	if diff := cmp.Diff(want, changedLines(stdout)); diff != "" || stderr != "" {
+		t.Errorf("kubectl diff (-want +got):\n%s%s", diff, stderr)
+	}
+}

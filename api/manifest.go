@@ -91,11 +91,11 @@ func (d *dryRun) bodyAsJSON() ([]byte, error) {
 	if !bytes.HasPrefix(d.body, []byte(protobufMagic)) {
 		return yaml.YAMLToJSONStrict(d.body)
 	}
-	obj := d.kind.New()
+	obj := d.form.New()
 	if err := decodeProtobuf(d.body, obj); err != nil {
 		return nil, err
 	}
-	obj.GetObjectKind().SetGroupVersionKind(d.kind.GroupVersionKind)
+	obj.GetObjectKind().SetGroupVersionKind(d.form.GroupVersionKind)
 	return json.Marshal(obj)
 }
 
@@ -150,7 +150,7 @@ func (d *dryRun) patched(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 		if d.kind.Custom { // as in Kubernetes
 			return nil, unsupportedPatch("custom resources have no strategic merge patch: use --type=merge or json")
 		}
-		text, err = strategicpatch.StrategicMergePatch(text, d.body, d.kind.New())
+		text, err = strategicpatch.StrategicMergePatch(text, d.body, d.form.New())
 	case types.MergePatchType:
 		text, err = jsonpatch.MergePatch(text, d.body)
 	case types.JSONPatchType:
@@ -182,7 +182,7 @@ func (d *dryRun) base(view *state.Snapshot) ([]byte, error) {
 	if live, ok := state.GetKind(view, d.kind, d.key); ok && d.kind.Redact != nil {
 		return json.Marshal(d.kind.Redact(live))
 	}
-	if declared, ok := declarationOf(view, d.kind, d.key); ok && d.kind.Redact == nil {
+	if declared, ok := declarationOf(view, d.form, d.key); ok && d.kind.Redact == nil {
 		return declared, nil
 	}
 	apiVersion, kind := d.kind.ToAPIVersionAndKind()
