@@ -105,7 +105,7 @@ func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, 
 		problems = append(problems, noObjects(prefix, len(walked.files)))
 	}
 	notes := slices.Concat(between.storageNotes(all), between.balancerNotes(all), between.ingressNotes(all),
-		between.gatewayNotes(all), autoscalerNotes(all))
+		between.gatewayNotes(all), autoscalerNotes(all), tokenNotes(all))
 	notes = append(notes, custom.notes...)
 	if len(problems) > 0 {
 		return Set{Notes: notes}, sortProblems(problems)
