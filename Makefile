@@ -5,7 +5,7 @@ export PATH := $(PATH):/usr/local/go/bin
 # Builds, vet and tests without the race detector use the same settings, so that they share the build cache.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
 
-.PHONY: build install uninstall deb test check lint bench fuzz mutate e2e browser-test chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: build install uninstall deb test check lint bench fuzz mutate e2e browser-test readers-test chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -40,8 +40,8 @@ check: lint test ## everything that must hold before a change lands
 lint: ## gofmt, length of lines, vet and staticcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	hack/long-lines.sh
-	$(STATIC) $(GO) vet -tags docker,chaos,quota,browser ./...
-	$(STATIC) $(GO) tool -modfile=tools/go.mod staticcheck -tags docker,chaos,quota,browser ./...
+	$(STATIC) $(GO) vet -tags docker,chaos,quota,browser,readers ./...
+	$(STATIC) $(GO) tool -modfile=tools/go.mod staticcheck -tags docker,chaos,quota,browser,readers ./...
 
 bench: ## run the benchmarks; docs/benchmarks.md holds the results and how they were taken
 	hack/prerequisites.sh test
@@ -62,6 +62,12 @@ browser-test: ## test the web page in Chromium; PICTURES=DIR also writes screens
 	hack/prerequisites.sh browser-test
 	$(if $(PICTURES),mkdir -p $(PICTURES))
 	$(STATIC) $(GO) test -tags browser -count=1 -v ./api/webpage -run Browser -pictures '$(abspath $(PICTURES))'
+
+readers-test: ## build kubectl, Prometheus, k9s and other clients from their modules, and run them on a real cluster
+	hack/prerequisites.sh readers-test
+	hack/build-readers.sh $(BIN)/readers
+	MAINSTAY_TEST_KUBECTL=$(BIN)/readers/kubectl $(STATIC) $(GO) test -count=1 ./api -run Kubectl
+	$(STATIC) $(GO) test -tags readers -count=1 -v -timeout 30m ./e2e -run TestReaders -readers $(BIN)/readers
 
 # Options of `make chaos`:
 #   DURATION  how long faults are injected, in all tests together

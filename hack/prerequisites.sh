@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes sure that this machine has what the demo or the tests need. Installs missing programs as Debian packages, or says what
-# to install if it cannot. Usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test
+# to install if it cannot. Usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test
 set -euo pipefail
-purpose=${1:?usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test}
+purpose=${1:?usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test}
 
 say() { printf '\033[2m%s\033[0m\n' "== $*" >&2; }
 fail() { printf 'error: %s\n' "$*" >&2; exit 1; }
@@ -21,7 +21,8 @@ need dockerd docker.io
 need iptables iptables
 if [ "$purpose" = demo-cluster ]; then need curl curl; fi
 if [ "$purpose" = browser-test ]; then need chromium chromium; fi
-if [ "$purpose" = test ]; then
+if [ "$purpose" = readers-test ]; then need tmux tmux; fi
+if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	[ -x /bin/busybox ] || [ -x /usr/bin/busybox ] || packages+=(busybox-static)
 	need tar tar
 	need dpkg-deb dpkg
