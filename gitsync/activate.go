@@ -73,6 +73,7 @@ func (f *follower) take(ctx context.Context, at head, since time.Time) (step str
 		return "activate", err
 	}
 	f.report(t, result, since)
+	f.queueEffect(result.effect)
 	return "", nil
 }
 
@@ -139,6 +140,7 @@ type outcome struct {
 	hold     *plan.Hold
 	dataKept []string // claims that the commit's message names, but whose data is not deleted
 	version  state.Version
+	effect   *effectJob // nil if there is nothing to simulate
 	// passedOver means that the commit was taken back earlier, so it is not tried again.
 	passedOver bool
 }
@@ -172,6 +174,7 @@ func (f *follower) decide(tx *state.Txn, t loadedCommit, now time.Time) outcome 
 	}
 	if result.hold = holdOf(tx, t, &p); result.hold != nil {
 		f.hold(tx, t, &p, result.hold, now)
+		result.effect = f.recordPlan(tx, t, &p)
 		return result
 	}
 	if f.Activating != nil {
@@ -180,6 +183,7 @@ func (f *follower) decide(tx *state.Txn, t loadedCommit, now time.Time) outcome 
 	plan.Apply(tx, p, t.provenance(), now)
 	result.dataKept = deleteVolumes(tx, t, now)
 	f.activate(tx, t, &p, now)
+	result.effect = f.recordPlan(tx, t, &p)
 	result.counts = p.Counts // not the whole plan: it would stay in memory until the transaction is stored
 	return result
 }

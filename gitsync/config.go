@@ -43,6 +43,10 @@ type Config struct {
 	// transaction conflicts. It must not block, and may be nil.
 	Activating func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan)
 
+	// Simulator prepares the simulation of a commit that is activated or held. p is the plan of desired on before. It
+	// must not block. If it is nil, commits are recorded without their effect.
+	Simulator func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) Simulation
+
 	// Loader caches decoded manifests by content. Warm requires it. If it is nil, Follow starts with an empty cache.
 	Loader *load.Loader
 

@@ -52,6 +52,7 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 	g.Go(func() error { return f.forwardLooks(ctx) })
 	before := store.View().Version
 	g.Go(func() error { return f.timeConvergence(ctx, before) })
+	g.Go(func() error { return f.recordEffects(ctx) })
 	g.Go(func() error { return f.run(ctx) })
 	return g.Wait()
 }
@@ -65,8 +66,9 @@ type follower struct {
 	metrics     *Metrics
 	log         *slog.Logger
 	loader      *load.Loader
-	hints       chan struct{} // capacity 1: a token, not a queue
-	watchWorks  chan bool     // capacity 1: the newest value
+	hints       chan struct{}  // capacity 1: a token, not a queue
+	watchWorks  chan bool      // capacity 1: the newest value
+	effects     chan effectJob // capacity maxEffectJobs
 	watching    bool
 	pace        pace
 	done        plumbing.Hash // the last head that was activated or rejected
@@ -97,6 +99,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		loader:     cmp.Or(c.Loader, &load.Loader{}),
 		hints:      make(chan struct{}, 1),
 		watchWorks: make(chan bool, 1),
+		effects:    make(chan effectJob, maxEffectJobs),
 	}, nil
 }
 

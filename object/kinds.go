@@ -32,13 +32,15 @@ import (
 //	2  log entries are compressed
 //	3  volumes, StatefulSets, what leads from outside to Services, and the cluster's own Git repository
 //	4  DaemonSets, Jobs, autoscalers, quotas, and classes of priorities and runtimes
-const Level = 4
+//	5  the plans of recent commits
+const Level = 5
 
 const (
 	volumesLevel    = 3 // came with volumes and StatefulSets
 	ingressLevel    = 3 // came with Ingresses and the Gateway API
 	repositoryLevel = 3 // came with the cluster's own Git repository
 	workloadsLevel  = 4 // came with DaemonSets, Jobs and autoscalers
+	plansLevel      = 5 // came with the plans of recent commits
 )
 
 var kinds = []Kind{
@@ -476,6 +478,12 @@ var unserved = []Kind{
 		Resource:         "gitpacks",
 		New:              empty[GitPack],
 		Since:            repositoryLevel,
+	},
+	{
+		GroupVersionKind: GroupVersion.WithKind("RevisionPlan"),
+		Resource:         "revisionplans",
+		New:              empty[RevisionPlan],
+		Since:            plansLevel,
 	},
 }
 

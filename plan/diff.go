@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/object"
 )
 
@@ -32,8 +34,24 @@ func Diff(before, after object.Object) []FieldChange {
 	d.diff(meta.field("labels"), reflect.ValueOf(before.GetLabels()), reflect.ValueOf(after.GetLabels()), "")
 	annotations, changed := reflect.ValueOf(before.GetAnnotations()), reflect.ValueOf(after.GetAnnotations())
 	d.diff(meta.field("annotations"), annotations, changed, "")
+	d.hideLastApplied()
 	slices.SortStableFunc(d.changes, func(a, b FieldChange) int { return cmp.Compare(a.Path, b.Path) })
 	return d.changes
+}
+
+// hideLastApplied hides the annotation in which kubectl leaves a copy of the whole object, with all its secrets.
+func (d *differ) hideLastApplied() {
+	for i := range d.changes {
+		c := &d.changes[i]
+		if c.Path != "metadata.annotations["+corev1.LastAppliedConfigAnnotation+"]" {
+			continue
+		}
+		for _, value := range []*string{&c.Old, &c.New} {
+			if *value != "" {
+				*value = Concealed
+			}
+		}
+	}
 }
 
 // typed compares two objects of a built-in kind, except for their metadata and status.

@@ -11,13 +11,15 @@ import (
 func Describe(p Plan) []ObjectChange {
 	out := []ObjectChange{}
 	for i := range p.Changes {
-		c := &p.Changes[i]
-		declared := c.Source != nil || c.OldSource != nil
-		if declared && c.Action != Record {
+		if c := &p.Changes[i]; c.isDescribed() {
 			out = append(out, describeChange(c))
 		}
 	}
 	return out
+}
+
+func (c *Change) isDescribed() bool {
+	return (c.Source != nil || c.OldSource != nil) && c.Action != Record
 }
 
 func describeChange(c *Change) ObjectChange {

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 // This file reads the structure of Kubernetes' types from their tags for strategic merge patches.
@@ -19,8 +22,37 @@ type member struct {
 	key   string // patchMergeKey: the field that identifies an element of this list
 }
 
-// members lists the JSON fields of a struct type.
+// members lists the JSON fields of a struct type. The result must not be modified.
 func members(t reflect.Type) []member {
+	if known, ok := storedMembers()[t]; ok {
+		return known
+	}
+	return readMembers(t)
+}
+
+// storedMembers has the members of all structs in stored objects. Reading tags each time takes a third of a Diff.
+var storedMembers = sync.OnceValue(func() map[reflect.Type][]member {
+	all := map[reflect.Type][]member{}
+	for _, kind := range object.Stored() {
+		collectMembers(all, reflect.TypeOf(kind.New()))
+	}
+	return all
+})
+
+func collectMembers(all map[reflect.Type][]member, t reflect.Type) {
+	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
+		t = t.Elem()
+	}
+	if _, known := all[t]; known || t.Kind() != reflect.Struct {
+		return
+	}
+	all[t] = readMembers(t)
+	for i := range t.NumField() {
+		collectMembers(all, t.Field(i).Type)
+	}
+}
+
+func readMembers(t reflect.Type) []member {
 	out := make([]member, 0, t.NumField())
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -70,8 +102,11 @@ func same(a, b reflect.Value) bool {
 	if absent(a) || absent(b) {
 		return absent(a) && absent(b)
 	}
-	if a.Comparable() && a.Kind() != reflect.Pointer && a.Kind() != reflect.Struct {
+	if a.Kind() != reflect.Pointer && a.Kind() != reflect.Struct && a.Comparable() {
 		return a.Equal(b)
+	}
+	if a.CanAddr() && b.CanAddr() {
+		a, b = a.Addr(), b.Addr() // so that Interface copies nothing
 	}
 	return apiequality.Semantic.DeepEqual(a.Interface(), b.Interface())
 }

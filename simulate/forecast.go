@@ -25,8 +25,7 @@ const (
 // Forecaster returns a function that finds out where the Pods of a commit will go, as Run does. p is the plan of
 // desired on snap. The result is nil if the commit moves no Pods, or is too large to simulate in time.
 func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan) sched.Forecaster {
-	current := tables.Cluster(snap)
-	if current == nil || current.Status.Revision == "" || object.IsRecovering(current) {
+	if !controllersRun(snap) {
 		return nil // Controllers are not running yet, and more nodes may come first.
 	}
 	if !slices.ContainsFunc(p.Changes, movesPods) || work(p) > maxForecastWork || podCount(snap) > maxForecastPods {
@@ -47,6 +46,12 @@ func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p
 	}
 }
 
+// controllersRun reports whether the cluster is past its start or its recovery.
+func controllersRun(r state.Reader) bool {
+	cluster := tables.Cluster(r)
+	return cluster != nil && cluster.Status.Revision != "" && !object.IsRecovering(cluster)
+}
+
 // movesPods reports whether a change may lead to new Pods.
 func movesPods(c plan.Change) bool {
 	return c.Action != plan.Record && (c.Kind.Workload != nil || c.Kind.Kind == "Pod" || c.Kind.Kind == "Node")
@@ -63,10 +68,15 @@ func work(p *plan.Plan) int {
 	return n
 }
 
-// forecast takes the same steps as compare. To save time, it assumes that the controllers have seen the fork's state.
-func (f *fork) forecast(ctx context.Context, desired []plan.Desired) (sched.Forecast, error) {
+// resume saves time by assuming that the controllers have seen the fork's state.
+func (f *fork) resume() {
 	f.settler = engine.NewSettler(f.store, agents())
 	f.settler.Resume(f.store, f.Controllers)
+}
+
+// forecast takes the same steps as compare.
+func (f *fork) forecast(ctx context.Context, desired []plan.Desired) (sched.Forecast, error) {
+	f.resume()
 	if err := f.settle(ctx); err != nil {
 		return sched.Forecast{}, err
 	}

@@ -185,6 +185,9 @@ func (d *Duties) follow(ctx context.Context, g *errgroup.Group) {
 			d.commits.Announce(forecast)
 		}
 	}
+	git.Simulator = func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) gitsync.Simulation {
+		return simulate.Effect(before, Simulated(), desired, p)
+	}
 	g.Go(func() error {
 		defer d.copy.takeOver()()
 		return gitsync.Follow(ctx, git, d.Store, d.Metrics.git, d.Log)

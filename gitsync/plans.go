@@ -1,0 +1,111 @@
+package gitsync
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+const (
+	// maxPlansBytes limits the recorded plans of all commits together. Every server keeps them in memory.
+	maxPlansBytes = 8 << 20
+	// maxEffectJobs limits how many commits wait for their simulation. Each keeps a snapshot in memory.
+	maxEffectJobs = 4
+)
+
+// Simulation finds out what a commit does to Pods and volumes.
+type Simulation func(ctx context.Context) (plan.Report, error)
+
+// effectJob is a recorded plan that still lacks its effect.
+type effectJob struct {
+	recorded *object.RevisionPlan
+	simulate Simulation
+}
+
+// recordPlan stores a commit's plan beside its Revision, which tx must hold. It stores nothing while a server could not
+// read it. It returns what is left to do, or nil.
+func (f *follower) recordPlan(tx *state.Txn, t loadedCommit, p *plan.Plan) *effectJob {
+	before := f.store.View()
+	rev, _ := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
+	if tables.Level(tx) < object.KindFor[*object.RevisionPlan]().Since || isRepeated(before, rev, p) {
+		return nil
+	}
+	recorded := &object.RevisionPlan{}
+	recorded.Name = rev.Name
+	recorded.Spec = object.RevisionPlanSpec{Sequence: rev.Spec.Sequence, Objects: plan.RecordObjects(p, before)}
+	prunePlans(tx, recorded)
+	tx.Create(recorded)
+	if f.Simulator == nil {
+		return nil
+	}
+	return &effectJob{recorded, f.Simulator(before, t.desired, p)}
+}
+
+// isRepeated reports whether a commit is processed again with no news: by a new leader, or after a restore.
+func isRepeated(before state.Reader, rev *object.Revision, p *plan.Plan) bool {
+	old, ok := state.Get[*object.Revision](before, state.KeyOf(rev))
+	return ok && (old.Spec.Sequence == rev.Spec.Sequence || p.Empty() && !old.WasRefused())
+}
+
+// prunePlans makes room for a new plan. It deletes the commit's earlier plan, the plans whose Revision is gone, and the
+// oldest ones beyond maxPlansBytes.
+func prunePlans(tx *state.Txn, next *object.RevisionPlan) {
+	newestFirst := slices.SortedFunc(state.List[*object.RevisionPlan](tx, ""), func(a, b *object.RevisionPlan) int {
+		return cmp.Compare(b.Spec.Sequence, a.Spec.Sequence)
+	})
+	size := len(next.Spec.Objects)
+	for _, old := range newestFirst {
+		if _, ok := state.Get[*object.Revision](tx, state.KeyOf(old)); !ok || old.Name == next.Name {
+			tx.Delete(old)
+		} else if size += len(old.Spec.Objects) + len(old.Status.Effect); size > maxPlansBytes {
+			tx.Delete(old)
+		}
+	}
+}
+
+// queueEffect never blocks: if commits come faster than they can be simulated, some are recorded without their effect.
+func (f *follower) queueEffect(job *effectJob) {
+	if job == nil {
+		return
+	}
+	select {
+	case f.effects <- *job:
+	default:
+	}
+}
+
+// recordEffects simulates commits after they are stored, so that no activation waits for it. It runs until ctx ends.
+func (f *follower) recordEffects(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case job := <-f.effects:
+			if err := f.recordEffect(ctx, job); err != nil && ctx.Err() == nil {
+				f.log.Warn("the effect of a commit is not recorded", "revision", job.recorded.Name, "err", err)
+			}
+		}
+	}
+}
+
+func (f *follower) recordEffect(ctx context.Context, job effectJob) error {
+	report, err := job.simulate(ctx)
+	if err != nil {
+		return err
+	}
+	simulated := *job.recorded
+	simulated.Status.Effect = plan.RecordEffect(&report)
+	_, err = f.store.Update(ctx, func(tx *state.Txn) error {
+		stored, ok := state.Get[*object.RevisionPlan](tx, state.KeyOf(&simulated))
+		if ok && stored.UID == simulated.UID {
+			tx.SetStatus(&simulated)
+		}
+		return nil
+	})
+	return err
+}

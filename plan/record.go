@@ -1,0 +1,192 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// The limits of a record. Each Part has its own, so what it leaves out says nothing about other Parts.
+const (
+	maxPartEntries = 1000
+	maxPartBytes   = 256 << 10
+	maxRecordBytes = 1 << 20 // also limits the time: about 4 000 changed objects are compared
+	maxFields      = 50      // of one object
+	maxNodes       = 20      // of one workload
+	maxValueBytes  = 240     // enough for an image with its digest
+	valueContext   = 40      // bytes before the first difference of two values that are cut
+)
+
+// Scope is the objects of one resource in one namespace. Roles grant the right to list them together.
+type Scope struct {
+	Group     string `json:"group,omitempty"`
+	Resource  string `json:"resource"`
+	Namespace string `json:"namespace,omitempty"`
+}
+
+// anything is the Scope of entries that may be about any object.
+var anything = Scope{Group: "*", Resource: "*"}
+
+func scopeOf(kind object.Kind, namespace string) Scope {
+	return Scope{Group: kind.Group, Resource: kind.Resource, Namespace: namespace}
+}
+
+// Part is what a record says about one Scope. A record is a list of Parts, as JSON.
+type Part struct {
+	Scope
+	Entries []Entry `json:"entries,omitempty"`
+	LeftOut int     `json:"leftOut,omitempty"` // entries that did not fit
+}
+
+// Entry is an object, a workload or a warning.
+type Entry struct {
+	Object   *ObjectChange `json:"object,omitempty"`
+	Workload *Workload     `json:"workload,omitempty"`
+	Warning  string        `json:"warning,omitempty"`
+	More     int           `json:"more,omitempty"` // fields of the object, or nodes of the workload, that did not fit
+}
+
+// RecordObjects returns a record of what Describe lists. live must still hold the Secrets from before the plan.
+func RecordObjects(p *Plan, live state.Reader) []byte {
+	var r recorder
+	secrets := newConcealer(p, live)
+	for i := range p.Changes {
+		if c := &p.Changes[i]; c.isDescribed() {
+			kind, key := c.shown()
+			r.add(scopeOf(kind, key.Namespace), func() Entry { return objectEntry(c, secrets) })
+		}
+	}
+	return r.encode()
+}
+
+func objectEntry(c *Change, secrets *concealer) Entry {
+	change := describeChange(c)
+	more := max(0, len(change.Fields)-maxFields)
+	change.Fields = change.Fields[:len(change.Fields)-more]
+	for i, f := range change.Fields {
+		before, after := secrets.conceal(change.Namespace, f.Old), secrets.conceal(change.Namespace, f.New)
+		from := max(0, commonPrefix(before, after)-valueContext)
+		change.Fields[i] = FieldChange{Path: excerpt(f.Path, 0), Old: excerpt(before, from), New: excerpt(after, from)}
+	}
+	return Entry{Object: &change, More: more}
+}
+
+func commonPrefix(a, b string) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// excerpt returns a short text whole. Of a long one it returns the part that starts at a byte, and marks the cuts.
+func excerpt(text string, from int) string {
+	if len(text) <= maxValueBytes {
+		return text
+	}
+	for from > 0 && !utf8.RuneStart(text[from]) {
+		from--
+	}
+	to := min(len(text), from+maxValueBytes)
+	part := strings.ToValidUTF8(text[from:to], "")
+	if from > 0 {
+		part = "…" + part
+	}
+	if to < len(text) {
+		part += "…"
+	}
+	return part
+}
+
+// RecordEffect returns a record of what a report says about Pods and volumes. All of it also tells of the Pods in the
+// namespace of its Scope.
+func RecordEffect(report *Report) []byte {
+	var r recorder
+	pods, claims := object.KindFor[*corev1.Pod](), object.KindFor[*corev1.PersistentVolumeClaim]()
+	for _, w := range report.Pods.Workloads {
+		kind, known := object.ByName(w.Kind)
+		if !known {
+			kind = pods // only their owner references name it
+		}
+		more := max(0, len(w.Nodes)-maxNodes)
+		w.Nodes = w.Nodes[:len(w.Nodes)-more]
+		r.add(scopeOf(kind, w.Namespace), func() Entry { return Entry{Workload: &w, More: more} })
+	}
+	for _, p := range report.Pods.Preempted {
+		r.warn(scopeOf(pods, p.Namespace), "Pod %s/%s is preempted on node %s", p.Namespace, p.Pod, p.Node)
+	}
+	for _, service := range report.Pods.Deserted {
+		namespace, _, _ := strings.Cut(service, "/")
+		r.warn(scopeOf(object.KindFor[*corev1.Service](), namespace), "Service %s loses its last Pod", service)
+	}
+	for _, v := range report.Volumes {
+		r.warn(scopeOf(claims, v.Namespace), "Claim %s/%s releases its volume of %s", v.Namespace, v.Claim, v.Size)
+	}
+	for _, claim := range report.Oversized {
+		r.warn(anything, "Claim %s", claim)
+	}
+	if why := report.Pods.Unfinished; why != "" {
+		r.warn(anything, "%s", why)
+	}
+	return r.encode()
+}
+
+// recorder collects entries by Scope. It computes only those that fit.
+type recorder struct {
+	scopes  []Scope // in the order of their first entries
+	entries map[Scope][]func() Entry
+}
+
+func (r *recorder) add(scope Scope, entry func() Entry) {
+	if r.entries == nil {
+		r.entries = map[Scope][]func() Entry{}
+	}
+	if r.entries[scope] == nil {
+		r.scopes = append(r.scopes, scope)
+	}
+	r.entries[scope] = append(r.entries[scope], entry)
+}
+
+func (r *recorder) warn(scope Scope, format string, args ...any) {
+	r.add(scope, func() Entry { return Entry{Warning: fmt.Sprintf(format, args...)} })
+}
+
+// encode takes the smallest Parts first, so that a huge change does not push out the small ones beside it. Parts that
+// do not fit are counted together, for those who may read everything.
+func (r *recorder) encode() []byte {
+	slices.SortStableFunc(r.scopes, func(a, b Scope) int { return cmp.Compare(len(r.entries[a]), len(r.entries[b])) })
+	record, dropped := []byte("["), 0
+	for _, scope := range r.scopes {
+		if len(record) > maxRecordBytes {
+			dropped += len(r.entries[scope])
+			continue
+		}
+		record = append(append(record, marshal(partOf(scope, r.entries[scope]))...), ',')
+	}
+	return append(append(record, marshal(Part{Scope: anything, LeftOut: dropped})...), ']')
+}
+
+func partOf(scope Scope, entries []func() Entry) Part {
+	part, size := Part{Scope: scope}, 0
+	for _, compute := range entries[:min(len(entries), maxPartEntries)] {
+		entry := compute()
+		if size += len(marshal(entry)); size > maxPartBytes {
+			break
+		}
+		part.Entries = append(part.Entries, entry)
+	}
+	part.LeftOut = len(entries) - len(part.Entries)
+	return part
+}
+
+func marshal(v any) []byte {
+	encoded, _ := json.Marshal(v) // strings and numbers cannot fail
+	return encoded
+}

@@ -1,0 +1,142 @@
+package plan_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+func updateOf(before, after object.Object) plan.Change {
+	return plan.Change{
+		Action: plan.Update,
+		Kind:   object.KindOf(after),
+		Key:    state.KeyOf(after),
+		Before: before,
+		After:  after,
+		Source: &object.Source{},
+	}
+}
+
+func dataChange(namespace string, before, after map[string]string) plan.Change {
+	meta := metav1.ObjectMeta{Namespace: namespace, Name: "c"}
+	return updateOf(&corev1.ConfigMap{ObjectMeta: meta, Data: before}, &corev1.ConfigMap{ObjectMeta: meta, Data: after})
+}
+
+func partsOf(t *testing.T, record []byte) (parts []plan.Part) {
+	t.Helper()
+	if err := json.Unmarshal(record, &parts); err != nil {
+		t.Fatal(err)
+	}
+	return parts
+}
+
+// P11
+func TestARecordHoldsNoValueOfASecret(t *testing.T) {
+	secret := func(value string) *corev1.Secret {
+		applied := map[string]string{corev1.LastAppliedConfigAnnotation: `{"stringData":{"pin":"` + value[:8] + `"}}`}
+		return &corev1.Secret{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "s", Annotations: applied},
+			Data:       map[string][]byte{"word": []byte(value)},
+		}
+	}
+	p := &plan.Plan{Changes: []plan.Change{
+		updateOf(secret("hunter-one"), secret("hunter-two")),
+		dataChange("shop", map[string]string{"copy": "hunter-one"}, map[string]string{"copy": "hunter-two"}),
+	}}
+	live := statetest.New(t, secret("hunter-one")).View()
+	got := string(plan.RecordObjects(p, live))
+	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") || strings.Count(got, plan.Concealed) != 6 {
+		t.Errorf("record: %s", got)
+	}
+	p.Changes = []plan.Change{dataChange("other", nil, map[string]string{"guess": "hunter-one"})}
+	if got := string(plan.RecordObjects(p, live)); strings.Contains(got, plan.Concealed) {
+		t.Errorf("the record confirms a guess from another namespace: %s", got)
+	}
+}
+
+func TestARecordShowsWhereLongValuesDiffer(t *testing.T) {
+	file := func(middle string) map[string]string {
+		return map[string]string{"file": strings.Repeat("é", 500) + middle + strings.Repeat("ü", 500)}
+	}
+	p := &plan.Plan{Changes: []plan.Change{dataChange("shop", file("-old"), file("-new"))}}
+	cut := func(middle string) string {
+		return "…" + strings.Repeat("é", 20) + middle + strings.Repeat("ü", 98) + "…"
+	}
+	want := []plan.FieldChange{{Path: "data.file", Old: cut("-old"), New: cut("-new")}}
+	got := partsOf(t, plan.RecordObjects(p, statetest.New(t).View()))[0].Entries[0].Object.Fields
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestARecordIsBoundedAndCountsWhatItLeavesOut(t *testing.T) {
+	wide := map[string]string{}
+	for i := range 53 {
+		wide[fmt.Sprint(i)] = strings.Repeat("<", 300) // JSON makes six bytes of each
+	}
+	p := &plan.Plan{}
+	for i := range 100 {
+		p.Changes = append(p.Changes, dataChange(fmt.Sprint("wide-", i%20), nil, wide))
+	}
+	record := plan.RecordObjects(p, statetest.New(t).View())
+	parts, counted := partsOf(t, record), 0
+	for _, part := range parts {
+		counted += len(part.Entries) + part.LeftOut
+	}
+	first, last := parts[0].Entries[0], parts[len(parts)-1]
+	if len(record) > 5<<18 || counted != 100 || len(first.Object.Fields) != 50 || first.More != 3 {
+		t.Errorf("%d bytes, %d objects, %d+%d fields", len(record), counted, len(first.Object.Fields), first.More)
+	}
+	if parts[0].LeftOut == 0 || last.Resource != "*" || last.LeftOut == 0 {
+		t.Errorf("the first part leaves out %d; the last is %+v", parts[0].LeftOut, last)
+	}
+}
+
+func TestAnEffectIsRecordedWithTheObjectsThatItNames(t *testing.T) {
+	report := &plan.Report{Volumes: []plan.VolumeChange{{Namespace: "d", Claim: "db", Size: "1Gi"}}}
+	report.Pods = plan.PodReport{
+		Workloads:  []plan.Workload{{Kind: "DaemonSet", Namespace: "a", Nodes: make([]plan.NodeShare, 23)}},
+		Preempted:  []plan.Preemption{{Namespace: "b", Pod: "p", Node: "n", By: plan.Preemptor{Name: "of others"}}},
+		Deserted:   []string{"c/web"},
+		Unfinished: "Job e/migrate has failed",
+	}
+	var got []string
+	for _, part := range partsOf(t, plan.RecordEffect(report)) {
+		for _, e := range part.Entries {
+			got = append(got, fmt.Sprintf("%v %d %s", part.Scope, e.More, e.Warning))
+		}
+	}
+	want := []string{
+		"{apps daemonsets a} 3 ",
+		"{ pods b} 0 Pod b/p is preempted on node n",
+		"{ services c} 0 Service c/web loses its last Pod",
+		"{ persistentvolumeclaims d} 0 Claim d/db releases its volume of 1Gi",
+		"{* * } 0 Job e/migrate has failed",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// BenchmarkRecord measures what recording adds to a commit that changes 10 000 Deployments in 100 namespaces.
+func BenchmarkRecord(b *testing.B) {
+	before, after := deployments(b, 10_000, "web:1"), deployments(b, 10_000, "web:2")
+	p, live := &plan.Plan{}, statetest.New(b).View()
+	for i := range after {
+		after[i].Object.SetNamespace(fmt.Sprint("team-", i%100))
+		p.Changes = append(p.Changes, updateOf(before[i].Object, after[i].Object))
+	}
+	for b.Loop() {
+		b.ReportMetric(float64(len(plan.RecordObjects(p, live)))/1000, "kB")
+	}
+}
