@@ -18,6 +18,8 @@ const pageLinkPath = mainstayPrefix + "page-link"
 // maxSignIn limits the body of a request to sign in, which holds only the link's secret.
 const maxSignIn = 1 << 10
 
+const sessionEnded = "your session has ended"
+
 // visitor is somebody who is signed in to the web page.
 type visitor struct {
 	Identity
@@ -35,7 +37,7 @@ func isForPage(r *http.Request) bool {
 // servePage serves the web page and its data. Sessions count only here, so they cannot reach exec or any other part of
 // the API. Certificates and tokens do not count here.
 func (a *API) servePage(w http.ResponseWriter, r *http.Request) error {
-	webpage.Protect(w.Header())
+	webpage.Protect(w, r)
 	name, ok := strings.CutPrefix(r.URL.Path, webpage.Prefix)
 	switch {
 	case !ok:
@@ -51,7 +53,8 @@ func (a *API) servePage(w http.ResponseWriter, r *http.Request) error {
 		return methodNotAllowed("the web page only reads")
 	case strings.HasPrefix(name, "data/"):
 		return a.pageData(w, r, strings.TrimPrefix(name, "data/"))
-	case webpage.ServeFile(w, r):
+	case name == "":
+		webpage.Serve(w, r)
 		return nil
 	}
 	return notFound(r.URL.Path)
@@ -80,6 +83,7 @@ func (a *API) pageLink(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// signIn starts a session. It answers with the overview if it can, which saves the first view a round trip.
 func (a *API) signIn(w http.ResponseWriter, r *http.Request) error {
 	var body struct {
 		Link string `json:"link"`
@@ -89,23 +93,43 @@ func (a *API) signIn(w http.ResponseWriter, r *http.Request) error {
 	if !isJSON || json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSignIn)).Decode(&body) != nil {
 		return apierrors.NewBadRequest("the request must be JSON with the secret of a link")
 	}
-	key, err := a.visitors.SignIn(w, r, body.Link)
+	holder, err := a.visitors.SignIn(w, r, body.Link)
 	switch {
 	case errors.Is(err, webpage.ErrNoLink):
 		return apierrors.NewUnauthorized(err.Error())
 	case err != nil:
 		return unavailable(err.Error())
 	}
-	writeJSON(w, http.StatusOK, map[string]string{"key": key})
-	return nil
+	id, err := a.identityOfHolder(holder)
+	if err != nil {
+		return err
+	}
+	view, err := a.consistent(r.Context())
+	if err != nil {
+		w.WriteHeader(http.StatusNoContent) // the link is used up, so the session must begin anyway
+		return nil
+	}
+	overview, err := a.encodeOverview(withCaller(r, id), view)
+	if err == nil {
+		webpage.Send(w, r, "application/json", overview)
+	}
+	return err
 }
 
-// visitorOf returns the person whose session a request belongs to. A session ends when the cluster's CAs change,
-// because the certificate that started it may no longer be trusted.
+// visitorOf returns the person whose session a request belongs to.
 func (a *API) visitorOf(r *http.Request) (Identity, error) {
 	holder, ok := a.visitors.Holder(r)
-	if !ok || holder.Identity.authority != a.authorityNow() {
-		return Identity{}, apierrors.NewUnauthorized("your session has ended")
+	if !ok {
+		return Identity{}, apierrors.NewUnauthorized(sessionEnded)
+	}
+	return a.identityOfHolder(holder)
+}
+
+// identityOfHolder returns the person whom a session stands for. A session ends when the cluster's CAs change, because
+// the certificate that started it may no longer be trusted.
+func (a *API) identityOfHolder(holder webpage.Holder[visitor]) (Identity, error) {
+	if holder.Identity.authority != a.authorityNow() {
+		return Identity{}, apierrors.NewUnauthorized(sessionEnded)
 	}
 	id := holder.Identity.Identity
 	if id.Revoked != nil && id.Revoked(a.Store.View()) {

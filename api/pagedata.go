@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// overviewWait is how long a request waits for the overview to change. Proxies often give up after 30 seconds.
+	// overviewWait is how long a request waits for its answer to change. Proxies often give up after 30 seconds.
 	overviewWait = 25 * time.Second
 	// overviewPause limits how often a busy cluster is summarized for one waiting request.
 	overviewPause = 500 * time.Millisecond
@@ -37,7 +37,7 @@ func (a *API) pageData(w http.ResponseWriter, r *http.Request, name string) erro
 	r = withCaller(r, id)
 	switch name {
 	case "overview":
-		return a.pageOverview(w, r)
+		return a.sendChanged(w, r, func(view *state.Snapshot) ([]byte, error) { return a.encodeOverview(r, view) })
 	case "commit":
 		return a.pageCommit(w, r)
 	case "log":
@@ -46,8 +46,8 @@ func (a *API) pageData(w http.ResponseWriter, r *http.Request, name string) erro
 	return notFound(r.URL.Path)
 }
 
-// pageOverview sends the overview. If the client already has it, the request waits until it changes.
-func (a *API) pageOverview(w http.ResponseWriter, r *http.Request) error {
+// sendChanged sends what encode makes of the store. If the client already has that, the request waits until it changes.
+func (a *API) sendChanged(w http.ResponseWriter, r *http.Request, encode func(*state.Snapshot) ([]byte, error)) error {
 	view, err := a.consistent(r.Context())
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (a *API) pageOverview(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), overviewWait)
 	defer cancel()
 	for {
-		body, err := a.encodeOverview(r, view)
+		body, err := encode(view)
 		if err != nil {
 			return err
 		}
@@ -105,23 +105,43 @@ func (a *API) encodeOverview(r *http.Request, view *state.Snapshot) ([]byte, err
 	return body, nil
 }
 
-// pageCommit sends the effect of one commit.
+// pageCommit sends the details of one commit.
 func (a *API) pageCommit(w http.ResponseWriter, r *http.Request) error {
 	const minDigits = 7 // as in Git's abbreviated hashes
 	hash := r.URL.Query().Get("hash")
 	if len(hash) < minDigits {
 		return apierrors.NewBadRequest(fmt.Sprintf("a commit's hash needs at least %d digits", minDigits))
 	}
-	view, err := a.consistent(r.Context())
-	if err != nil {
-		return err
-	}
-	effect, revealed := overview.EffectOf(a.listerFor(r, view), hash)
 	sources := object.KindFor[*object.Source]()
 	sight := a.sightFor(r, sources, accessToList(sources, ""))
-	sight.record(revealed...)
-	writeJSON(w, http.StatusOK, effect)
-	return nil
+	reader := overview.Reader{MayList: func(group, resource, namespace string) bool {
+		return sight.ticket.may(Access{Verb: "list", Group: group, Resource: resource, Namespace: namespace})
+	}}
+	return a.sendChanged(w, r, func(view *state.Snapshot) ([]byte, error) {
+		details, err := reader.Details(a.listerFor(r, view), recordOf(view, hash), hash)
+		if err != nil {
+			return nil, err
+		}
+		body, err := json.Marshal(details)
+		if err != nil {
+			return nil, fmt.Errorf("encode the details of a commit: %w", err)
+		}
+		if !webpage.Known(r, body) {
+			sight.record(details.Secrets()...)
+		}
+		return body, nil
+	})
+}
+
+// recordOf returns the record of the commit whose hash starts with prefix.
+func recordOf(view *state.Snapshot, prefix string) overview.Record {
+	for revision := range state.List[*object.Revision](view, "") {
+		if strings.HasPrefix(revision.Spec.Commit, prefix) && revision.Status.Phase != object.RevisionRejected {
+			recorded, _ := state.Get[*object.RevisionPlan](view, state.KeyOf(revision))
+			return overview.Record{Revision: revision, Plan: recorded}
+		}
+	}
+	return overview.Record{}
 }
 
 // pageLog turns the request into one for the Kubernetes API, so that it is authorized and audited like `kubectl logs`.

@@ -80,7 +80,7 @@ var allowed = map[string]string{
 	"node/storage":             "durable",
 	"node": "ingress object node/runtime node/link node/routing node/files node/usage durable " +
 		"node/eviction node/session",
-	"api/overview":        "object",
+	"api/overview":        "object plan",
 	"api/webpage":         "",
 	"api/audit":           "",
 	"api/rbac":            "state state/roles",

@@ -184,13 +184,13 @@ func (v visit) logOverWebSocket() stream {
 // signIn starts a session of the web page. The function that it returns requests the page's log of the Pod.
 func (v visit) signIn() func() *http.Response {
 	browser := v.client()
-	var answer struct{ Path, Key string }
+	var answer struct{ Path string }
 	must(v.t, json.NewDecoder(v.send(browser, "POST /mainstay/v1/page-link", "", "").Body).Decode(&answer))
 	_, link, _ := strings.Cut(answer.Path, "#link=")
 	signedIn := v.send(browser, "POST "+webpage.Prefix+"session", `{"link":"`+link+`"}`, "")
-	must(v.t, json.NewDecoder(signedIn.Body).Decode(&answer))
+	key := signedIn.Header.Get(webpage.KeyHeader)
 	return func() *http.Response {
-		return v.send(browser, "GET "+webpage.Prefix+"data/log?namespace=default&pod=shell", "", answer.Key)
+		return v.send(browser, "GET "+webpage.Prefix+"data/log?namespace=default&pod=shell", "", key)
 	}
 }
 

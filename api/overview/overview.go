@@ -1,12 +1,11 @@
-// Package overview summarizes a cluster for the web page. Its functions are pure. They read only through a Lister, so
-// their results contain nothing that the reader may not see. Start at Of.
+// Package overview summarizes a cluster for the web page. Its functions are pure. They read only through a Lister or a
+// Reader, so their results contain nothing that the visitor may not see. Start at Of.
 package overview
 
 import (
 	"cmp"
 	"iter"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -37,7 +36,7 @@ const (
 	Failing
 )
 
-// Overview is everything that the page shows, except logs and the objects of a commit.
+// Overview is everything that the page shows, except logs and the Details of a commit.
 type Overview struct {
 	Repository *Repository `json:"repository,omitempty"`
 	Commits    []Commit    `json:"commits,omitempty"` // the newest first
@@ -88,7 +87,7 @@ func Of(list Lister) Overview {
 	return o
 }
 
-// commits leaves out the problems, which can be long. EffectOf has them.
+// commits leaves out the problems, which can be long. Details has them.
 func commits(list Lister) (commits []Commit) {
 	for r := range all[*object.Revision](list) {
 		c := Commit{r.Name, r.Spec, r.Status}
@@ -129,46 +128,4 @@ func nodeOf(node *corev1.Node) Node {
 		n.Reason = object.NodeCondition(node, corev1.NodeReady).Message
 	}
 	return n
-}
-
-// maxDeclarations keeps the answer small for a commit that declares a whole cluster.
-const maxDeclarations = 500
-
-// Effect is what the cluster has recorded about one commit's changes.
-type Effect struct {
-	Problems []object.Problem `json:"problems,omitempty"`
-	Objects  []Declaration    `json:"objects,omitempty"` // those that no later commit has changed
-	More     int              `json:"more,omitempty"`    // how many objects were left out
-}
-
-// Declaration says where a commit declares an object.
-type Declaration struct {
-	Kind      string `json:"kind"`
-	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name"`
-	Path      string `json:"path"`
-	Line      int    `json:"line"`
-}
-
-// EffectOf returns the effect of the commit whose hash starts with prefix, and the Sources that the effect reveals.
-func EffectOf(list Lister, prefix string) (effect Effect, revealed []object.Object) {
-	for r := range all[*object.Revision](list) {
-		if strings.HasPrefix(r.Spec.Commit, prefix) {
-			effect.Problems = r.Status.Problems
-		}
-	}
-	for source := range all[*object.Source](list) {
-		if !strings.HasPrefix(source.Spec.Commit, prefix) {
-			continue
-		}
-		if len(revealed) == maxDeclarations {
-			effect.More++
-			continue
-		}
-		d := Declaration{Kind: source.Spec.Kind, Namespace: source.Namespace, Name: source.Spec.Name}
-		d.Path, d.Line = source.ChangedAt()
-		effect.Objects = append(effect.Objects, d)
-		revealed = append(revealed, source)
-	}
-	return effect, revealed
 }

@@ -88,13 +88,12 @@ func TestNodesSayWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestTheEffectOfALargeCommitIsCut(t *testing.T) {
+func TestTheDeclarationsOfALargeCommitAreCut(t *testing.T) {
 	objects := []object.Object{&object.Source{Spec: object.SourceSpec{Commit: "other"}}}
 	for i := range maxDeclarations + 2 {
 		objects = append(objects, &object.Source{Spec: object.SourceSpec{Commit: "abcdef", Name: fmt.Sprint(i)}})
 	}
-	effect, revealed := EffectOf(listerOf(objects), "abc")
-	if len(effect.Objects) != maxDeclarations || len(revealed) != maxDeclarations || effect.More != 2 {
-		t.Errorf("%d objects, %d revealed, %d more", len(effect.Objects), len(revealed), effect.More)
+	if got := declaredBy(listerOf(objects), "abc"); len(got.Entries) != maxDeclarations || got.LeftOut != 2 {
+		t.Errorf("%d objects, %d more", len(got.Entries), got.LeftOut)
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"crypto/tls"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -24,20 +26,23 @@ func visit(t *testing.T, objects ...object.Object) (*cluster, *browser, string) 
 }
 
 func TestBrowser(t *testing.T) {
-	c, b, origin := visit(t, append(shop(), grant("bob", "data", "deployments", "replicasets", "pods")...)...)
+	bob := grant("bob", "data", "deployments", "replicasets", "pods", "sources")
+	c, b, origin := visit(t, slices.Concat(shop(), bob, []object.Object{release(t)})...)
 	link := origin + c.link("ada")
 	b.open(link)
 	b.see("Release checkout 2.4")
 	b.want(`location.hash + document.cookie`, "")
 
 	useTheKeyboard(b)
-	b.screen(1000, 680, "light")
-	b.want(`getComputedStyle(document.body).backgroundColor`, "rgb(245, 246, 248)")
-	lookAtEveryView(b, "desktop")
-	b.screen(375, 680, "dark")
-	b.want(`getComputedStyle(document.body).backgroundColor`, "rgb(14, 18, 24)")
-	lookAtEveryView(b, "phone")
+	for _, scheme := range [][2]string{{"light", "rgb(245, 246, 248)"}, {"dark", "rgb(14, 18, 24)"}} {
+		b.screen(1000, 680, scheme[0])
+		b.want(`getComputedStyle(document.body).backgroundColor`, scheme[1])
+		lookAtEveryView(b, "desktop-"+scheme[0])
+		b.screen(375, 680, scheme[0])
+		lookAtEveryView(b, "phone-"+scheme[0])
+	}
 	followChanges(c, b)
+	followAHeldCommit(c, b)
 
 	c.revoked.Store(true)
 	statetest.Put(t, c.store, node("node-4"))
@@ -50,6 +55,9 @@ func TestBrowser(t *testing.T) {
 	b.see("This link has been used")
 	b.open(origin + c.link("bob"))
 	b.see("search")
+	b.eval(`document.querySelector('.hash').click()`)
+	b.see("example.com/search:7.1")
+	b.inspect("phone-part-of-a-commit")
 	b.want(`document.body.textContent.includes('checkout')`, false)
 	b.eval(`document.querySelector('[data-action=signOut]').click()`)
 	b.see("You have signed out")
@@ -87,7 +95,8 @@ func lookAtEveryView(b *browser, device string) {
 	crashing := app("shop", "checkout", 5, "")[2].GetName()
 	for _, view := range []struct{ name, path, text string }{
 		{"commits", "commits", "2 of 3 workloads ready"},
-		{"commit", "commits/" + commitHash(5), "shop/payment-key.yaml:1"},
+		{"commit", "commits/" + commitHash(5), "example.com/checkout:2.3"},
+		{"unrecorded", "commits/" + commitHash(3), "No plan is recorded"},
 		{"rejected", "commits/" + commitHash(4), "data/search.yaml:9"},
 		{"nodes", "nodes", "192.0.2.3"},
 		{"logs", "logs/shop/" + crashing, "panic: " + markup},
@@ -109,27 +118,26 @@ func followChanges(c *cluster, b *browser) {
 	b.inspect("phone-markup")
 }
 
-// TestBrowserShowsAThousandWorkloads logs how long the first view takes. It does not fail on a slow machine.
-func TestBrowserShowsAThousandWorkloads(t *testing.T) {
-	c, b, origin := visit(t, large()...)
-	b.call("Network.enable", nil, nil)
-	b.call("Network.setCacheDisabled", params{"cacheDisabled": true}, nil)
-	var times []float64
-	for range 7 {
-		b.open(origin + c.link("ada"))
-		b.see("Release checkout 2.4")
-		times = append(times, b.eval(`performance.getEntriesByName('shown')[0].startTime`).(float64))
-	}
-	size := b.eval(`performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)`).(float64)
-	t.Log("milliseconds of the last load:", b.eval(`performance.getEntries().filter(entry => entry.responseEnd)
-		.map(e => new URL(e.name).pathname + ' ' + Math.round(e.startTime) + '-' + Math.round(e.responseEnd))`))
-	slices.Sort(times)
-	t.Logf("first view: %.0f kB, median %.0f ms of %.0f", size/1000, times[len(times)/2], times)
-	if size == 0 || size > 300_000 {
-		t.Errorf("the first view takes %.0f bytes, want at most 300 kB", size)
-	}
-	b.eval(`location.hash = '#/workloads'`)
-	b.see("950 left")
-	b.eval(`document.querySelector('[data-action=more]').click()`)
-	b.see("900 left")
+// followAHeldCommit checks that hostile text in a plan stays text, and that the effect appears when it is recorded.
+func followAHeldCommit(c *cluster, b *browser) {
+	held := revision(6, "Remove the "+markup, object.RevisionHeld, "it would delete a Namespace")
+	held.Status.Confirm, held.Status.ActivatedAt = "May-Delete: 1", nil
+	long := strings.Repeat("w", 500)
+	statetest.Put(c.t, c.store, held, recorded(c.t, 6, nil,
+		change(configMap("shop", markup, map[string]string{markup: long}), configMap("shop", markup, nil)),
+		change(configMap("shop", "page", nil), configMap("shop", "page", map[string]string{"html": "</dd><hr>"})),
+		change(deployment("data", "search", "7.1"), nil)))
+	b.eval(`location.hash = '#/commits/` + commitHash(6) + `'`)
+	b.see("The effect is not recorded")
+	b.see("To delete")
+	b.see(`"</dd><hr>"`)
+	b.want(`document.querySelector('#plan dt').textContent`, "data["+markup+"]")
+	stopped := plan.Workload{Kind: "Deployment", Namespace: "data", Name: "search", Deleted: 3}
+	stuck := rolls("shop", markup)
+	stuck.Unschedulable = []plan.Unschedulable{{Reason: markup, Pods: 1}}
+	report := effectOf(stopped, stuck)
+	report.Pods.Unfinished = markup
+	c.simulated(6, report)
+	b.see("3 Pods stopped")
+	b.inspect("phone-held")
 }

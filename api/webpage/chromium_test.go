@@ -212,7 +212,9 @@ func (b *browser) inspect(name string) {
 		return
 	}
 	var picture struct{ Data []byte }
-	b.call("Page.captureScreenshot", nil, &picture)
+	height := b.eval(`Math.max(innerHeight, document.documentElement.scrollHeight)`)
+	clip := params{"x": 0, "y": 0, "width": b.eval(`innerWidth`), "height": height, "scale": 1}
+	b.call("Page.captureScreenshot", params{"clip": clip, "captureBeyondViewport": true}, &picture)
 	if err := os.WriteFile(filepath.Join(*pictures, name+".png"), picture.Data, 0o644); err != nil {
 		b.t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -33,17 +34,19 @@ type cluster struct {
 	t         testing.TB
 	api       *api.API
 	store     *state.Store
+	auditDir  string
 	revoked   atomic.Bool
 	authority atomic.Int32
 }
 
 func start(t testing.TB, objects ...object.Object) *cluster {
-	c := &cluster{t: t, store: statetest.New(t, objects...)}
+	c := &cluster{t: t, store: statetest.New(t, objects...), auditDir: t.TempDir()}
 	c.api = api.New(api.Config{
 		Store:     c.store,
 		Log:       slog.New(slog.DiscardHandler),
 		Tokens:    []api.TokenAuthenticator{c.owner},
 		Agents:    c,
+		Audit:     audit.New(c.auditDir, slog.New(slog.DiscardHandler)),
 		Authority: func() string { return fmt.Sprint(c.authority.Load()) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -158,6 +161,9 @@ func revision(sequence int, subject, phase, message string) *object.Revision {
 	if phase != object.RevisionRejected {
 		r.Status.ActivatedAt, r.Status.Changed = &at, int32(sequence%3+1)
 	}
+	if sequence == 5 {
+		r.Status.Created, r.Status.Deleted = 1, 1
+	}
 	if phase != object.RevisionActive {
 		r.Status.EndedAt = &metav1.Time{Time: at.Add(time.Duration(sequence+6) * time.Second)}
 	}
@@ -202,9 +208,12 @@ func shop() []object.Object {
 	return append(objects, app("data", "search", 5, "")...)
 }
 
-// large returns a cluster with 1,000 Deployments and 3,000 Pods.
+// large returns a cluster with 1,000 Deployments, 3,000 Pods and 100 commits.
 func large() []object.Object {
 	objects := shop()
+	for i := range 95 {
+		objects = append(objects, revision(-i, fmt.Sprint("Update app ", i), object.RevisionConverged, ""))
+	}
 	for i := range 996 {
 		objects = append(objects, app(fmt.Sprint("team-", i%40), "app-"+hashOf(fmt.Sprint(i))[:8], 1, "")...)
 	}

@@ -1,15 +1,13 @@
 // Package webpage holds the web page's files, and the links and sessions by which people sign in to it. It knows
-// nothing about the cluster: package api decides what a session may read. Start at ServeFile and Sessions.
+// nothing about the cluster: package api decides what a session may read. Start at Serve and Sessions.
 package webpage
 
 import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
-	"embed"
 	"encoding/hex"
 	"net/http"
-	"path"
 	"strconv"
 	"strings"
 )
@@ -17,44 +15,25 @@ import (
 // Prefix is the path below which a server serves the page and everything that the page asks for.
 const Prefix = "/ui/"
 
-// policy lets the page load only its own files, and makes the browser refuse to parse strings as HTML.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
-
-//go:embed static
-var files embed.FS
-
-// contentTypes is used instead of package mime, whose answers depend on the machine's configuration.
-var contentTypes = map[string]string{
-	".html": "text/html; charset=utf-8",
-	".css":  "text/css; charset=utf-8",
-	".js":   "text/javascript; charset=utf-8",
-	".svg":  "image/svg+xml",
-}
-
 // Protect sets the headers that every answer below Prefix needs.
-func Protect(h http.Header) {
-	h.Set("Content-Security-Policy", policy)
+func Protect(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", thePage().policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
+	// This cuts the page off from a window that opened it. No window did if the person opened the address directly, and
+	// then it would only make the browser start a second process.
+	if r.Header.Get("Sec-Fetch-Site") != "none" {
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	}
 }
 
-// ServeFile sends the page's file at the request's path. If there is none, it sends nothing and returns false.
-func ServeFile(w http.ResponseWriter, r *http.Request) bool {
-	name := strings.TrimPrefix(r.URL.Path, Prefix)
-	if name == "" {
-		name = "index.html"
-	}
-	content, err := files.ReadFile("static/" + name)
-	if err != nil {
-		return false
-	}
+// Serve sends the page.
+func Serve(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-cache") // the browser may keep it, but must notice an upgrade
-	Send(w, r, contentTypes[path.Ext(name)], content)
-	return true
+	Send(w, r, "text/html; charset=utf-8", thePage().html)
 }
 
 // Known reports whether the client already has this content.

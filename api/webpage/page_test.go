@@ -1,12 +1,15 @@
 package webpage_test
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,7 +64,7 @@ func (c *cluster) use(link string) *httptest.ResponseRecorder {
 func (c *cluster) signIn(person string) headers {
 	w := c.use(c.link(person))
 	cookie, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";")
-	return headers{"Cookie", cookie, webpage.KeyHeader, c.field(w, "key")}
+	return headers{"Cookie", cookie, webpage.KeyHeader, w.Header().Get(webpage.KeyHeader)}
 }
 
 func wantCode(t *testing.T, what string, w *httptest.ResponseRecorder, want int) {
@@ -86,6 +89,17 @@ func TestALinkWorksOnceAndNotForLong(t *testing.T) {
 		w = c.do(http.MethodPost, "/mainstay/v1/page-link", "", headers{"Authorization", "Bearer program"})
 		wantCode(t, "a link for a program", w, http.StatusForbidden)
 	})
+}
+
+func TestSigningInAnswersWithThePersonsOverview(t *testing.T) {
+	c := start(t, append(shop(), grant("bob", "data", "deployments")...)...)
+	got, want := c.use(c.link("bob")).Body.String(), c.get(overviewPath, c.signIn("bob")).Body.String()
+	if got != want || !strings.Contains(got, "search") {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	link := c.link("ada")
+	c.revoked.Store(true)
+	wantCode(t, "revoked since the link was made", c.use(link), http.StatusUnauthorized)
 }
 
 func TestASessionEnds(t *testing.T) {
@@ -200,21 +214,9 @@ func TestTheOverviewWaitsForAChangeThatThePersonMaySee(t *testing.T) {
 	})
 }
 
-// firstView returns the paths that a browser loads for the first view.
-func firstView(t testing.TB) []string {
-	files, err := os.ReadDir("static")
-	if err != nil {
-		t.Fatal(err)
-	}
-	paths := []string{overviewPath}
-	for _, file := range files {
-		paths = append(paths, webpage.Prefix+file.Name())
-	}
-	return paths
-}
-
-func (c *cluster) load(paths []string, session headers) (bytes int) {
-	for _, path := range paths {
+// load asks for what a browser needs for the first view.
+func (c *cluster) load(session headers) (bytes int) {
+	for _, path := range []string{webpage.Prefix, overviewPath} {
 		w := c.get(path, append(session, "Accept-Encoding", "gzip"))
 		if w.Code != http.StatusOK {
 			c.t.Fatalf("%s: %d %s", path, w.Code, w.Body)
@@ -230,34 +232,70 @@ func TestTheFirstViewOfAThousandWorkloadsIsSmall(t *testing.T) {
 	if n := strings.Count(c.get(overviewPath, session).Body.String(), `"kind":"Deployment"`); n != 1000 {
 		t.Errorf("the overview has %d Deployments, want 1000", n)
 	}
-	if size := c.load(firstView(t), session); size > 300_000 {
+	if size := c.load(session); size > 300_000 {
 		t.Errorf("the first view takes %d bytes, want at most 300 kB", size)
 	}
 }
 
 func BenchmarkFirstView(b *testing.B) {
 	c := start(b, large()...)
-	paths, session := firstView(b), c.signIn("ada")
+	session := c.signIn("ada")
 	var size int
 	for b.Loop() {
-		size = c.load(paths, session)
+		size = c.load(session)
 	}
 	b.ReportMetric(float64(size)/1000, "kB")
 }
 
-func TestFilesNeedNothingFromElsewhereAndWriteNoMarkup(t *testing.T) {
-	c := start(t)
-	banned := regexp.MustCompile(`https?://[^"]*|innerHTML|outerHTML|insertAdjacentHTML|document\.write`)
-	for _, path := range firstView(t)[1:] {
-		w := c.get(path, nil)
-		wantCode(t, path, w, http.StatusOK)
-		if got := w.Header().Get("Content-Security-Policy"); !strings.HasPrefix(got, "default-src 'none';") {
-			t.Errorf("%s has the policy %q", path, got)
+// The modules share one scope, so a name that is declared twice would stop the whole script.
+func TestThePageHasEveryModuleAndNoNameTwice(t *testing.T) {
+	page := start(t).get(webpage.Prefix, nil).Body.String()
+	names := regexp.MustCompile(`(?m)^(?:export )?(?:const|let|function|async function) (\w+)`)
+	modules, _ := filepath.Glob("static/*.js") // the pattern is valid
+	declaredIn := map[string]string{}
+	for _, module := range modules {
+		text, err := os.ReadFile(module)
+		if err != nil {
+			t.Fatal(err)
 		}
-		for _, found := range banned.FindAllString(w.Body.String(), -1) {
-			if found != "http://www.w3.org/2000/svg" { // the name of a namespace, which is never fetched
-				t.Errorf("%s contains %s", path, found)
+		for _, found := range names.FindAllStringSubmatch(string(text), -1) {
+			if other := declaredIn[found[1]]; other != "" {
+				t.Errorf("%s and %s both declare %s", other, module, found[1])
 			}
+			if !strings.Contains(page, "\n"+strings.TrimPrefix(found[0], "export ")) {
+				t.Errorf("the page lacks %s of %s", found[1], module)
+			}
+			declaredIn[found[1]] = module
+		}
+	}
+	if left := regexp.MustCompile(`(?m)^(import|export) .*`).FindString(page); left != "" || len(declaredIn) == 0 {
+		t.Errorf("the page has %d names, and the line %q", len(declaredIn), left)
+	}
+}
+
+func TestThePageNeedsNothingFromElsewhereAndWritesNoMarkup(t *testing.T) {
+	c := start(t)
+	w := c.get(webpage.Prefix, nil)
+	wantCode(t, "the page", w, http.StatusOK)
+	policy := w.Header().Get("Content-Security-Policy")
+	for _, tag := range []string{"script", "style"} {
+		content := regexp.MustCompile(`(?s)<` + tag + `.*?>(.*?)</` + tag).FindSubmatch(w.Body.Bytes())[1]
+		sum := sha256.Sum256(content)
+		only := fmt.Sprintf("; %s-src 'sha256-%s';", tag, base64.StdEncoding.EncodeToString(sum[:]))
+		if !strings.HasPrefix(policy, "default-src 'none';") || !strings.Contains(policy, only) {
+			t.Errorf("the policy is %q, want %q in it", policy, only)
+		}
+	}
+	for site, want := range map[string]string{"none": "", "same-site": "same-origin", "": "same-origin"} {
+		w := c.get(webpage.Prefix, headers{"Sec-Fetch-Site", site})
+		if got := w.Header().Get("Cross-Origin-Opener-Policy"); got != want {
+			t.Errorf("opened from %q, the policy for openers is %q, want %q", site, got, want)
+		}
+	}
+	banned := regexp.MustCompile(`https?://[^"]*|innerHTML|outerHTML|insertAdjacentHTML|document\.write`)
+	for _, found := range banned.FindAllString(w.Body.String(), -1) {
+		if found != "http://www.w3.org/2000/svg" { // the name of a namespace, which is never fetched
+			t.Errorf("the page contains %s", found)
 		}
 	}
 	wantCode(t, "a missing file", c.get("/ui/../page.go", nil), http.StatusNotFound)

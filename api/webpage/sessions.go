@@ -55,23 +55,24 @@ func (s *Sessions[T]) NewLink(holder Holder[T]) (secret string, expires time.Tim
 	return secret, expires, s.links.add(grant[T]{sha256.Sum256([]byte(secret)), holder, expires})
 }
 
-// SignIn uses up a link and sets the cookie of a new session. The client must send the returned key in KeyHeader.
-func (s *Sessions[T]) SignIn(w http.ResponseWriter, r *http.Request, link string) (key string, err error) {
+// SignIn uses up a link, and sets the cookie and the KeyHeader of a new session. The client must send both back.
+func (s *Sessions[T]) SignIn(w http.ResponseWriter, r *http.Request, link string) (holder Holder[T], err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := s.links.find(link)
 	if i < 0 {
-		return "", ErrNoLink
+		return holder, ErrNoLink
 	}
-	holder := s.links[i].holder
+	holder = s.links[i].holder
 	s.links = slices.Delete(s.links, i, i+1)
 	holder.Expires = within(SessionLife, holder.Expires)
 	value, key := rand.Text(), rand.Text()
 	if err := s.sessions.add(grant[T]{sha256.Sum256([]byte(value + "." + key)), holder, holder.Expires}); err != nil {
-		return "", err
+		return holder, err
 	}
 	http.SetCookie(w, cookie(r, value, int(time.Until(holder.Expires).Seconds())+1))
-	return key, nil
+	w.Header().Set(KeyHeader, key)
+	return holder, nil
 }
 
 // Holder returns the person who is signed in. Their Expires is the end of the session.

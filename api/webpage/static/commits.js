@@ -1,7 +1,8 @@
-// The timeline of commits, and one commit's plan and effect.
+// The timeline of commits, and one commit.
 import {h} from './dom.js';
-import {ago, badge, changing, commitLink, count, duration, facts, failing, heading, healthy, idle, keyOf, link, mark,
-  note, paged, reason} from './parts.js';
+import {ago, badge, changing, commitLink, count, duration, facts, failing, heading, healthy, idle, link, mark, note,
+  paged, reason} from './parts.js';
+import {planView} from './plan.js';
 
 const phases = {Converged: healthy, Active: changing, Held: changing, Failed: failing, Rejected: failing};
 const healthOf = commit => phases[commit.phase] ?? idle;
@@ -61,13 +62,13 @@ function progress(state, commit) {
 
 export function commitView(state, hash) {
   const commit = state.overview.commits?.find(c => c.commit.startsWith(hash));
-  const {problems = [], error} = state.effect ?? {};
+  const {problems = [], error, plan} = state.details ?? {};
   return [
     heading(commit?.subject || `Commit ${hash.slice(0, 7)}`),
     commit && summary(state, commit, problems),
     reason(failing, error),
-    problems.length > 0 && problemList(commit, problems),
-    state.effect && !error && !['Rejected', 'Held'].includes(commit?.phase) && effect(state),
+    problems.length > 0 && !(plan && commit?.phase === 'Held') && problemList(commit, problems),
+    state.details && !error && commit?.phase !== 'Rejected' && planView(state, hash, commit),
   ];
 }
 
@@ -80,21 +81,12 @@ function summary(state, commit, problems) {
   ];
   return [
     h('div', {class: 'line'}, facts(h('code', {}, commit.commit), commit.author), badges(state, commit)),
+    facts(...steps.map(([name, time]) => time && [name, ' ', ago(time)])),
     (commit.phase !== 'Rejected' || problems.length === 0) && reason(healthOf(commit), commit.message),
     commit.confirm && note('To let it pass, add this line to a commit message: ', h('code', {}, commit.confirm)),
     commit.takenBack && note('The cluster went back to ', commitLink(commit.fallback), '.'),
-    h('h2', {}, 'Rollout'),
-    tiles(steps.filter(([, time]) => time).map(([name, time]) => [name, ago(time)])),
-    commit.phase !== 'Rejected' && [
-      h('h2', {}, commit.phase === 'Held' ? 'Plan (not applied)' : 'Plan'),
-      tiles([['Create', commit.created], ['Change', commit.changed], ['Delete', commit.deleted],
-        ['Leave alone', commit.untouched]]),
-    ],
   ];
 }
-
-const tiles = pairs => h('dl', {class: 'tiles'},
-  pairs.map(([name, value]) => h('div', {class: 'card'}, h('dt', {}, name), h('dd', {}, value))));
 
 function problemList(commit, problems) {
   const left = (commit?.problemsTotal ?? 0) - problems.length;
@@ -108,29 +100,3 @@ function problemList(commit, problems) {
     left > 0 && note(`And ${left} more.`),
   ];
 }
-
-function effect(state) {
-  const {objects = [], more} = state.effect;
-  const live = new Map(state.overview.workloads.map(item => [keyOf(item), item]));
-  const healthOfObject = object => live.get(keyOf(object))?.health ?? -1;
-  return [
-    h('h2', {}, 'Effect'),
-    note(objects.length > 0
-      ? 'The objects that this commit created or changed, and that no later commit has changed.'
-      : 'None of the objects that you may see was last changed by this commit.'),
-    objects.length > 0 && paged(state, {
-      key: 'effect',
-      attributes: {class: 'card rows'},
-      items: [...objects].sort((a, b) => healthOfObject(b) - healthOfObject(a)),
-      row: object => objectRow(object, live.get(keyOf(object))),
-    }),
-    more > 0 && note(`And ${count(more, 'more object')}.`),
-  ];
-}
-
-const objectRow = (object, item) => h('li', {'data-key': keyOf(object)}, h('div', {class: 'row'},
-  item ? mark(item.health) : h('span', {class: 'mark'}),
-  h('div', {class: 'body'},
-    h('div', {class: 'line'}, h('span', {class: 'name'}, object.name), item && badge(item.health, item.status)),
-    facts(object.kind, object.namespace, h('code', {}, `${object.path}:${object.line}`)),
-    item && reason(item.health, item.reason))));

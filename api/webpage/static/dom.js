@@ -19,16 +19,16 @@ export function update(parent, ...children) {
   patchChildren(parent, h('div', {}, children));
 }
 
-const keyOf = node => node.nodeName + ' ' + (node.dataset?.key ?? node.className ?? '');
+const identityOf = node => node.nodeName + ' ' + (node.dataset?.key ?? node.className ?? '');
 
 function patchChildren(parent, model) {
   const unused = new Map();
   for (const child of parent.childNodes) {
-    if (!unused.has(keyOf(child))) unused.set(keyOf(child), []);
-    unused.get(keyOf(child)).push(child);
+    if (!unused.has(identityOf(child))) unused.set(identityOf(child), []);
+    unused.get(identityOf(child)).push(child);
   }
   const wanted = [...model.childNodes].map(child => {
-    const old = unused.get(keyOf(child))?.shift();
+    const old = unused.get(identityOf(child))?.shift();
     return old ? patch(old, child) : child;
   });
   for (const old of [...unused.values()].flat()) old.remove();

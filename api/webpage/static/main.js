@@ -11,11 +11,11 @@ const state = {
   signedOut: null, // why nobody is signed in
   trouble: '', // why the overview may be out of date
   rightsChanged: false,
-  effect: null, // of the commit that is shown
+  details: null, // of the commit that is shown
   logEnd: '',
   filter: '',
   open: new Set(), // the keys of expanded rows
-  pages: new Map(), // how many pages of each list are shown
+  pages: new Map(), // how often each list was extended
 };
 const find = selector => document.querySelector(selector);
 let following = new AbortController(); // stops the requests for the overview
@@ -81,36 +81,49 @@ async function enter() {
   viewing.abort();
   viewing = new AbortController();
   const {signal} = viewing;
-  state.effect = null;
+  state.details = null;
   state.logEnd = '';
   render();
   const [view, path] = route();
   if (!state.overview) return;
-  if (view !== 'logs') return loadEffect();
+  if (view === 'commits' && path[0]) return followCommit(path[0], signal);
+  if (view !== 'logs') return;
   const end = await followLog(state, signal, path);
   if (signal.aborted) return;
   state.logEnd = end;
   render();
 }
 
-async function loadEffect() {
-  const [view, [hash]] = route();
-  if (view !== 'commits' || !hash) return;
-  const {signal} = viewing;
-  const effect = await ask(`data/commit?${new URLSearchParams({hash})}`, {signal})
-    .then(response => response.json())
-    .catch(error => ({error: error.message}));
-  if (signal.aborted) return;
-  state.effect = effect;
-  render();
+// followCommit keeps the details of a commit up to date. Its effect arrives a moment after its plan.
+async function followCommit(hash, signal) {
+  let tag = '';
+  while (!signal.aborted) {
+    let details = state.details;
+    try {
+      const response = await askUnless(tag, `data/commit?${new URLSearchParams({hash})}`, signal);
+      tag = response.headers.get('ETag');
+      if (response.status !== 304) details = await response.json();
+    } catch (error) {
+      tag = '';
+      if (error.status || !details) details = {error: error.message}; // follow says when the server is away
+    }
+    if (signal.aborted) return;
+    state.details = details;
+    render();
+    await pause(tag ? 250 : 2000);
+  }
 }
 
+const askUnless = (tag, path, signal) => ask(path, {signal, headers: tag ? {'If-None-Match': tag} : {}});
+
 // follow asks for the overview again and again. The server answers when it differs from the one that the page has.
-async function follow(signal) {
+// first is a response that has the overview already, or null.
+async function follow(signal, first) {
   let tag = '';
   while (!signal.aborted) {
     try {
-      const response = await ask('data/overview', {signal, headers: tag ? {'If-None-Match': tag} : {}});
+      const response = first ?? await askUnless(tag, 'data/overview', signal);
+      first = null;
       tag = response.headers.get('ETag');
       state.trouble = '';
       if (response.status === 304) render(); // times such as "5 min ago" move on
@@ -139,7 +152,6 @@ function show(overview) {
     return;
   }
   render();
-  if (JSON.stringify(before.commits) !== JSON.stringify(overview.commits)) loadEffect();
 }
 
 // leave forgets everything about the cluster and asks the visitor to sign in.
@@ -152,25 +164,23 @@ function leave(why) {
 async function start() {
   following.abort();
   const secret = location.hash.match(/^#link=(.*)/)?.[1];
-  if (secret !== undefined) {
-    history.replaceState(null, '', location.pathname); // keeps the secret out of bookmarks
-    try {
-      await signIn(secret);
-    } catch (error) {
-      return leave(error.message);
-    }
-  }
-  if (!hasKey()) return leave('');
+  if (secret === undefined && !hasKey()) return leave('');
+  const signedIn = secret === undefined ? null : signIn(secret);
+  if (signedIn) history.replaceState(null, '', location.pathname); // keeps the secret out of bookmarks
   Object.assign(state, {overview: null, signedOut: null});
-  render();
+  enter();
   following = new AbortController();
-  follow(following.signal);
+  try {
+    follow(following.signal, await signedIn);
+  } catch (error) {
+    leave(error.message);
+  }
 }
 
 const actions = {
   skip: () => find('h1')?.focus(),
   toggle: key => state.open.delete(key) || state.open.add(key),
-  more: key => state.pages.set(key, (state.pages.get(key) ?? 1) + 1),
+  more: key => state.pages.set(key, (state.pages.get(key) ?? 0) + 1),
   reload: enter,
   signOut: () => signOut().then(() => leave('you have signed out'), error => {
     state.trouble = `You are still signed in: ${error.message}.`;

@@ -14,11 +14,14 @@ export const badge = (health, text) => h('span', {class: `badge ${healthNames[he
 export const heading = text => h('h1', {tabindex: -1}, text);
 export const note = (...text) => h('p', {class: 'note'}, text);
 export const reason = (health, text) => text && h('p', {class: `reason ${healthNames[health]}`}, text);
-export const count = (n, noun) => `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`;
+// number groups the digits itself, because the first call of toLocaleString takes many milliseconds.
+export const number = n => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
 export const link = (...parts) => '#/' + parts.map(encodeURIComponent).join('/');
 export const commitLink = hash => h('a', {class: 'hash', href: link('commits', hash)}, hash.slice(0, 7));
 export const facts = (...all) => h('p', {class: 'facts'}, all.filter(Boolean).map(fact => h('span', {}, fact)));
 export const keyOf = item => `${item.kind}/${item.namespace}/${item.name}`;
+export const compare = (a, b) => a < b ? -1 : Number(a > b);
 
 export function duration(milliseconds) {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
@@ -34,17 +37,18 @@ export function ago(time) {
   return h('time', {datetime: time, title: date.toString()}, passed < 120000 ? 'just now' : `${duration(passed)} ago`);
 }
 
-// pageSize keeps the page quick, however large the cluster is.
-const pageSize = 50;
+// A list starts with about two screens of rows, so it appears quickly however large the cluster is.
+const firstRows = 20;
+const moreRows = 100;
 
 // paged returns a list of the first items, with a button that shows more.
 export function paged(state, {key, items, row, attributes = {}, tag = 'ul'}) {
-  const shown = pageSize * (state.pages.get(key) ?? 1);
+  const shown = firstRows + moreRows * (state.pages.get(key) ?? 0);
   const left = items.length - shown;
   return h(tag, {role: 'list', ...attributes},
     items.slice(0, shown).map(row),
     left > 0 && h('li', {class: 'more'},
-      h('button', {'data-action': 'more', 'data-target': key}, `Show more (${left.toLocaleString('en')} left)`)));
+      h('button', {'data-action': 'more', 'data-target': key}, `Show more (${number(left)} left)`)));
 }
 
 export const podsOf = items => items.flatMap(item => item.kind === 'Pod' ? item : podsOf(item.children ?? []));

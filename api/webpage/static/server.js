@@ -1,13 +1,13 @@
 // Requests to the server. A session is a cookie together with a key, which is stored for this host and port only.
 
 const keyName = 'mainstay-page-key';
+const keyHeader = 'Mainstay-Page-Key';
 
 export const hasKey = () => localStorage.getItem(keyName) !== null;
 
-// ask returns the server's response. If the server refuses, it throws an Error with the HTTP status.
-export async function ask(path, options = {}) {
-  const headers = {...options.headers, 'Mainstay-Page-Key': localStorage.getItem(keyName) ?? ''};
-  const response = await fetch(path, {...options, headers, cache: 'no-store'});
+// send returns the server's response. If the server refuses, it throws an Error with the HTTP status.
+async function send(path, options) {
+  const response = await fetch(path, {...options, cache: 'no-store'});
   if (response.ok || response.status === 304) return response;
   const status = await response.json().catch(() => ({}));
   const error = new Error(status.message ?? `the server answered with status ${response.status}`);
@@ -15,10 +15,18 @@ export async function ask(path, options = {}) {
   throw error;
 }
 
+// ask is like send, within the session.
+export const ask = (path, options = {}) =>
+  send(path, {...options, headers: {...options.headers, [keyHeader]: localStorage.getItem(keyName) ?? ''}});
+
+// signIn returns a response with the overview, or null if the server has none at hand.
 export async function signIn(link) {
   const headers = {'Content-Type': 'application/json'};
-  const response = await ask('session', {method: 'POST', headers, body: JSON.stringify({link})});
-  localStorage.setItem(keyName, (await response.json()).key);
+  const sent = send('session', {method: 'POST', headers, body: JSON.stringify({link})});
+  hasKey(); // the first use of the storage is slow, so let it overlap with the request
+  const response = await sent;
+  localStorage.setItem(keyName, response.headers.get(keyHeader));
+  return response.status === 200 ? response : null;
 }
 
 export async function signOut() {

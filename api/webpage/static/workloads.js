@@ -1,9 +1,7 @@
 // The tree of workloads, and the nodes with their Pods.
 import {h} from './dom.js';
-import {badge, changing, commitLink, count, facts, failing, heading, healthy, healthNames, idle, keyOf, link, mark,
-  note, paged, podsOf, reason} from './parts.js';
-
-const compare = (a, b) => a < b ? -1 : Number(a > b);
+import {badge, changing, commitLink, compare, count, facts, failing, heading, healthy, healthNames, idle, keyOf, link,
+  mark, note, number, paged, podsOf, reason} from './parts.js';
 
 // sorted puts what needs attention first.
 const sorted = items => [...items].sort((a, b) =>
@@ -39,7 +37,7 @@ export function workloadsView(state) {
 
 const tally = items => h('span', {class: 'badges'}, [failing, changing, healthy, idle].map(health => {
   const n = items.filter(item => item.health === health).length;
-  return n > 0 && badge(health, `${n.toLocaleString('en')} ${healthNames[health]}`);
+  return n > 0 && badge(health, `${number(n)} ${healthNames[health]}`);
 }));
 
 const tree = (state, key, items, style) =>
@@ -103,7 +101,7 @@ function nodeRow(state, node, pods) {
         h('div', {class: 'line'},
           pods.length > 0 ? toggle(key, open, node.name) : h('span', {class: 'name'}, node.name),
           node.status && badge(node.health, node.status)),
-        facts(count(pods.length, 'Pod'), broken && `${broken} failing`, node.address,
+        facts(count(pods.length, 'Pod'), broken && badge(failing, `${number(broken)} failing`), node.address,
           node.cpu && count(node.cpu / 1000, 'core'), node.memory && `${(node.memory / 2 ** 30).toFixed(1)} GiB`),
         reason(node.health, node.reason))),
     open && tree(state, key, pods, 'pods'));
