@@ -45,8 +45,8 @@ func unfinishedPhase(d desired, o *observed) corev1.PodPhase {
 	return corev1.PodPending
 }
 
-// overdue reports whether the Pod's deadline has passed before its app containers had ended for good. Exit codes cannot
-// tell: a container that is stopped may exit with 0.
+// overdue reports whether the Pod's deadline has passed before its app containers had ended for good. Exit codes do not
+// show this: a container that is stopped may exit with 0.
 func overdue(d desired, o *observed) bool {
 	at, over := deadline(d, o)
 	return over && slices.ContainsFunc(d.Pod.Spec.Containers, func(c corev1.Container) bool {

@@ -25,6 +25,7 @@ func (w *worker) publish() {
 	shown.Status = s
 	w.mu.Lock()
 	w.pod = &shown
+	w.finished = finished(w.desired, o)
 	w.mu.Unlock()
 	if w.settle() {
 		w.routes.SetLocal(w.ref.UID, localOf(&s))

@@ -198,7 +198,7 @@ func (w *worker) evictable() bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.unwanted && !object.PodFinished(w.pod)
+	return !w.unwanted && !w.finished && !object.PodFinished(w.pod)
 }
 
 // processUse measures the Pod's memory and processes.

@@ -109,6 +109,21 @@ func TestPodsAreEvictedOneByOneUntilTheShortageEnds(t *testing.T) {
 	}
 }
 
+func TestAPodThatStopsAtItsDeadlineDoesNotHoldUpEviction(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.engine.Behave(always(runtimetest.Behaviour{IgnoresTerm: true}))
+		c.use("overdue", 900, func(p *corev1.Pod) {
+			p.Spec.ActiveDeadlineSeconds = new(int64(5))
+			p.Spec.TerminationGracePeriodSeconds = new(int64(3600))
+		})
+		c.use("small", 20)
+		c.after(10 * time.Second)
+		c.shortUntil(littleMemory, "EndSandbox", 1)
+		c.after(time.Minute)
+		c.wantsEvicted("uid-small", "memory")
+	})
+}
+
 func TestASoftThresholdGivesTheNodeAndThePodTime(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.eviction.Soft = eviction.Thresholds{eviction.Memory: {Number: 2 * gibi}}

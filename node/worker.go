@@ -58,6 +58,7 @@ type worker struct {
 	inbox    inbox                   // guarded by mu
 	pod      *corev1.Pod             // as desired, with the newest status known here; guarded by mu
 	unwanted bool                    // a server wants the Pod removed, or does not know it; guarded by mu
+	finished bool                    // the Pod has ended or is stopping for good; guarded by mu
 	cancel   context.CancelCauseFunc // cancels the current step if the Pod's removal makes it pointless; guarded by mu
 	wake     chan struct{}           // capacity 1: a token, not a queue
 	settled  chan struct{}           // closed when snapshot shows all that can be known without acting
