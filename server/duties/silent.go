@@ -17,8 +17,13 @@ import (
 // Pods' new connections to the API fails.
 const probeEvery = 2 * time.Second
 
+// silentAfter is how many probes in a row a server must miss. Marking it closes the connections that Pods have to it,
+// which one slow answer does not justify.
+const silentAfter = 2
+
 // markSilentServers keeps ownservice.SilentAnnotation on the servers that do not answer, until ctx ends.
 func (d *Duties) markSilentServers(ctx context.Context) error {
+	missed := map[string]int{}
 	for {
 		if err := d.Store.Await(ctx, d.needsProbes); err != nil {
 			return err
@@ -28,6 +33,11 @@ func (d *Duties) markSilentServers(ctx context.Context) error {
 			return err
 		}
 		for _, server := range probed {
+			if missed[server.ID]++; server.Reached {
+				delete(missed, server.ID)
+			} else if missed[server.ID] < silentAfter {
+				continue
+			}
 			if err := d.mark(ctx, server); err != nil {
 				return fmt.Errorf("record whether server %s answers: %w", server.ID, err)
 			}
