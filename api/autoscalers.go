@@ -24,6 +24,14 @@ func isAutoscalerV1(k object.Kind) bool {
 	return k.GroupVersionKind == autoscalersV1Kind.GroupVersionKind
 }
 
+// storedAs returns the version of a kind that the store has.
+func storedAs(k object.Kind) object.Kind {
+	if isAutoscalerV1(k) {
+		return object.KindFor[*autoscalingv2.HorizontalPodAutoscaler]()
+	}
+	return k
+}
+
 // toAutoscalerV1 converts a stored autoscaler to autoscaling/v1, whose only metric is the utilization of cpu.
 func toAutoscalerV1(obj object.Object) object.Object {
 	a := obj.(*autoscalingv2.HorizontalPodAutoscaler)
@@ -56,8 +64,9 @@ func toAutoscalerV1(obj object.Object) object.Object {
 }
 
 // autoscalerV1Declaration returns the manifest in force for an autoscaler, as far as autoscaling/v1 can express it.
+// So a patch in that version is tried as a commit that rewrites the manifest in it, without the other metrics.
 func autoscalerV1Declaration(view *state.Snapshot, key state.Key) ([]byte, bool) {
-	declared, ok := declarationOf(view, object.KindFor[*autoscalingv2.HorizontalPodAutoscaler](), key)
+	declared, ok := declarationOf(view, storedAs(autoscalersV1Kind), key)
 	stored := &autoscalingv2.HorizontalPodAutoscaler{}
 	if !ok || json.Unmarshal(declared, stored) != nil {
 		return nil, false

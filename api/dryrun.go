@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -95,10 +94,7 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 func (a *API) dryRunOf(r *http.Request) (*dryRun, error) {
 	at, _ := parsePath(r.URL.Path) // other paths name no kind
 	form, ok := at.kind(readable(a.Store))
-	kind := form
-	if isAutoscalerV1(form) {
-		kind = object.KindFor[*autoscalingv2.HorizontalPodAutoscaler]()
-	}
+	kind := storedAs(form)
 	modes := r.URL.Query()["dryRun"]
 	switch {
 	case a.DryRun == nil, !ok, !kind.Declarable, at.sub != "", kind.Namespaced != at.namespaced:

@@ -87,7 +87,8 @@ func (a *API) nodeScrape(r *http.Request, id Identity, req link.Scrape) (any, er
 	if !slices.Contains(link.MetricsPaths(), req.Path) {
 		return nil, notFound(req.Path)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), link.ScrapeTimeout) // without the node as its caller
+	// The context is new, so that the scrape does not inherit the node's identity.
+	ctx, cancel := context.WithTimeout(context.Background(), link.ScrapeTimeout)
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
 	scrape, err := http.NewRequestWithContext(ctx, http.MethodGet, "/api/v1/nodes/"+id.Name+req.Path, http.NoBody)

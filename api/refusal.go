@@ -72,8 +72,8 @@ func methodNotAllowed(message string) *apierrors.StatusError {
 
 // subject returns the object that a path names, or nil.
 func subject(view *state.Snapshot, at place) object.Object {
-	kind, ok := at.kind(append(object.Kinds(), state.CustomKinds(view)...))
-	if !ok || at.key.Name == "" || !state.Has(view, kind) {
+	kind, ok := at.kind(slices.Concat(object.Kinds(), state.CustomKinds(view), []object.Kind{autoscalersV1Kind}))
+	if kind = storedAs(kind); !ok || at.key.Name == "" || !state.Has(view, kind) {
 		return nil
 	}
 	obj, ok := state.GetKind(view, kind, at.key)

@@ -149,7 +149,7 @@ func resourcesOf(amount usage.Amount) corev1.ResourceList {
 	}
 }
 
-// forwardRead streams the leader's answer to a read. Like passOn, it never forwards a request a second time.
+// forwardRead relays the leader's answer to a read. Like passOn, it never forwards a request a second time.
 func (a *API) forwardRead(w http.ResponseWriter, r *http.Request, leader string) error {
 	if _, ok := passed(r); ok {
 		return unavailable("this server does not lead any more: try again")
@@ -170,8 +170,12 @@ func (a *API) forwardRead(w http.ResponseWriter, r *http.Request, leader string)
 		return unavailable(fmt.Sprintf("the leader at %s did not answer: %v", leader, err))
 	}
 	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body) // first, since a part of the metrics would pass for all of them
+	if err != nil {
+		return unavailable(fmt.Sprintf("the answer of the leader at %s was cut off: %v", leader, err))
+	}
 	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
 	w.WriteHeader(resp.StatusCode)
-	_, err = io.Copy(w, resp.Body)
+	_, err = w.Write(body)
 	return err
 }

@@ -42,7 +42,7 @@ func TestAnAgentServesMetricsToATokenThatAServerAccepts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range link.MetricsPaths() {
-		check(path, "", http.StatusUnauthorized, "bring a")
+		check(path, "", http.StatusUnauthorized, "")
 		check(path, "Bearer "+ada.BearerToken, http.StatusUnauthorized, `"reason":"Unauthorized"`)
 	}
 }

@@ -11,7 +11,7 @@ func tokenNotes(all []located) (notes []object.Problem) {
 	for _, d := range all {
 		secret, ok := d.Object.(*corev1.Secret)
 		if ok && secret.Type == corev1.SecretTypeServiceAccountToken && len(secret.Data) == 0 {
-			const text = "stays empty: Pods get their account's token by themselves; " +
+			const text = "stays empty: Pods get their service account's token automatically; " +
 				"for a program outside the cluster, run `mainstay user create`"
 			notes = append(notes, d.problem(d.at, "", text))
 		}

@@ -22,7 +22,7 @@ func MetricsPaths() []string { return []string{PathMetrics, PathResourceMetrics,
 const MetricsType = "text/plain; version=0.0.4; charset=utf-8"
 
 // ScrapeTimeout limits a server's work on a Scrape. It is below requestTimeout, so that a slow scrape does not make the
-// agent leave its server.
+// agent switch to another server.
 const ScrapeTimeout = requestTimeout - 2*time.Second
 
 // Scrape is a request for the metrics of the calling node. Never print it.

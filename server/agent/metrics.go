@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -46,12 +47,13 @@ func hasToken(r *http.Request) bool {
 	return strings.EqualFold(scheme, "Bearer") && len(header) <= maxAuthorization
 }
 
-// forwardScrapes answers each request with what a server says to its token.
+// forwardScrapes forwards each request and its token to a server, and relays the answer.
 func forwardScrapes(client *link.Client) http.HandlerFunc {
 	running := make(chan struct{}, maxScrapes)
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !hasToken(r) {
-			http.Error(w, "bring a bearer token with the right to get nodes/metrics", http.StatusUnauthorized)
+			const why = "a bearer token with the right to get nodes/metrics is required"
+			http.Error(w, why, http.StatusUnauthorized)
 			return
 		}
 		select {
@@ -61,7 +63,8 @@ func forwardScrapes(client *link.Client) http.HandlerFunc {
 			return
 		}
 		scrape := link.Scrape{Path: r.URL.Path, Authorization: r.Header.Get("Authorization")}
-		got, err := client.Scrape(r.Context(), scrape)
+		// The server goes on if the scraper disconnects, so the scrape must count until it is answered or times out.
+		got, err := client.Scrape(context.WithoutCancel(r.Context()), scrape)
 		switch {
 		case apierrors.IsNotFound(err):
 			http.Error(w, "the server is too old to check tokens for agents: upgrade it", http.StatusNotImplemented)
