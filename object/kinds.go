@@ -1,12 +1,6 @@
 package object
 
 import (
-	"cmp"
-	"fmt"
-	"reflect"
-	"slices"
-	"strings"
-
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -31,7 +25,7 @@ import (
 //	1  what the first release with several servers stores
 //	2  log entries are compressed
 //	3  volumes, StatefulSets, what leads from outside to Services, and the cluster's own Git repository
-//	4  DaemonSets, Jobs, autoscalers, quotas, and classes of priorities and runtimes
+//	4  DaemonSets, Jobs, autoscalers, quotas, classes, roles, accounts, users and custom resources
 //	5  the plans of recent commits
 const Level = 5
 
@@ -484,6 +478,7 @@ var unserved = []Kind{
 		Resource:         "revisionplans",
 		New:              empty[RevisionPlan],
 		Since:            plansLevel,
+		NoFeed:           true,
 	},
 }
 
@@ -503,75 +498,4 @@ func empty[T any, P interface {
 	Object
 }]() Object {
 	return P(new(T))
-}
-
-func lower(s string) string { return strings.ToLower(s) }
-
-// Stored lists every kind in the store: Kinds and the internal ones.
-func Stored() []Kind { return slices.Concat(kinds, unserved) }
-
-// Kinds lists every kind that users can see. A namespace or node comes before what it holds.
-func Kinds() []Kind { return slices.Clone(kinds) }
-
-// ByResource compares kinds in the order in which Kubernetes lists them: by group, the core group first, then by
-// resource.
-func ByResource(a, b Kind) int {
-	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Resource, b.Resource))
-}
-
-// ByGVK finds a kind by group, version and kind.
-func ByGVK(gvk schema.GroupVersionKind) (Kind, bool) {
-	for i := range kinds { // without copying each Kind, since this runs for every owner of every Pod
-		if kinds[i].GroupVersionKind == gvk {
-			return kinds[i], true
-		}
-	}
-	return Kind{}, false
-}
-
-// ByName finds a kind by any name that kubectl accepts: plural, singular, short name or Kind, in any letter case, with
-// or without ".group".
-func ByName(name string) (Kind, bool) {
-	name, group, qualified := strings.Cut(lower(name), ".")
-	return find(func(k Kind) bool {
-		if qualified && k.Group != group {
-			return false
-		}
-		return name == k.Resource || name == k.Singular() || slices.Contains(k.ShortNames, name)
-	})
-}
-
-// KindOf returns the kind of an object by its Go type; TypeMeta does not matter. It panics if the type is unknown.
-func KindOf(obj Object) Kind {
-	k, ok := byType[reflect.TypeOf(obj)]
-	if custom, isCustom := obj.(*Custom); isCustom {
-		return custom.kind()
-	}
-	if !ok {
-		panic(fmt.Sprintf("object: %T is no kind of Mainstay", obj))
-	}
-	return k
-}
-
-// KindFor returns the kind whose objects have type T.
-func KindFor[T Object]() Kind {
-	var zero T
-	return KindOf(zero)
-}
-
-// byType maps the Go type of a kind's objects to the kind. It never changes.
-var byType = func() map[reflect.Type]Kind {
-	m := make(map[reflect.Type]Kind, len(kinds)+len(unserved))
-	for _, k := range Stored() {
-		m[reflect.TypeOf(k.New())] = k
-	}
-	return m
-}()
-
-func find(match func(Kind) bool) (Kind, bool) {
-	i := slices.IndexFunc(kinds, match)
-	if i < 0 {
-		return Kind{}, false
-	}
-	return kinds[i], true
 }

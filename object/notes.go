@@ -1,6 +1,12 @@
 package object
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"fmt"
+)
+
+// maxNotes keeps a Revision below the size limit of an object.
+const maxNotes = 100
 
 // notesAnnotation of a Revision holds its notes as JSON. It is an annotation, not a field, so that servers of every
 // version preserve it.
@@ -11,6 +17,10 @@ func (r *Revision) SetNotes(notes []Problem) {
 	delete(r.Annotations, notesAnnotation)
 	if len(notes) == 0 {
 		return
+	}
+	if more := len(notes) - maxNotes; more > 0 {
+		message := fmt.Sprintf("%d more notes are left out: mainstay lint shows them", more)
+		notes = append(notes[:maxNotes:maxNotes], Problem{Path: notes[maxNotes].Path, Message: message})
 	}
 	text, err := json.Marshal(notes)
 	if err != nil {

@@ -29,6 +29,8 @@ type Kind struct {
 
 	// Singleton kinds always have exactly one object, named after the cluster.
 	Singleton bool
+	// NoFeed kinds have large objects that nobody follows. Their feed stays empty, so that it keeps none in memory.
+	NoFeed bool
 	// Redact returns a copy without what readers may not see. It is nil for kinds without secrets.
 	Redact func(obj Object) Object
 	// Since is the format level that the cluster must have reached before objects of the kind are written; 0 if it has

@@ -58,3 +58,14 @@ func statusAlone[T object.Object](t *testing.T, feed *state.Feed[T]) (found []bo
 	}
 	return found
 }
+
+func TestAKindWithoutAFeedKeepsNoOldObjects(t *testing.T) {
+	cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+	cluster.Name = "home"
+	s, recorded := statetest.New(t, cluster), &object.RevisionPlan{}
+	recorded.Name = "abc"
+	statetest.Put(t, s, recorded)
+	if n, err := state.ChangesOf(s, object.KindOf(recorded), 0).Poll(make([]state.Change[object.Object], 1)); n > 0 {
+		t.Errorf("the feed has %d changes, %v", n, err)
+	}
+}

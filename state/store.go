@@ -95,7 +95,9 @@ func (s *Store) publish(w *writer) {
 	for i, changes := range w.changes {
 		if len(changes) > 0 {
 			s.audit.stored(changes)
-			s.rings[i].append(changes, now)
+			if !s.schema.specs[i].kind.NoFeed {
+				s.rings[i].append(changes, now)
+			}
 		}
 	}
 	s.wakeWaiters()
