@@ -83,7 +83,7 @@ func (f readFleet) k9s(t *testing.T) {
 		k9s.shows(t, "pods(default)[1]")
 	}
 	k9s.press(t, "s")
-	k9s.shows(t, "/ #")
+	k9s.shows(t, "built-in shell", " #")
 	k9s.press(t, "echo $((6 * 7)) apples", "Enter")
 	k9s.shows(t, "42 apples")
 	k9s.press(t, "exit", "Enter")

@@ -21,7 +21,7 @@ build() {
 # fetch copies a path from a module to the manifests.
 fetch() { cp -rT --no-preserve=mode "$(go list -m -f '{{.Dir}}' "$1")/$2" "$GOBIN/manifests/$3"; }
 
-echo "The first build takes about 15 minutes on two cores" >&2
+echo "The first build takes about 20 minutes on two cores" >&2
 kubectl=$(go list -m -f '{{.Version}}' k8s.io/kubectl)
 LDFLAGS="-X k8s.io/component-base/version.gitVersion=${kubectl/v0./v1.}" build ./kubectl
 build ./cache
