@@ -46,7 +46,7 @@ func (a *API) pageData(w http.ResponseWriter, r *http.Request, name string) erro
 	return notFound(r.URL.Path)
 }
 
-// sendChanged sends what encode makes of the store. If the client already has that, the request waits until it changes.
+// sendChanged sends the result of encode. If the client already has that, the request waits until it changes.
 func (a *API) sendChanged(w http.ResponseWriter, r *http.Request, encode func(*state.Snapshot) ([]byte, error)) error {
 	view, err := a.consistent(r.Context())
 	if err != nil {

@@ -174,16 +174,17 @@ func (f *follower) decide(tx *state.Txn, t loadedCommit, now time.Time) outcome 
 	}
 	if result.hold = holdOf(tx, t, &p); result.hold != nil {
 		f.hold(tx, t, &p, result.hold, now)
-		result.effect = f.recordPlan(tx, t, &p)
+		result.effect = f.recordPlan(tx, t, &p, t.deletes)
 		return result
 	}
 	if f.Activating != nil {
 		f.Activating(f.store.View(), t.desired, &p)
 	}
 	plan.Apply(tx, p, t.provenance(), now)
-	result.dataKept = deleteVolumes(tx, t, now)
+	deleted, kept := deleteVolumes(tx, t, now)
+	result.dataKept = kept
 	f.activate(tx, t, &p, now)
-	result.effect = f.recordPlan(tx, t, &p)
+	result.effect = f.recordPlan(tx, t, &p, deleted)
 	result.counts = p.Counts // not the whole plan: it would stay in memory until the transaction is stored
 	return result
 }

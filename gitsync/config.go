@@ -43,9 +43,9 @@ type Config struct {
 	// transaction conflicts. It must not block, and may be nil.
 	Activating func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan)
 
-	// Simulator prepares the simulation of a commit that is activated or held. p is the plan of desired on before. It
-	// must not block. If it is nil, commits are recorded without their effect.
-	Simulator func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) Simulation
+	// Simulator prepares the simulation of a commit that is activated or held. p is the plan of desired on before,
+	// and deletes names the claims whose data is deleted. It must not block. If it is nil, no effect is recorded.
+	Simulator func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string) Simulation
 
 	// Loader caches decoded manifests by content. Warm requires it. If it is nil, Follow starts with an empty cache.
 	Loader *load.Loader

@@ -27,11 +27,14 @@ type effectJob struct {
 	simulate Simulation
 }
 
-// recordPlan stores a commit's plan beside its Revision, which tx must hold. It stores nothing while a server could not
-// read it. It returns what is left to do, or nil.
-func (f *follower) recordPlan(tx *state.Txn, t loadedCommit, p *plan.Plan) *effectJob {
+// recordPlan stores a commit's plan beside its Revision, which tx must hold. It stores nothing until all servers can
+// read plans. deletes names the claims whose data the commit deletes. It returns the pending simulation, or nil.
+func (f *follower) recordPlan(tx *state.Txn, t loadedCommit, p *plan.Plan, deletes []string) *effectJob {
 	before := f.store.View()
-	rev, _ := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
+	rev, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(t.hash.String())})
+	if !ok {
+		return nil // tx has failed
+	}
 	if tables.Level(tx) < object.KindFor[*object.RevisionPlan]().Since || isRepeated(before, rev, p) {
 		return nil
 	}
@@ -43,10 +46,10 @@ func (f *follower) recordPlan(tx *state.Txn, t loadedCommit, p *plan.Plan) *effe
 	if f.Simulator == nil {
 		return nil
 	}
-	return &effectJob{recorded, f.Simulator(before, t.desired, p)}
+	return &effectJob{recorded, f.Simulator(before, t.desired, p, deletes)}
 }
 
-// isRepeated reports whether a commit is processed again with no news: by a new leader, or after a restore.
+// isRepeated reports whether a commit is processed again and nothing has changed, as after an election or a restore.
 func isRepeated(before state.Reader, rev *object.Revision, p *plan.Plan) bool {
 	old, ok := state.Get[*object.Revision](before, state.KeyOf(rev))
 	return ok && (old.Spec.Sequence == rev.Spec.Sequence || p.Empty() && !old.WasRefused())
@@ -68,15 +71,19 @@ func prunePlans(tx *state.Txn, next *object.RevisionPlan) {
 	}
 }
 
-// queueEffect never blocks: if commits come faster than they can be simulated, some are recorded without their effect.
+// queueEffect never blocks. If commits come faster than they can be simulated, the oldest ones get no effect.
 func (f *follower) queueEffect(job *effectJob) {
 	if job == nil {
 		return
 	}
-	select {
-	case f.effects <- *job:
-	default:
+	if len(f.effects) == cap(f.effects) {
+		select {
+		case old := <-f.effects:
+			f.log.Info("commits come too fast to record every effect", "revision", old.recorded.Name)
+		default:
+		}
 	}
+	f.effects <- *job // there is room, because nobody else sends
 }
 
 // recordEffects simulates commits after they are stored, so that no activation waits for it. It runs until ctx ends.

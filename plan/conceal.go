@@ -49,7 +49,7 @@ func SecretFinder(secrets []*corev1.Secret) func(text string) bool {
 // namespace: otherwise a hidden field would tell its readers the value of a Secret elsewhere.
 type concealer struct {
 	live     state.Reader
-	declared map[string][]*corev1.Secret       // the new and changed Secrets, by namespace; "" has all
+	declared map[string][]*corev1.Secret       // the new and changed Secrets, by namespace
 	finders  map[string]func(text string) bool // by namespace, built on first use
 }
 
@@ -58,7 +58,6 @@ func newConcealer(p *Plan, live state.Reader) *concealer {
 	for i := range p.Changes {
 		if secret, ok := p.Changes[i].After.(*corev1.Secret); ok {
 			c.declared[secret.Namespace] = append(c.declared[secret.Namespace], secret)
-			c.declared[""] = append(c.declared[""], secret)
 		}
 	}
 	return c
@@ -66,6 +65,9 @@ func newConcealer(p *Plan, live state.Reader) *concealer {
 
 // conceal returns a value of an object in the namespace, or Concealed if it repeats a Secret's value.
 func (c *concealer) conceal(namespace, value string) string {
+	if namespace == "" {
+		return value
+	}
 	if c.finders[namespace] == nil {
 		secrets := slices.AppendSeq(c.declared[namespace], state.List[*corev1.Secret](c.live, namespace))
 		c.finders[namespace] = SecretFinder(secrets)

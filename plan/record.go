@@ -105,15 +105,15 @@ func excerpt(text string, from int) string {
 	return part
 }
 
-// RecordEffect returns a record of what a report says about Pods and volumes. All of it also tells of the Pods in the
-// namespace of its Scope.
+// RecordEffect returns a record of what a report says about Pods and volumes. Every entry also reveals something about
+// the Pods in its namespace.
 func RecordEffect(report *Report) []byte {
 	var r recorder
 	pods, claims := object.KindFor[*corev1.Pod](), object.KindFor[*corev1.PersistentVolumeClaim]()
 	for _, w := range report.Pods.Workloads {
 		kind, known := object.ByName(w.Kind)
 		if !known {
-			kind = pods // only their owner references name it
+			kind = pods // an unknown kind, named only in the Pods' owner references
 		}
 		more := max(0, len(w.Nodes)-maxNodes)
 		w.Nodes = w.Nodes[:len(w.Nodes)-more]
@@ -127,7 +127,11 @@ func RecordEffect(report *Report) []byte {
 		r.warn(scopeOf(object.KindFor[*corev1.Service](), namespace), "Service %s loses its last Pod", service)
 	}
 	for _, v := range report.Volumes {
-		r.warn(scopeOf(claims, v.Namespace), "Claim %s/%s releases its volume of %s", v.Namespace, v.Claim, v.Size)
+		text := "Claim %s/%s releases its volume of %s"
+		if v.Deleted {
+			text = "The data of claim %s/%s (%s) is deleted"
+		}
+		r.warn(scopeOf(claims, v.Namespace), text, v.Namespace, v.Claim, v.Size)
 	}
 	for _, claim := range report.Oversized {
 		r.warn(anything, "Claim %s", claim)

@@ -58,9 +58,11 @@ func TestARecordHoldsNoValueOfASecret(t *testing.T) {
 	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") || strings.Count(got, plan.Concealed) != 6 {
 		t.Errorf("record: %s", got)
 	}
-	p.Changes = []plan.Change{dataChange("other", nil, map[string]string{"guess": "hunter-one"})}
-	if got := string(plan.RecordObjects(p, live)); strings.Contains(got, plan.Concealed) {
-		t.Errorf("the record confirms a guess from another namespace: %s", got)
+	for _, namespace := range []string{"other", ""} {
+		p.Changes = []plan.Change{dataChange(namespace, nil, map[string]string{"guess": "hunter-one"})}
+		if got := string(plan.RecordObjects(p, live)); strings.Contains(got, plan.Concealed) {
+			t.Errorf("the record confirms a guess from another namespace: %s", got)
+		}
 	}
 }
 

@@ -16,16 +16,20 @@ const (
 )
 
 // Effect returns a function that reports what a commit does to Pods and volumes, as Run does. p is the plan of desired
-// on snap. If the commit is too large to simulate, the report says only that, in Pods.Unfinished.
+// on snap, and deletes is as in Commit. If there is too much to simulate, the report says so in Pods.Unfinished.
 func Effect(
-	snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan,
+	snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) func(context.Context) (plan.Report, error) {
+	skipped := func(why string) func(context.Context) (plan.Report, error) {
+		return func(context.Context) (plan.Report, error) { return unsimulated(snap, deletes, why), nil }
+	}
 	switch n := p.Counts; {
 	case n.Created+n.Changed+n.Replaced+n.Deleted == 0:
-		return func(context.Context) (plan.Report, error) { return plan.Report{}, nil }
+		return skipped("")
 	case work(p) > maxEffectWork:
-		why := notSimulated(fmt.Sprintf("it changes more than %d objects and Pods", maxEffectWork))
-		return func(context.Context) (plan.Report, error) { return why, nil }
+		return skipped(fmt.Sprintf("it changes more than %d objects and Pods", maxEffectWork))
+	case podCount(snap) > maxForecastPods:
+		return skipped(fmt.Sprintf("the cluster has more than %d Pods", maxForecastPods))
 	}
 	return func(ctx context.Context) (report plan.Report, err error) {
 		limited, cancel := context.WithTimeout(ctx, maxEffectTime)
@@ -34,15 +38,20 @@ func Effect(
 			if controllersRun(snap) {
 				f.resume()
 			}
-			return f.compare(ctx, desired, Commit{}, &report)
+			return f.compare(ctx, desired, Commit{Deletes: deletes}, &report)
 		})
 		if err != nil && limited.Err() != nil && ctx.Err() == nil {
-			return notSimulated(fmt.Sprintf("that takes more than %s", maxEffectTime)), nil
+			return unsimulated(snap, deletes, fmt.Sprintf("the simulation took longer than %s", maxEffectTime)), nil
 		}
 		return report, err
 	}
 }
 
-func notSimulated(why string) plan.Report {
-	return plan.Report{Pods: plan.PodReport{Unfinished: "The commit was not simulated: " + why}}
+// unsimulated returns what is known without a simulation. why is "" if there is nothing to simulate.
+func unsimulated(snap *state.Snapshot, deletes []string, why string) plan.Report {
+	report := plan.Report{Volumes: released(snap, snap, deletes)}
+	if why != "" {
+		report.Pods.Unfinished = "The commit was not simulated: " + why
+	}
+	return report
 }

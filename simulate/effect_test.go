@@ -15,7 +15,7 @@ func effectOn(t *testing.T, s *state.Store, manifests ...string) plan.PodReport 
 	t.Helper()
 	wanted := desired(t, manifests...)
 	p, problems := plan.Compute(wanted, live().Rules, s.View())
-	report, err := simulate.Effect(s.View(), live(), wanted, &p)(t.Context())
+	report, err := simulate.Effect(s.View(), live(), wanted, &p, nil)(t.Context())
 	if err != nil || len(problems) > 0 {
 		t.Fatal(err, problems)
 	}

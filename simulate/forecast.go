@@ -19,7 +19,8 @@ import (
 const (
 	maxForecastWork = 1000   // objects that a commit changes, plus the Pods of the workloads among them
 	maxForecastPods = 10_000 // in the cluster
-	maxForecastTime = time.Second
+	// MaxForecastTime is how long a forecast may take.
+	MaxForecastTime = time.Second
 )
 
 // Forecaster returns a function that finds out where the Pods of a commit will go, as Run does. p is the plan of
@@ -32,7 +33,7 @@ func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p
 		return nil
 	}
 	return func(ctx context.Context) sched.Forecast {
-		ctx, cancel := context.WithTimeout(ctx, maxForecastTime)
+		ctx, cancel := context.WithTimeout(ctx, MaxForecastTime)
 		defer cancel()
 		var forecast sched.Forecast
 		err := onFork(ctx, snap, cluster, func(ctx context.Context, f *fork) (err error) {
@@ -58,10 +59,13 @@ func movesPods(c plan.Change) bool {
 }
 
 // work estimates how much there is to simulate.
-func work(p *plan.Plan) int {
-	n := len(p.Changes)
+func work(p *plan.Plan) (n int) {
 	for i := range p.Changes {
-		if c := &p.Changes[i]; c.After != nil && c.Kind.Workload != nil {
+		c := &p.Changes[i]
+		if c.Action == plan.Record {
+			continue // the object has only moved in the repository
+		}
+		if n++; c.After != nil && c.Kind.Workload != nil {
 			n += int(c.Kind.Workload.Rollout(c.After).Wanted)
 		}
 	}

@@ -70,6 +70,13 @@ func TestAPlanListsDataThatTheMessageDeletes(t *testing.T) {
 		if len(got.Volumes) != tc.want || tc.want > 0 && (!got.Volumes[0].Deleted || got.Empty()) {
 			t.Errorf("%s: volumes %+v", name, got.Volumes)
 		}
+		wanted := desired(t, tc.manifests...)
+		p, _ := plan.Compute(wanted, live().Rules, s.View())
+		effect, err := simulate.Effect(s.View(), live(), wanted, &p, tc.deletes)(t.Context())
+		recorded := string(plan.RecordEffect(&effect))
+		if err != nil || strings.Count(recorded, "The data of claim default/a") != tc.want {
+			t.Errorf("%s: the effect is recorded as %s, %v", name, recorded, err)
+		}
 	}
 }
 

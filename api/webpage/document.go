@@ -45,7 +45,7 @@ func joinModules() string {
 	return regexp.MustCompile(`(?m)^import [^;]*;\n|^export `).ReplaceAllString(script.String(), "")
 }
 
-// read returns a file with the line ends that a browser hashes, whichever the checkout had.
+// read returns a file with LF line endings, because browsers normalize them before hashing.
 func read(name string) string {
 	content, err := files.ReadFile("static/" + name)
 	if err != nil {

@@ -23,8 +23,8 @@ func Protect(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
-	// This cuts the page off from a window that opened it. No window did if the person opened the address directly, and
-	// then it would only make the browser start a second process.
+	// This cuts the page off from a site that has opened it. For an address that the person has opened directly, it
+	// would make the browser start a second process and delay the first view.
 	if r.Header.Get("Sec-Fetch-Site") != "none" {
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	}
@@ -51,7 +51,7 @@ func tagOf(content []byte) string {
 func Send(w http.ResponseWriter, r *http.Request, contentType string, content []byte) {
 	h, tag := w.Header(), tagOf(content)
 	h.Set("ETag", tag)
-	h.Set("Vary", "Accept-Encoding")
+	h.Set("Vary", "Accept-Encoding, Sec-Fetch-Site")
 	if r.Header.Get("If-None-Match") == tag {
 		w.WriteHeader(http.StatusNotModified)
 		return

@@ -185,9 +185,7 @@ func (d *Duties) follow(ctx context.Context, g *errgroup.Group) {
 			d.commits.Announce(forecast)
 		}
 	}
-	git.Simulator = func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) gitsync.Simulation {
-		return simulate.Effect(before, Simulated(), desired, p)
-	}
+	git.Simulator = simulateEffect
 	g.Go(func() error {
 		defer d.copy.takeOver()()
 		return gitsync.Follow(ctx, git, d.Store, d.Metrics.git, d.Log)

@@ -3,7 +3,7 @@ import {commitsView, commitView, phaseOf} from './commits.js';
 import {h, update} from './dom.js';
 import {followLog, logsView} from './logs.js';
 import {count, failing, heading, link, note} from './parts.js';
-import {ask, hasKey, pause, signIn, signOut} from './server.js';
+import {ask, hasKey, pause, signIn, signOut, whenVisible} from './server.js';
 import {nodesView, workloadsView} from './workloads.js';
 
 const state = {
@@ -111,6 +111,7 @@ async function followCommit(hash, signal) {
     state.details = details;
     render();
     await pause(tag ? 250 : 2000);
+    await whenVisible();
   }
 }
 
@@ -129,6 +130,7 @@ async function follow(signal, first) {
       if (response.status === 304) render(); // times such as "5 min ago" move on
       else show({workloads: [], ...await response.json()});
       await pause(250);
+      await whenVisible();
     } catch (error) {
       if (signal.aborted) return;
       if (error.status === 401) return leave(error.message);

@@ -22,7 +22,7 @@ export function planView(state, hash, commit) {
   return [
     h('div', {class: 'line section'},
       h('h2', {}, tense === 'held' ? 'Plan (not applied)' : 'Plan'), commit && !earlier && objectCounts(commit, tense)),
-    earlier && note('The cluster has returned to this commit since. This is its plan from the time before.'),
+    earlier && note('The cluster later returned to this commit. This is the plan from when it was applied earlier.'),
     plan && partial && note('You see only what your roles let you list. Very large commits are recorded in part.'),
     plan ? [objects(view, plan), effect(view, state.details.effect)] : withoutPlan(view, declared),
   ];
@@ -137,7 +137,7 @@ function withoutPlan(view, {entries = [], leftOut}) {
   const healthOf = ({object}) => view.liveOf(object)?.health ?? -1;
   return [
     note(view.state.details.partial ? 'No plan that you may see is recorded' : 'No plan is recorded',
-      ' for this commit. Only recent commits have one, and of each push only the last.'),
+      ' for this commit. Plans are kept only for recent commits, and only for the last commit of each push.'),
     entries.length > 0 && h('h2', {}, 'Objects that it was the last to change'),
     rows(view, 'declared', [...entries].sort((a, b) => healthOf(b) - healthOf(a)), declaredRow),
     leftOut > 0 && note(`And ${count(leftOut, 'more object')}.`),

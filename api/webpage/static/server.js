@@ -35,3 +35,9 @@ export async function signOut() {
 }
 
 export const pause = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+
+// whenVisible waits until the tab is shown. A browser has few connections to a server, and hidden tabs would hold them.
+export const whenVisible = () => new Promise(resolve => {
+  if (document.hidden) document.addEventListener('visibilitychange', resolve, {once: true});
+  else resolve();
+});
