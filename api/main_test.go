@@ -27,6 +27,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -37,6 +38,7 @@ import (
 const asKubectl = "MAINSTAY_TEST_AS_KUBECTL"
 
 func TestMain(m *testing.M) {
+	load.ServeChild()
 	if os.Getenv(asKubectl) == "" {
 		os.Exit(m.Run())
 	}

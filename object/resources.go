@@ -88,11 +88,15 @@ func HugePages(size int64) corev1.ResourceName {
 	return corev1.ResourceName(corev1.ResourceHugePagesPrefix + resource.NewQuantity(size, resource.BinarySI).String())
 }
 
-// HugePageSize returns the page size of a resource in bytes, or 0 if the resource is not for huge pages.
+// HugePageSize returns the page size of a resource in bytes. It returns 0 unless the resource is for huge pages and
+// names a valid size.
 func HugePageSize(name corev1.ResourceName) int64 {
 	text, huge := strings.CutPrefix(string(name), corev1.ResourceHugePagesPrefix)
-	size, err := resource.ParseQuantity(text)
-	if !huge || err != nil {
+	if !huge {
+		return 0
+	}
+	size, err := ParseQuantity(text)
+	if err != nil || size.Sign() <= 0 || size.CmpInt64(size.Value()) != 0 { // a fraction, or an overflow
 		return 0
 	}
 	return size.Value()

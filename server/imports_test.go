@@ -33,9 +33,10 @@ var allowed = map[string]string{
 	"state/statetest":        "object state state/tables",
 	"plan":                   "object state state/admit state/tables state/volumes",
 	"plan/plantest":          "object object/kube plan",
-	"gitsync/load/kustomize": "",
+	"gitsync/load/child":     "",
+	"gitsync/load/kustomize": "gitsync/load/child",
 	"gitsync/load": "ingress ingress/gateway ingress/rules object object/kube gitsync/load/kustomize " +
-		"state/admit state/roles",
+		"gitsync/load/child state/admit state/roles",
 	"gitsync/merge":  "",
 	"gitsync/origin": "object state",
 	"gitsync": "object object/kube plan state state/tables state/volumes gitsync/load " +
@@ -59,7 +60,7 @@ var allowed = map[string]string{
 	"node/usage":               "",
 	"node/runtime":             "node/usage",
 	"node/runtime/runtimetest": "object node/runtime node/usage",
-	"node/eviction":            "node/runtime",
+	"node/eviction":            "object node/runtime",
 	"node/ping":                "",
 	"node/podnet":              "",
 	"node/firewall":            "object node/link",
@@ -118,9 +119,9 @@ var allowed = map[string]string{
 		"node/ping node/podnet node/policy node/proxy node/router/feed node/routing node/runtime node/sockets " +
 		"node/eviction node/session server/datadir server/join server/memory server/pki server/serve",
 	"server": "*",
-	"cmd/mainstay": "cli gitsync/load/kustomize node/router object server server/admin server/agent server/backup " +
+	"cmd/mainstay": "cli gitsync/load node/router object server server/admin server/agent server/backup " +
 		"server/githost server/join server/kubeconfig server/members server/recovery server/trust node/eviction " +
-		"server/oidc server/users",
+		"server/oidc server/users gitsync/load/child",
 	"testhost":          "",
 	"examples/hello":    "",
 	"packaging/man":     "",
@@ -144,6 +145,7 @@ var foreign = map[string]string{
 	"github.com/hashicorp/raft":                "state/raftlog",
 	"github.com/vishvananda/netlink":           "node/podnet node/proxy node/nft node/announce",
 	"github.com/coreos/go-oidc":                "server/oidc",
+	"github.com/google/cel-go":                 "object/kube",
 	"github.com/miekg/dns":                     "node/dns",
 	"golang.org/x/crypto/acme":                 "server/certificates",
 	"github.com/tg123/go-htpasswd":             "node/router",

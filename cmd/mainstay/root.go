@@ -29,7 +29,7 @@ means differences, rejected is an error.`,
 	cmd.AddGroup(cli.Groups()...)
 	cli.AddConfigFlag(cmd)
 	cmd.AddCommand(upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(),
-		userCommand(), routerCommand(), buildCommand())
+		userCommand(), routerCommand())
 	cmd.AddCommand(cli.Commands()...)
 	return cmd
 }

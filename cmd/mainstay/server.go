@@ -7,12 +7,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 
 // serverCommand returns the command that runs a server of the control plane, and those that administer servers.
 func serverCommand() *cobra.Command {
-	cfg := server.Config{Version: cli.Build().Version, Program: self}
+	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
 	var logs logging
 	cmd := &cobra.Command{
 		Use:     "server --repo PATH|URL | --serve-git | --join HOST:PORT --token TOKEN",

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 
@@ -18,7 +19,7 @@ const gitToken = "MAINSTAY_GIT_TOKEN"
 
 // upCommand runs a whole cluster on this machine.
 func upCommand() *cobra.Command {
-	cfg := server.Config{Version: cli.Build().Version, Program: self}
+	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
 	var logs logging
 	var cleanup bool
 	cmd := &cobra.Command{

@@ -11,22 +11,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 )
 
-// TestMain lets the test binary act as the child process that builds kustomizations, as the mainstay binary does.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == kustomize.Command {
-		if err := kustomize.Serve(os.Stdin, os.Stdout); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+	ServeChild()
 	os.Exit(m.Run())
 }
-
-const self = "/proc/self/exe"
 
 func TestALargeKustomizationIsBuiltApartWithTheSameResult(t *testing.T) {
 	filler := "# " + strings.Repeat("x", smallBuild) + "\n"
@@ -39,7 +30,7 @@ func TestALargeKustomizationIsBuiltApartWithTheSameResult(t *testing.T) {
 	for _, name := range []string{"web", "missing"} { // the second one fails
 		patch := "{apiVersion: apps/v1, kind: Deployment, metadata: {name: " + name + "}, spec: {replicas: 3}}"
 		want := say(t, &Loader{}, tree(patch))
-		if diff := cmp.Diff(want, say(t, &Loader{Program: self}, tree(patch))); diff != "" {
+		if diff := cmp.Diff(want, say(t, &Loader{Program: child.Self}, tree(patch))); diff != "" {
 			t.Errorf("-in this process +apart:\n%s", diff)
 		}
 		if !strings.Contains(want, name) {
@@ -47,7 +38,7 @@ func TestALargeKustomizationIsBuiltApartWithTheSameResult(t *testing.T) {
 		}
 	}
 	_, problems, err := (&Loader{Program: "/does/not/exist"}).Load(t.Context(), tree("{kind: Deployment}"))
-	if !errors.Is(err, kustomize.ErrNotBegun) || len(problems) > 0 {
+	if !errors.Is(err, child.ErrUnavailable) || len(problems) > 0 {
 		t.Errorf("without a program there are problems %v and error %v, want the error alone", problems, err)
 	}
 }
@@ -70,7 +61,7 @@ func TestABuildIsStoppedWhenItsTimeIsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	start := time.Now()
-	_, _, err := (&Loader{Program: self}).Load(ctx, tree)
+	_, _, err := (&Loader{Program: child.Self}).Load(ctx, tree)
 	if !errors.Is(err, ErrSlow) && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error %v, want %v", err, ErrSlow)
 	}

@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path"
 	"slices"
@@ -69,7 +70,9 @@ func (i identity) shown() string {
 }
 
 // assemble combines the manifests of a tree and runs the checks that need all of them.
-func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, []object.Problem) {
+func (l *Loader) assemble(
+	ctx context.Context, prefix string, walked *found, manifests, built []*manifest,
+) (Set, []object.Problem, error) {
 	problems := slices.Clone(walked.problems)
 	count := 0
 	for _, m := range slices.Concat(manifests, built) {
@@ -96,7 +99,10 @@ func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, 
 		problems = append(problems, m.problems...)
 		all = m.locate(all, "", "")
 	}
-	all, custom := resolveCustom(all, &missed, walked.lost && len(problems) == 0)
+	custom := &resolver{partial: walked.lost && len(problems) == 0, missed: &missed, rules: l.ruleProcess()}
+	if all = custom.resolveCustom(ctx, all); custom.err != nil {
+		return Set{}, nil, custom.err
+	}
 	between := checkAll(all)
 	between.checkMissing(all, &missed)
 	between.checkCustom(custom.objects, &missed)
@@ -108,11 +114,11 @@ func assemble(prefix string, walked *found, manifests, built []*manifest) (Set, 
 		between.gatewayNotes(all), autoscalerNotes(all), tokenNotes(all))
 	notes = append(notes, custom.notes...)
 	if len(problems) > 0 {
-		return Set{Notes: notes}, sortProblems(problems)
+		return Set{Notes: notes}, sortProblems(problems), nil
 	}
 	set := setOf(append(all, custom.objects...), len(walked.files)+len(walked.sources))
 	set.Notes = notes
-	return set, nil
+	return set, nil, nil
 }
 
 // noObjects returns the problem of a tree without objects: a wrong --path must not delete everything.

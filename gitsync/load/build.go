@@ -10,6 +10,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/kustomize"
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -156,11 +157,11 @@ func (b *build) render(ctx context.Context) (m *manifest, err error) {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case errors.Is(err, kustomize.ErrNotBegun):
+	case errors.Is(err, child.ErrUnavailable):
 		return nil, err
-	case errors.Is(err, kustomize.ErrTooMuch) && b.late(0):
+	case errors.Is(err, child.ErrTooMuch) && b.late(0):
 		return nil, ErrSlow
-	case errors.Is(err, kustomize.ErrTooMuch):
+	case errors.Is(err, child.ErrTooMuch):
 		return b.refuse("takes more than %s to build, or too much memory", kustomize.MaxTime), nil
 	case err != nil:
 		b.fail(origins, err)

@@ -1,9 +1,11 @@
 package load
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -23,6 +25,7 @@ type resolved struct {
 	declaration *declaration
 	errs        field.ErrorList
 	steps       int
+	rules       atomic.Pointer[ruleAnswer] // nil until the rules have been evaluated
 }
 
 // resolver turns the candidates of a tree into custom objects.
@@ -32,10 +35,13 @@ type resolver struct {
 	steps       int
 	partial     bool // some files of the repository are missing, and may hold definitions
 	missed      *unread
+	rules       *ruleProcess
+	stopped     bool // that process has died
 
 	objects  []located
 	problems []object.Problem
 	notes    []object.Problem
+	err      error // why the rules could not be checked, if they are not at fault
 }
 
 // definition is a CustomResourceDefinition of the tree.
@@ -46,24 +52,25 @@ type definition struct {
 }
 
 // resolveCustom removes the candidates from all, and resolves them.
-func resolveCustom(all []located, missed *unread, partial bool) ([]located, *resolver) {
-	r := &resolver{definitions: map[schema.GroupKind]*definition{}, partial: partial, missed: missed}
+func (r *resolver) resolveCustom(ctx context.Context, all []located) []located {
+	defer r.rules.close()
+	r.definitions = map[schema.GroupKind]*definition{}
 	names := map[[2]string]located{}
 	for _, d := range all {
 		if crd, ok := d.Object.(*object.Definition); ok {
 			r.checkNames(d, crd, names)
 			kind := schema.GroupKind{Group: crd.Spec.Group, Kind: crd.Spec.Names.Kind}
-			r.definitions[kind] = &definition{d, object.CustomKinds(crd), d.valid && r.checkRules(d, crd)}
+			r.definitions[kind] = &definition{d, object.CustomKinds(crd), d.valid && r.compileRules(ctx, d, crd)}
 		}
 		r.notes = append(r.notes, webhookNotes(d)...)
 		r.notes = append(r.notes, definitionNotes(d)...)
 	}
 	return slices.DeleteFunc(all, func(d located) bool {
 		if d.candidate != nil {
-			r.resolve(d)
+			r.resolve(ctx, d)
 		}
 		return d.candidate != nil
-	}), r
+	})
 }
 
 // checkNames reports a name that another definition of the same group has taken, and adds the names to taken.
@@ -82,7 +89,7 @@ func (r *resolver) checkNames(d located, crd *object.Definition, taken map[[2]st
 	}
 }
 
-func (r *resolver) resolve(d located) {
+func (r *resolver) resolve(ctx context.Context, d located) {
 	gvk := d.candidate.gvk
 	def := r.definitions[gvk.GroupKind()]
 	if def == nil {
@@ -109,6 +116,9 @@ func (r *resolver) resolve(d located) {
 	d.declaration = result.declaration
 	r.objects = append(r.objects, d)
 	r.report(d, wrong, result)
+	if def.rules != nil && len(wrong)+len(result.errs) == 0 && r.steps <= maxCustomSteps { // rules rely on the types
+		r.evaluateRules(ctx, d, result)
+	}
 	if v := kind.DefinedVersion(); v.Deprecated {
 		r.notes = append(r.notes, d.problemAt("apiVersion", "is deprecated by %s (%s)", def.title(), def.place()))
 	}
@@ -125,7 +135,7 @@ func (r *resolver) report(d located, wrong []object.Problem, result *resolved) {
 	r.spend(d, result.steps)
 }
 
-// spend counts the work of checking a custom object or a definition.
+// spend counts the work of checking a custom object.
 func (r *resolver) spend(d located, steps int) {
 	if r.steps += steps; r.steps > maxCustomSteps {
 		const text = "the custom resources up to this one take too much work to check: simplify their schemas"
@@ -209,7 +219,7 @@ func (d located) problemAt(field, format string, args ...any) object.Problem {
 
 // schemaProblem returns the problem for an error of kube.Schemas.
 func (d located) schemaProblem(err *field.Error) object.Problem {
-	shown := strings.TrimPrefix(err.Field, "<nil>") // how the path of the whole object is printed
+	shown := shownPath(err.Field)
 	at := shown
 	if unknown, ok := err.BadValue.(kube.UnknownField); ok {
 		at += "[" + unknown.Name + "]"

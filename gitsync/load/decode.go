@@ -3,6 +3,7 @@ package load
 import (
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -159,7 +161,7 @@ func (d *decoder) mapping(v *value, dst reflect.Value) {
 		if v.items[i].form == formNull {
 			d.wrong(&value{position: k.position}, `has no value: write "" if it is meant to be empty`)
 		}
-		if !d.leavesOut() {
+		if !d.leavesOut() && d.isKey(k, dst.Type().Key()) {
 			item := reflect.New(dst.Type().Elem()).Elem()
 			d.decode(v.items[i], item)
 			out.SetMapIndex(reflect.ValueOf(k.name).Convert(dst.Type().Key()), item)
@@ -167,6 +169,16 @@ func (d *decoder) mapping(v *value, dst reflect.Value) {
 		d.pop()
 	}
 	dst.Set(out)
+}
+
+// isKey reports whether a map may have a key. Kubernetes' validation would parse any size after hugepages-.
+func (d *decoder) isKey(k key, keys reflect.Type) bool {
+	huge := keys == reflect.TypeFor[corev1.ResourceName]() && strings.HasPrefix(k.name, corev1.ResourceHugePagesPrefix)
+	if huge && object.HugePageSize(corev1.ResourceName(k.name)) == 0 {
+		d.wrong(&value{position: k.position}, "must name a page size, as in hugepages-2Mi")
+		return false
+	}
+	return true
 }
 
 func (d *decoder) list(v *value, dst reflect.Value) {
@@ -296,7 +308,11 @@ func (d *decoder) quantity(v *value, dst reflect.Value) {
 	case v.form == formNumber && !jsonNumber.MatchString(v.text):
 		d.wrong(v, "must be a quantity such as 500m or 128Mi%s", d.meaning(v.text))
 	default:
-		q, err := resource.ParseQuantity(strings.TrimSpace(v.text))
+		q, err := object.ParseQuantity(strings.TrimSpace(v.text))
+		if errors.Is(err, object.ErrQuantityRange) {
+			d.wrong(v, "is out of range: %v", err)
+			return
+		}
 		if err != nil {
 			d.wrong(v, "must be a quantity such as 500m or 128Mi%s", d.got(" (got %q)", v.text))
 			return

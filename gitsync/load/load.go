@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 	"weak"
 
 	"github.com/mainstay-cluster/mainstay/object"
@@ -96,13 +97,14 @@ func itemAt(v *value, at position) *value {
 // Loader loads trees and remembers the manifests that it has parsed, so that the next commit costs only what it
 // changes. The zero value is ready to use. It is safe for concurrent use.
 type Loader struct {
-	// Program is the path of this executable, which is re-executed to build large kustomizations; see
-	// kustomize.BuildApart. If it is "", they are built in this process and cannot be interrupted.
+	// Program is the executable for child processes; see ServeChild. If it is "", large kustomizations are built in
+	// this process and cannot be interrupted. CEL rules always get a child process, by default of this executable.
 	Program string
 	// Part says that the loaded trees hold only some of the repository's files. References to undeclared objects are
 	// then not reported, because the missing files may declare them.
 	Part bool
 
+	ruleTime       time.Duration // replaces maxRuleTime in tests
 	cache          cache
 	dirs           dirCache
 	kustomizations kustomizations
@@ -146,7 +148,10 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, er
 		return Set{}, nil, err
 	}
 	found.lost = found.lost || l.Part
-	set, problems := assemble(tree.Prefix(), found, manifests, built)
+	set, problems, err := l.assemble(ctx, tree.Prefix(), found, manifests, built)
+	if err != nil {
+		return Set{}, nil, err
+	}
 	set.Notes = append(found.allNotes(tree.Prefix()), set.Notes...)
 	set.Sources = found.sources
 	return set, problems, nil

@@ -71,7 +71,8 @@ func TestReusedPartsOfALargeFileChangeNoResult(t *testing.T) {
 			t.Fatal(err)
 		}
 		walked := &found{files: []Entry{{Path: "dir/all.yaml"}}}
-		want, wantProblems := assemble("repo", walked, []*manifest{parseFile("dir/all.yaml", text)}, nil)
+		whole := []*manifest{parseFile("dir/all.yaml", text)}
+		want, wantProblems, _ := new(Loader).assemble(t.Context(), "repo", walked, whole, nil)
 		if diff := cmp.Diff(sayAll(want, wantProblems), sayAll(set, problems)); diff != "" {
 			t.Fatalf("round %d: -whole +parts:\n%s", round, diff)
 		}

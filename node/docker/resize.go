@@ -7,7 +7,6 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/object"
@@ -49,7 +48,7 @@ func sizeInName(name string, labels map[string]string) (size corev1.ResourceRequ
 		if part == noAmount {
 			continue
 		}
-		amount, err := resource.ParseQuantity(part)
+		amount, err := object.ParseQuantity(part)
 		if err != nil {
 			return size, false
 		}

@@ -290,6 +290,7 @@ func TestThresholdsAreParsed(t *testing.T) {
 		"memory.available=1Gi":                      "must have the form memory.available<500Mi",
 		"memory<1Gi":                                `unknown signal "memory"`,
 		"memory.available<500m":                     "must be a whole quantity",
+		"memory.available<1e-999999999":             "an exponent from",
 		"memory.available<-1":                       "must be a whole quantity",
 		"memory.available<1GB":                      "must be a whole quantity",
 		"nodefs.available<100%":                     "less than 100%",

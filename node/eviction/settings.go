@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/resource"
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
 const everything = 100 // percent
@@ -107,7 +107,10 @@ func parseAmount(text string) (Amount, error) {
 		}
 		return Amount{Percent: percent}, nil
 	}
-	quantity, err := resource.ParseQuantity(text)
+	quantity, err := object.ParseQuantity(text)
+	if errors.Is(err, object.ErrQuantityRange) {
+		return Amount{}, fmt.Errorf("%q: %w", object.Shorten(text), err)
+	}
 	number := quantity.Value()
 	if err != nil || number < 0 || quantity.CmpInt64(number) != 0 { // a fraction is a typo, such as 500m for 500Mi
 		return Amount{}, fmt.Errorf("%q must be a whole quantity such as 500Mi, or a percentage such as 10%%", text)

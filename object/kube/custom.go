@@ -21,11 +21,10 @@ const (
 	maxErrors  = 100     // for one object or definition
 )
 
-// Schemas checks custom objects against their schemas. It caches compiled patterns and rules. The zero value is ready
-// to use. It is not safe for concurrent use.
+// Schemas checks custom objects against their schemas. It caches compiled patterns. The zero value is ready to use.
+// It is not safe for concurrent use.
 type Schemas struct {
 	patterns map[string]*pattern
-	rules    map[*props]ruleCache // by the schema of a version; nil if that has no rules
 }
 
 // pattern is a compiled regular expression, with the number of instructions in its program.
@@ -34,11 +33,11 @@ type pattern struct {
 	size int
 }
 
-// Complete sets the defaults of obj and validates it. Validate and CheckRules must accept the definition of k. The
-// errors never contain values of obj, which may be secret. steps measures the work; it does not depend on the caches.
+// Complete sets the defaults of obj and validates it, except for CEL rules. Validate must accept the definition of k.
+// The errors never contain values of obj, which may be secret. steps measures the work, regardless of the cache.
 func (s *Schemas) Complete(k object.Kind, obj *object.Custom) (errs field.ErrorList, steps int) {
 	if s.patterns == nil {
-		s.patterns, s.rules = map[string]*pattern{}, map[*props]ruleCache{}
+		s.patterns = map[string]*pattern{}
 	}
 	c := newChecker(s.patterns)
 	meta := obj.ObjectMeta
@@ -53,23 +52,7 @@ func (s *Schemas) Complete(k object.Kind, obj *object.Custom) (errs field.ErrorL
 	c.value(nil, &root, content)
 	maps.DeleteFunc(content, func(name string, _ any) bool { return isHeader(name) })
 	obj.Fields = c.encode(content)
-	rules := s.rulesOf(k.DefinedVersion().Schema.OpenAPIV3Schema)
-	if errs = c.result(nil); len(errs) > 0 || rules == nil { // rules rely on the types
-		return errs, c.steps
-	}
-	e := evaluator{checker{limit: maxRuleSteps}, rules}
-	e.walk(nil, &root, obj.Content()) // decoded again, so that 1.0 is a whole number
-	return e.result(nil), c.steps + e.steps
-}
-
-func (s *Schemas) rulesOf(root *props) ruleCache {
-	if _, known := s.rules[root]; !known {
-		s.rules[root] = nil
-		if hasRules(root) {
-			s.rules[root] = ruleCache{}
-		}
-	}
-	return s.rules[root]
+	return c.result(nil), c.steps
 }
 
 func isHeader(name string) bool { return name == "apiVersion" || name == "kind" || name == "metadata" }

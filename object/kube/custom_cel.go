@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	celgo "github.com/google/cel-go/cel"
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
@@ -22,84 +23,65 @@ import (
 
 // This file compiles the CEL rules of a definition (x-kubernetes-validations) with Kubernetes' own code.
 
-const rulesKeyword = "x-kubernetes-validations"
-
-// The work of rules is counted in the same steps as that of schemas, but has its own limit.
 const (
-	costSteps    = 10                                         // for one of Kubernetes' units of cost
-	maxRuleSteps = celconfig.RuntimeCELCostBudget * costSteps // for one object or definition
-	compileSteps = 16 << 10                                   // for a short rule, and again for its field
-	typeSteps    = 256                                        // for declaring the type of one field
-
-	// maxEstimate is Kubernetes' limit for the estimated cost of a rule. The actual cost is only known after each call,
-	// which is too late for one that builds a huge list.
+	rulesKeyword = "x-kubernetes-validations"
+	// maxEstimate is Kubernetes' limit for the estimated cost of a rule.
 	maxEstimate = 10_000_000
-	// maxComputedKeys limits the maps such as {x: x} in one rule. Each can double the size of a type.
-	maxComputedKeys = 8
 )
 
-// RuleReport is the result of compiling the rules of a definition.
-type RuleReport struct {
-	Errs    field.ErrorList
-	Skipped int // rules that need an old object, and so are never evaluated
-	Steps   int // the work; see Schemas.Complete
+// Rules compiles and evaluates CEL rules. A rule can take any amount of time and memory, so use Rules only in a process
+// that may die. It is not safe for concurrent use.
+type Rules struct {
+	// Starting is called before each rule is compiled or evaluated, with the field at which errors would be reported.
+	Starting func(at *field.Path, rule string)
+
+	compiled map[*apiextensionsv1.ValidationRule]*compiledRules // by the first rule of each field
 }
 
-// CheckRules compiles the rules of a definition that Validate accepts. It is not part of Validate because it is slow,
-// and so that a rollback never depends on it.
-func CheckRules(d *object.Definition) (report RuleReport) {
-	if object.IsBuiltInGroup(d.Spec.Group) {
-		return report
+// HasRules reports whether a definition has rules that need checking. The definition may be invalid.
+func HasRules(d *object.Definition) (found bool) {
+	if !object.IsBuiltInGroup(d.Spec.Group) {
+		walkRules(d, func(*field.Path, *props) { found = true })
 	}
-	c := &checker{limit: maxRuleSteps}
-	versions := field.NewPath("spec", "versions")
+	return found
+}
+
+// walkRules visits each field that has rules. at is the path of its rules in the definition.
+func walkRules(d *object.Definition, visit func(at *field.Path, s *props)) {
 	for i, v := range d.Spec.Versions {
-		root := *v.Schema.OpenAPIV3Schema
-		root.XEmbeddedResource = true
-		walkSchema(versions.Index(i).Child("schema", "openAPIV3Schema"), &root, func(at *field.Path, s *props) {
-			if len(s.XValidations) > 0 && c.mayCompile(at.Child(rulesKeyword), s) {
-				report.Skipped += c.checkRules(at.Child(rulesKeyword), s)
+		if v.Schema == nil || v.Schema.OpenAPIV3Schema == nil {
+			continue
+		}
+		at := field.NewPath("spec", "versions").Index(i).Child("schema", "openAPIV3Schema")
+		walkSchema(at, rootSchema(&v), func(at *field.Path, s *props) {
+			if len(s.XValidations) > 0 {
+				visit(at.Child(rulesKeyword), s)
 			}
 		})
 	}
-	report.Errs, report.Steps = c.result(versions), min(c.steps, maxRuleSteps)
-	return report
 }
 
-// mayCompile counts the work of compiling the rules of one field, and reports whether it is within the limits.
-func (c *checker) mayCompile(at *field.Path, s *props) bool {
-	if !c.spend(compileSteps) {
-		return false
-	}
-	walkSchema(nil, s, func(*field.Path, *props) { c.spend(typeSteps) })
-	for i, rule := range s.XValidations {
-		c.spend(compileSteps + len(rule.Rule)*len(rule.Rule)/4) // checking types takes quadratic time
-		if computedKeys(rule.Rule) > maxComputedKeys {
-			const text = "builds more than %d maps with computed keys: split it"
-			c.invalid(at.Index(i).Child("rule"), text, maxComputedKeys)
-			return false
-		}
-	}
-	return !c.exhausted()
+// rootSchema returns the schema of a whole object, which has apiVersion, kind and metadata even if it lists none.
+func rootSchema(v *apiextensionsv1.CustomResourceDefinitionVersion) *props {
+	root := *v.Schema.OpenAPIV3Schema
+	root.XEmbeddedResource = true
+	return &root
 }
 
-var (
-	mapping = regexp.MustCompile(`[mM]ap|transform`)
-	// plainBrace matches an empty map, a map whose first key is plain text, and a count in a regular expression.
-	plainBrace = regexp.MustCompile(`\{\s*([\d,]*\}|'[^'\\]*'\s*:|"[^"\\]*"\s*:)`)
-)
-
-// computedKeys returns at least the number of maps with computed keys in a rule, if a macro could nest their types.
-func computedKeys(rule string) int {
-	if !mapping.MatchString(rule) {
-		return 0
-	}
-	return strings.Count(rule, "{") - len(plainBrace.FindAllStringIndex(rule, -1))
+// Compile returns the errors in the rules of a definition that Validate accepts. skipped is the number of rules that
+// need an old object, and so are never evaluated.
+func (r *Rules) Compile(d *object.Definition) (errs field.ErrorList, skipped int) {
+	var c checker
+	walkRules(d, func(at *field.Path, s *props) { skipped += r.compileField(&c, at, s) })
+	return c.errs, skipped
 }
 
-// checkRules reports the invalid rules of one field, and returns how many of the others are skipped.
-func (c *checker) checkRules(at *field.Path, s *props) (skipped int) {
-	compiled, err := compileRules(s)
+// compileField reports the invalid rules of one field, and returns how many of the others are skipped.
+func (r *Rules) compileField(c *checker, at *field.Path, s *props) (skipped int) {
+	compiled, err := compileRules(s, func(rule string) {
+		i := slices.IndexFunc(s.XValidations, func(v apiextensionsv1.ValidationRule) bool { return v.Rule == rule })
+		r.Starting(at.Index(i).Child("rule"), clip(rule))
+	})
 	if err != nil {
 		c.invalid(at, "cannot be compiled: %v", err)
 		return 0
@@ -153,10 +135,23 @@ type compiledRules struct {
 	results []cel.CompilationResult // in the order of the rules
 }
 
-// compileRules leaves out each messageExpression, because its result could repeat an object's values.
-func compileRules(s *props) (compiled *compiledRules, err error) {
+// announcer calls starting before Kubernetes compiles a rule.
+type announcer struct {
+	cel.EnvLoader
+	starting func(rule string)
+}
+
+// RuleEnv implements cel.EnvLoader.
+func (a announcer) RuleEnv(envs *environment.EnvSet, rule string) *celgo.Env {
+	a.starting(rule)
+	return a.EnvLoader.RuleEnv(envs, rule)
+}
+
+// compileRules compiles the rules of one field. It leaves out each messageExpression, because its result could repeat
+// an object's values.
+func compileRules(s *props, starting func(rule string)) (compiled *compiledRules, err error) {
 	defer func() {
-		if recover() != nil { // Kubernetes follows a fieldPath even into a map whose entries have no schema
+		if recover() != nil { // Kubernetes panics if a fieldPath leads into a map whose entries have no schema
 			err = errors.New("check that each fieldPath names a field of the schema")
 		}
 	}()
@@ -172,8 +167,12 @@ func compileRules(s *props) (compiled *compiledRules, err error) {
 	for i := range schema.XValidations {
 		schema.XValidations[i].MessageExpression = ""
 	}
-	functions := environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion())
-	results, err := cel.Compile(schema, self, celconfig.PerCallLimit, functions, cel.StoredExpressionsEnvLoader())
+	functions, err := ruleFunctions()
+	if err != nil {
+		return nil, err
+	}
+	loader := announcer{cel.StoredExpressionsEnvLoader(), starting}
+	results, err := cel.Compile(schema, self, celconfig.PerCallLimit, functions, loader)
 	if s.XEmbeddedResource {
 		schema = model.WithTypeAndObjectMeta(schema)
 	}

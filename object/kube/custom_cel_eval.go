@@ -13,28 +13,44 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/object"
 )
 
-// This file evaluates CEL rules. Kubernetes' Validator is not used, because its errors repeat the values, and only a
-// timeout limits its time. A commit must get the same verdict on every machine.
+// This file evaluates CEL rules. It does not use Kubernetes' Validator, whose errors repeat the values. As in
+// Kubernetes, a rule iterates over a map in random order, so a rule that depends on the order has no stable result.
 
-// evaluationSteps is the work of starting to evaluate a rule.
-const evaluationSteps = 64
+// The work of rules is counted in the same steps as that of schemas, but has its own limit.
+const (
+	costSteps       = 10                                         // for one unit of Kubernetes' cost
+	evaluationSteps = 64                                         // for starting to evaluate a rule
+	maxRuleSteps    = celconfig.RuntimeCELCostBudget * costSteps // for one object
+)
 
-// ruleCache holds the compiled rules of each field, by the address of the first one.
-type ruleCache map[*apiextensionsv1.ValidationRule]*compiledRules
+// maxCompiled limits the fields whose compiled rules are cached, so that many definitions do not fill the memory.
+const maxCompiled = 1000
+
+// Evaluate returns the rules that an object breaks, and the work in steps. Compile must accept the definition, and
+// Schemas.Complete the object. The errors never contain values of obj.
+func (r *Rules) Evaluate(d *object.Definition, obj *object.Custom) (errs field.ErrorList, steps int) {
+	if r.compiled == nil || len(r.compiled) > maxCompiled {
+		r.compiled = map[*apiextensionsv1.ValidationRule]*compiledRules{}
+	}
+	e := evaluator{checker{limit: maxRuleSteps}, r}
+	for _, v := range d.Spec.Versions {
+		if v.Name == obj.GroupVersionKind().Version {
+			e.walk(nil, rootSchema(&v), obj.Content())
+		}
+	}
+	return e.result(nil), e.steps
+}
 
 // evaluator checks one object against the rules of its schema.
 type evaluator struct {
 	checker
-	compiled ruleCache
-}
-
-// hasRules reports whether a schema has rules at any depth.
-func hasRules(s *props) (found bool) {
-	walkSchema(nil, s, func(_ *field.Path, s *props) { found = found || len(s.XValidations) > 0 })
-	return found
+	*Rules
 }
 
 // walk evaluates the rules for a value and for everything in it. The value must fit its schema.
@@ -60,12 +76,12 @@ func (e *evaluator) walk(at *field.Path, s *props, value any) {
 	}
 }
 
-// rules evaluates the rules of one field. CheckRules has counted the work of compiling them.
+// rules evaluates the rules of one field.
 func (e *evaluator) rules(at *field.Path, s *props, value any) {
 	compiled := e.compiled[&s.XValidations[0]]
 	if compiled == nil {
 		var err error
-		if compiled, err = compileRules(s); err != nil {
+		if compiled, err = compileRules(s, func(rule string) { e.Starting(at, clip(rule)) }); err != nil {
 			panic("kube: the rules of a valid definition do not compile: " + err.Error())
 		}
 		e.compiled[&s.XValidations[0]] = compiled
@@ -79,7 +95,11 @@ func (e *evaluator) rules(at *field.Path, s *props, value any) {
 }
 
 func (e *evaluator) rule(at *field.Path, rule *apiextensionsv1.ValidationRule, c *cel.CompilationResult, self ref.Val) {
-	holds, details, err := c.Program.Eval(&variables{checker: &e.checker, self: self, length: len(rule.Rule)})
+	e.Starting(at, clip(rule.Rule))
+	holds, details, err := c.Program.Eval(map[string]any{
+		cel.ScopedVarName:    self,
+		cel.OldScopedVarName: types.OptionalNone,
+	})
 	e.spend(int(min(ptr.Deref(details.ActualCost(), 0), maxRuleSteps)) * costSteps)
 	switch {
 	case err != nil:
@@ -95,6 +115,8 @@ func evaluationFailure(err error) string {
 	switch {
 	case errors.As(err, new(interpreter.EvalCancelledError)):
 		return "takes too much work to check with this rule"
+	case errors.Is(err, object.ErrQuantityRange):
+		return "has a quantity that is out of range for this rule"
 	case strings.HasPrefix(err.Error(), "no such key"):
 		return "lacks a field or key that this rule reads"
 	}
@@ -111,35 +133,3 @@ func below(at *field.Path, relative string) *field.Path {
 	}
 	return at.Child(relative)
 }
-
-// variables is what a rule sees during one evaluation. It also counts the work of loops.
-type variables struct {
-	checker    *checker
-	self       ref.Val
-	length     int // of the rule
-	iterations int
-}
-
-// ResolveName implements interpreter.Activation.
-func (v *variables) ResolveName(name string) (any, bool) {
-	switch name {
-	case cel.ScopedVarName:
-		return v.self, true
-	case cel.OldScopedVarName:
-		return types.OptionalNone, true
-	case "#interrupted": // asked after each iteration of a loop
-		return !v.checker.spend(v.iterationSteps()), true
-	}
-	return nil, false
-}
-
-// iterationSteps returns the work of the next iteration that Kubernetes' cost leaves out. Constants are free there, and
-// tracking the cost takes longer with each iteration.
-func (v *variables) iterationSteps() int {
-	const bytesPerStep, iterationsPerStep, shortRule = 8, 8, 256
-	v.iterations++
-	return v.length/bytesPerStep + v.iterations/iterationsPerStep*(1+v.length/shortRule)
-}
-
-// Parent implements interpreter.Activation.
-func (v *variables) Parent() interpreter.Activation { return nil }
