@@ -29,6 +29,7 @@ var unstable = []struct {
 	{regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`), "<time>"},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "<server>"},
 	{regexp.MustCompile(`go1\.[0-9.]+`), "<go>"},
+	{regexp.MustCompile(`(Kind=\w+"), (Name: )`), "$1\n$2"}, // kubectl 1.38 prints this on one line
 }
 
 func stable(s string) string {

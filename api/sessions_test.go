@@ -60,6 +60,8 @@ type shellCluster struct {
 	ended  chan struct{} // gets a token for each exec session that has ended on the engine
 	// upgrade is the protocol of the last request to the agent.
 	upgrade atomic.Value
+	// noWebSocket makes the way to the agent refuse WebSockets, as an old proxy would. Then kubectl falls back to SPDY.
+	noWebSocket atomic.Bool
 }
 
 // expectUpgrade checks that kubectl has not fallen back to another transport.
@@ -87,6 +89,9 @@ func startShellCluster(t *testing.T) *shellCluster {
 	agent := httptest.NewTLSServer(mux)
 	t.Cleanup(agent.Close)
 	toAgent := agentFunc(func(r *http.Request) (*http.Response, error) {
+		if c.noWebSocket.Load() && strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+			return text(http.StatusBadRequest, http.NoBody), nil
+		}
 		c.upgrade.Store(r.Header.Get("Upgrade"))
 		r = r.Clone(r.Context())
 		r.URL.Host = agent.Listener.Addr().String()
@@ -166,17 +171,14 @@ func (c *shellCluster) stream(ctx context.Context, protocol, query string, strea
 	return executor.StreamWithContext(ctx, streams)
 }
 
-// transports are the settings that make kubectl use each of its transports.
-var transports = map[string][]string{
-	"WebSocket": nil,
-	"SPDY":      {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS=false", "KUBECTL_PORT_FORWARD_WEBSOCKETS=false"},
-}
+var transports = []string{"WebSocket", "SPDY"}
 
 func TestKubectlExecAndAttach(t *testing.T) {
 	t.Parallel()
 	c := startShellCluster(t)
 	large := strings.Repeat("0123456789abcde\n", 1<<16)
-	for transport, env := range transports {
+	for _, transport := range transports {
+		c.noWebSocket.Store(transport == "SPDY")
 		for name, tc := range map[string]struct {
 			args                  []string
 			input, stdout, stderr string
@@ -192,7 +194,7 @@ func TestKubectlExecAndAttach(t *testing.T) {
 			"stderr":       {args: []string{"exec", "web", "--", "warn", "oh", "no"}, stderr: "oh no\n"},
 			"attach":       {args: []string{"attach", "-i", "web"}, input: "ping\n", stdout: "ping\n"},
 		} {
-			stdout, stderr, code := c.typed(tc.input, env, tc.args...)
+			stdout, stderr, code := c.typed(tc.input, nil, tc.args...)
 			c.expectUpgrade(transport)
 			if stdout != tc.stdout || !strings.Contains(stderr, tc.stderr) || code != tc.code {
 				t.Errorf("%s, %s: code %d, stdout %.40q, stderr %q", transport, name, code, stdout, stderr)
@@ -292,12 +294,9 @@ func TestASessionEndsWithItsClientOrItsRight(t *testing.T) {
 
 func TestKubectlPortForward(t *testing.T) {
 	c := startShellCluster(t)
-	for transport, env := range transports {
+	for _, transport := range transports {
+		c.noWebSocket.Store(transport == "SPDY")
 		t.Run(transport, func(t *testing.T) {
-			for _, setting := range env {
-				name, value, _ := strings.Cut(setting, "=")
-				t.Setenv(name, value)
-			}
 			port := fmt.Sprint(":", runtimetest.EchoPort)
 			expect := c.follow("port-forward", "--address=127.0.0.1", "web", port)
 			address := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(expect("Forwarding from"))
