@@ -25,7 +25,7 @@ import (
 // The work of rules is counted in the same steps as that of schemas, but has its own limit.
 const (
 	costSteps       = 10                                         // for one unit of Kubernetes' cost
-	evaluationSteps = 64                                         // for starting to evaluate a rule
+	evaluationSteps = 256                                        // for announcing and starting a rule
 	maxRuleSteps    = celconfig.RuntimeCELCostBudget * costSteps // for one object
 )
 

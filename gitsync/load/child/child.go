@@ -25,7 +25,7 @@ const maxAnswer = 256 << 20
 var (
 	// ErrTooMuch means that the process died because its work took too much time or memory.
 	ErrTooMuch = errors.New("it takes too much time or memory")
-	// ErrUnavailable means that the process could not be started, or that somebody stopped it. The work is not at fault.
+	// ErrUnavailable means that the process did not start, or that somebody stopped it. The work is not at fault.
 	ErrUnavailable = errors.New("cannot run a child process")
 )
 
