@@ -102,6 +102,7 @@ type API struct {
 	limits     limits
 	visitors   visitors
 	sessions   sessions
+	dryRuns    dryRunQueue
 	policies   policyCache
 	tickets    sync.Map // its keys are the *ticket of each open request that roles apply to
 	shared     sharedEncodings
@@ -118,6 +119,7 @@ func New(cfg Config) *API {
 		life:       life,
 		end:        end,
 		admissions: make(chan admission),
+		dryRuns:    newDryRunQueue(),
 		metrics:    newMetrics(cfg.Metrics),
 		documents:  sync.OnceValue(func() documents { return describe(cfg.Store) }),
 	}

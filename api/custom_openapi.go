@@ -110,7 +110,7 @@ func schemaV2(s *apiextensionsv1.JSONSchemaProps) jsonMap {
 	return schema
 }
 
-// takesNull reports whether an item of a list may be null, which clients refuse in any list that they know of.
+// takesNull reports whether an item of a list may be null. Clients reject null items in any list that has a schema.
 func takesNull(s *apiextensionsv1.JSONSchemaProps) bool {
 	return s.Nullable || s.Default != nil || s.Type == "" && !s.XIntOrString
 }

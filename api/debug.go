@@ -83,8 +83,8 @@ func readDebugPatch(w http.ResponseWriter, r *http.Request) (corev1.EphemeralCon
 	const want = "this takes a strategic merge patch that adds one ephemeral container, as `kubectl debug` sends it"
 	var patch struct {
 		Spec struct {
-			Order json.RawMessage             `json:"$setElementOrder/ephemeralContainers"`
-			Added []corev1.EphemeralContainer `json:"ephemeralContainers"`
+			Order json.RawMessage `json:"$setElementOrder/ephemeralContainers"`
+			Added []sentContainer `json:"ephemeralContainers"`
 		} `json:"spec"`
 	}
 	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxDebugPatch))
@@ -96,9 +96,37 @@ func readDebugPatch(w http.ResponseWriter, r *http.Request) (corev1.EphemeralCon
 	if !strategic || len(patch.Spec.Added) != 1 {
 		return corev1.EphemeralContainer{}, apierrors.NewBadRequest(want)
 	}
-	c := patch.Spec.Added[0]
+	c := patch.Spec.Added[0].container()
 	c.ImagePullPolicy = cmp.Or(c.ImagePullPolicy, corev1.PullIfNotPresent)
 	return c, nil
+}
+
+// sentContainer is a debug container in a patch. It shadows the fields that hold quantities, because decoding one such
+// as 1e-999999999 would take hours. Those fields are not supported anyway.
+type sentContainer struct {
+	corev1.EphemeralContainer
+	Resources map[string]map[string]json.RawMessage `json:"resources"`
+	Env       []struct {
+		corev1.EnvVar
+		ValueFrom *json.RawMessage `json:"valueFrom"`
+	} `json:"env"`
+}
+
+// container returns the container with placeholders in the shadowed fields that are set, so checkDebug refuses them.
+func (s *sentContainer) container() corev1.EphemeralContainer {
+	c := s.EphemeralContainer
+	for _, amounts := range s.Resources {
+		if len(amounts) > 0 {
+			c.Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: {}}
+		}
+	}
+	for _, v := range s.Env {
+		if v.ValueFrom != nil {
+			v.EnvVar.ValueFrom = &corev1.EnvVarSource{}
+		}
+		c.Env = append(c.Env, v.EnvVar)
+	}
+	return c
 }
 
 // supportedPart returns a debug container with only the fields that are carried out. None of them refers to a Secret, a

@@ -47,7 +47,11 @@ func TestDebugContainersThatAreRefused(t *testing.T) {
 	t.Parallel()
 	c := startShellCluster(t)
 	const valid = `"name":"d","image":"tools:1"`
+	const divisor = `{"resourceFieldRef":{"divisor":"1e-999999999"}}`
 	for container, want := range map[string]string{
+		valid + `,"resources":{"limits":{"cpu":"1e-999999999"}}`:            "it may set only",
+		valid + `,"Resources":{"requests":{"cpu":1e-999999999}}`:            "it may set only",
+		valid + `,"env":[{"name":"A","valueFrom":` + divisor + `}]`:         "it may set only",
 		valid + `,"securityContext":{"privileged":true}`:                    "more than the Pod has (privileged)",
 		valid + `,"securityContext":{"capabilities":{"add":["NET_ADMIN"]}}`: "(capability NET_ADMIN)",
 		valid + `,"envFrom":[{"secretRef":{"name":"db"}}]`:                  "it may set only",

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,6 +54,9 @@ type dryRun struct {
 	body []byte
 }
 
+// errUndeclarable means that no commit can express the write of a dry run.
+var errUndeclarable = errors.New("no commit can do this")
+
 // writeOrTry answers a request that would change something. A dry run is tried, if a commit could do the same. Anything
 // else is refused.
 func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) error {
@@ -63,31 +67,48 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 	if d == nil {
 		return a.write(r, access)
 	}
+	var view *state.Snapshot
+	var result DryRunResult
+	err = a.dryRuns.run(r.Context(), func(ctx context.Context) (err error) {
+		view, result, err = a.try(ctx, d)
+		return err
+	})
+	if errors.Is(err, errUndeclarable) {
+		return a.write(r, access)
+	}
+	if err != nil {
+		return err
+	}
+	return d.answer(w, view, result)
+}
+
+// try returns what a commit would do in place of the write, and the snapshot on which that is based.
+func (a *API) try(ctx context.Context, d *dryRun) (view *state.Snapshot, result DryRunResult, err error) {
 	sent, err := d.document()
 	if err != nil {
-		return err
+		return nil, result, err
 	}
-	if err := a.authorize(r, getting(d.kind, d.key.Namespace, d.key.Name)); err != nil {
-		return err
+	if err := a.authorize(d.r, getting(d.kind, d.key.Namespace, d.key.Name)); err != nil {
+		return nil, result, err
 	}
 	if err := a.checkReady(); err != nil {
-		return err
+		return nil, result, err
 	}
-	view, err := a.consistent(r.Context())
-	if err != nil {
-		return err
+	if view, err = a.consistent(ctx); err != nil {
+		return nil, result, err
 	}
 	if err := d.checkLive(view, sent); err != nil {
-		return err
+		return nil, result, err
 	}
 	if !d.isDeclarable(view) {
-		return a.write(r, access)
+		return nil, result, errUndeclarable
 	}
 	manifest, err := d.manifest(view, sent)
 	if err != nil {
-		return err
+		return nil, result, err
 	}
-	return a.try(w, d, view, manifest)
+	result, err = a.DryRun(ctx, d.request(a.ticketOf(d.r), view, manifest))
+	return view, result, err
 }
 
 // dryRunOf returns nil unless r is a dry run for one object of a kind that Git can declare.
@@ -180,10 +201,9 @@ func ManifestOf(source *object.Source) []byte {
 	return manifest
 }
 
-// try answers with what a commit of the manifest would do.
-func (a *API) try(w http.ResponseWriter, d *dryRun, view *state.Snapshot, manifest []byte) error {
-	t := a.ticketOf(d.r)
-	result, err := a.DryRun(d.r.Context(), DryRunRequest{
+// request returns the question for Config.DryRun. t says what the caller may read.
+func (d *dryRun) request(t *ticket, view *state.Snapshot, manifest []byte) DryRunRequest {
+	return DryRunRequest{
 		View:       view,
 		Kind:       d.kind,
 		Key:        d.key,
@@ -192,10 +212,11 @@ func (a *API) try(w http.ResponseWriter, d *dryRun, view *state.Snapshot, manife
 		MayList: func(kind object.Kind, namespace string) bool {
 			return t.may(Access{Verb: "list", Group: kind.Group, Resource: kind.Resource, Namespace: namespace})
 		},
-	})
-	if err != nil {
-		return err
 	}
+}
+
+// answer sends the result of a dry run in the form that Kubernetes would.
+func (d *dryRun) answer(w http.ResponseWriter, view *state.Snapshot, result DryRunResult) error {
 	if len(result.Problems) > 0 {
 		return d.rejection(result.Problems)
 	}
@@ -204,7 +225,7 @@ func (a *API) try(w http.ResponseWriter, d *dryRun, view *state.Snapshot, manife
 			w.Header().Add("Warning", header)
 		}
 	}
-	if manifest == nil {
+	if d.r.Method == http.MethodDelete {
 		done := metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess}
 		writeJSON(w, http.StatusOK, done)
 		return nil

@@ -119,7 +119,7 @@ func TestDryRunsOfCustomResourcesAreCheckedLikeCommits(t *testing.T) {
 		"breaks a rule":  {"bob", kitesPath + "/a", merge, `{"spec":{"tail":""}}`, 422, "spec.tail: is empty"},
 		"unknown field":  {"bob", kitesPath + "/a", applyPatch, kite("tail", "tale"), 422, "unknown field"},
 		"another name":   {"bob", kitesPath + "/c", applyPatch, declaredKite, 422, "the URL names"},
-		"another kind":   {"bob", kitesPath + "/a", applyPatch, kite("Kite", "Toy"), 422, "the URL names"},
+		"another kind":   {"bob", kitesPath + "/a", applyPatch, kite("Kite", "Toy"), 400, "the URL names"},
 		"strategic":      {"bob", kitesPath + "/a", "application/strategic-merge-patch+json", "{}", 415, "--type"},
 		"status":         {"bob", kitesPath + "/a/status", merge, "{}", 405, "through Git"},
 		"no right":       {"bob", toyPath + "ball", merge, "{}", 403, "cannot get"},

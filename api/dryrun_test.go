@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/api"
 	"github.com/mainstay-cluster/mainstay/gitsync"
@@ -252,5 +253,40 @@ spec:
 	want := []string{"-targetCPUUtilizationPercentage: 60", "+targetCPUUtilizationPercentage: 70"}
 	if diff := cmp.Diff(want, changedLines(stdout)); diff != "" || stderr != "" {
 		t.Errorf("kubectl diff (-want +got):\n%s%s", diff, stderr)
+	}
+}
+
+func TestADryRunLoadsOnlyOneObjectOfTheKindInItsURL(t *testing.T) {
+	const merge, lists = "application/merge-patch+json", "/apis/example.com/v1/namespaces/default/toylists/a"
+	s := serveCommit(t, map[string][]byte{
+		"web.yaml":   []byte(declaredWeb),
+		"db.yaml":    fmt.Appendf(nil, declaredSecret, canary),
+		"lists.yaml": []byte(strings.NewReplacer("Toy", "ToyList", "toys", "toylists").Replace(declaredCustom)),
+	}, readerOf("apps", "deployments"))
+	const list = `{"apiVersion":"v1","kind":"List","items":[]}`
+	lastApplied := fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, corev1.LastAppliedConfigAnnotation, list)
+	for name, tc := range map[string]struct{ path, media, patch string }{
+		"a list":          {webPath, applyPatch, list},
+		"a typed list":    {webPath, merge, `{"kind":"DeploymentList","items":[]}`},
+		"last applied":    {webPath, merge, lastApplied},
+		"another group":   {webPath, merge, `{"apiVersion":"example.com/v1"}`},
+		"no kind":         {webPath, "application/json-patch+json", `[{"op":"remove","path":"/kind"}]`},
+		"named as a list": {lists, applyPatch, "{apiVersion: example.com/v1, kind: ToyList, items: []}"},
+	} {
+		got := s.answerTo("viewer", tc.path, tc.media, tc.patch)
+		if !strings.HasPrefix(got, "400") || !strings.Contains(got, "must be one object") {
+			t.Errorf("%s: %s, want a refusal", name, got)
+		}
+	}
+}
+
+func TestADryRunRefusesAbsurdQuantities(t *testing.T) {
+	s := committed(t)
+	const patch = `{"spec":{"template":{"spec":{"containers":` +
+		`[{"name":"main","resources":{"limits":{"cpu":"1e-999999999"}}}]}}}}`
+	for _, media := range []string{"application/merge-patch+json", "application/strategic-merge-patch+json"} {
+		if got := s.answerTo("bob", webPath, media, patch); !strings.Contains(got, "is out of range") {
+			t.Errorf("%s: %s, want a refusal", media, got)
+		}
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"strings"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
@@ -23,9 +24,6 @@ import (
 
 // maxPatchSteps limits the operations of a JSON patch.
 const maxPatchSteps = 1000
-
-// protobufMagic starts every body in Kubernetes' protobuf.
-const protobufMagic = "k8s\x00"
 
 // setByServer are the fields of metadata that a client sends back from a live object. No manifest has them.
 var setByServer = []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"}
@@ -43,16 +41,6 @@ func (d *dryRun) patchType() types.PatchType {
 
 // isApply reports whether the request is a server-side apply, whose patch is the whole manifest.
 func (d *dryRun) isApply() bool { return d.patchType() == types.ApplyYAMLPatchType }
-
-// decodeProtobuf decodes a body that starts with protobufMagic.
-func decodeProtobuf(body []byte, into any) error {
-	message, ok := into.(interface{ Unmarshal([]byte) error })
-	var envelope runtime.Unknown
-	if !ok || envelope.Unmarshal(body[len(protobufMagic):]) != nil || message.Unmarshal(envelope.Raw) != nil {
-		return unreadable()
-	}
-	return nil
-}
 
 // deleteOptions returns the options in the body. If they are unreadable, the request counts as a real deletion, which
 // is refused.
@@ -72,6 +60,9 @@ func (d *dryRun) document() (sent jsonMap, err error) {
 		return nil, nil
 	}
 	text, err := d.bodyAsJSON()
+	if apierrors.IsBadRequest(err) {
+		return nil, err
+	}
 	if err != nil || utiljson.Unmarshal(text, &sent) != nil || sent == nil {
 		return nil, unreadable()
 	}
@@ -120,6 +111,9 @@ func (d *dryRun) manifest(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 			return nil, unreadable()
 		}
 	}
+	if err := d.checkKind(manifest); err != nil {
+		return nil, err
+	}
 	if metadata := metadataIn(manifest); metadata != nil {
 		for _, field := range setByServer {
 			delete(metadata, field)
@@ -133,6 +127,20 @@ func (d *dryRun) manifest(view *state.Snapshot, sent jsonMap) ([]byte, error) {
 		}
 	}
 	return json.Marshal(manifest)
+}
+
+// checkKind refuses a manifest unless it is one object of the URL's kind. The caller's rights were checked only for
+// that kind, so nothing else may reach the loader: a list could bring its own definitions and CEL rules.
+func (d *dryRun) checkKind(manifest jsonMap) error {
+	version, _ := manifest["apiVersion"].(string)
+	kind, _ := manifest["kind"].(string)
+	_, hasItems := manifest["items"].([]any)
+	isList := hasItems && strings.HasSuffix(kind, "List") && kind != "List" // a custom kind may have such a name
+	if isList || schema.FromAPIVersionAndKind(version, kind).GroupKind() != d.form.GroupKind() {
+		const why = "the manifest must be one object with the API group and kind that the URL names"
+		return apierrors.NewBadRequest(why)
+	}
+	return nil
 }
 
 // patched returns the object's declaration with the request's patch applied.
