@@ -14,7 +14,7 @@ func TestKubectlDebug(t *testing.T) {
 	t.Parallel()
 	c := startShellCluster(t)
 	before := c.await("runs", object.PodReady).Status.ContainerStatuses[0]
-	stdout, stderr, code := c.typed("ls\n", nil,
+	stdout, stderr, code := c.typed("ls\n",
 		"debug", "-i", "web", "--image=tools:1", "--target=main", "-c=shell", "--profile=general")
 	if !strings.HasSuffix(stdout, "ls\n") || code != 0 || !strings.Contains(stderr, "runs without SYS_PTRACE") {
 		t.Fatalf("code %d, stdout %q, stderr %q", code, stdout, stderr)

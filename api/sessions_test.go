@@ -144,10 +144,9 @@ func (c *shellCluster) await(what string, holds func(*corev1.Pod) bool) *corev1.
 }
 
 // typed runs kubectl with input, and returns its outputs and exit code.
-func (c *shellCluster) typed(input string, env []string, args ...string) (stdout, stderr string, code int) {
+func (c *shellCluster) typed(input string, args ...string) (stdout, stderr string, code int) {
 	cmd := c.kubectl(args...)
 	var out, errs bytes.Buffer
-	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdin = strings.NewReader(input)
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	_ = cmd.Run() // the exit code tells
@@ -194,7 +193,7 @@ func TestKubectlExecAndAttach(t *testing.T) {
 			"stderr":       {args: []string{"exec", "web", "--", "warn", "oh", "no"}, stderr: "oh no\n"},
 			"attach":       {args: []string{"attach", "-i", "web"}, input: "ping\n", stdout: "ping\n"},
 		} {
-			stdout, stderr, code := c.typed(tc.input, nil, tc.args...)
+			stdout, stderr, code := c.typed(tc.input, tc.args...)
 			c.expectUpgrade(transport)
 			if stdout != tc.stdout || !strings.Contains(stderr, tc.stderr) || code != tc.code {
 				t.Errorf("%s, %s: code %d, stdout %.40q, stderr %q", transport, name, code, stdout, stderr)
