@@ -111,7 +111,7 @@ func (l *Loader) assemble(
 		problems = append(problems, noObjects(prefix, len(walked.files)))
 	}
 	notes := slices.Concat(between.storageNotes(all), between.balancerNotes(all), between.ingressNotes(all),
-		between.gatewayNotes(all), autoscalerNotes(all), tokenNotes(all))
+		between.gatewayNotes(all), autoscalerNotes(all), tokenNotes(all), ruleNotes(all))
 	notes = append(notes, custom.notes...)
 	if len(problems) > 0 {
 		return Set{Notes: notes}, sortProblems(problems), nil

@@ -155,8 +155,27 @@ func (r *resolver) undefined(d located) {
 			r.notes = append(r.notes, p)
 			continue
 		}
+		if meant := r.meantKind(d.candidate.gvk); meant != "" {
+			p.Message = "has no CustomResourceDefinition: did you mean " + meant + "?"
+		}
 		r.problems = append(r.problems, p)
 	}
+}
+
+// meantKind returns the defined kind of the same group that an undefined one resembles, or "".
+func (r *resolver) meantKind(gvk schema.GroupVersionKind) string {
+	const enough = 100 // problems; each search compares all definitions
+	if len(r.problems) > enough {
+		return ""
+	}
+	var kinds []string
+	for kind := range r.definitions {
+		if kind.Group == gvk.Group {
+			kinds = append(kinds, kind.Kind)
+		}
+	}
+	slices.Sort(kinds)
+	return object.Shorten(object.Closest(gvk.Kind, kinds))
 }
 
 func (def *definition) versionAdvice() string {

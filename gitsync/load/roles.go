@@ -1,6 +1,10 @@
 package load
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/mainstay-cluster/mainstay/object"
@@ -42,8 +46,81 @@ func (c *cross) roleRef(d located, ref rbacv1.RoleRef, missed *unread) {
 	_, declared := c.byIdentity[id]
 	if !declared && !roles.IsBuiltIn(ref.Kind, ref.Name) && !missed.mayDeclare(ref.Kind, ref.Name) {
 		c.fieldProblem(d, "roleRef.name", ref.Kind+" "+id.shown()+" is not declared in the repository, "+
-			"so the binding would grant nothing: add the role, or remove the binding")
+			"so the binding would grant nothing: "+roleAdvice(ref))
 	}
+}
+
+func roleAdvice(ref rbacv1.RoleRef) string {
+	if roles.IsBuiltIn("ClusterRole", ref.Name) {
+		return "for the built-in role, write kind: ClusterRole"
+	}
+	if meant := object.Closest(ref.Name, []string{"view", "edit", "admin", "cluster-admin"}); meant != "" {
+		return "did you mean the ClusterRole " + meant + "?"
+	}
+	return "add the role, or remove the binding"
+}
+
+// ruleNotes returns a note for each misspelt verb or resource of a role. Kubernetes accepts any word there.
+func ruleNotes(all []located) (notes []object.Problem) {
+	for _, d := range all {
+		for i, rule := range rulesOf(d.Object) {
+			note := func(field string, words []string, meant func(string) string) {
+				for j, word := range words {
+					if right := meant(word); right != "" {
+						at := fmt.Sprintf("rules[%d].%s[%d]", i, field, j)
+						notes = append(notes, d.problemAt(at, "grants nothing: did you mean %s?", right))
+						return // finding a position reads the manifest again
+					}
+				}
+			}
+			note("verbs", rule.Verbs, meantVerb)
+			note("resources", rule.Resources, func(name string) string { return meantResource(rule.APIGroups, name) })
+			if len(notes) >= maxNotes {
+				return notes
+			}
+		}
+	}
+	return notes
+}
+
+func rulesOf(obj object.Object) []rbacv1.PolicyRule {
+	switch role := obj.(type) {
+	case *rbacv1.Role:
+		return role.Rules
+	case *rbacv1.ClusterRole:
+		return role.Rules
+	}
+	return nil
+}
+
+// meantVerb returns the verb that another resembles, or "". Programs may define verbs of their own.
+func meantVerb(verb string) string {
+	const known = "get list watch create update patch delete deletecollection use bind sign escalate approve"
+	verbs := strings.Fields(known)
+	if verb == rbacv1.VerbAll || slices.Contains(verbs, verb) {
+		return ""
+	}
+	return object.Closest(verb, verbs)
+}
+
+// meantResource returns the name by which a rule must call a resource, or "" if it does or the resource is unknown.
+func meantResource(groups []string, name string) string {
+	resource, sub, hasSub := strings.Cut(name, "/")
+	kind, ok := object.ByName(resource)
+	if !ok || !slices.Contains(groups, kind.Group) {
+		return ""
+	}
+	meant := kind.Resource
+	if sub == "logs" {
+		sub = "log"
+	}
+	if hasSub {
+		meant += "/" + sub
+	}
+	if meant == name {
+		return ""
+	}
+	return object.Shorten(meant)
 }
 
 // fieldProblem reports a problem at a field whose position was not recorded when the manifest was decoded.
