@@ -40,7 +40,7 @@ type ruleQuestion struct {
 	Object     *object.Custom
 }
 
-// ruleAnswer is a message from the child. Before the result, it sends one with only Working for each rule it starts on.
+// ruleAnswer is a message from the child. Before the result, it announces each rule in one that sets only Working.
 type ruleAnswer struct {
 	Working *ruleAt     `json:",omitempty"`
 	Errors  []ruleError `json:",omitempty"`

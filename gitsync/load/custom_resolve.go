@@ -41,7 +41,7 @@ type resolver struct {
 	objects  []located
 	problems []object.Problem
 	notes    []object.Problem
-	err      error // why the rules could not be checked, if they are not at fault
+	err      error // a failure that the rules did not cause
 }
 
 // definition is a CustomResourceDefinition of the tree.

@@ -59,8 +59,8 @@ func (r *resolver) evaluateRules(ctx context.Context, d located, result *resolve
 	r.spend(d, answer.Steps)
 }
 
-// askRules returns nil if the process has died, now or earlier in this load. It records the reason once, and nothing is
-// cached, because the limits apply to all that the process has done.
+// askRules returns nil if the process has died, now or earlier in this load. It records the reason once. The failure
+// is not cached, because the limits apply to all that the process has done.
 func (r *resolver) askRules(ctx context.Context, d located, crd *object.Definition, q ruleQuestion) *ruleAnswer {
 	if r.stopped {
 		return nil

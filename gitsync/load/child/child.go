@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -37,10 +39,12 @@ type Limits struct {
 
 // Process is the parent's side of a child process. It is not safe for concurrent use.
 type Process struct {
-	cmd     *exec.Cmd
-	to      *json.Encoder
-	from    *json.Decoder
-	allowed io.LimitedReader
+	cmd       *exec.Cmd
+	to        *json.Encoder
+	from      *json.Decoder
+	allowed   io.LimitedReader
+	limits    Limits
+	cancelled atomic.Bool // its context has ended
 }
 
 // Start starts program, which must call Serve with a job of the given name. The process is killed when ctx ends, so
@@ -49,12 +53,17 @@ func Start(ctx context.Context, program, job string, limits Limits) (*Process, e
 	cmd := exec.CommandContext(ctx, program, flag+job)
 	cmd.Env = []string{"GOMAXPROCS=1", fmt.Sprint("GOMEMLIMIT=", limits.Memory/2)} // inherits no credentials
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p := &Process{cmd: cmd, limits: limits}
+	cmd.Cancel = func() error {
+		p.cancelled.Store(true)
+		return cmd.Process.Kill()
+	}
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
 	if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {
 		return nil, fmt.Errorf("%w for %s: %w", ErrUnavailable, job, err)
 	}
-	p := &Process{cmd: cmd, to: json.NewEncoder(in), allowed: io.LimitedReader{R: out}}
+	p.to, p.allowed = json.NewEncoder(in), io.LimitedReader{R: out, N: maxAnswer}
 	p.from = json.NewDecoder(&p.allowed)
 	var failure string
 	if p.Send(limits) != nil || p.Receive(&failure) != nil {
@@ -82,13 +91,22 @@ func (p *Process) explain(err error) error {
 		return nil
 	}
 	p.Close()
-	if state := p.cmd.ProcessState; state != nil {
-		switch state.Sys().(syscall.WaitStatus).Signal() {
-		case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP: // as when the machine shuts down
-			return fmt.Errorf("%w: %s", ErrUnavailable, state)
-		}
+	if state := p.cmd.ProcessState; state != nil && p.wasStopped(state) {
+		return fmt.Errorf("%w: %s", ErrUnavailable, state)
 	}
 	return ErrTooMuch
+}
+
+// wasStopped reports whether the process has ended for a reason other than its work.
+func (p *Process) wasStopped(state *os.ProcessState) bool {
+	switch state.Sys().(syscall.WaitStatus).Signal() {
+	case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP: // as when the machine shuts down
+		return true
+	case syscall.SIGKILL: // from the CPU limit, from us, or because the machine is out of memory
+		overLimit := state.UserTime()+state.SystemTime() > p.limits.Time/2 || p.allowed.N == 0
+		return !overLimit && !p.cancelled.Load()
+	}
+	return false
 }
 
 // Close kills the process and waits for it. It may be called more than once.

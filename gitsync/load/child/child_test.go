@@ -55,12 +55,14 @@ func TestOneAllocationCannotExceedTheLimit(t *testing.T) {
 }
 
 func TestTheWorkIsNotBlamedIfSomebodyStopsTheProcess(t *testing.T) {
-	p := start(t)
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Receive(new(int)); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("error %v, want %v", err, ErrUnavailable)
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		p := start(t)
+		if err := p.cmd.Process.Signal(signal); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Receive(new(int)); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("error %v, want %v", err, ErrUnavailable)
+		}
 	}
 }
 

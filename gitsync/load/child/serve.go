@@ -55,12 +55,17 @@ func (l Limits) apply() error {
 	if err != nil {
 		return err
 	}
+	var start unix.Rusage // the program's own start does not count as work
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &start); err != nil {
+		return err
+	}
+	cpu := l.Time + time.Duration(start.Utime.Nano()+start.Stime.Nano())
 	// RLIMIT_DATA lets one allocation of any size pass, because Go reserves the addresses first. RLIMIT_AS stops that.
 	// It is higher, since it also counts addresses that are never used.
 	return errors.Join(
 		lower(unix.RLIMIT_DATA, l.Memory),
 		lower(unix.RLIMIT_AS, mapped+l.Memory+l.Memory/2),
-		lower(unix.RLIMIT_CPU, uint64(l.Time/time.Second)),
+		lower(unix.RLIMIT_CPU, uint64(cpu.Round(time.Second)/time.Second)),
 	)
 }
 
