@@ -67,10 +67,17 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 	if d == nil {
 		return a.write(r, access)
 	}
+	sent, err := d.document()
+	if err != nil {
+		return err
+	}
+	if err := a.authorize(d.r, getting(d.kind, d.key.Namespace, d.key.Name)); err != nil {
+		return err
+	}
 	var view *state.Snapshot
 	var result DryRunResult
 	err = a.dryRuns.run(r.Context(), func(ctx context.Context) (err error) {
-		view, result, err = a.try(ctx, d)
+		view, result, err = a.try(ctx, d, sent)
 		return err
 	})
 	if errors.Is(err, errUndeclarable) {
@@ -82,15 +89,8 @@ func (a *API) writeOrTry(w http.ResponseWriter, r *http.Request, access Access) 
 	return d.answer(w, view, result)
 }
 
-// try returns what a commit would do in place of the write, and the snapshot on which that is based.
-func (a *API) try(ctx context.Context, d *dryRun) (view *state.Snapshot, result DryRunResult, err error) {
-	sent, err := d.document()
-	if err != nil {
-		return nil, result, err
-	}
-	if err := a.authorize(d.r, getting(d.kind, d.key.Namespace, d.key.Name)); err != nil {
-		return nil, result, err
-	}
+// try returns the result of the equivalent commit, and the snapshot that it was computed from.
+func (a *API) try(ctx context.Context, d *dryRun, sent jsonMap) (view *state.Snapshot, result DryRunResult, err error) {
 	if err := a.checkReady(); err != nil {
 		return nil, result, err
 	}

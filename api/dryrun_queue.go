@@ -10,7 +10,7 @@ import (
 const (
 	// maxWorkingDryRuns is low because each may load the whole cluster on all cores, and start a child process.
 	maxWorkingDryRuns = 2
-	// maxOpenDryRuns includes those that wait. Each holds its body in memory.
+	// maxOpenDryRuns includes those that wait.
 	maxOpenDryRuns = 32
 	// dryRunTimeout includes the wait. The value is kube-apiserver's for any request.
 	dryRunTimeout = time.Minute
@@ -29,9 +29,9 @@ func (q dryRunQueue) run(ctx context.Context, work func(context.Context) error) 
 	case q.open <- struct{}{}:
 		defer func() { <-q.open }()
 	default:
-		return apierrors.NewTooManyRequests("this server has too many dry runs to answer: try again", 1)
+		return apierrors.NewTooManyRequests("too many dry runs are in progress: try again", 1)
 	}
-	late := apierrors.NewTimeoutError("the dry run takes too long: use `mainstay plan`", 0)
+	late := apierrors.NewTimeoutError("the dry run timed out: use `mainstay plan`", 0)
 	ctx, cancel := context.WithTimeoutCause(ctx, dryRunTimeout, late)
 	defer cancel()
 	select {
