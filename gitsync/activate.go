@@ -173,8 +173,9 @@ func (f *follower) decide(tx *state.Txn, t loadedCommit, now time.Time) outcome 
 		return result
 	}
 	if result.hold = holdOf(tx, t, &p); result.hold != nil {
+		deletes, _ := allowedDeletes(tx, t)
 		f.hold(tx, t, &p, result.hold, now)
-		result.effect = f.recordPlan(tx, t, &p, t.deletes)
+		result.effect = f.recordPlan(tx, t, &p, deletes)
 		return result
 	}
 	if f.Activating != nil {

@@ -20,6 +20,7 @@ const (
 func Effect(
 	snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) func(context.Context) (plan.Report, error) {
+	deletes = undeclared(deletes, desired)
 	skipped := func(why string) func(context.Context) (plan.Report, error) {
 		return func(context.Context) (plan.Report, error) { return unsimulated(snap, deletes, why), nil }
 	}

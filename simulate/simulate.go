@@ -59,7 +59,7 @@ func Run(
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
 	if p.Empty() {
 		report.Pods.Kept = podCount(snap)
-		report.Volumes = released(snap, snap, commit.Deletes)
+		report.Volumes = released(snap, snap, undeclared(commit.Deletes, desired))
 		return report, nil
 	}
 	err := onFork(ctx, snap, cluster, func(ctx context.Context, f *fork) error {
@@ -154,7 +154,7 @@ func (f *fork) compare(ctx context.Context, desired []plan.Desired, commit Commi
 	report.Pods = comparePods(before, after)
 	report.Pods.Unfinished, report.Pods.Deserted = cmp.Or(unfinished, stalled(after)), deserted(before, after)
 	report.Pods.Preempted = pushedOut(before, after, f.preempted)
-	report.Volumes = released(before, after, commit.Deletes)
+	report.Volumes = released(before, after, undeclared(commit.Deletes, desired))
 	report.Oversized = oversized(before, after)
 	report.Unpulled, report.Blocked = unpulled(before, after), blocked(before, after)
 	return nil

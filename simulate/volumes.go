@@ -14,11 +14,11 @@ import (
 
 // released lists the volumes that lose their claim, in the order of the claims. It leaves out ephemeral volumes, which
 // are deleted with every Pod. It adds the volumes whose data the commit's message wants deleted: their claims may be
-// gone already, or be made again by a StatefulSet.
+// gone already, or be made again by a StatefulSet. deletes must not name a declared claim.
 func released(before, after state.Reader, deletes []string) (lost []plan.VolumeChange) {
 	for volume := range state.List[*corev1.PersistentVolume](before, "") {
 		claim := volumes.Claim(before, volume)
-		deleted := isDeleted(after, volume, deletes)
+		deleted := isDeleted(volume, deletes)
 		if !deleted && (!has(claim, volume) || claim.Annotations[object.EphemeralAnnotation] == "true") {
 			continue
 		}
@@ -82,14 +82,25 @@ func oversized(before, after state.Reader) (all []plan.Oversized) {
 	return all
 }
 
-// isDeleted reports whether the commit's message deletes a volume's data. after is the state after the commit.
-func isDeleted(after state.Reader, volume *corev1.PersistentVolume, deletes []string) bool {
+// isDeleted reports whether the commit's message deletes a volume's data.
+func isDeleted(volume *corev1.PersistentVolume, deletes []string) bool {
 	ref := volume.Spec.ClaimRef
 	if ref == nil || !object.MadeVolume(volume) {
 		return false
 	}
 	claim := state.Key{Namespace: ref.Namespace, Name: ref.Name}
-	return slices.Contains(deletes, claim.String()) && !volumes.Declared(after, claim)
+	return slices.Contains(deletes, claim.String())
+}
+
+// undeclared returns the claims that desired does not declare. Only their data can be deleted.
+func undeclared(claims []string, desired []plan.Desired) []string {
+	claims = slices.Clone(claims)
+	for i := 0; i < len(desired) && len(claims) > 0; i++ {
+		if claim, ok := desired[i].Object.(*corev1.PersistentVolumeClaim); ok {
+			claims = slices.DeleteFunc(claims, func(name string) bool { return name == state.KeyOf(claim).String() })
+		}
+	}
+	return claims
 }
 
 // has reports whether a claim, which may be nil, has a volume and keeps it.

@@ -106,6 +106,12 @@ func TestAPlanNamesThePodThatStillUsesDeletedData(t *testing.T) {
 	if err != nil || len(got.Volumes) != 1 || !got.Volumes[0].Deleted || got.Volumes[0].UsedBy != "db" {
 		t.Errorf("volumes %+v, %v; want one that Pod db still uses", got.Volumes, err)
 	}
+	huge := desired(t, deploy("web", "web:1", 2001))
+	p, _ := plan.Compute(huge, cluster.Rules, s.View())
+	effect, err := simulate.Effect(s.View(), cluster, huge, &p, deletes.Deletes)(t.Context())
+	if err != nil || len(effect.Volumes) != 1 || !effect.Volumes[0].Deleted {
+		t.Errorf("without a simulation: volumes %+v, %v; want one that is deleted", effect.Volumes, err)
+	}
 	if len(got.Oversized) > 0 {
 		t.Errorf("what exists already is called too large: %v", got.Oversized)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// simulateEffect is gitsync's Simulator. It leaves the cpu to the forecast first, because the scheduler waits for that.
+// simulateEffect is gitsync's Simulator. It lets the forecast run first, because the scheduler is waiting for it.
 func simulateEffect(before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string) gitsync.Simulation {
 	effect := simulate.Effect(before, Simulated(), desired, p, deletes)
 	start := time.Now().Add(simulate.MaxForecastTime)
