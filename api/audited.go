@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 
@@ -9,7 +10,7 @@ import (
 
 func isSecret(access Access) bool { return access.Group == "" && access.Resource == "secrets" }
 
-// topicOf returns the audit topic of an access that was allowed, or "" if it is not recorded.
+// topicOf returns the audit topic of an access, or "" if it is not sensitive.
 func topicOf(access Access) audit.Topic {
 	switch {
 	case isSecret(access), access.Path == mainstayPrefix+"plan": // a plan says which Secrets exist
@@ -74,6 +75,12 @@ func (a *API) auditRefusal(r *http.Request, access Access, err error) {
 	if !audited {
 		entry := entryOf(r, id, access)
 		entry.Topic, entry.Code = audit.Refused, int(statusOf(err).Code)
+		if access.Path == "" { // refused plans must not use up the allowance for Secrets
+			entry.About = topicOf(access)
+		}
+		if ended := (endedCredentials{}); errors.As(err, &ended) {
+			entry.User = ended.owner
+		}
 		a.Audit.Record(entry)
 	}
 }

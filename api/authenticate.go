@@ -12,8 +12,14 @@ import (
 
 // TokenAuthenticator returns the owner of a bearer token. ok is false for a token of another authenticator. An error
 // ends the search and is shown to the client, so it must not contain the token. It is answered with 401 unless it is a
-// StatusError.
+// StatusError. With an error, id.Name is the owner for the audit log if the token is genuine, and otherwise "".
 type TokenAuthenticator func(ctx context.Context, token string) (id Identity, ok bool, err error)
+
+// endedCredentials is the refusal of credentials that may once have been valid.
+type endedCredentials struct {
+	*apierrors.StatusError
+	owner string // "" if unknown
+}
 
 // authenticate returns the caller of a request: the owner of its client certificate, or else of its bearer token.
 func (a *API) authenticate(r *http.Request) (Identity, error) {
@@ -39,7 +45,8 @@ func (a *API) checkCertificate(r *http.Request, id Identity) (Identity, error) {
 	}
 	id.Revoked = func(view state.Reader) bool { return a.Revoked(view, leaf) }
 	if id.Revoked(a.Store.View()) {
-		return Identity{}, apierrors.NewUnauthorized("the certificate of " + id.Name + " has been revoked")
+		refused := apierrors.NewUnauthorized("the certificate of " + id.Name + " has been revoked")
+		return Identity{}, endedCredentials{refused, id.Name}
 	}
 	return id, nil
 }
@@ -53,7 +60,7 @@ func (a *API) authenticateToken(ctx context.Context, token string) (Identity, er
 		case hasStatus:
 			return Identity{}, err
 		case err != nil:
-			return Identity{}, apierrors.NewUnauthorized(err.Error())
+			return Identity{}, endedCredentials{apierrors.NewUnauthorized(err.Error()), id.Name}
 		case ok && id.isMachine():
 			return Identity{}, apierrors.NewUnauthorized("a token cannot have the group of servers or nodes")
 		case ok && id.Name != "":

@@ -33,7 +33,7 @@ const (
 type Entry struct {
 	Time   time.Time `json:"time"`
 	Topic  Topic     `json:"topic"`
-	User   string    `json:"user,omitempty"` // "" for a caller without valid credentials
+	User   string    `json:"user,omitempty"` // "" for an unknown caller
 	Groups []string  `json:"groups,omitempty"`
 	From   string    `json:"from,omitempty"` // the caller's address
 
@@ -50,6 +50,7 @@ type Entry struct {
 	Secrets   []string `json:"secrets,omitempty"` // the namespace/name of each Secret that a list or watch showed
 	Values    bool     `json:"values,omitempty"`  // the caller may see the Secret's values
 	Code      int      `json:"code,omitempty"`    // the HTTP status of a refusal
+	About     Topic    `json:"about,omitempty"`   // of a refusal: the topic that the request would have had
 	Skipped   int      `json:"skipped,omitempty"` // further refusals of the user, which were only counted
 }
 
@@ -69,9 +70,10 @@ func New(dir string, log *slog.Logger) *Log {
 	return l
 }
 
-// Record writes an entry before it returns. Refusals beyond a user's allowance are only counted.
+// Record writes an entry before it returns. Refusals beyond a user's allowance are only counted. A user has
+// one allowance for each value of About.
 func (l *Log) Record(e Entry) {
-	if l == nil || e.Topic == Refused && !l.refusals.admit(shorten(e.User)) {
+	if l == nil || e.Topic == Refused && !l.refusals.admit(e.About, shorten(e.User)) {
 		return
 	}
 	e = bounded(e)

@@ -59,7 +59,7 @@ func TestRefusalsOfManyUsersShareOneAllowance(t *testing.T) {
 	var r refusals
 	admitted := 0
 	for n := range 10 * maxUsers {
-		if r.admit(fmt.Sprint(n)) {
+		if r.admit("", fmt.Sprint(n)) {
 			admitted++
 		}
 	}

@@ -16,36 +16,43 @@ const (
 	otherUsers = "(other users)"
 )
 
-// refusals counts the refusals of each user in the current period. All callers without credentials count as the user
-// "". The zero value is ready to use.
+// refusals counts the refusals of each user in the current period, apart for each topic that they are about. So
+// everyday refusals cannot hide a refused shell. All unknown callers count as the user "". The zero value is ready to
+// use.
 type refusals struct {
 	mu     sync.Mutex
-	byUser map[string]int // guarded by mu
+	counts map[Topic]map[string]int // by topic and user; guarded by mu
 }
 
 // admit counts a refusal, and reports whether it is within the user's allowance.
-func (r *refusals) admit(user string) bool {
+func (r *refusals) admit(about Topic, user string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.byUser == nil {
-		r.byUser = map[string]int{}
+	if r.counts == nil {
+		r.counts = map[Topic]map[string]int{}
 	}
-	if r.byUser[user] == 0 && len(r.byUser) >= maxUsers {
+	if r.counts[about] == nil {
+		r.counts[about] = map[string]int{}
+	}
+	byUser := r.counts[about]
+	if byUser[user] == 0 && len(byUser) >= maxUsers {
 		user = otherUsers
 	}
-	r.byUser[user]++
-	return r.byUser[user] <= refusalsEach
+	byUser[user]++
+	return byUser[user] <= refusalsEach
 }
 
-// renew starts a new period. It returns an entry for each user who exceeded the allowance in the last one.
+// renew starts a new period. It returns an entry for each allowance that was exceeded in the last one.
 func (r *refusals) renew() (summaries []Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, user := range slices.Sorted(maps.Keys(r.byUser)) {
-		if skipped := r.byUser[user] - refusalsEach; skipped > 0 {
-			summaries = append(summaries, Entry{Topic: Refused, User: user, Skipped: skipped})
+	for _, about := range slices.Sorted(maps.Keys(r.counts)) {
+		for _, user := range slices.Sorted(maps.Keys(r.counts[about])) {
+			if skipped := r.counts[about][user] - refusalsEach; skipped > 0 {
+				summaries = append(summaries, Entry{Topic: Refused, About: about, User: user, Skipped: skipped})
+			}
 		}
 	}
-	r.byUser = nil
+	r.counts = nil
 	return summaries
 }

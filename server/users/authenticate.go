@@ -36,7 +36,8 @@ func (u *Users) Authenticate(ctx context.Context, token string) (api.Identity, b
 		return api.Identity{}, false, errUnknown
 	case hasExpired(stored):
 		when := stored.Spec.Expires.UTC().Format(time.RFC3339)
-		return api.Identity{}, false, fmt.Errorf("the token of %s expired at %s: %s", stored.Spec.User, when, askForNew)
+		owner := api.Identity{Name: stored.Spec.User}
+		return owner, false, fmt.Errorf("the token of %s expired at %s: %s", owner.Name, when, askForNew)
 	}
 	return api.Identity{
 		Name:    stored.Spec.User,

@@ -66,6 +66,9 @@ func TestATokenNamesItsOwnerUntilItExpires(t *testing.T) {
 		accepted(t, u, token)
 		time.Sleep(time.Nanosecond)
 		refused(t, u, token, "the token of ada expired")
+		if id, _, _ := u.Authenticate(t.Context(), token); id.Name != "ada" {
+			t.Errorf("the owner for the audit log is %q", id.Name)
+		}
 		if list, err := u.List(t.Context()); err != nil || len(list) != 1 || !list[0].Expired {
 			t.Errorf("list = %+v, %v", list, err)
 		}
