@@ -241,7 +241,8 @@ func TestCanIListsNoWrites(t *testing.T) {
 			got = append(got, fmt.Sprint(rule.Verbs, rule.Resources, rule.ResourceNames))
 		}
 	}
-	if diff := cmp.Diff([]string{"[get list watch] [pods] [web]", "[create] [pods/exec] [web]"}, got); diff != "" {
+	want := []string{"[get list watch] [pods] [web]", "[get create] [pods/exec] [web]"}
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("rules (-want +got):\n%s", diff)
 	}
 }

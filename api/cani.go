@@ -49,10 +49,19 @@ func isClusterScoped(access Access) bool {
 
 // verdict answers whether id has the access.
 func (a *API) verdict(id Identity, access Access) authorizationv1.SubjectAccessReviewStatus {
-	if rightsFor(access) == nil {
-		return authorizationv1.SubjectAccessReviewStatus{Reason: "Mainstay is changed through Git"}
+	if rightsFor(access) != nil {
+		return authorizationv1.SubjectAccessReviewStatus{Allowed: a.allowed(id, access)}
 	}
-	return authorizationv1.SubjectAccessReviewStatus{Allowed: a.allowed(id, access)}
+	reason := "Mainstay is changed through Git"
+	if access.Resource == "pods" && access.Subresource == "" && isRemote(access.Name) {
+		// kubectl takes the second part of pods/exec for the name of a Pod.
+		what := "a shell"
+		if access.Name == "portforward" {
+			what = "a port"
+		}
+		reason += "; for " + what + ", ask with --subresource=" + access.Name
+	}
+	return authorizationv1.SubjectAccessReviewStatus{Reason: reason}
 }
 
 // rulesOf lists what id may do in a namespace. It leaves out what roles grant but Mainstay never carries out.
@@ -68,11 +77,10 @@ func rulesOf(policy *rbac.Policy, id Identity, namespace string) authorizationv1
 			status.ResourceRules = append(status.ResourceRules, reads)
 		}
 	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	for _, action := range actions {
 		action.Namespace = namespace
-		if rule, ok := actionRule(policy, id, action, slices.Compact(slices.Sorted(slices.Values(names)))); ok {
-			status.ResourceRules = append(status.ResourceRules, rule)
-		}
+		status.ResourceRules = append(status.ResourceRules, actionRules(policy, id, action, names)...)
 	}
 	for _, rule := range policy.Rules(id.user(), "") { // a RoleBinding grants no paths
 		if len(rule.NonResourceURLs) > 0 && hasVerb(rule, "get") {
@@ -98,6 +106,24 @@ func readingPart(rule rbacv1.PolicyRule) authorizationv1.ResourceRule {
 
 func hasVerb(rule rbacv1.PolicyRule, verb string) bool {
 	return slices.Contains(rule.Verbs, verb) || slices.Contains(rule.Verbs, rbacv1.VerbAll)
+}
+
+// actionRules returns the rules for one of actions. Shells and ports also have the verb get, which a WebSocket needs.
+func actionRules(policy *rbac.Policy, id Identity, action Access, names []string) []authorizationv1.ResourceRule {
+	rule, ok := actionRule(policy, id, action, names)
+	if !ok {
+		return nil
+	}
+	action.Verb = "get"
+	get, ok := actionRule(policy, id, action, names)
+	switch {
+	case !ok || !isRemote(action.Subresource):
+		return []authorizationv1.ResourceRule{rule}
+	case slices.Equal(get.ResourceNames, rule.ResourceNames):
+		get.Verbs = append(get.Verbs, rule.Verbs...)
+		return []authorizationv1.ResourceRule{get}
+	}
+	return []authorizationv1.ResourceRule{get, rule}
 }
 
 // actionRule returns the rule for one of actions, if id may do it to all objects or to some of the named ones.

@@ -34,6 +34,13 @@ var endpoints = []string{
 // kubectl adapts to it.
 const kubernetesMajor, kubernetesMinor = "1", "36"
 
+// noImpersonation is the answer to `kubectl --as`.
+const noImpersonation = "impersonation is not offered. To check somebody's rights, create a SubjectAccessReview, " +
+	"which needs the role system:auth-delegator or cluster-admin:\n" +
+	`  echo '{"spec": {"user": "ada", "groups": ["shop-team"], ` +
+	`"resourceAttributes": {"verb": "list", "resource": "pods", "namespace": "shop"}}}' | ` +
+	"kubectl create --raw /apis/authorization.k8s.io/v1/subjectaccessreviews -f -"
+
 // route authenticates and authorizes a request and passes it to its handler.
 func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	r, err := a.restoreCaller(r)
@@ -56,7 +63,7 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	r = withCaller(r, id)
 	a.ticketOf(r) // so that the audit log names the caller, whatever refuses the request
 	if r.Header.Get("Impersonate-User") != "" {
-		return forbidden("impersonation is not offered")
+		return forbidden(noImpersonation)
 	}
 	if endpoint, ok := strings.CutPrefix(r.URL.Path, mainstayPrefix+"node/"); ok {
 		return a.node(w, r, id, endpoint)

@@ -1,10 +1,12 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -14,13 +16,33 @@ import (
 // right to read the object.
 func (a *API) write(r *http.Request, access Access) error {
 	if err := a.authorize(r, readOf(access)); err != nil {
+		var denied *apierrors.StatusError
+		if apierrors.IsForbidden(err) && errors.As(err, &denied) {
+			denied.ErrStatus.Message += "\n" + generalAdvice(r, access)
+		}
 		return err
 	}
-	if !a.mayHearAdvice(r) {
-		refused := methodNotAllowed("Mainstay is changed through Git: edit the manifests and push")
-		return a.adviseController(r, access, refused)
+	if isTokenRequest(access) || !a.mayHearAdvice(r) {
+		return a.adviseController(r, access, methodNotAllowed(generalAdvice(r, access)))
 	}
 	return a.adviseController(r, access, a.notARead(r, callerOf(r)))
+}
+
+// generalAdvice says what to do instead of a write. It depends only on the request, so anybody may hear it.
+func generalAdvice(r *http.Request, write Access) string {
+	const throughGit = "Mainstay is changed through Git: edit the manifests and push"
+	switch {
+	case isTokenRequest(write):
+		return "Mainstay has no TokenRequest: only Pods get the tokens of service accounts. " +
+			"For a person or a program outside the cluster, run `mainstay user create NAME` on a server"
+	case r.Header.Get("Kubectl-Command") == "kubectl debug":
+		return throughGit + "\n" + debugAdvice
+	}
+	return throughGit
+}
+
+func isTokenRequest(write Access) bool {
+	return write.Group == "" && write.Resource == "serviceaccounts" && write.Subresource == "token"
 }
 
 // readOf returns the access that reads what a write would change.
