@@ -201,6 +201,7 @@ func plainFlagError(err error) error {
 	flag := invalid.GetFlag()
 	wants := map[string]string{
 		"duration": "a time in hours, minutes or seconds, such as 48h (two days), 1h30m or 90s",
+		"lifetime": "a time in days, hours or minutes, such as 30d, 1d12h or 90m",
 		"int":      "a whole number",
 		"int64":    "a whole number",
 		"bool":     "true or false",

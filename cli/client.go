@@ -39,6 +39,7 @@ type client struct {
 	current    atomic.Int32 // index in servers, modulo their number
 	kubeconfig string
 	namespace  string
+	listsAll   listsAll
 
 	// check fails if the cluster is not one of Mainstay's. It is nil if the kubeconfig is certainly for Mainstay.
 	check func() error
@@ -53,7 +54,7 @@ type request struct {
 	body   any    // sent as JSON
 }
 
-// failure is an answer of the API with a status other than 200.
+// failure is an answer of the API that reports an error.
 type failure struct {
 	code   int
 	status metav1.Status
@@ -109,6 +110,9 @@ func (c *client) open(ctx context.Context, r request) (io.ReadCloser, error) {
 		if err := c.check(); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.checkProbe(ctx, r); err != nil {
+		return nil, err
 	}
 	var first error
 	for range c.servers {
@@ -171,7 +175,7 @@ func (c *client) ask(ctx context.Context, r request) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, c.explain(ctx, err)
 	}
-	if resp.StatusCode == http.StatusOK {
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusCreated { // a review is "created"
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
@@ -331,7 +335,7 @@ func (c *client) exists(ctx context.Context, k object.Kind, query url.Values) (b
 	}
 	first := url.Values{"limit": {"1"}}
 	maps.Copy(first, query)
-	err := c.get(ctx, request{path: pathOf(k, "", ""), query: first}, &answer)
+	err := c.get(probing(ctx), request{path: pathOf(k, "", ""), query: first}, &answer)
 	return len(answer.Items) > 0, unlessForbidden(err)
 }
 
@@ -340,7 +344,7 @@ func (c *client) checkNamespace(ctx context.Context) error {
 	if c.namespace == metav1.NamespaceDefault {
 		return nil
 	}
-	_, err := one[*corev1.Namespace](ctx, c, "", c.namespace)
+	_, err := one[*corev1.Namespace](probing(ctx), c, "", c.namespace)
 	if isNotFound(err) {
 		return no("there is no namespace %q", c.namespace)
 	}

@@ -39,6 +39,7 @@ import (
 type testCluster struct {
 	store      *state.Store
 	kubeconfig string
+	refusals   string                          // the audit log's file, if there is an audit log
 	logLines   string                          // the log of every container
 	plan       plan.Report                     // the answer to every request for a plan
 	planInput  atomic.Pointer[api.PlanRequest] // the latest request for a plan; planRequest takes it

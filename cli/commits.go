@@ -43,6 +43,9 @@ type commits struct {
 // The cluster is queried only if the commit or the directory was not given.
 func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commits, *gitobject.Commit, error) {
 	repo, err := openRepository()
+	if errors.Is(err, git.ErrRepositoryNotExists) {
+		return nil, nil, fmt.Errorf("%w: run this in a clone of the cluster's repository", err)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

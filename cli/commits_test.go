@@ -359,7 +359,8 @@ func TestCommandsReadTheCommitInForce(t *testing.T) {
 		t.Errorf("history: %q", got)
 	}
 	t.Chdir(t.TempDir())
-	if got := c.run(t, "blame", "deploy/web"); got.code != 2 || !strings.Contains(got.err, "not in a Git repository") {
+	const noClone = "not in a Git repository: run this in a clone of the cluster's repository"
+	if got := c.run(t, "blame", "deploy/web"); got.code != 2 || !strings.Contains(got.err, noClone) {
 		t.Errorf("outside of a repository: %+v", got)
 	}
 }

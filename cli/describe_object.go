@@ -36,6 +36,7 @@ func (d *description) write(ctx context.Context) (string, error) {
 		return "", err
 	}
 	d.outside()
+	ctx = probing(ctx) // the rest is about other objects
 	if err := d.unlessHidden("Requested", d.allocated(ctx)); err != nil {
 		return "", err
 	}

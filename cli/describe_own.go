@@ -72,8 +72,8 @@ func describeRevision(r *object.Revision, now time.Time) string {
 		for _, group := range groupProblems(r.Status.Problems) {
 			fmt.Fprintf(&s, "  %s\n", group.line())
 		}
-		if left := n - len(r.Status.Problems); left > 0 {
-			fmt.Fprintf(&s, "  … and %d more: `mainstay lint` in the repository shows all\n", left)
+		if sent := len(r.Status.Problems); sent < n {
+			fmt.Fprintf(&s, "  %s\n", missingProblems(sent, n))
 		}
 	}
 	return s.String()

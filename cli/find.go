@@ -36,6 +36,10 @@ func (c *connection) findKubeconfig() (kubeconfig, error) {
 	dataDir := os.Getenv(environmentName("data-dir"))
 	own := filepath.Join(cmp.Or(dataDir, DefaultDataDir()), "kubeconfig")
 	found, ownErr := readKubeconfig(own)
+	if ownErr == nil && c.note != nil && hidesKubectls(found) {
+		c.note(fmt.Sprintf("using %s, not $KUBECONFIG. To use that one, pass --kubeconfig or set %s.",
+			own, environmentName("kubeconfig")))
+	}
 	if !errors.Is(ownErr, fs.ErrNotExist) && !errors.Is(ownErr, fs.ErrPermission) {
 		return found, ownErr
 	}
@@ -52,6 +56,27 @@ func (c *connection) findKubeconfig() (kubeconfig, error) {
 		}
 	}
 	return kubeconfig{}, advice{fmt.Sprintf("no cluster here (there is no %s)\n%s", own, startHint), ownErr}
+}
+
+// hidesKubectls reports whether $KUBECONFIG is for a Mainstay cluster, too, but says something else than used does. It
+// goes by the names that servers give to clusters in a kubeconfig, so that no other cluster is contacted.
+func hidesKubectls(used kubeconfig) bool {
+	other, ok, _ := kubectlsConfig() // an unreadable file is not known to be Mainstay's
+	if !ok {
+		return false
+	}
+	current := other.Contexts[other.CurrentContext]
+	if current == nil || current.Cluster != "mainstay" && !strings.HasPrefix(current.Cluster, "mainstay-") {
+		return false
+	}
+	return other.target() != used.target()
+}
+
+// target returns the server, user and namespace of the current context.
+func (k kubeconfig) target() [3]string {
+	current := cmp.Or(k.Contexts[k.CurrentContext], &clientcmdapi.Context{})
+	cluster := cmp.Or(k.Clusters[current.Cluster], &clientcmdapi.Cluster{})
+	return [3]string{cluster.Server, current.AuthInfo, current.Namespace}
 }
 
 // kubectlsConfig returns the kubeconfig that kubectl would use for $KUBECONFIG. Several files are merged, and the first

@@ -37,6 +37,32 @@ func TestKubeconfigsAreTriedInOrder(t *testing.T) {
 	expect("by-flag", "--kubeconfig", byFlag.kubeconfig)
 }
 
+func TestAnIgnoredKubeconfigOfMainstayGetsANote(t *testing.T) {
+	c := startCluster(t, readyPod("default", "web"))
+	dir := t.TempDir()
+	t.Setenv("MAINSTAY_DATA_DIR", dir)
+	foreign := strings.NewReplacer("name: u,", "name: ada,", "user: u}", "user: ada}")
+	ours := strings.NewReplacer("name: c,", "name: mainstay,", "cluster: c,", "cluster: mainstay,")
+	text := mustRead(t, c.kubeconfig)
+	for name, content := range map[string]string{
+		"kubeconfig": ours.Replace(text),
+		"ada":        ours.Replace(foreign.Replace(text)),
+		"kubernetes": foreign.Replace(text),
+		"broken":     "{",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, notes := range map[string]int{"ada": 1, "kubeconfig": 0, "kubernetes": 0, "broken": 0, "absent": 0} {
+		t.Setenv("KUBECONFIG", filepath.Join(dir, name))
+		got := run(t, "get", "pods", "-o", "name")
+		if got.out != "pod/web\n" || strings.Count(got.err, "not $KUBECONFIG") != notes {
+			t.Errorf("%s: %+v, want %d notes", name, got, notes)
+		}
+	}
+}
+
 // If kubectl is set up for a Kubernetes cluster, Mainstay says so, and asks that cluster only for its version.
 func TestAKubernetesClusterIsNotTakenForMainstay(t *testing.T) {
 	var asked []string

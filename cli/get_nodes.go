@@ -32,7 +32,7 @@ func isNode(k object.Kind) bool {
 // describeNodes adds columns that kubectl does not have to a table whose rows carry whole Nodes: how many Pods a node
 // has and may have and, for -o wide, its Pod range and its taints.
 func describeNodes(ctx context.Context, c *client, table *metav1.Table) error {
-	pods, err := podsByNode(ctx, c)
+	pods, err := podsByNode(probing(ctx), c)
 	if err != nil {
 		return unlessForbidden(err) // kubectl's columns need no right to list Pods
 	}

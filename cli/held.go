@@ -16,6 +16,10 @@ const shownDeletions = 10
 
 // printHeld prints what a held commit would delete, and the line that confirms it.
 func printHeld(w io.Writer, c Commit) error {
+	if c.Total > 0 && len(c.Problems) == 0 { // the line is hidden, too
+		_, err := fmt.Fprintf(w, "  %s\n", hiddenDeletions(c.Total))
+		return err
+	}
 	var rows [][]cell
 	for _, p := range c.Problems[:min(shownDeletions, len(c.Problems))] {
 		rows = append(rows, deletion(p))
@@ -56,7 +60,9 @@ func describeDeletions(s *sheet, r *object.Revision) {
 	for _, p := range r.Status.Problems {
 		fmt.Fprintf(s, "  %s\n", problemLine(p))
 	}
-	if left := problemCount(r) - len(r.Status.Problems); left > 0 {
+	if left := problemCount(r) - len(r.Status.Problems); left > 0 && len(r.Status.Problems) == 0 {
+		fmt.Fprintf(s, "  %s\n", hiddenDeletions(left))
+	} else if left > 0 {
 		fmt.Fprintf(s, "  … and %d more: `mainstay plan %s` in the repository shows all\n", left, r.Name)
 	}
 }

@@ -38,12 +38,16 @@ func DefaultDataDir() string {
 type connection struct {
 	kubeconfig string
 	namespace  string
+
+	note func(text string) // prints a remark on stderr, but only the first: some commands connect twice
 }
 
 func (c *connection) addFlags(cmd *cobra.Command) {
 	const usage = "`FILE` that says where the cluster is " +
 		"(default $MAINSTAY_KUBECONFIG, then kubeconfig in the data directory, then $KUBECONFIG)"
 	cmd.Flags().StringVar(&c.kubeconfig, "kubeconfig", "", usage)
+	var once sync.Once
+	c.note = func(text string) { once.Do(func() { fmt.Fprintln(cmd.ErrOrStderr(), "Note:", text) }) }
 }
 
 func (c *connection) addNamespace(cmd *cobra.Command) {

@@ -54,7 +54,9 @@ cannot be planned.`,
   mainstay plan HEAD~1              # what going back one commit would do
   mainstay plan ./deploy -o json`,
 		Args: planArgs,
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, "")[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return needsEverything(o.run(cmd, append(args, "")[0]))
+		},
 	}
 	o.addFlags(cmd)
 	o.output = AddOutput(cmd)

@@ -85,9 +85,17 @@ func printProblems(w io.Writer, problems []object.Problem, total int) {
 			fmt.Fprintln(w, problemLine(p))
 		}
 	}
-	if left := total - len(problems); left > 0 {
-		fmt.Fprintf(w, "… and %d more: `mainstay lint` in the repository shows all\n", left)
+	if total > len(problems) {
+		fmt.Fprintln(w, missingProblems(len(problems), total))
 	}
+}
+
+// missingProblems says where to find the problems that the server has not sent.
+func missingProblems(sent, total int) string {
+	if sent == 0 {
+		return hiddenProblems(total)
+	}
+	return fmt.Sprintf("… and %d more: `mainstay lint` in the repository shows all", total-sent)
 }
 
 // explainedOnce cuts the explanation, which follows a colon, from all but the first problem with the same message.

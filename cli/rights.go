@@ -72,6 +72,25 @@ func needsCommits(err error) error {
 	return advice{fmt.Sprintf(text, missingRight(err)), err}
 }
 
+// needsEverything says what to use instead of `plan`, if err is a refusal.
+func needsEverything(err error) error {
+	if !isForbidden(err) {
+		return err
+	}
+	return advice{"plan needs the right to list everything in the whole cluster; " +
+		"use `mainstay lint` or `kubectl diff`", err}
+}
+
+// hiddenProblems stands for the problems of a commit when the server sends only their number.
+func hiddenProblems(total int) string {
+	return plural(total, "problem") + " that your roles do not let you see: run `mainstay lint` in the repository"
+}
+
+// hiddenDeletions is like hiddenProblems for a held commit.
+func hiddenDeletions(total int) string {
+	return plural(total, "deletion") + " that your roles do not let you see: ask somebody who may run `mainstay plan`"
+}
+
 // unlessHidden turns the refusal of one part of a description into a row that names the missing right.
 func (d *description) unlessHidden(label string, err error) error {
 	if isForbidden(err) {

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,6 +13,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/api/audit"
 	"github.com/mainstay-cluster/mainstay/node/usage"
 	"github.com/mainstay-cluster/mainstay/object"
 )
@@ -37,17 +40,25 @@ func reading(name, group string, resources ...string) *rbacv1.ClusterRole {
 // startForGrace starts a converged cluster with the namespaces shop and bank. Its kubeconfig has Grace's token.
 func startForGrace(t *testing.T, rights ...object.Object) *testCluster {
 	t.Helper()
+	return startForGraceAt(t, commit1, rights...)
+}
+
+// startForGraceAt is like startForGrace, with the branch at head.
+func startForGraceAt(t *testing.T, head string, rights ...object.Object) *testCluster {
+	t.Helper()
 	authenticate := func(_ context.Context, token string) (api.Identity, bool, error) {
 		if token != "grace-token" {
 			return api.Identity{}, false, errors.New("the token has been revoked")
 		}
 		return api.Identity{Name: "grace"}, true, nil
 	}
+	auditDir := t.TempDir()
 	change := func(cfg *api.Config) {
+		cfg.Audit = audit.New(auditDir, slog.New(slog.DiscardHandler))
 		cfg.Tokens = []api.TokenAuthenticator{authenticate}
 		cfg.Usage = &usage.Table{}
 	}
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clusterAt(head, commit1[:12])
 	cluster.Status.Level = object.Level
 	n1 := node("n1")
 	n1.Annotations = map[string]string{api.AddressAnnotation: "127.0.0.1:1"} // c.agent answers instead
@@ -57,6 +68,7 @@ func startForGrace(t *testing.T, rights ...object.Object) *testCluster {
 	}
 	c := startWith(t, change, append(objects, rights...)...)
 	c.logLines = "hello\n"
+	c.refusals = filepath.Join(auditDir, "refused.jsonl")
 	c.editKubeconfig(t, testToken, "grace-token")
 	return c
 }
@@ -108,8 +120,8 @@ func TestHintsAndDetailsNeedNoFurtherRights(t *testing.T) {
 		reading("nodes", "", "nodes"), graceEverywhere("nodes"))
 	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
 	c.says(t, "events -n bank", exitOK, "No events in bank namespace.")
-	c.says(t, "describe pod cart -n shop", exitOK, `<hidden> User "grace" cannot list resource "events"`)
-	c.says(t, "describe node n1", exitOK, `<hidden> User "grace" cannot list resource "pods"`)
+	c.says(t, "describe pod cart -n shop", exitOK, "<hidden> you may not list events in namespace shop")
+	c.says(t, "describe node n1", exitOK, "<hidden> you may not list pods in the whole cluster")
 	c.says(t, "get nodes", exitOK, "n1")
 }
 
@@ -141,4 +153,40 @@ func TestACredentialPluginProvidesTheToken(t *testing.T) {
 	c.says(t, "get pods -n shop", exitOK, "cart")
 	c.editKubeconfig(t, "command: echo", `command: "false"`)
 	c.says(t, "get pods -n shop", exitError, "the credential plugin in", "exit code 1")
+}
+
+func TestOnlyWhatTheUserAskedForIsAuditedAsRefused(t *testing.T) {
+	c := startForGrace(t, graceIn("shop", "view"), reading("nodes", "", "nodes"), graceEverywhere("nodes"),
+		reading("pods", "", "pods"), graceIn("empty", "pods"))
+	c.says(t, "status -n shop", exitOK, "all workloads are ready")
+	c.says(t, "get services -n shop", exitOK, "No resources found")
+	c.says(t, "get pods -n empty", exitOK, "No resources found")
+	c.says(t, "events -n shop", exitOK, "No events")
+	c.says(t, "describe pod cart -n shop", exitOK, "cart")
+	c.says(t, "describe node n1", exitOK, "<hidden>")
+	c.says(t, "get nodes", exitOK, "n1")
+	c.says(t, "get secrets -n shop", exitError, "cannot list")
+	if got := mustRead(t, c.refusals); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"secrets"`) {
+		t.Errorf("want only the refusal of Secrets:\n%s", got)
+	}
+}
+
+func TestHiddenProblemsAreCountedAndExplained(t *testing.T) {
+	for phase, want := range map[string]string{
+		object.RevisionRejected: "1 problem that your roles do not let you see: run `mainstay lint` in the repository",
+		object.RevisionHeld:     "1 deletion that your roles do not let you see",
+	} {
+		head := revision(commit2, 2, phase)
+		head.Status.Problems, head.Status.ProblemsAll = []object.Problem{{Object: "Pod bank/vault"}}, 1
+		commits := reading("commits", "mainstay.dev", "revisions", "clusters")
+		c := startForGraceAt(t, commit2, graceIn("shop", "view"), commits, graceEverywhere("commits"), head)
+		c.says(t, "wait --commit "+commit2, exitNegative, want)
+		c.says(t, "status -n shop", exitNegative, want)
+		c.says(t, "describe revision "+head.Name, exitOK, want)
+	}
+}
+
+func TestPlanNamesItsRightAndWhatWorksWithout(t *testing.T) {
+	c := startForGrace(t, graceIn("shop", "view"))
+	c.says(t, "plan "+t.TempDir(), exitError, "plan needs the right to list everything", "`kubectl diff`")
 }

@@ -84,10 +84,7 @@ func (o *origin) lines(ctx context.Context, c *client, now time.Time) []string {
 	if to := o.MovedTo; to != nil {
 		lines = append(lines, fmt.Sprintf("now at %s:%d", oneLine(to.Path), to.Line))
 	}
-	revisions, _, err := list[*object.Revision](ctx, c, "", nil)
-	if err != nil {
-		return lines // the description is useful without the subject, too
-	}
+	revisions, _, _ := list[*object.Revision](probing(ctx), c, "", nil) // the lines are useful without the subject, too
 	for _, r := range revisions {
 		if r.Spec.Commit == o.Commit {
 			lines = append(lines, fmt.Sprintf("%s, %s", quoted(r.Spec.Subject), ago(r.Spec.CommitTime.Time, now)))

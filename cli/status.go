@@ -155,7 +155,7 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	servers, err := readServers(cmd.Context(), c)
+	servers, err := readServers(probing(cmd.Context()), c)
 	serversHidden := isForbidden(err)
 	if err != nil && !serversHidden {
 		return err
@@ -183,11 +183,11 @@ func (o *statusOptions) run(cmd *cobra.Command) error {
 	s.Server = c.server().Host
 	s.limitTo(facts)
 	s.addServers(servers)
-	if s.CustomResources, err = readCustomResources(cmd.Context(), c, query); err != nil {
+	if s.CustomResources, err = readCustomResources(probing(cmd.Context()), c, query); err != nil {
 		return err
 	}
 	if s.NoQuorum == "" { // logs cannot be read without a quorum
-		addLastWords(cmd.Context(), c, s.NotReady)
+		addLastWords(probing(cmd.Context()), c, s.NotReady)
 	}
 	if o.output.isData() {
 		err = o.output.write(cmd.OutOrStdout(), s)

@@ -248,7 +248,9 @@ func (p *statusPrinter) problems(s Status) {
 		p.line("  " + fold(group.line(), widthOf(p.w), "    "))
 		left -= len(group)
 	}
-	if left > 0 {
+	if left > 0 && len(r.Problems) == 0 {
+		p.line("  " + fold(hiddenProblems(left), widthOf(p.w), "    "))
+	} else if left > 0 {
 		p.line(fmt.Sprintf("  … and %d more: `mainstay describe revision %s`", left, r.Name))
 	}
 }

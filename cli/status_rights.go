@@ -29,14 +29,14 @@ func readFacts(ctx context.Context, c *client, query url.Values) (*facts, error)
 	r := &factsReader{client: c, query: query}
 	f := &r.facts
 	var err error
-	if f.pods, _, err = list[*corev1.Pod](ctx, c, "", query); isForbidden(err) {
+	if f.pods, _, err = list[*corev1.Pod](probing(ctx), c, "", query); isForbidden(err) {
 		f.namespace = c.namespace
 		f.pods, _, err = list[*corev1.Pod](ctx, c, f.namespace, query)
 	}
 	if err != nil {
 		return nil, err
 	}
-	g, ctx := errgroup.WithContext(ctx)
+	g, ctx := errgroup.WithContext(probing(ctx))
 	g.Go(func() (err error) { f.cluster, err = clusterOf(ctx, c, query); return r.note("clusters", err) })
 	g.Go(func() (err error) { f.hosts, err = readHosts(ctx, c); return r.note("hosts", err) })
 	g.Go(func() error { return readInto(ctx, r, &f.revisions) })

@@ -196,7 +196,7 @@ func readNodeUsage(ctx context.Context, c *client, query url.Values) ([]usageRow
 
 // nodeGrid also shows each node's usage as a share of what it can allocate to Pods, as kubectl does.
 func nodeGrid(ctx context.Context, c *client, rows []usageRow) ([][]cell, error) {
-	nodes, _, err := list[*corev1.Node](ctx, c, "", nil)
+	nodes, _, err := list[*corev1.Node](probing(ctx), c, "", nil)
 	if unlessForbidden(err) != nil { // without the nodes, the shares are unknown
 		return nil, err
 	}
