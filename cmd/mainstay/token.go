@@ -94,7 +94,7 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&wanted.Role, "role", "",
 		"agent to join as a node, server to join as a server, push or pull for git")
-	f.DurationVar(&wanted.TTL, "ttl", time.Hour, "how long the token is valid; for git, 90 days by default")
+	addTTL(f, &wanted.TTL, time.Hour, "how long the token is valid, such as 8h or 7d; for git, 90 days by default")
 	f.StringVar(&wanted.For, "for", "", "`WHO` gets the token, so that you can find it later")
 	f.BoolVar(&wanted.Once, "once", false, "let only one machine join with it")
 	return cmd

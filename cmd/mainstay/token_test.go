@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/members"
 )
@@ -42,6 +43,10 @@ func startAdmin(t *testing.T) string {
 	mux.HandleFunc("GET /tokens", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(listed)
 	})
+	mux.HandleFunc("POST /users", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(admin.NewUser{Kubeconfig: []byte("kind: Config")})
+	})
+	mux.HandleFunc("DELETE /users", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(2) })
 	srv := &http.Server{Handler: mux}
 	go func() { _ = srv.Serve(socket) }() // until Close
 	t.Cleanup(func() { srv.Close() })

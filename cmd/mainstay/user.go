@@ -68,7 +68,7 @@ The cluster keeps only a hash, so the token cannot be shown again. The person's 
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Groups, "group", nil, "a `GROUP` that the person is in; repeat it, or separate them by commas")
-	f.DurationVar(&o.TTL, "ttl", users.DefaultTTL, "how long the token is valid, at most 366 days")
+	addTTL(f, &o.TTL, users.DefaultTTL, "how long the token is valid, such as 8h or 30d; at most 366 days")
 	f.StringVarP(&o.namespace, "namespace", "n", "", "the kubeconfig's default namespace; it grants no rights")
 	f.StringVar(&o.file, "file", "", "write to this new `FILE`, which only you can read, instead of printing")
 	f.BoolVar(&o.tokenOnly, "token-only", false, "print the bearer token instead of a kubeconfig")
@@ -103,11 +103,16 @@ func (o *userOptions) create(cmd *cobra.Command, client *admin.Client, out io.Wr
 		return fmt.Errorf("write the credentials of %s: %w", o.Name, err)
 	}
 	hint := cmd.ErrOrStderr()
+	until := user.Expires.Local().Format(time.DateTime)
+	if o.file != "" {
+		fmt.Fprintf(hint, "# wrote the credentials of %s to %s, valid until %s\n", o.Name, o.file, until)
+	} else if isTerminal(hint) {
+		fmt.Fprintf(hint, "# valid until %s\n", until)
+	}
 	if user.Earlier > 0 {
 		fmt.Fprintf(hint, "# the earlier tokens of %s stay valid: `mainstay user list` shows them\n", o.Name)
 	}
 	if isTerminal(hint) { // for people, not for scripts
-		fmt.Fprintf(hint, "# valid until %s\n", user.Expires.Local().Format(time.DateTime))
 		servers, _ := client.Servers(cmd.Context()) // without them, there is no warning
 		if _, unreachable := leaderOf(servers); unreachable {
 			fmt.Fprintln(hint, "# it works only on this machine, because the server advertises a loopback address")
@@ -183,6 +188,7 @@ func userRevokeCommand(client *admin.Client) *cobra.Command {
 				return fmt.Errorf("there is no user %q: `mainstay user list` shows all users, "+
 					"except those who sign in with OIDC", args[0])
 			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "# revoked all tokens of %s (%d)\n", args[0], count)
 			return nil
 		},
 	}
