@@ -58,6 +58,13 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Name: "mainstay_revision_lag_seconds",
 		Help: "How long the branch has been at a commit that is neither active nor rejected; 0 if it is not.",
 	}, m.lag)
+	// An alert on the increase of a counter misses the first event unless the series starts at 0.
+	for _, outcome := range []string{"active", "rejected", "held", "taken_back"} {
+		m.revisions.WithLabelValues(outcome)
+	}
+	for _, step := range []string{"look", "fetch", "load", "activate"} {
+		m.errors.WithLabelValues(step)
+	}
 	reg.MustRegister(m.activation, m.load, m.converge, m.revisions, m.errors, m.decoded, lag)
 	return m
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 )
 
 // metrics counts what the agent does. There are no per-object labels.
@@ -42,6 +44,9 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			Name: "mainstay_node_evictions_total",
 			Help: "Pods evicted because the node was short of something, by signal.",
 		}, []string{"signal"}),
+	}
+	for _, signal := range eviction.Signals() { // so that an alert on an increase sees the first eviction
+		m.evictions.WithLabelValues(string(signal))
 	}
 	if reg != nil {
 		reg.MustRegister(m.actions, m.starts, m.looks, m.pods, m.evictions)

@@ -1,6 +1,7 @@
 package eviction
 
 import (
+	"slices"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,6 +25,9 @@ const (
 
 // signals lists all signals, the most urgent first.
 var signals = []Signal{Memory, PIDs, NodeFS, NodeFSInodes, ImageFS, ImageFSInodes}
+
+// Signals returns all signals.
+func Signals() []Signal { return slices.Clone(signals) }
 
 // Resources that Pods cannot request.
 const (
