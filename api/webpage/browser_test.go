@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/mainstay-cluster/mainstay/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -52,13 +55,14 @@ func TestBrowser(t *testing.T) {
 	c.revoked.Store(false)
 
 	b.open(link)
-	b.see("This link has been used")
+	b.see("This link has been used or has expired, or was made by another server")
 	b.open(origin + c.link("bob"))
 	b.see("search")
 	b.eval(`document.querySelector('.hash').click()`)
 	b.see("example.com/search:7.1")
 	b.inspect("phone-part-of-a-commit")
 	b.want(`document.body.textContent.includes('checkout')`, false)
+	seeCommitsWithoutRights(c, b)
 	b.eval(`document.querySelector('[data-action=signOut]').click()`)
 	b.see("You have signed out")
 
@@ -68,6 +72,25 @@ func TestBrowser(t *testing.T) {
 	b.see("Release checkout 2.4")
 	b.eval(`document.querySelector('[data-action=signOut]').click()`) // ends the waiting request
 	b.see("You have signed out")
+}
+
+// seeCommitsWithoutRights checks what Bob is told about commits, and about their problems once he may list them.
+func seeCommitsWithoutRights(c *cluster, b *browser) {
+	b.eval(`location.hash = '#/commits'`)
+	b.see("Your roles do not let you see commits")
+	named := metav1.ObjectMeta{Name: "follow-commits"}
+	rule := rbacv1.PolicyRule{Verbs: []string{"list"}, APIGroups: []string{"*"}, Resources: []string{"revisions"}}
+	rejected := revision(7, "Make a typo", object.RevisionRejected, "")
+	rejected.Status.Problems, rejected.Status.ProblemsAll = []object.Problem{{Message: "unknown field"}}, 1
+	statetest.Put(c.t, c.store, rejected, &rbacv1.ClusterRole{ObjectMeta: named, Rules: []rbacv1.PolicyRule{rule}},
+		&rbacv1.ClusterRoleBinding{
+			ObjectMeta: named,
+			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: named.Name},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: "bob"}},
+		})
+	b.see("Make a typo")
+	b.eval(`location.hash = '#/commits/` + commitHash(7) + `'`)
+	b.see("1 problem that your roles do not let you see")
 }
 
 // useTheKeyboard filters the workloads, and opens a Deployment down to its Pods.

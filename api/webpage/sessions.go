@@ -30,7 +30,7 @@ var (
 	// ErrFull means that the server holds as many links or sessions as it can.
 	ErrFull = errors.New("too many people are signed in to this server: try again later, or use another server")
 	// ErrNoLink means that a link was used before, has expired, or is from another server.
-	ErrNoLink = errors.New("this link has been used or has expired")
+	ErrNoLink = errors.New("this link has been used or has expired, or was made by another server")
 )
 
 // Holder is the person whom a link or a session stands for.

@@ -19,7 +19,8 @@ export function commitsView(state) {
     heading('Commits'),
     repository && facts(repository.location, repository.branch && `branch ${repository.branch}`),
     reason(failing, repository?.error),
-    !seesCommits && note('Your roles do not allow you to list revisions.'),
+    !seesCommits && note('Your roles do not let you see commits. That needs a ClusterRoleBinding in Git for list on ',
+      h('code', {}, 'revisions'), ' and ', h('code', {}, 'clusters'), ' in the API group mainstay.dev.'),
     seesCommits && commits.length === 0 && note('The cluster has not seen a commit yet.'),
     paged(state, {
       key: 'commits',
@@ -68,6 +69,7 @@ export function commitView(state, hash) {
     commit && summary(state, commit, problems),
     reason(failing, error),
     problems.length > 0 && !(plan && commit?.phase === 'Held') && problemList(commit, problems),
+    state.details && !error && problems.length === 0 && commit?.phase === 'Rejected' && hiddenProblems(commit),
     state.details && !error && commit?.phase !== 'Rejected' && planView(state, hash, commit),
   ];
 }
@@ -87,6 +89,10 @@ function summary(state, commit, problems) {
     commit.takenBack && note('The cluster went back to ', commitLink(commit.fallback), '.'),
   ];
 }
+
+const hiddenProblems = ({problemsTotal}) => problemsTotal > 0 &&
+  note(`It has ${count(problemsTotal, 'problem')} that your roles do not let you see. Run `,
+    h('code', {}, 'mainstay lint'), ' in the repository.');
 
 function problemList(commit, problems) {
   const left = (commit?.problemsTotal ?? 0) - problems.length;
