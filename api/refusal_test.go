@@ -69,7 +69,7 @@ func TestRefusalsSayWhatToDoInstead(t *testing.T) {
 func TestTheCommandInsteadOfImpersonationWorks(t *testing.T) {
 	s := serve(t, api.Config{}, shopWith(bindGroup("shop-team", "view", "shop"),
 		bindGroup(api.GroupViewers, "system:auth-delegator", ""))...)
-	_, advice, _ := s.run("get", "--raw", "/api/v1/pods", "--as", "ada")
+	_, advice, _ := s.run("get", "pods", "--as", "ada", "--cache-dir", t.TempDir())
 	_, advice, _ = strings.Cut(advice, "echo '")
 	review, command, ok := strings.Cut(advice, "' | kubectl ")
 	if !ok {

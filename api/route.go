@@ -62,7 +62,9 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	r = withCaller(r, id)
 	a.ticketOf(r) // so that the audit log names the caller, whatever refuses the request
-	if r.Header.Get("Impersonate-User") != "" {
+	// Discovery is the same for everybody. If it were refused, kubectl would print "unknown" instead of the reason.
+	isDiscovery := r.Method == http.MethodGet && (r.URL.Path == "/api" || r.URL.Path == "/apis")
+	if r.Header.Get("Impersonate-User") != "" && !isDiscovery {
 		return forbidden(noImpersonation)
 	}
 	if endpoint, ok := strings.CutPrefix(r.URL.Path, mainstayPrefix+"node/"); ok {
