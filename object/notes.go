@@ -19,7 +19,7 @@ func (r *Revision) SetNotes(notes []Problem) {
 		return
 	}
 	if more := len(notes) - maxNotes; more > 0 {
-		message := fmt.Sprintf("%d more notes are left out: mainstay lint shows them", more)
+		message := fmt.Sprintf("%d more left out: mainstay lint shows all notes", more)
 		notes = append(notes[:maxNotes:maxNotes], Problem{Path: notes[maxNotes].Path, Message: message})
 	}
 	text, err := json.Marshal(notes)
