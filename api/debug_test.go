@@ -69,3 +69,40 @@ func TestDebugContainersThatAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestADebugContainerThatEndsDuringTheAttachShowsItsOutput(t *testing.T) {
+	t.Parallel()
+	c := startShellCluster(t)
+	c.beforeAttach.Store(new(func() {
+		p := c.await("has a debug container", func(p *corev1.Pod) bool {
+			return len(p.Status.EphemeralContainerStatuses) > 0
+		})
+		c.engine.Kill(strings.TrimPrefix(p.Status.EphemeralContainerStatuses[0].ContainerID, "docker://"), 0)
+	}))
+	stdout, stderr, code := c.typed("", "debug", "-i", "web", "--image=tools:1", "-c=d", "--profile=baseline",
+		"--", "sh", "-c", "echo hello; sleep 100000")
+	if stdout != "hello\n" || code != 0 || !strings.Contains(stderr, "container d has ended") {
+		t.Errorf("code %d, stdout %q, stderr %q", code, stdout, stderr)
+	}
+}
+
+func TestWhatDidNotStartSaysWhy(t *testing.T) {
+	t.Parallel()
+	c := startShellCluster(t)
+	for _, tc := range []struct{ command, want, cause string }{
+		{"exec web -- /nonexistent", `"/nonexistent" did not start`, "kubectl debug -it -n default web"},
+		{"debug -i web -c=a --image=tolls:1", "debug container a did not start: ", "tolls:1"},
+		{"logs web -c=a", "debug container a did not start: ", "tolls:1"},
+		{"attach web -c=a", "debug container a did not start: ", "tolls:1"},
+		{"debug -i web -c=b --image=tools:1 -- /nonexistent", "debug container b did not start: ", "no such file"},
+	} {
+		_, stderr, code := c.typed("", strings.Fields(tc.command)...)
+		if _, why, _ := strings.Cut(stderr, tc.want); code == 0 || !strings.Contains(why, tc.cause) {
+			t.Errorf("kubectl %s: code %d, %s", tc.command, code, stderr)
+		}
+	}
+	// The status with the debug containers is newer than the exec.
+	if p := c.await("runs", object.PodReady); p.Status.Message != "" {
+		t.Errorf("after an exec that did not start, the Pod says %q", p.Status.Message)
+	}
+}

@@ -62,6 +62,8 @@ type shellCluster struct {
 	upgrade atomic.Value
 	// noWebSocket makes the way to the agent refuse WebSockets, as an old proxy would. Then kubectl falls back to SPDY.
 	noWebSocket atomic.Bool
+	// beforeAttach is called when the engine is asked to attach.
+	beforeAttach atomic.Pointer[func()]
 }
 
 // expectUpgrade checks that kubectl has not fallen back to another transport.
@@ -76,6 +78,9 @@ func startShellCluster(t *testing.T) *shellCluster {
 	t.Helper()
 	c := &shellCluster{engine: runtimetest.NewFake("app:1", "tools:1"), ended: make(chan struct{}, 64)}
 	c.engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
+		if hook := c.beforeAttach.Load(); hook != nil && call.Method == "Attach" {
+			(*hook)()
+		}
 		if call.Method == "SessionEnded" {
 			c.ended <- struct{}{}
 		}

@@ -56,8 +56,13 @@ func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime, sessio
 	if err != nil {
 		return apierrors.NewBadRequest(err.Error())
 	}
-	id := sessions.DebugID(types.UID(want.UID), want.Container)
-	if id == "" || want.Previous {
+	id, err := sessions.DebugID(types.UID(want.UID), want.Container)
+	switch {
+	case err != nil:
+		return err
+	case id != "" && want.Previous:
+		return apierrors.NewBadRequest("debug container " + want.Container + " has no previous log: it runs only once")
+	case id == "":
 		if id, err = findLog(r.Context(), rt, want); err != nil {
 			return err
 		}
@@ -83,7 +88,7 @@ func serveLog(w http.ResponseWriter, r *http.Request, rt runtime.Runtime, sessio
 	return nil
 }
 
-// stream forwards output as it arrives. The response has already started, so an error just ends it.
+// stream forwards output as it arrives. The response has already started, so an error breaks it off.
 func stream(w http.ResponseWriter, from io.Reader) {
 	out := http.NewResponseController(w)
 	_ = out.Flush() // a transport that cannot flush sends everything at the end
@@ -97,6 +102,9 @@ func stream(w http.ResponseWriter, from io.Reader) {
 			_ = out.Flush() // likewise
 		}
 		if err != nil {
+			if !errors.Is(err, io.EOF) {
+				_ = out.SetWriteDeadline(time.Unix(1, 0)) // a deadline in the past aborts the response
+			}
 			return
 		}
 	}

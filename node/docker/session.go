@@ -43,11 +43,16 @@ func (r *Runtime) ExecSession(ctx context.Context, id string, command []string, 
 	if err != nil {
 		return 0, fmt.Errorf("exec in container %s: %w", id, because(limited, err))
 	}
-	ended, err := r.runSession(ctx, created.ID, s)
+	enter := sync.OnceFunc(s.Enter)
+	ended, err := r.runSession(ctx, created.ID, s, enter)
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
 		ended = r.awaitStart(ctx, created.ID)
 	}
+	if !ended.Running && ended.Pid == 0 && ended.ExitCode != 0 { // the engine has written the reason to the output
+		return 0, runtime.ErrNotStarted
+	}
+	enter()
 	ended.ExecID = created.ID
 	if err := r.endExec(ctx, id, func(p *process) bool { return p.value(sessionMark) == mark }, ended); err != nil {
 		r.config.Log.Warn("processes of a session may still run in its container", "container", id, "err", err)
@@ -65,12 +70,25 @@ func sessionEnv(mark string, s runtime.Streams) []string {
 	return []string{sessionMark + mark}
 }
 
-// runSession starts a command and serves its streams until it has exited or ctx ends.
-func (r *Runtime) runSession(ctx context.Context, execID string, s runtime.Streams) (container.ExecInspect, error) {
+// runSession starts a command and serves its streams until it has exited or ctx ends. If it sees the command's
+// process, it calls started.
+func (r *Runtime) runSession(
+	ctx context.Context, execID string, s runtime.Streams, started func(),
+) (container.ExecInspect, error) {
 	conn, err := r.cli().ContainerExecAttach(ctx, execID, container.ExecAttachOptions{Tty: s.TTY})
 	if err != nil {
 		return container.ExecInspect{}, err
 	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() {
+		_, err := r.awaitExec(ctx, execID, func(e container.ExecInspect) bool { return e.Pid != 0 })
+		if err == nil || ctx.Err() == nil { // if the engine does not tell, the process may exist
+			started()
+		}
+	})
 	resize := func(ctx context.Context, size container.ResizeOptions) error {
 		return r.cli().ContainerExecResize(ctx, execID, size)
 	}
@@ -109,11 +127,6 @@ func (r *Runtime) awaitExec(
 
 // Attach implements runtime.Sessions.
 func (r *Runtime) Attach(ctx context.Context, id string, s runtime.Streams) error {
-	inspected, err := r.inspect(ctx, id)
-	if err != nil {
-		return err
-	}
-	s.TTY = inspected.Config.Tty // the container decides whether its output is framed
 	conn, err := r.cli().ContainerAttach(ctx, id, container.AttachOptions{
 		Stream:     true,
 		Stdin:      s.Stdin != nil,
@@ -121,12 +134,25 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.Streams) erro
 		Stderr:     true,
 		DetachKeys: detachKeys,
 	})
-	if err == nil {
-		err = serveStreams(ctx, conn, s, func(ctx context.Context, size container.ResizeOptions) error {
-			return r.cli().ContainerResize(ctx, id, size)
-		})
-	}
 	if err != nil {
+		return fmt.Errorf("attach to container %s: %w", id, err)
+	}
+	defer conn.Close()
+	// The engine also attaches to a container that has ended, and then waits for its next start. Only a container that
+	// still runs after the attach is sure to end the output.
+	inspected, err := r.inspect(ctx, id)
+	if err != nil {
+		return err
+	}
+	if !inspected.State.Running {
+		return runtime.ErrEnded
+	}
+	s.Enter()
+	s.TTY = inspected.Config.Tty // the container decides whether its output is framed
+	resize := func(ctx context.Context, size container.ResizeOptions) error {
+		return r.cli().ContainerResize(ctx, id, size)
+	}
+	if err := serveStreams(ctx, conn, s, resize); err != nil {
 		return fmt.Errorf("attach to container %s: %w", id, err)
 	}
 	return nil

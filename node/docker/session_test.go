@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -84,6 +86,22 @@ func (f *fixture) testExec(t *testing.T, id string) {
 	if code != 3 || err != nil || out.String() != "in" || errs.String() != "oh\n" {
 		t.Errorf("code %d, stdout %q, stderr %q, %v", code, out.String(), errs.String(), err)
 	}
+	streams = runtime.Streams{OnEnter: func() { t.Error("a command that did not start has entered the container") }}
+	if _, err := f.ExecSession(t.Context(), id, []string{"nosuch"}, streams); !errors.Is(err, runtime.ErrNotStarted) {
+		t.Errorf("a program that the image lacks: %v", err)
+	}
+	entered := 0
+	streams.OnEnter = func() { entered++ }
+	code, err = f.ExecSession(t.Context(), id, []string{"sh", "-c", "exit 127"}, streams)
+	if code != 127 || err != nil || entered != 1 {
+		t.Errorf("a shell that fails: code %d, %v, entered %d times", code, err, entered)
+	}
+	ctx, leave := context.WithTimeout(t.Context(), time.Minute)
+	defer leave()
+	_, err = f.ExecSession(ctx, id, []string{"sleep", "1000"}, runtime.Streams{OnEnter: leave})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("a silent command is not noticed while it runs: %v", err)
+	}
 	sizes := make(chan runtime.TerminalSize, 1)
 	sizes <- runtime.TerminalSize{Width: 132, Height: 43}
 	converse(t, "", "43 132", func(ctx context.Context, s runtime.Streams) error {
@@ -117,6 +135,11 @@ func (f *fixture) testDebug(t *testing.T, p *corev1.Pod, target string) {
 	code, err := f.WaitDebug(t.Context(), id)
 	if got := f.logOf(t, id, ""); code != 5 || err != nil || got != "cat\n" {
 		t.Errorf("code %d, %v, and process 1 is %q", code, err, got)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := f.Attach(ctx, id, runtime.Streams{}); !errors.Is(err, runtime.ErrEnded) {
+		t.Errorf("attach to a container that has ended: %v", err)
 	}
 	if listed := f.look(t, f.Runtime, p).Containers; len(listed) != 1 {
 		t.Errorf("the Pod has %d containers, want only its own", len(listed))

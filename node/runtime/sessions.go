@@ -2,11 +2,19 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+)
+
+var (
+	// ErrNotStarted is returned by ExecSession for a command that the engine could not start.
+	ErrNotStarted = errors.New("the command did not start")
+	// ErrEnded is returned by Attach for a container that has ended.
+	ErrEnded = errors.New("the container has ended")
 )
 
 // Sessions lets people into running Pods. Unlike the rest of Runtime, these methods are not idempotent.
@@ -41,6 +49,16 @@ type Streams struct {
 	Stderr io.Writer
 	TTY    bool // the process has a terminal, and all its output goes to Stdout
 	Sizes  <-chan TerminalSize
+	// OnEnter, unless it is nil, is called once the session has reached a process, or may have. It is called at most
+	// once, and before the session returns.
+	OnEnter func()
+}
+
+// Enter calls OnEnter, if there is one.
+func (s Streams) Enter() {
+	if s.OnEnter != nil {
+		s.OnEnter()
+	}
 }
 
 // TerminalSize is the size of a terminal, in characters.

@@ -32,25 +32,23 @@ func (m *Manager) command(w http.ResponseWriter, q request, kind string) error {
 	if kind == "exec" && len(command) == 0 {
 		return apierrors.NewBadRequest("exec needs a command")
 	}
-	d, id := m.debuggerOf(q.pod.UID, name)
-	if id == "" {
-		if id, err = runningID(q.pod, name); err != nil {
-			return err
-		}
+	to, err := m.destinationOf(q.pod, name)
+	if err != nil {
+		return err
 	}
 	run := process(func(ctx context.Context, streams runtime.Streams) (int, error) {
 		if !options.Stdin {
 			streams.Stdin = nil // an empty input would close that of the container
 		}
-		if d != nil {
-			defer m.useDebugger(d, kind)()
+		if to.debugger != nil {
+			defer m.useDebugger(to.debugger, kind)()
 		} else if kind == "exec" || options.Stdin {
-			m.visit(q, name, id, kind)
+			streams.OnEnter = func() { m.visit(q, name, to.id, kind) }
 		}
 		if kind == "attach" {
-			return 0, m.rt.Attach(ctx, id, streams)
+			return 0, m.attach(ctx, to, streams)
 		}
-		return m.rt.ExecSession(ctx, id, command, streams)
+		return m.exec(ctx, to, command, streams)
 	})
 	upgrade(w, q.Request, func(w http.ResponseWriter, r *http.Request) {
 		if wsstream.IsWebSocketRequestWithStreamCloseProtocol(r) {
@@ -156,7 +154,7 @@ func (p process) serveV5(w http.ResponseWriter, r *http.Request, options *remote
 func outcome(code int, err error) metav1.Status {
 	switch {
 	case err != nil:
-		return apierrors.NewInternalError(err).ErrStatus
+		return metav1.Status{Status: metav1.StatusFailure, Message: err.Error()}
 	case code == 0:
 		return metav1.Status{Status: metav1.StatusSuccess}
 	}

@@ -235,14 +235,23 @@ func (m *Manager) debuggerOf(uid types.UID, name string) (*debugger, string) {
 	return nil, ""
 }
 
-// DebugID returns the engine's ID of a debug container that is running or has ended, or "" if there is none.
-func (m *Manager) DebugID(uid types.UID, name string) string {
+// DebugID returns the engine's ID of a debug container that is running or has ended, or "" if the Pod has none of that
+// name. For one that has not started, the error says why.
+func (m *Manager) DebugID(uid types.UID, name string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if d := m.find(uid, name); d != nil {
-		return strings.TrimPrefix(d.status.ContainerID, containerIDPrefix)
+	d := m.find(uid, name)
+	switch {
+	case d == nil:
+		return "", nil
+	case d.status.ContainerID != "":
+		return strings.TrimPrefix(d.status.ContainerID, containerIDPrefix), nil
+	case d.status.State.Terminated != nil:
+		why := d.status.State.Terminated.Message
+		return "", apierrors.NewBadRequest(fmt.Sprintf("debug container %s did not start: %s", name, why))
 	}
-	return ""
+	const waiting = "debug container %s is waiting to start: the node may still be pulling %s"
+	return "", apierrors.NewBadRequest(fmt.Sprintf(waiting, name, d.spec.Image))
 }
 
 // find returns a Pod's debug container, or nil. The caller holds mu.

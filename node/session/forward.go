@@ -3,10 +3,12 @@ package session
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"syscall"
 
 	"golang.org/x/net/websocket"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -57,6 +59,9 @@ func (f *forwarder) PortForward(_ context.Context, _, uid string, port int32, st
 		return fmt.Errorf("the session forwards %d connections, which is the limit", maxConnections)
 	}
 	conn, err := f.rt.DialPod(f.session, types.UID(uid), uint16(port))
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return fmt.Errorf("nothing listens on port %d in the Pod, at 127.0.0.1 or ::1", port)
+	}
 	if err != nil {
 		return err
 	}

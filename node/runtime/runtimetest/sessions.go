@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -29,6 +30,10 @@ func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s r
 	if c == nil || !c.running() {
 		return 0, fmt.Errorf("exec in container %s: %w", id, runtime.ErrNotFound)
 	}
+	if b, _ := script(command); b.StartErr != nil {
+		return 0, runtime.ErrNotStarted
+	}
+	s.Enter()
 	defer func() { _ = f.enter(ctx, callOn("SessionEnded", c)) }() // the command cannot fail any more
 	var err error
 	switch command[0] {
@@ -81,6 +86,10 @@ func (f *Fake) Attach(ctx context.Context, id string, s runtime.Streams) error {
 	if c == nil {
 		return fmt.Errorf("attach to container %s: %w", id, runtime.ErrNotFound)
 	}
+	if !c.running() {
+		return runtime.ErrEnded
+	}
+	s.Enter()
 	return echo(ctx, s, c.done)
 }
 
@@ -90,7 +99,7 @@ func (f *Fake) DialPod(ctx context.Context, uid types.UID, port uint16) (net.Con
 		return nil, err
 	}
 	if port != EchoPort {
-		return nil, fmt.Errorf("dial port %d: connection refused", port)
+		return nil, fmt.Errorf("dial port %d: %w", port, syscall.ECONNREFUSED)
 	}
 	near, far := net.Pipe()
 	go func() {
