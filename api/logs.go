@@ -128,8 +128,9 @@ func sendLog(w http.ResponseWriter, r *http.Request, body io.Reader, gone func()
 	if err := control.Flush(); err != nil {
 		return fmt.Errorf("copy logs: %w", err)
 	}
-	_, err := io.Copy(flushing{w, control}, body)
-	if err != nil && !errors.Is(err, context.Canceled) {
+	if _, err := io.Copy(flushing{w, control}, body); err != nil {
+		// A deadline in the past aborts the response. Otherwise the client would take it for the whole log.
+		_ = control.SetWriteDeadline(time.Unix(1, 0))
 		return fmt.Errorf("copy logs: %w", err)
 	}
 	return nil

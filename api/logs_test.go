@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -158,5 +159,16 @@ func TestLogsThatTheAgentRefuses(t *testing.T) {
 		if strings.Contains(status.Message, "secret page") {
 			t.Errorf("%s: the agent's page is passed on: %q", name, status.Message)
 		}
+	}
+}
+
+func TestALogThatBreaksOffIsAnErrorForKubectl(t *testing.T) {
+	t.Parallel()
+	s := serve(t, api.Config{Agents: agentFunc(func(*http.Request) (*http.Response, error) {
+		return text(200, io.MultiReader(strings.NewReader("one\n"), iotest.ErrReader(io.ErrUnexpectedEOF))), nil
+	})}, shop()...)
+	stdout, stderr, _ := s.run("logs", "-n", "shop", "web-5d4f8-aaaaa", "-f")
+	if stdout != "one\n" || !strings.Contains(stderr, "error: ") {
+		t.Errorf("stdout %q, stderr %q", stdout, stderr)
 	}
 }
