@@ -9,16 +9,13 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/remotecommand"
 	utilexec "k8s.io/client-go/util/exec"
-	"k8s.io/streaming/pkg/httpstream"
-
-	"github.com/mainstay-cluster/mainstay/object"
 )
 
 // execOptions are the flags of `exec`.
@@ -56,10 +53,11 @@ is killed. "mainstay describe pod" shows who has run a command in a container, u
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1:]) },
 	}
+	cmd.SetFlagErrorFunc(execFlagError)
 	o.addFlags(cmd)
 	o.addNamespace(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&o.container, "container", "c", "", "container or init container of the Pod")
+	f.StringVarP(&o.container, "container", "c", "", "container, init container or debug container of the Pod")
 	f.BoolVarP(&o.stdin, "stdin", "i", false, "pass standard input to the command")
 	f.BoolVarP(&o.tty, "tty", "t", false, "give the command a terminal; needs --stdin")
 	return cmd
@@ -101,24 +99,20 @@ func (o *execOptions) run(cmd *cobra.Command, target string, command []string) e
 	if exited := (utilexec.CodeExitError{}); errors.As(err, &exited) {
 		return exitCode(exited.Code)
 	}
+	// client-go has no error type for a connection that ends before the command's result has arrived.
+	if err != nil && strings.HasPrefix(err.Error(), "error reading from error stream") {
+		return fmt.Errorf("the session in pod %s was cut off: %w", pod.Name, c.whyCutOff(ctx, pod, "exec"))
+	}
 	return sessionError("exec in", pod, err)
 }
 
-// sessionURL returns the address of a Pod's subresource on the server that has answered last.
-func (c *client) sessionURL(pod *corev1.Pod, subresource string) *url.URL {
-	return c.server().JoinPath(pathOf(object.KindFor[*corev1.Pod](), pod.Namespace, pod.Name), subresource)
-}
-
-// sessionError says what a session has failed to do. It returns nil if err is nil.
-func sessionError(doing string, pod *corev1.Pod, err error) error {
-	if err == nil {
-		return nil
+// execFlagError explains a flag that was meant for the command in the container.
+func execFlagError(cmd *cobra.Command, err error) error {
+	if words := cmd.Flags().Args(); len(words) > 1 { // those before the flag
+		const hint = "%s; put -- before the command: `mainstay exec %s -- %s ...`"
+		err = fmt.Errorf(hint, err.Error(), words[0], strings.Join(words[1:], " "))
 	}
-	var refused *httpstream.UpgradeFailureError
-	if errors.As(err, &refused) {
-		err = refused.Cause
-	}
-	return fmt.Errorf("%s pod %s: %w", doing, pod.Name, err)
+	return usageError(cmd, err)
 }
 
 // streams returns the command's input and output. With --tty the terminal is in raw mode until restore is called.

@@ -59,9 +59,9 @@ as they come. Then each line begins with its Pod and container.`,
 	o.addFlags(cmd)
 	o.addNamespace(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&o.container, "container", "c", "", "container or init container of the Pod")
+	f.StringVarP(&o.container, "container", "c", "", "container, init container or debug container of the Pod")
 	f.StringVarP(&o.selector, "selector", "l", "", "print the logs of all Pods whose labels match, such as app=web")
-	f.BoolVar(&o.every, "all-containers", false, "print the logs of all containers, including init containers")
+	f.BoolVar(&o.every, "all-containers", false, "print the logs of all containers, including init and debug ones")
 	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing what the container writes")
 	f.BoolVarP(&o.previous, "previous", "p", false, "print the log from before the container's last restart")
 	f.BoolVar(&o.timestamps, "timestamps", false, "print a timestamp before each line")
@@ -121,10 +121,24 @@ func (o *logsOptions) stream(ctx context.Context, c *client, from podContainer, 
 		return err
 	}
 	defer body.Close()
-	if _, err := io.Copy(w, body); err != nil {
-		return fmt.Errorf("the log of %s broke off: %w", from.pod.Name, c.explain(ctx, err))
+	log := &failedRead{Reader: body}
+	_, err = io.Copy(w, log)
+	if log.failed {
+		return fmt.Errorf("the log of %s broke off: %w", from.pod.Name, c.whyCutOff(ctx, from.pod, "log"))
 	}
-	return nil
+	return err
+}
+
+// failedRead tells an error of reading from one of writing, which io.Copy does not.
+type failedRead struct {
+	io.Reader
+	failed bool
+}
+
+func (f *failedRead) Read(p []byte) (int, error) {
+	n, err := f.Reader.Read(p)
+	f.failed = err != nil && !errors.Is(err, io.EOF)
+	return n, err
 }
 
 func (o *logsOptions) query(container string) url.Values {
@@ -148,6 +162,9 @@ func (o *logsOptions) query(container string) url.Values {
 func (o *logsOptions) choose(w io.Writer, pod *corev1.Pod) (string, error) {
 	names := containerNames(pod)
 	if o.container != "" {
+		for _, c := range pod.Spec.EphemeralContainers {
+			names = append(names, c.Name)
+		}
 		if !slices.Contains(names, o.container) {
 			return "", no("pod %q has no container %q; it has %s", pod.Name, o.container, strings.Join(names, ", "))
 		}

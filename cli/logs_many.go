@@ -43,6 +43,11 @@ func (o *logsOptions) containers(hints io.Writer, pods []*corev1.Pod) ([]podCont
 	var containers []podContainer
 	for _, pod := range pods {
 		names := containerNames(pod)
+		for _, debug := range pod.Status.EphemeralContainerStatuses {
+			if debug.ContainerID != "" { // otherwise it has not started, and has no log
+				names = append(names, debug.Name)
+			}
+		}
 		if !o.every {
 			name, err := o.choose(hints, pod)
 			if err != nil {

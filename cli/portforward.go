@@ -68,16 +68,31 @@ func (o *forwardOptions) run(cmd *cobra.Command, target string, ports []string) 
 			return err
 		}
 	}
+	return o.forward(cmd, c, pod, ports)
+}
+
+// forward forwards ports, each given as LOCAL:NUMBER, until the command is interrupted or the session ends.
+func (o *forwardOptions) forward(cmd *cobra.Command, c *client, pod *corev1.Pod, ports []string) error {
+	ctx := cmd.Context()
 	dialer, err := portforward.NewSPDYOverWebsocketDialerForStreaming(c.sessionURL(pod, "portforward"), c.config)
 	if err != nil {
 		return sessionError("forward to", pod, err)
 	}
-	forwarder, err := portforward.NewOnAddressesForStreaming(dialer, o.addresses, ports, ctx.Done(), nil,
+	session := &forwardSession{dialer: dialer}
+	forwarder, err := portforward.NewOnAddressesForStreaming(session, o.addresses, ports, ctx.Done(), nil,
 		cmd.OutOrStdout(), cmd.ErrOrStderr())
 	if err == nil {
 		err = forwarder.ForwardPorts()
 	}
-	return sessionError("forward to", pod, err)
+	if errors.Is(err, portforward.ErrLostConnectionToPod) {
+		complaint := session.complaint.Load()
+		if complaint == nil {
+			return fmt.Errorf("the session in pod %s was cut off: %w", pod.Name, c.whyCutOff(ctx, pod, "portforward"))
+		}
+		_, why, _ := strings.Cut(*complaint, string(pod.UID)+": ") // the agent's library names the Pod first
+		err = errors.New(cmp.Or(why, *complaint))
+	}
+	return sessionError("forward to", pod, cmp.Or(session.refusal, err))
 }
 
 // serviceOf returns the Service that target names, or nil if it names something else.
@@ -118,25 +133,40 @@ func resolvePort(arg string, service *corev1.Service, pod *corev1.Pod) (string, 
 }
 
 func servicePortFor(service *corev1.Service, port intstr.IntOrString) (corev1.ServicePort, error) {
+	var known []string
 	for _, p := range service.Spec.Ports {
-		isTCP := cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP
-		if isTCP && (port == intstr.FromInt32(p.Port) || port == intstr.FromString(p.Name)) {
+		if cmp.Or(p.Protocol, corev1.ProtocolTCP) != corev1.ProtocolTCP {
+			continue
+		}
+		if port == intstr.FromInt32(p.Port) || port == intstr.FromString(p.Name) {
 			return p, nil
 		}
+		known = append(known, portLabel(p.Port, p.Name))
 	}
-	return corev1.ServicePort{}, no("service %q has no TCP port %q", service.Name, port.String())
+	has := cmp.Or(strings.Join(known, ", "), "none")
+	return corev1.ServicePort{}, no("service %q has no TCP port %q; it has %s", service.Name, port.String(), has)
 }
 
 func podPortFor(pod *corev1.Pod, port intstr.IntOrString) (int32, error) {
 	if port.Type == intstr.Int {
 		return port.IntVal, nil
 	}
+	var known []string
 	for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
 		for _, p := range c.Ports {
 			if p.Name != "" && p.Name == port.StrVal {
 				return p.ContainerPort, nil
 			}
+			known = append(known, portLabel(p.ContainerPort, p.Name))
 		}
 	}
-	return 0, no("pod %q has no port named %q", pod.Name, port.StrVal)
+	has := cmp.Or(strings.Join(known, ", "), "none")
+	return 0, no("pod %q has no port named %q; it declares %s", pod.Name, port.StrVal, has)
+}
+
+func portLabel(number int32, name string) string {
+	if name == "" {
+		return fmt.Sprint(number)
+	}
+	return fmt.Sprintf("%d (%s)", number, name)
 }

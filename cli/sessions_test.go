@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/x509"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/mainstay-cluster/mainstay/api"
+	"github.com/mainstay-cluster/mainstay/node/link"
+	"github.com/mainstay-cluster/mainstay/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+// startSessions serves echoPod with the debug container d1 to ada, who has the role edit. A followed log has one line
+// and never ends. A Namespace called revoked ends her credentials.
+func startSessions(t *testing.T) *testCluster {
+	t.Helper()
+	pod := echoPod()
+	sessions := agentOf(t, pod)
+	agent := roundTrip(func(r *http.Request) (*http.Response, error) {
+		if !strings.HasPrefix(r.URL.Path, link.PathLogs) {
+			return sessions.RoundTrip(r)
+		}
+		out, in := io.Pipe()
+		go func() {
+			_, _ = io.WriteString(in, r.URL.Path+"\n") // it fails only if the request has ended
+			if r.URL.Query().Has("follow") {
+				<-r.Context().Done()
+			}
+			in.CloseWithError(r.Context().Err())
+		}()
+		return &http.Response{StatusCode: http.StatusOK, Body: out}, nil
+	})
+	shown := pod.DeepCopy()
+	shown.Spec.EphemeralContainers = make([]corev1.EphemeralContainer, 1)
+	shown.Spec.EphemeralContainers[0].Name = "d1"
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	node.Annotations = map[string]string{api.AddressAnnotation: "n1:7444"}
+	home := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
+	home.Status.Level = object.Level
+	c := startWith(t, func(cfg *api.Config) {
+		cfg.Agents = agent
+		cfg.Revoked = func(view state.Reader, _ *x509.Certificate) bool {
+			_, revoked := state.Get[*corev1.Namespace](view, state.Key{Name: "revoked"})
+			return revoked
+		}
+	}, home, shown, node)
+	statetest.Put(t, c.store, &rbacv1.ClusterRoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: "ada"},
+		Subjects:   []rbacv1.Subject{{Kind: "User", Name: "ada"}},
+		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "edit"},
+	})
+	return c
+}
+
+// begin starts a command and returns the first line that it prints. end waits until it has ended.
+func (c *testCluster) begin(t *testing.T, command string) (line string, end func() outcome) {
+	t.Helper()
+	out, in := io.Pipe()
+	ended := make(chan outcome, 1)
+	go func() {
+		var errOut bytes.Buffer
+		args := slices.Insert(strings.Fields(command), 1, "--kubeconfig", c.kubeconfig)
+		code := Execute(t.Context(), testRoot(in, &errOut), args)
+		in.Close()
+		ended <- outcome{code: code, err: errOut.String()}
+	}()
+	line, _ = bufio.NewReader(out).ReadString('\n') // empty if the command has failed
+	go func() { _, _ = io.Copy(io.Discard, out) }()
+	return line, func() outcome { return <-ended }
+}
+
+func expectFailure(t *testing.T, got outcome, want string) {
+	t.Helper()
+	if got.code != exitError || !strings.Contains(got.err, want) {
+		t.Errorf("got %+v, want the error %q", got, want)
+	}
+}
+
+func TestASessionThatIsCutOffSaysWhy(t *testing.T) {
+	const exec, forward = "exec web -- hang", "port-forward --address=127.0.0.1 web :echo"
+	c := startSessions(t)
+	_, execEnd := c.begin(t, exec)
+	_, forwardEnd := c.begin(t, forward)
+	_, logEnd := c.begin(t, "logs -f web")
+	statetest.Update(t, c.store, func(tx *state.Txn) {
+		binding, _ := state.Get[*rbacv1.ClusterRoleBinding](tx, state.Key{Name: "ada"})
+		tx.Delete(binding)
+	})
+	expectFailure(t, execEnd(), "cut off: you have lost the right to pods/exec in namespace default")
+	expectFailure(t, forwardEnd(), "cut off: you have lost the right to pods/portforward in namespace default")
+	for _, command := range []string{exec, forward} {
+		_, end := c.begin(t, command)
+		expectFailure(t, end(), "The role edit gives this right: ask for a RoleBinding to it in namespace default")
+	}
+	statetest.Put(t, c.store, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "revoked"}})
+	expectFailure(t, logEnd(), "the log of web broke off: the certificate of ada has been revoked")
+}
+
+func TestForwardingToAClosedPort(t *testing.T) {
+	line, end := startSessions(t).begin(t, "port-forward --address=127.0.0.1 web :81")
+	conn, err := net.Dial("tcp", strings.Fields(line)[2])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	expectFailure(t, end(), "forward to pod web: nothing listens on port 81 in the Pod")
+}
+
+func TestTheLogOfADebugContainer(t *testing.T) {
+	line, end := startSessions(t).begin(t, "logs web -c d1")
+	if got := end(); got.code != exitOK || !strings.HasSuffix(line, "/web/d1\n") {
+		t.Errorf("printed %q, %+v", line, got)
+	}
+}
+
+func TestMistakesInASessionsArguments(t *testing.T) {
+	expectFailure(t, run(t, "exec", "web", "ls", "-l"), "put -- before the command: `mainstay exec web -- ls ...`")
+	service := &corev1.Service{}
+	service.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromInt32(8080)}, {Port: 81}}
+	_, err := resolvePort("18080:8080", service, echoPod())
+	if err == nil || !strings.HasSuffix(err.Error(), "; it has 80 (http), 81") {
+		t.Errorf("a port that the Service lacks: %v", err)
+	}
+}
