@@ -44,27 +44,23 @@ func sessionError(doing string, pod *corev1.Pod, err error) error {
 
 // whyCutOff finds out why the stream of a Pod's subresource has broken off. The stream itself cannot carry a reason.
 func (c *client) whyCutOff(ctx context.Context, pod *corev1.Pod, subresource string) error {
-	var review authorizationv1.SelfSubjectAccessReview
-	review.APIVersion, review.Kind = authorizationv1.SchemeGroupVersion.String(), "SelfSubjectAccessReview"
-	review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{
+	allowed, err := c.may(ctx, accessSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
 		Verb:        "get",
 		Resource:    "pods",
 		Subresource: subresource,
 		Namespace:   pod.Namespace,
 		Name:        pod.Name,
-	}
-	path := "/apis/" + review.APIVersion + "/selfsubjectaccessreviews"
-	err := c.get(ctx, request{method: http.MethodPost, path: path, body: &review}, &review)
+	}})
 	var refused failure
 	switch {
 	case errors.As(err, &refused) && refused.code == http.StatusUnauthorized && refused.status.Message != "":
 		return advice{oneLine(refused.status.Message), err}
 	case err != nil:
 		return err
-	case !review.Status.Allowed:
+	case !allowed:
 		return fmt.Errorf("you have lost the right to pods/%s in namespace %s", subresource, pod.Namespace)
 	}
-	now, err := one[*corev1.Pod](ctx, c, pod.Namespace, pod.Name)
+	now, err := one[*corev1.Pod](probing(ctx), c, pod.Namespace, pod.Name)
 	if isNotFound(err) || err == nil && (now.UID != pod.UID || now.DeletionTimestamp != nil) {
 		return errors.New("the Pod has been deleted")
 	}
