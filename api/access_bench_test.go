@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -57,7 +58,7 @@ func (s *server) begin(ctx context.Context, user, path, accept string) io.ReadCl
 	return resp.Body
 }
 
-// BenchmarkTableOf10000Pods lists the Pods of all namespaces over TLS, at once and in pages as kubectl does.
+// BenchmarkTableOf10000Pods lists the Pods of all namespaces over TLS, at once and in pages.
 func BenchmarkTableOf10000Pods(b *testing.B) {
 	s := company(b, 10_000, nil)
 	for _, limit := range []int{0, 500} {
@@ -84,6 +85,16 @@ func BenchmarkTableOf10000Pods(b *testing.B) {
 			}
 			b.ReportMetric(firstBytes.Seconds()*1000/float64(b.N), "first-byte-ms")
 		})
+	}
+}
+
+// BenchmarkKubectlGet10000Pods includes the start of kubectl, and its printing.
+func BenchmarkKubectlGet10000Pods(b *testing.B) {
+	s := company(b, 10_000, nil)
+	for b.Loop() {
+		if lines := strings.Count(s.must("get", "pods", "-A", "--token=overseer"), "\n"); lines != 1+10_000 {
+			b.Fatalf("%d lines", lines)
+		}
 	}
 }
 

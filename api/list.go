@@ -53,7 +53,17 @@ func (a *API) collection(w http.ResponseWriter, q request) error {
 			opts:    opts,
 		})
 	}
+	if pagesInVain(q.r, opts) {
+		opts.Limit = 0
+	}
 	return compressed(w, q.r, func(w http.ResponseWriter) error { return a.list(w, q, listing{q.encoder(), f, opts}) })
+}
+
+// pagesInVain reports whether a request is the first of `kubectl get` with its default page size. kubectl collects all
+// pages before it prints, and asks for at most five a second. Kubernetes' API lets a server ignore the limit.
+func pagesInVain(r *http.Request, opts *metainternal.ListOptions) bool {
+	const defaultChunkSize = 500
+	return r.Header.Get("Kubectl-Command") == "kubectl get" && opts.Limit == defaultChunkSize && opts.Continue == ""
 }
 
 // encoder returns the encoder for the form that the client asked for.

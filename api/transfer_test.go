@@ -155,3 +155,21 @@ func TestAnExpiredListContinuesWithTheTokenOfItsRefusal(t *testing.T) {
 		t.Errorf("%+v, want 410 without a token", exact)
 	}
 }
+
+func TestOnlyKubectlGetsAllPagesAtOnce(t *testing.T) {
+	var pods []object.Object
+	for i := range 501 {
+		pods = append(pods, pod("default", fmt.Sprint(i), ""))
+	}
+	s := serve(t, api.Config{}, pods...)
+	for _, tc := range []struct {
+		command     string
+		limit, want int
+	}{{"kubectl get", 500, 501}, {"kubectl get", 100, 100}, {"", 500, 500}} {
+		var list corev1.PodList
+		s.get(fmt.Sprint("/api/v1/pods?limit=", tc.limit), &list, "Kubectl-Command", tc.command)
+		if len(list.Items) != tc.want || (list.Continue == "") != (tc.want == len(pods)) {
+			t.Errorf("%+v: %d Pods, continue %q", tc, len(list.Items), list.Continue)
+		}
+	}
+}
