@@ -21,6 +21,7 @@ func BenchmarkAgent(b *testing.B) {
 	time.Sleep(settle)
 	var used, passed time.Duration
 	var resident float64
+	var anonymous float64 // without the pages of the program's file
 	for b.Loop() {
 		began := time.Now()
 		before := m.cpuTime(b)
@@ -28,8 +29,10 @@ func BenchmarkAgent(b *testing.B) {
 		used += m.cpuTime(b) - before
 		passed += time.Since(began)
 		resident = max(resident, m.memory(b, "VmRSS"))
+		anonymous = max(anonymous, m.memory(b, "RssAnon"))
 	}
 	b.ReportMetric(resident, "resident-MiB")
+	b.ReportMetric(anonymous, "anonymous-MiB")
 	b.ReportMetric(100*float64(used)/float64(passed), "%core")
 	b.ReportMetric(0, "ns/op")
 }

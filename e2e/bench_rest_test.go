@@ -25,6 +25,7 @@ func BenchmarkIdle(b *testing.B) {
 	time.Sleep(settle)
 	var used, passed time.Duration
 	var resident float64
+	var anonymous float64 // without the pages of the program's file
 	for b.Loop() {
 		began := time.Now()
 		before := c.cpuTime(b)
@@ -32,8 +33,10 @@ func BenchmarkIdle(b *testing.B) {
 		used += c.cpuTime(b) - before
 		passed += time.Since(began)
 		resident = max(resident, c.memory(b, "VmRSS"))
+		anonymous = max(anonymous, c.memory(b, "RssAnon"))
 	}
 	b.ReportMetric(resident, "resident-MiB")
+	b.ReportMetric(anonymous, "anonymous-MiB")
 	b.ReportMetric(c.memory(b, "VmHWM"), "peak-MiB")
 	b.ReportMetric(100*float64(used)/float64(passed), "%core")
 	b.ReportMetric(0, "ns/op")
