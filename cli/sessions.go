@@ -36,7 +36,7 @@ func sessionError(doing string, pod *corev1.Pod, err error) error {
 		err = refused.Cause
 	}
 	if apierrors.IsForbidden(err) {
-		const hint = "%w\nThe role edit gives this right: ask for a RoleBinding to it in namespace %s, in Git."
+		const hint = "%w\nthe role edit gives this right: ask for a RoleBinding to it in namespace %s"
 		err = fmt.Errorf(hint, err, pod.Namespace)
 	}
 	return fmt.Errorf("%s pod %s: %w", doing, pod.Name, err)

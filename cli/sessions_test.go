@@ -103,7 +103,7 @@ func TestASessionThatIsCutOffSaysWhy(t *testing.T) {
 	expectFailure(t, forwardEnd(), "cut off: you have lost the right to pods/portforward in namespace default")
 	for _, command := range []string{exec, forward} {
 		_, end := c.begin(t, command)
-		expectFailure(t, end(), "The role edit gives this right: ask for a RoleBinding to it in namespace default")
+		expectFailure(t, end(), "the role edit gives this right: ask for a RoleBinding to it in namespace default")
 	}
 	statetest.Put(t, c.store, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "revoked"}})
 	expectFailure(t, logEnd(), "the log of web broke off: the certificate of ada has been revoked")
