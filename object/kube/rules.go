@@ -41,8 +41,6 @@ type rules struct {
 	strict func(obj object.Object) field.ErrorList
 }
 
-func rulesFor(obj object.Object) rules { return rulesByType[reflect.TypeOf(obj)] }
-
 var rulesByType = map[reflect.Type]rules{
 	reflect.TypeFor[*corev1.Namespace](): {
 		create: only(corevalidation.ValidateNamespace),
@@ -188,6 +186,8 @@ var rulesByType = map[reflect.Type]rules{
 	reflect.TypeFor[*object.Definition](): {create: only(createDefinition)},
 	reflect.TypeFor[*object.Cluster]():    {create: only(validateCluster), update: pair(updateCluster)},
 }
+
+func rulesFor(obj object.Object) rules { return rulesByType[reflect.TypeOf(obj)] }
 
 // only, pair and ofType adapt a rule for one type to the table of all rules.
 func only[T runtime.Object](rule func(T) field.ErrorList) func(runtime.Object) field.ErrorList {
