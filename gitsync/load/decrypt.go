@@ -78,8 +78,7 @@ func encryptedFiles(t check.Tree) (all []source.EncryptedFile) {
 // hasProblems reports whether a tree is known to be invalid before its objects are checked against each other.
 func hasProblems(t check.Tree) bool {
 	isInvalid := func(m *decode.Manifest) bool { return m == nil || len(m.Problems) > 0 }
-	return len(t.Listing.Problems) > 0 ||
-		slices.ContainsFunc(t.Files, isInvalid) || slices.ContainsFunc(t.Rendered, isInvalid)
+	return len(t.Listing.Problems) > 0 || slices.ContainsFunc(t.Manifests(), isInvalid)
 }
 
 // missingKeys returns a problem for each set of recipients that key does not match. It decrypts nothing.
@@ -174,7 +173,7 @@ func (l *Loader) decryptFiles(
 // decryptTree returns t with the real values from c.files, and fills in c.manifests. Manifests without placeholders
 // stay shared.
 func (c *plaintextCache) decryptTree(t check.Tree) check.Tree {
-	before := slices.Concat(t.Files, t.Rendered)
+	before := t.Manifests()
 	after := slices.Clone(before)
 	var changed []int
 	for i, m := range before {
@@ -198,7 +197,10 @@ func (c *plaintextCache) decryptTree(t check.Tree) check.Tree {
 			c.manifests[m] = after[i]
 		}
 	}
-	t.Files, t.Rendered = after[:len(t.Files)], after[len(t.Files):]
+	t.Files, t.Rendered = after[:len(t.Files)], slices.Clone(t.Rendered)
+	for i := range t.Rendered {
+		t.Rendered[i].Manifest = after[len(t.Files)+i]
+	}
 	return t
 }
 

@@ -147,7 +147,11 @@ func (l *Loader) read(ctx context.Context, tree Tree) (check.Tree, error) {
 	}
 	inputBytes := countInputs(tree, listing, rendered)
 	files, err := l.decodeFiles(ctx, tree, listing.Files, inputBytes)
-	return check.Tree{Prefix: tree.Prefix(), Listing: listing, Files: files, Rendered: rendered}, err
+	t := check.Tree{Prefix: tree.Prefix(), Listing: listing, Files: files}
+	for _, m := range rendered {
+		t.Rendered = append(t.Rendered, check.Rendered{Manifest: m})
+	}
+	return t, err
 }
 
 // finish checks a tree, and returns the results of Load.

@@ -25,7 +25,9 @@ type Tree struct {
 	// Files holds a manifest for each of Listing.Files. Once limits.TreeBytes is exceeded, the remaining entries are
 	// nil.
 	Files    []*decode.Manifest
-	Rendered []*decode.Manifest // a manifest for each unit
+	Rendered []Rendered // a manifest for each unit
+	// Applications are all applications of the tree, including skipped ones, sorted by ID.
+	Applications []*source.Application
 	// Partial is set if the tree holds only some of the repository's files. References to undeclared objects are then
 	// not reported.
 	Partial  bool
@@ -33,6 +35,21 @@ type Tree struct {
 	Unseal   Unseal            // if nil, SealedSecrets get placeholders
 	Policies policy.Checker
 	UIHost   string // the host name that is reserved for the web UI, or ""
+}
+
+// Rendered is the manifest of a unit, or the problems that keep an application from having one.
+type Rendered struct {
+	*decode.Manifest
+	Application *source.Application // nil for a kustomization below --path
+}
+
+// Manifests returns the manifests of all files and units. Some may be nil; see Files.
+func (t Tree) Manifests() []*decode.Manifest {
+	all := slices.Clone(t.Files)
+	for _, r := range t.Rendered {
+		all = append(all, r.Manifest)
+	}
+	return all
 }
 
 // Result is what Run has found.
@@ -100,7 +117,7 @@ func (t Tree) collect() *content {
 	in := &content{problems: slices.Clone(t.Listing.Problems)}
 	in.unparsed.All = t.Listing.Incomplete || t.Partial
 	count := 0
-	for _, m := range slices.Concat(t.Files, t.Rendered) {
+	for _, m := range t.Manifests() {
 		if m != nil {
 			count += m.Count()
 		}
@@ -109,7 +126,7 @@ func (t Tree) collect() *content {
 	for i, m := range t.Files {
 		if m != nil { // otherwise the tree is too large, and an earlier manifest reports that
 			name := t.Listing.Files[i].Path
-			in.add(m, path.Join(t.Prefix, name), name)
+			in.add(Rendered{Manifest: m}, path.Join(t.Prefix, name), name)
 		}
 	}
 	for _, m := range t.Rendered {
@@ -120,14 +137,15 @@ func (t Tree) collect() *content {
 
 // add adds a manifest. path and treePath are passed to Manifest.Locate. Both are "" for a rendered unit, because its
 // positions already identify their files.
-func (in *content) add(m *decode.Manifest, path, treePath string) {
+func (in *content) add(m Rendered, path, treePath string) {
 	in.unparsed.Merge(m.Unparsed)
 	for _, p := range m.Problems {
 		p.Path = cmp.Or(path, p.Path)
 		in.problems = append(in.problems, p)
 	}
-	in.objects = m.Locate(in.objects, path, treePath)
-	in.hooks = m.LocateHooks(in.hooks, path, treePath)
+	at := decode.Located{Path: path, TreePath: treePath, Application: m.Application}
+	in.objects = m.Locate(in.objects, at)
+	in.hooks = m.LocateHooks(in.hooks, at)
 }
 
 // notes returns notes on objects that will not behave as their manifests suggest.

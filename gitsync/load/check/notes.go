@@ -74,7 +74,7 @@ func remarkNotes(all []decode.Located) []object.Problem {
 
 // findingNotes returns the notes of all rendered units. It omits a note if any unit found the same location to be
 // correct, because a shared component may have a patch that only some overlays need.
-func findingNotes(built []*decode.Manifest) []object.Problem {
+func findingNotes(built []Rendered) []object.Problem {
 	locationOf := func(f source.Finding) object.Problem {
 		f.Note.Message = ""
 		return f.Note

@@ -26,6 +26,9 @@ type Declaration struct {
 	// then not been validated.
 	Unverified bool
 
+	Release   string            // see source.Document
+	Generated map[string]string // see source.Document
+
 	Pos   yamltree.Position
 	File  *source.File // shared by all objects of the file
 	ID    Identity
@@ -53,6 +56,8 @@ type Object struct {
 	*Declaration
 	Path string // the file's path, relative to the repository's root
 	Line int    // the line on which the object begins, counted from 1
+
+	Application *source.Application // the application that declares it, or nil
 }
 
 // Position returns the location of a field, such as spec.selector, in the manifest. If the manifest does not set the

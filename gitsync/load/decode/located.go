@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/apifield"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -15,6 +16,8 @@ type Located struct {
 	Path        string // the file's path, relative to the repository's root
 	TreePath    string // the file's path, relative to the tree's root
 	LinesBefore int    // in a large file: the number of lines before the part that holds the declaration
+
+	Application *source.Application // the application that declares it, or nil
 }
 
 // Locate returns the file and position of a value in the declaration. If the object was rendered, the value may come
@@ -70,5 +73,5 @@ func (d Located) RawFieldProblem(code object.ProblemCode, field, format string, 
 // AsObject returns the declaration with its file and starting line.
 func (d Located) AsObject() Object {
 	path, pos := d.Locate(d.Pos)
-	return Object{Declaration: d.Declaration, Path: path, Line: pos.Line}
+	return Object{Declaration: d.Declaration, Path: path, Line: pos.Line, Application: d.Application}
 }

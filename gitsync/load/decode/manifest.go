@@ -37,28 +37,22 @@ func (m *Manifest) Count() int {
 	return n
 }
 
-// Locate appends the file's declarations to all. path is the file's path in the repository, file its path in the tree.
-func (m *Manifest) Locate(all []Located, path, file string) []Located {
-	return m.locateEach(all, path, file, func(m *Manifest) []Declaration { return m.Declarations })
+// Locate appends the file's declarations to all. They get the paths and the application of at.
+func (m *Manifest) Locate(all []Located, at Located) []Located {
+	return m.locateEach(all, at, func(m *Manifest) []Declaration { return m.Declarations })
 }
 
 // LocateHooks is like Locate for the objects that are skipped.
-func (m *Manifest) LocateHooks(all []Located, path, file string) []Located {
-	return m.locateEach(all, path, file, func(m *Manifest) []Declaration { return m.Hooks })
+func (m *Manifest) LocateHooks(all []Located, at Located) []Located {
+	return m.locateEach(all, at, func(m *Manifest) []Declaration { return m.Hooks })
 }
 
-func (m *Manifest) locateEach(
-	all []Located, path, file string, declarationsOf func(*Manifest) []Declaration,
-) []Located {
+func (m *Manifest) locateEach(all []Located, at Located, declarationsOf func(*Manifest) []Declaration) []Located {
 	for _, p := range append([]Part{{Manifest: m}}, m.Parts...) {
 		declarations := declarationsOf(p.Manifest)
 		for i := range declarations {
-			all = append(all, Located{
-				Declaration: &declarations[i],
-				Path:        path,
-				TreePath:    file,
-				LinesBefore: p.LinesBefore,
-			})
+			at.Declaration, at.LinesBefore = &declarations[i], p.LinesBefore
+			all = append(all, at)
 		}
 	}
 	return all

@@ -20,6 +20,13 @@ type Document struct {
 	MadeOf []string
 	// Placeholders are those that Value may contain instead of encrypted values.
 	Placeholders encrypted.Placeholders
+	// Namespace is the namespace of a namespaced object that names none. If it is "", that is "default".
+	Namespace string
+	// Release is the namespace/name of the Helm release that has rendered the document, or "".
+	Release string
+	// Generated lists the keys of a Secret that contain generated values, each with a digest. The digest changes if and
+	// only if the generated value does, assuming the same cluster key. It is the same with and without that key.
+	Generated map[string]string
 }
 
 // EncryptedFile is a SOPS file from which documents were read or rendered.

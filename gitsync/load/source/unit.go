@@ -9,7 +9,7 @@ import (
 )
 
 // Unit is a group of files that are rendered together, such as a kustomization with its bases. The loader calls Read
-// from one goroutine, and renders several units concurrently.
+// and Render for several units concurrently.
 type Unit interface {
 	Renderer
 	// CacheKey returns a digest of everything that the output depends on, or "" if the output must not be cached.
@@ -29,6 +29,12 @@ type Output struct {
 	Findings []Finding
 
 	Encrypted []EncryptedFile
+	Releases  []Release
+	// NeedsKey is where a release that generates values is declared, or nil. Its real output needs Scope.Derive.
+	NeedsKey *Place
+	// NeedsPlaintext is set if filling in the placeholders does not yield the real output, as when a template has
+	// processed them. The unit is then rendered again with Scope.Decrypt.
+	NeedsPlaintext bool
 }
 
 // ErrSlow means that a unit was not rendered because that would outlast the context's deadline.

@@ -1,0 +1,60 @@
+package source
+
+import (
+	"context"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Expander finds out what an object of Flux or Argo CD deploys.
+type Expander interface {
+	// Expands reports whether objects of a kind are passed to Expand.
+	Expands(group, kind string) bool
+	// Expand returns the applications that an object declares. It fetches nothing, unless it cannot name them
+	// otherwise. It is called again whenever something that it, or a Build, has looked up in scope has changed. So a
+	// missing object is simply a problem. It is called concurrently. The error may be Problems.
+	Expand(ctx context.Context, scope *Scope, o *Object) ([]*Application, error)
+}
+
+// Application is what one HelmRelease, Flux Kustomization or Argo CD Application deploys.
+type Application struct {
+	ID
+	// Object is the object that declares it, such as the ApplicationSet that generates it. Object.Owner is its parent.
+	Object *Object
+	// Origins say where its manifests come from, as far as that is known without fetching.
+	Origins         []Origin
+	TargetNamespace string // "" if it has none
+	CreateNamespace bool   // TargetNamespace is created unless something declares it
+	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
+	DependsOn []Dependency
+	// Notes are shown unless the application is skipped. Equal causes share one note.
+	Notes []Finding
+	// Build fetches what is needed, and returns the units to render. It is not called if the application is skipped.
+	// Its scope is that of Expand. The error may be Problems.
+	Build func(ctx context.Context) ([]Unit, error)
+
+	// The loader sets the remaining fields.
+
+	Skipped  *object.Problem // the note that says why it is left out, or nil
+	Releases []Release       // the charts that it has rendered
+}
+
+// Origin is a chart or a directory.
+type Origin struct {
+	URL     string // of a Helm repository, an OCI artifact or a Git repository; "" for the loaded repository
+	Path    string // a directory in that repository
+	Chart   string // the name of a chart, if known
+	Version string // as declared: a version, a range, a branch, a tag or a digest
+}
+
+// Dependency is an application that another one waits for.
+type Dependency struct {
+	ID
+	At Place
+}
+
+// Release is a rendered chart.
+type Release struct {
+	Namespace, Name            string
+	Chart, Version, AppVersion string
+}
