@@ -108,7 +108,7 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.kustomize.DropKustomized(ctx, tree, listing, kustomize.Options{Dirs: &l.dirs}); err != nil {
+	if err := l.kustomize.DropKustomized(ctx, source.NewRepository(tree, &l.dirs), listing); err != nil {
 		return nil, err
 	}
 	return slices.Concat(listing.Files, listing.Kustomizations, listing.IgnoreFiles), nil
@@ -137,7 +137,8 @@ func (l *Loader) read(ctx context.Context, tree Tree) (check.Tree, error) {
 	if err != nil {
 		return check.Tree{}, err
 	}
-	units, err := l.kustomize.Units(ctx, tree, listing, kustomize.Options{Dirs: &l.dirs, Program: l.Program})
+	scope := &source.Scope{Repository: source.NewRepository(tree, &l.dirs), Dirs: &l.dirs, Program: l.Program}
+	units, err := l.kustomize.Units(ctx, scope, listing)
 	if err != nil {
 		return check.Tree{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -12,10 +13,10 @@ const SmallBuild = smallBuild
 
 // BuildDir returns what the library builds from the files that the kustomization in a directory uses.
 func BuildDir(t *testing.T, files map[string][]byte, name string) ([][]byte, error) {
-	r := new(Source).newRepository(filetree.Files(files, ""), new(filetree.DirCache))
-	dir, why, err := r.find(t.Context(), name)
-	if err != nil || why != "" {
-		t.Fatal(why, err)
+	r := new(Source).newRepository(source.NewRepository(filetree.Files(files, ""), new(filetree.DirCache)))
+	dir, err := r.files.Find(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
 	}
 	app, err := r.layer(t.Context(), dir)
 	if err != nil {

@@ -39,7 +39,7 @@ func (l *layer) onlyListsResources() bool {
 func (l *layer) addProblem(r *repository, pos yamltree.Position, field, format string, args ...any) {
 	l.problems = append(l.problems, object.Problem{
 		Code:    object.CodeInvalidKustomization,
-		Path:    r.displayPath(l.file),
+		Path:    r.files.DisplayPath(l.file),
 		Line:    pos.Line,
 		Column:  pos.Column,
 		Field:   field,

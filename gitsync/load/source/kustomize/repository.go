@@ -3,12 +3,11 @@ package kustomize
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
 	"strings"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
@@ -16,108 +15,33 @@ import (
 )
 
 // repository resolves the references of kustomizations. It can read the whole repository, not just the loaded tree.
+// Only readAll is safe for concurrent use.
 type repository struct {
-	tree    filetree.Tree
-	subdir  string // the path of the loaded tree
-	prefix  string // shown in messages before paths in the loaded tree
-	dirs    *filetree.DirCache
-	parsed  *kustomizationCache
-	lists   map[string][]filetree.Entry // the directories read so far, by path
-	entries map[string]filetree.Entry   // the entries of those directories, by path
-	texts   map[string][]byte
-	layers  map[string]*layer
-	inputs  map[inputKey]*inputFile
+	files  *source.Repository // a fork: a file is not used just because it was looked at
+	record *source.Repository // records the files that builds use
+	parsed *kustomizationCache
+	layers map[string]*layer
+
+	mu     sync.Mutex
+	inputs map[inputKey]*inputFile // guarded by mu
 }
 
-func (s *Source) newRepository(tree filetree.Tree, dirs *filetree.DirCache) *repository {
-	whole, subdir := tree.Whole()
+func (s *Source) newRepository(files *source.Repository) *repository {
 	return &repository{
-		tree:    whole,
-		subdir:  subdir,
-		prefix:  tree.Prefix(),
-		dirs:    dirs,
-		parsed:  &s.cache,
-		lists:   make(map[string][]filetree.Entry),
-		entries: make(map[string]filetree.Entry),
-		texts:   make(map[string][]byte),
-		layers:  make(map[string]*layer),
-		inputs:  make(map[inputKey]*inputFile),
+		files:  files.Fork(),
+		record: files,
+		parsed: &s.cache,
+		layers: make(map[string]*layer),
+		inputs: make(map[inputKey]*inputFile),
 	}
 }
 
-func (r *repository) displayPath(name string) string {
-	return source.DisplayPath(r.prefix, r.subdir, name)
-}
-
-// list returns the entries of a directory.
-func (r *repository) list(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
-	if entries, ok := r.lists[dir.Path]; ok {
-		return entries, nil
+// splitError returns the message of a *source.PathError as problem, and any other error as it is.
+func splitError(err error) (problem string, other error) {
+	if pathErr, ok := errors.AsType[*source.PathError](err); ok {
+		return pathErr.Message, nil
 	}
-	entries, ok := r.dirs.Get(dir)
-	if !ok {
-		var err error
-		if entries, err = r.tree.List(ctx, dir); err != nil {
-			return nil, fmt.Errorf("list %s: %w", filetree.OrDot(r.displayPath(dir.Path)), err)
-		}
-		r.dirs.Put(dir, entries)
-	}
-	r.lists[dir.Path] = entries
-	for _, e := range entries {
-		r.entries[e.Path] = e
-	}
-	return entries, nil
-}
-
-// find returns the file or directory at a path. If the entry is missing or may not be used, problem gives the reason.
-func (r *repository) find(ctx context.Context, name string) (found filetree.Entry, problem string, err error) {
-	found = filetree.Entry{Mode: filetree.ModeDir}
-	if name == "" {
-		return found, "", nil
-	}
-	for _, step := range strings.Split(name, "/") {
-		if found.Mode != filetree.ModeDir {
-			return found, "there is no such file or directory", nil
-		}
-		_, err := r.list(ctx, found)
-		var tooLarge *filetree.TooLargeError
-		if errors.As(err, &tooLarge) {
-			return found, "is in a directory with too many entries", nil
-		}
-		if err != nil {
-			return found, "", err
-		}
-		found = r.entries[path.Join(found.Path, step)]
-		switch {
-		case found.Mode == filetree.ModeOther:
-			return found, "there is no such file or directory", nil
-		case found.Mode == filetree.ModeIgnored:
-			return found,
-				"is ignored by Git, so no commit has it: add it with `git add --force`, or use another file", nil
-		case found.Mode == filetree.ModeSymlink:
-			return found, "goes through a symbolic link, and links are not followed: use the file's real path", nil
-		case found.Mode == filetree.ModeSubmodule:
-			return found, "is inside a submodule, and submodules are not followed: copy what you need", nil
-		}
-	}
-	return found, "", nil
-}
-
-// read returns the text of a file. If the file is too large, problem holds the message.
-func (r *repository) read(ctx context.Context, file filetree.Entry) (text []byte, problem string, err error) {
-	if text, ok := r.texts[file.Path]; ok {
-		return text, "", nil
-	}
-	text, err = r.tree.Read(ctx, file, limits.FileBytes)
-	var tooLarge *filetree.TooLargeError
-	if errors.As(err, &tooLarge) {
-		return nil, tooLarge.Error(), nil
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("read %s: %w", r.displayPath(file.Path), err)
-	}
-	r.texts[file.Path] = text
-	return text, "", nil
+	return "", err
 }
 
 // kustomization returns the kustomization in a file, or nil if the file holds something else.
@@ -125,7 +49,8 @@ func (r *repository) kustomization(ctx context.Context, file filetree.Entry) (*k
 	if k, cached := r.parsed.get(file.ID); cached {
 		return k, nil
 	}
-	text, problem, err := r.read(ctx, file)
+	text, err := r.files.Read(ctx, file)
+	problem, err := splitError(err)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +72,7 @@ func (r *repository) layer(ctx context.Context, dir filetree.Entry) (*layer, err
 	if l, ok := r.layers[dir.Path]; ok {
 		return l, nil
 	}
-	entries, err := r.list(ctx, dir)
+	entries, err := r.files.List(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +95,7 @@ func (r *repository) layer(ctx context.Context, dir filetree.Entry) (*layer, err
 		}
 		l = &layer{kustomization: k, dir: dir.Path, file: e.Path, resolving: true}
 		for _, p := range k.problems {
-			p.Path = r.displayPath(l.file)
+			p.Path = r.files.DisplayPath(l.file)
 			l.problems = append(l.problems, p)
 		}
 		l.uses = append(l.uses, resolvedUse{file: e, Use: library.Use{As: library.Config}})
@@ -203,7 +128,8 @@ func (r *repository) resolve(ctx context.Context, l *layer, use library.Use) err
 	case name == ".":
 		name = ""
 	}
-	entry, problem, err := r.find(ctx, name)
+	entry, err := r.files.Find(ctx, name)
+	problem, err := splitError(err)
 	if err != nil {
 		return err
 	}
@@ -219,7 +145,7 @@ func (r *repository) resolve(ctx context.Context, l *layer, use library.Use) err
 	case l.dir != "" && !strings.HasPrefix(name, l.dir+"/"):
 		return reject("is outside this kustomization's directory, so kustomize will not read it: " +
 			"add a kustomization next to the file and list that directory")
-	case use.As == library.Resource && name == path.Join(r.subdir, source.ClusterFile):
+	case use.As == library.Resource && name == path.Join(r.files.Subdir(), source.ClusterFile):
 		return reject("is always read on its own: do not list it here")
 	}
 	l.uses = append(l.uses, resolvedUse{Use: use, file: entry})
@@ -232,11 +158,12 @@ func (r *repository) resolve(ctx context.Context, l *layer, use library.Use) err
 // resolveDirectory resolves a layer's reference to a directory.
 func (r *repository) resolveDirectory(ctx context.Context, l *layer, use library.Use, dir filetree.Entry) error {
 	target, err := r.layer(ctx, dir)
+	problem, err := splitError(err)
 	if err != nil {
 		return err
 	}
-	problem := ""
 	switch {
+	case problem != "":
 	case use.As == library.Data || use.As == library.Config:
 		problem = "is a directory: list the files in it"
 	case target == nil:
@@ -285,7 +212,8 @@ func (r *repository) resolvePlugins(ctx context.Context, l *layer, use library.U
 
 // resolvePlugin resolves the references in one plugin configuration file.
 func (r *repository) resolvePlugin(ctx context.Context, l *layer, use library.Use, file filetree.Entry) error {
-	text, problem, err := r.read(ctx, file)
+	text, err := r.files.Read(ctx, file)
+	problem, err := splitError(err)
 	if err != nil {
 		return err
 	}

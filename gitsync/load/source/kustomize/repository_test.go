@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 )
 
 // One load empties the full cache while another finds its file there. The second must not take the file for empty.
 func TestKustomizationIsFoundWhileCacheIsCleared(t *testing.T) {
 	var s Source
-	repo := s.newRepository(filetree.Files(nil, ""), new(filetree.DirCache))
+	tree := filetree.Files(map[string][]byte{"kustomization.yaml": []byte("resources: []\n")}, "")
+	repo := s.newRepository(source.NewRepository(tree, new(filetree.DirCache)))
 	file := filetree.Entry{Path: "kustomization.yaml", ID: "id"}
-	repo.texts[file.Path] = []byte("resources: []\n")
 
 	var done atomic.Bool
 	var emptier sync.WaitGroup

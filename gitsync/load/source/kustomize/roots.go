@@ -41,11 +41,11 @@ func (r *repository) roots(ctx context.Context, listing *source.Listing) ([]*lay
 		if layers[dir] != nil {
 			continue
 		}
-		name := path.Join(r.subdir, dir)
+		name := path.Join(r.files.Subdir(), dir)
 		if name == "." {
 			name = ""
 		}
-		entry, _, err := r.find(ctx, name)
+		entry, err := r.files.Find(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +97,7 @@ func removeKustomized(listing *source.Listing, layers map[string]*layer) {
 // claimInputs moves the files that kustomizations use from Files to Inputs.
 func (r *repository) claimInputs(listing *source.Listing, uses map[string]filetree.Entry) {
 	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool {
-		_, used := uses[path.Join(r.subdir, e.Path)]
+		_, used := uses[path.Join(r.files.Subdir(), e.Path)]
 		return used
 	})
 	listing.Inputs = slices.SortedFunc(maps.Values(uses), func(a, b filetree.Entry) int {
@@ -120,7 +120,7 @@ func (r *repository) newBuild(root *layer) *build {
 			if _, has := b.indexes[use.file.Path]; !has && use.layer == nil {
 				b.indexes[use.file.Path] = len(b.files)
 				b.files = append(b.files, use)
-				b.displayPaths = append(b.displayPaths, r.displayPath(use.file.Path))
+				b.displayPaths = append(b.displayPaths, r.files.DisplayPath(use.file.Path))
 			}
 		}
 	}
@@ -151,13 +151,9 @@ func (b *build) layers() iter.Seq[*layer] {
 func (r *repository) setCacheKey(ctx context.Context, b *build) error {
 	sum := sha256.New()
 	for i, use := range b.files {
-		id := use.file.ID
-		if id == "" {
-			text, _, err := r.read(ctx, use.file)
-			if err != nil {
-				return err
-			}
-			id = filetree.ContentID(text)
+		id, err := r.record.ID(ctx, use.file)
+		if _, err := splitError(err); err != nil { // readAll reports a file that is too large
+			return err
 		}
 		fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", b.displayPaths[i], use.file.Path, id)
 	}
@@ -171,11 +167,12 @@ func (r *repository) setCacheKey(ctx context.Context, b *build) error {
 func (r *repository) readAll(ctx context.Context, b *build) error {
 	size := 0
 	for _, use := range b.files {
-		text, problem, err := r.read(ctx, use.file)
+		input, err := r.input(ctx, use)
+		problem, err := splitError(err)
 		if err != nil {
 			return err
 		}
-		if size += len(text); size > limits.TreeBytes {
+		if size += len(input.text); size > limits.TreeBytes {
 			problem = fmt.Sprintf("uses files that total more than %d bytes", limits.TreeBytes)
 			use.file.Path = b.root.file
 		}
@@ -183,13 +180,23 @@ func (r *repository) readAll(ctx context.Context, b *build) error {
 			b.addProblem(object.CodeLimitExceeded, use.file.Path, yamltree.Start(), "%s", problem)
 			return nil
 		}
-		name := use.file.Path
-		b.texts[name] = text
-		key := inputKey{name, roleOf(use.Use)}
-		if r.inputs[key] == nil {
-			r.inputs[key] = &inputFile{name: name, text: text, role: key.role}
-		}
-		b.inputs[name] = r.inputs[key]
+		b.texts[input.name], b.inputs[input.name] = input.text, input
 	}
 	return nil
+}
+
+// input returns a file that builds share. It is empty after an error.
+func (r *repository) input(ctx context.Context, use resolvedUse) (*inputFile, error) {
+	key := inputKey{use.file.Path, roleOf(use.Use)}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if known := r.inputs[key]; known != nil {
+		return known, nil
+	}
+	text, err := r.files.Read(ctx, use.file)
+	input := &inputFile{name: key.name, text: text, role: key.role}
+	if err == nil {
+		r.inputs[key] = input
+	}
+	return input, err
 }

@@ -14,21 +14,13 @@ import (
 // safe for concurrent use.
 type Source struct{ cache kustomizationCache }
 
-// Options configure how one tree is read.
-type Options struct {
-	Dirs    *filetree.DirCache
-	Program string // the executable for child processes; "" builds large kustomizations in this process
-}
-
 // Units returns the kustomizations to build. It moves the files that they use from listing.Files to listing.Inputs, and
-// drops all other files in their directories.
-func (s *Source) Units(
-	ctx context.Context, tree filetree.Tree, listing *source.Listing, options Options,
-) ([]source.Unit, error) {
+// drops all other files in their directories. It records the files in scope.Repository, too.
+func (s *Source) Units(ctx context.Context, scope *source.Scope, listing *source.Listing) ([]source.Unit, error) {
 	if !hasKustomizations(listing) {
 		return nil, nil
 	}
-	r := s.newRepository(tree, options.Dirs)
+	r := s.newRepository(scope.Repository)
 	roots, err := r.roots(ctx, listing)
 	if err != nil {
 		return nil, err
@@ -40,7 +32,7 @@ func (s *Source) Units(
 			return nil, context.Cause(ctx)
 		}
 		b := r.newBuild(root)
-		b.program = options.Program
+		b.program = scope.Program
 		for _, use := range b.files {
 			inputs[use.file.Path] = use.file
 		}
@@ -55,13 +47,11 @@ func (s *Source) Units(
 
 // DropKustomized removes the files in and below the directories of kustomizations from listing.Files. Unlike Units, it
 // reads only the kustomizations and their plugin configurations.
-func (s *Source) DropKustomized(
-	ctx context.Context, tree filetree.Tree, listing *source.Listing, options Options,
-) error {
+func (s *Source) DropKustomized(ctx context.Context, files *source.Repository, listing *source.Listing) error {
 	if !hasKustomizations(listing) {
 		return nil
 	}
-	_, err := s.newRepository(tree, options.Dirs).roots(ctx, listing)
+	_, err := s.newRepository(files).roots(ctx, listing)
 	return err
 }
 
