@@ -27,6 +27,8 @@ type Application struct {
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
 	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
 	DependsOn []Dependency
+	// Limit restricts its objects, as a tenant's service account or project does. See EffectiveLimit.
+	Limit *Limit
 	// Notes are shown unless the application is skipped. Equal causes share one note.
 	Notes []Finding
 	// Build fetches what is needed, and returns the units to render. It is not called if the application is skipped.
