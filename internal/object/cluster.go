@@ -60,6 +60,32 @@ type ClusterSpec struct {
 	Secrets *SecretsSpec `json:"secrets,omitempty"`
 	// Alerts says who is told when something fails.
 	Alerts *AlertsSpec `json:"alerts,omitempty"`
+
+	// RepositoryURLs are the addresses under which objects of Flux and Argo CD refer to this repository.
+	RepositoryURLs []string `json:"repositoryURLs,omitempty"`
+	// Charts are patterns that match chart directories below --path. Each chart is installed as a release that is
+	// named after its directory, in a namespace of the same name.
+	Charts []string `json:"charts,omitempty"`
+	// Namespaces are created unless the repository declares them.
+	Namespaces []string `json:"namespaces,omitempty"`
+	// IngressClasses are further classes that the built-in routers serve.
+	IngressClasses []string `json:"ingressClasses,omitempty"`
+	// Skip selects the applications, objects and remote bases that are not deployed.
+	Skip []SkipRule `json:"skip,omitempty"`
+	// DeployAnyway names components, such as traefik, that are deployed although Mainstay would skip them.
+	DeployAnyway []string `json:"deployAnyway,omitempty"`
+}
+
+// SkipRule selects what is not deployed. Each field is a pattern in which * matches any text. An empty field matches
+// everything.
+// +k8s:deepcopy-gen=true
+type SkipRule struct {
+	Group     string `json:"group,omitempty"`
+	Kind      string `json:"kind,omitempty"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name,omitempty"`
+	// URL selects remote bases, and applications by the address of a chart or repository. It excludes other fields.
+	URL string `json:"url,omitempty"`
 }
 
 // SecretsSpec says how the repository's Secrets are encrypted.
@@ -111,6 +137,11 @@ func (c *Cluster) RollsBackOnFailure() bool {
 // its status.
 func clusterRequiredLevel(obj Object) int {
 	c := obj.(*Cluster)
+	usesLoadFields := c.Spec.RepositoryURLs != nil || c.Spec.Charts != nil || c.Spec.Namespaces != nil ||
+		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
+	if usesLoadFields && c.Status.Level < loadFieldsLevel {
+		return loadFieldsLevel
+	}
 	if c.Spec.Alerts != nil && c.Status.Level < HealthLevel {
 		return HealthLevel
 	}

@@ -40,6 +40,7 @@ const (
 	endpointsLevel  = 6 // added PodTemplates and declared Endpoints
 
 	rollbackFieldLevel = 6 // added spec.rollbackOnFailure of the Cluster
+	loadFieldsLevel    = 6 // added spec.skip, spec.namespaces and related fields of the Cluster
 
 	// SecretsLevel added encrypted and external Secrets, admission policies and commit signers.
 	SecretsLevel = 6

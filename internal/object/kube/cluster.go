@@ -98,6 +98,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	errs = append(errs, validatePrometheus(spec.Child("prometheus"), c.Spec.Prometheus)...)
 	errs = append(errs, validateSecretsSpec(spec.Child("secrets"), c.Spec.Secrets)...)
 	errs = append(errs, validateAlerts(spec.Child("alerts"), c.Spec.Alerts)...)
+	errs = append(errs, validateLoadFields(spec, &c.Spec)...)
 	return append(errs, validateForge(c.Spec.Forge, spec.Child("forge"))...)
 }
 

@@ -40,3 +40,27 @@ func TestKindsDocOmitsFormerNames(t *testing.T) {
 		t.Error("the page must list spec.rollbackOnFailure, and not its former name")
 	}
 }
+
+func TestClusterValidatesLoadFields(t *testing.T) {
+	for spec, want := range map[string]string{
+		"repositoryURLs: ['ssh://git@example.com/ops/deploy', 'git@example.com:ops/deploy.git']":  "",
+		"charts: ['apps/*'], namespaces: [shop], ingressClasses: [internal]":                      "",
+		"skip: [{kind: Ingress, name: '*-preview'}, {url: 'https://*'}], deployAnyway: [traefik]": "",
+
+		"repositoryURLs: ['https://ada:hunter2@example.com/x']": "spec.repositoryURLs[0]: Invalid value: must not",
+		"repositoryURLs: [deploy]":                              "spec.repositoryURLs[0]",
+		"charts: ['../apps']":                                   "spec.charts[0]",
+		"charts: ['apps/[']":                                    "spec.charts[0]",
+		"namespaces: [shop, Shop]":                              "spec.namespaces[1]",
+		"ingressClasses: ['']":                                  "spec.ingressClasses[0]",
+		"skip: [{}]":                                            "spec.skip[0]",
+		"skip: [{kind: Ingress, url: x}]":                       "spec.skip[0]",
+	} {
+		var c object.Cluster
+		if err := yaml.UnmarshalStrict([]byte("{metadata: {name: home}, spec: {"+spec+"}}"), &c); err != nil {
+			t.Fatal(err)
+		}
+		Default(&c)
+		wantOneError(t, spec, Validate(&c), want)
+	}
+}

@@ -1,0 +1,72 @@
+package kube
+
+import (
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// maxLoadEntries limits each list that validateLoadFields checks. Every object is compared with every rule of
+// spec.skip.
+const maxLoadEntries = 1000
+
+// validateLoadFields validates the settings of a Cluster that say how its repository is read.
+func validateLoadFields(at *field.Path, spec *object.ClusterSpec) field.ErrorList {
+	return slices.Concat(
+		validateEntries(at.Child("repositoryURLs"), spec.RepositoryURLs, checkRepositoryURL),
+		validateEntries(at.Child("charts"), spec.Charts, checkChartPattern),
+		validateEntries(at.Child("namespaces"), spec.Namespaces, validation.IsDNS1123Label),
+		validateEntries(at.Child("ingressClasses"), spec.IngressClasses, validation.IsDNS1123Subdomain),
+		validateEntries(at.Child("skip"), spec.Skip, checkSkipRule),
+		validateEntries(at.Child("deployAnyway"), spec.DeployAnyway, validation.IsDNS1123Label),
+	)
+}
+
+// validateEntries returns an error for each entry that check rejects. It omits the values, which may hold passwords.
+func validateEntries[T any](at *field.Path, entries []T, check func(T) []string) (errs field.ErrorList) {
+	if len(entries) > maxLoadEntries {
+		return field.ErrorList{field.TooMany(at, len(entries), maxLoadEntries)}
+	}
+	for i, entry := range entries {
+		if details := check(entry); len(details) > 0 {
+			errs = append(errs, field.Invalid(at.Index(i), field.OmitValueType{}, details[0]))
+		}
+	}
+	return errs
+}
+
+func checkRepositoryURL(text string) []string {
+	if u, err := url.Parse(text); err == nil {
+		if _, has := u.User.Password(); has {
+			return []string{"must not contain a password"}
+		}
+	}
+	if !strings.ContainsAny(text, ":/") || strings.ContainsAny(text, " \t\r\n") {
+		return []string{"must be the address of a Git repository, such as https://git.example.com/ops/deploy"}
+	}
+	return nil
+}
+
+func checkChartPattern(pattern string) []string {
+	_, err := path.Match(pattern, "")
+	if err != nil || pattern == "" || path.IsAbs(pattern) || slices.Contains(strings.Split(pattern, "/"), "..") {
+		return []string{"must be a pattern of directories below --path, such as apps/*"}
+	}
+	return nil
+}
+
+func checkSkipRule(rule object.SkipRule) []string {
+	switch {
+	case rule == object.SkipRule{}:
+		return []string{"must set group, kind, namespace, name or url"}
+	case rule.URL != "" && rule != object.SkipRule{URL: rule.URL}:
+		return []string{"must set either url or the other fields: use two entries"}
+	}
+	return nil
+}
