@@ -187,6 +187,8 @@ type ClusterStatus struct {
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
 	// ClusterKey is the fingerprint of the cluster key in the last activated commit, or "" if that commit has none.
 	ClusterKey string `json:"clusterKey,omitempty"`
+	// Waiting is set while the branch's newest commit waits for a remote input. It needs RemoteLevel.
+	Waiting *WaitingCommit `json:"waiting,omitempty"`
 
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }

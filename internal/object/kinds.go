@@ -499,6 +499,8 @@ var internalKinds = []Kind{
 		New:              newObject[GitPack],
 		Since:            repositoryLevel,
 	},
+	remotePinsKind,
+	remotePartKind,
 	{
 		GroupVersionKind: GroupVersion.WithKind("RevisionPlan"),
 		Resource:         "revisionplans",

@@ -37,6 +37,8 @@ type RevisionSpec struct {
 	MayDelete  int32       `json:"mayDelete,omitempty"` // how many deletions the commit message allows
 	// Signer is set if the servers verified the commit with --signers. It needs SecretsLevel.
 	Signer *Signer `json:"signer,omitempty"`
+	// Inputs are the remote inputs of a commit that was activated. They need RemoteLevel.
+	Inputs []RemoteInput `json:"inputs,omitempty"`
 }
 
 // Signer is the owner of the trusted key that signed a commit.
