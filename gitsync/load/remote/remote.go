@@ -3,8 +3,10 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
@@ -41,6 +43,41 @@ type Request struct {
 	PlainHTTP       bool   // a registry is reached without TLS
 	PassCredentials bool   // credentials are also sent to the other hosts that an index names
 	MediaType       string // selects the layer of an Artifact
+	// Pin is the version to fetch, if one has been chosen already. Sources leave it nil.
+	Pin *object.RemoteInput
+}
+
+// Key identifies what a Request declares. A version is chosen once for each key.
+func (r Request) Key() string {
+	parts := []string{string(r.Type), strings.TrimSuffix(r.URL, "/"), r.Name, r.Version, r.Revision, r.MediaType}
+	return filetree.ContentID(fmt.Appendf(nil, "%q", parts))[:keyLength]
+}
+
+// keyLength is 128 bits, in hexadecimal digits.
+const keyLength = 32
+
+// Input returns the record of a Request, without what only a Download tells.
+func (r Request) Input() object.RemoteInput {
+	in := object.RemoteInput{
+		Key:             r.Key(),
+		Type:            string(r.Type),
+		URL:             PublicURL(r.URL),
+		Name:            r.Name,
+		PlainHTTP:       r.PlainHTTP,
+		PassCredentials: r.PassCredentials,
+	}
+	for _, secret := range r.Secrets {
+		if secret != nil {
+			in.Secrets = append(in.Secrets, secret.Namespace+"/"+secret.Name)
+		}
+	}
+	return in
+}
+
+// String returns the Ref as messages show it.
+func (r Ref) String() string {
+	in := object.RemoteInput{URL: PublicURL(r.URL), Name: r.Name, Resolved: cmp.Or(r.Revision, r.Version)}
+	return object.Printable(in.String())
 }
 
 // Secret is a Secret with credentials.
@@ -64,7 +101,19 @@ type Content struct {
 func (c *Content) Bytes(ctx context.Context) ([]byte, error) { return c.read(ctx) }
 
 // Tree returns the files of a Git repository or an Artifact. Its Prefix names the input. It is safe for concurrent use.
+// Its errors may be a Failure.
 func (c *Content) Tree() filetree.Tree { return c.tree }
+
+// InMemory returns a Content with the given bytes or files.
+func InMemory(name, version string, data []byte, files map[string][]byte) *Content {
+	digest := filetree.ContentID(fmt.Appendf(nil, "%q %q %q %q", name, version, data, files))
+	tree := filetree.Files(files, name)
+	return &Content{Version: version, Digest: digest, Name: name, read: constant(data), tree: tree}
+}
+
+func constant(data []byte) func(context.Context) ([]byte, error) {
+	return func(context.Context) ([]byte, error) { return data, nil }
+}
 
 // Failure is an error that retrying does not mend, so it rejects the tree.
 type Failure struct {
@@ -74,30 +123,16 @@ type Failure struct {
 
 func (f *Failure) Error() string { return f.Message }
 
+// Failf returns a Failure without a Subject.
+func Failf(code object.ProblemCode, format string, args ...any) error {
+	return &Failure{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// Unavailable returns the Failure for a host that cannot be used. reason names no input, so that all inputs of the
+// host share one problem.
+func Unavailable(host, reason string) error {
+	return &Failure{Code: object.CodeUnavailable, Subject: host, Message: "cannot fetch from " + host + ": " + reason}
+}
+
 // AsFailure returns the Failure in err's chain.
 func AsFailure(err error) (*Failure, bool) { return errors.AsType[*Failure](err) }
-
-// Resolver resolves the remote inputs of one tree. It is safe for concurrent use.
-type Resolver struct {
-	Memory map[Ref]*Content
-}
-
-// Get returns an input. The same Ref always yields the same Content.
-func (r *Resolver) Get(ctx context.Context, request Request) (*Content, error) {
-	if content := r.Memory[request.Ref]; content != nil {
-		return content, nil
-	}
-	return nil, &Failure{Code: object.CodeUndeclaredReference, Message: "is not locked: run `mainstay lock`"}
-}
-
-// InMemory returns a Content with the given bytes or files.
-func InMemory(name, version string, data []byte, files map[string][]byte) *Content {
-	read := func(context.Context) ([]byte, error) { return data, nil }
-	digest := filetree.ContentID(append([]byte(name+version), data...))
-	return &Content{Version: version, Digest: digest, Name: name, read: read, tree: filetree.Files(files, name)}
-}
-
-// SameRepository reports whether two addresses name the same Git repository.
-func SameRepository(a, b string) bool {
-	return strings.EqualFold(strings.TrimSuffix(a, ".git"), strings.TrimSuffix(b, ".git"))
-}

@@ -1,0 +1,97 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Relock computes a new lock from one load of a tree. Inputs keep their versions, unless they are to be updated.
+type Relock struct {
+	Update bool
+	// Names restricts Update to the inputs with these short names or addresses. Only an input that is named here may
+	// have new bytes under its old version.
+	Names []string
+
+	resolver *Resolver
+}
+
+// Tree returns the tree to load. The Loader must be new, since its caches would hide which files are used.
+func (l *Relock) Tree(tree filetree.Tree, fetcher Fetcher) filetree.Tree {
+	return fetchingTree{Tree: tree, fetcher: fetcher, relock: l}
+}
+
+// HasName reports whether a name on the command line means this input.
+func (r Ref) HasName(name string) bool {
+	return name == r.ShortName() || PublicURL(name) == PublicURL(r.URL)
+}
+
+// resolveAgain returns the version of an input for the new lock. pin is its entry in the old one, or nil.
+func (r *Resolver) resolveAgain(ctx context.Context, request Request, pin *object.RemoteInput) (Download, error) {
+	switch {
+	case r.relock.Update && slices.ContainsFunc(r.relock.Names, request.HasName):
+		return r.fetch(ctx, request, nil)
+	case pin == nil || r.relock.Update && len(r.relock.Names) == 0:
+		return r.fetch(ctx, request, r.lock.pins)
+	}
+	download, err := r.lock.open(ctx, r.tree, pin, r.cache)
+	if _, isDamaged := AsFailure(err); isDamaged {
+		request.Pin = pin
+		return r.fetch(ctx, request, nil)
+	}
+	return download, err
+}
+
+// Result returns the lock of the inputs that the load has used, and their bytes by file name.
+func (l *Relock) Result(ctx context.Context) (*Lock, map[string][]byte, error) {
+	lock, files := &Lock{}, map[string][]byte{}
+	if l.resolver == nil {
+		return lock, files, nil
+	}
+	for _, in := range l.resolver.Inputs() {
+		read := in.Bytes
+		if in.request.Type == Git {
+			read = in.tree.(*archiveTree).packUsed
+		}
+		data, err := read(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		entry := in.lockEntry(data)
+		lock.Inputs, files[entry.File] = append(lock.Inputs, entry), data
+	}
+	return lock, files, nil
+}
+
+func (in Input) lockEntry(data []byte) LockEntry {
+	r, digest := in.request, DigestOf(data)
+	return LockEntry{
+		Type:      r.Type,
+		URL:       r.URL,
+		Name:      r.Name,
+		Version:   r.Version,
+		Revision:  r.Revision,
+		MediaType: r.MediaType,
+		Resolved:  in.Resolved,
+		Source:    in.Source,
+		Digest:    digest,
+		File:      fileName(r.Ref, in.Resolved, digest),
+	}
+}
+
+// fileName returns a name in LockDir that is unique and valid on every system.
+func fileName(ref Ref, version, digest string) string {
+	const maxStem, digits = 100, 12
+	stem, extension := ref.ShortName(), ".tgz"
+	switch ref.Type {
+	case Chart:
+		stem = strings.TrimSuffix(ref.displayName(version), extension)
+	case File:
+		extension = ".data" // not .yaml, which other tools would read
+	}
+	stem = strings.TrimLeft(stem[:min(len(stem), maxStem)], ".-")
+	return stem + "-" + strings.TrimPrefix(digest, "sha256:")[:digits] + extension
+}
