@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"path"
-	"runtime"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/check"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
@@ -25,33 +24,86 @@ import (
 
 // LoadDecrypted is like Load, but its objects have the real values of encrypted fields. Only activation may use it: the
 // author of a pull request or a plan could otherwise have any ciphertext decrypted.
-func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	t, err := l.read(ctx, tree)
+func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+	defer l.helm.Close()
+	d := l.newDecryption()
+	first, err := l.read(ctx, tree, d)
 	if err != nil {
 		return Set{}, nil, err
 	}
-	key := cmp.Or(l.Server, &Server{}).Key
-	files := encryptedFiles(t)
-	t.Listing.Problems = append(t.Listing.Problems, missingKeys(files, key)...)
+	defer func() { set.Inputs = first.scope.Remotes.Inputs() }()
+	t := first.tree()
+	if err := checkKeyExists(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
 	if hasProblems(t) {
 		return l.finish(ctx, t)
 	}
-	if len(files) == 0 {
+	if !hasSecrets(t) {
 		t.Unseal = l.unseal
 		return l.finish(ctx, t)
 	}
-	next := plaintextCache{previous: cmp.Or(l.plaintexts.Load(), &plaintextCache{})}
-	if t.Listing.Problems, err = l.decryptFiles(ctx, files, key, &next); err != nil {
+	if t.Listing.Problems, err = d.open(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	if len(t.Listing.Problems) > 0 {
 		return l.finish(ctx, t)
 	}
-	decrypted := next.decryptTree(t)
+	second, err := d.secondPass(ctx, first)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	decrypted := withPublicApplications(second.tree(), t)
 	decrypted.Unseal = l.unseal
-	next.previous = nil
-	l.plaintexts.Store(&next)
+	l.plaintexts.Store(d.current)
 	return l.finishDecrypted(ctx, decrypted, t)
+}
+
+// hasSecrets reports whether the real objects of a tree may differ from those with placeholders. SealedSecrets count
+// only if an application may use them; otherwise package check opens them.
+func hasSecrets(t check.Tree) bool {
+	return slices.ContainsFunc(t.Manifests(), func(m *decode.Manifest) bool {
+		return involvesSecrets(m) || len(t.Applications) > 0 && hasSealed(m)
+	})
+}
+
+func involvesSecrets(m *decode.Manifest) bool { return len(m.Encrypted) > 0 || isRenderedAgain(m) }
+
+// isRenderedAgain reports whether filling in the placeholders of a manifest does not yield its real objects.
+func isRenderedAgain(m *decode.Manifest) bool {
+	return m.NeedsKey != nil || m.NeedsPlaintext || m.Hidden != ""
+}
+
+func hasSealed(m *decode.Manifest) bool {
+	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), func(d decode.Located) bool { return d.Sealed != nil })
+}
+
+// checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key.
+func checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
+	var needy []check.Rendered
+	for _, m := range t.Rendered {
+		if m.NeedsKey != nil {
+			needy = append(needy, m)
+		}
+	}
+	if len(needy) == 0 {
+		return nil
+	}
+	file, err := clusterkey.Read(ctx, tree)
+	if err == nil && file.Fingerprint == "" {
+		t.Listing.Problems = append(t.Listing.Problems, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+	}
+	return err
+}
+
+func noClusterKey(at source.Place, more int) object.Problem {
+	problem := at.Problem(object.CodeMissingKey, "the chart generates passwords or keys, which derive from the "+
+		"cluster key, but the repository has none: run `mainstay key create`, and commit %s", clusterkey.Path)
+	if more > 0 {
+		problem.Message += fmt.Sprintf(" (and %d more)", more)
+	}
+	return problem
 }
 
 // unseal is a check.Unseal.
@@ -131,83 +183,10 @@ func showRecipient(recipient string) string {
 	return object.Printable(agekey.ShortRecipient(recipient))
 }
 
-// plaintextCache holds what one call of LoadDecrypted has decrypted, for the next call. It is separate from the
-// manifestCache, so that Load cannot reach a plaintext. It is not modified once the Loader has it.
-type plaintextCache struct {
-	files     map[string]encrypted.Plaintexts       // by encrypted.File.ID
-	manifests map[*decode.Manifest]*decode.Manifest // by the manifest with placeholders
-	previous  *plaintextCache                       // set only while this cache is being filled
-}
-
-// decryptFiles fills in c.files, and returns the problems of the files that cannot be decrypted.
-func (l *Loader) decryptFiles(
-	ctx context.Context, files []source.EncryptedFile, key *agekey.Key, c *plaintextCache,
-) (problems []object.Problem, err error) {
-	c.files = make(map[string]encrypted.Plaintexts, len(files))
-	var changed []source.EncryptedFile
-	for _, f := range files {
-		if _, seen := c.files[f.ID]; seen {
-			continue
-		}
-		if c.files[f.ID] = c.previous.files[f.ID]; c.files[f.ID] == nil {
-			changed = append(changed, f)
-		}
-	}
-	values, failures := make([]encrypted.Plaintexts, len(changed)), make([]*object.Problem, len(changed))
-	inParallel(len(changed), func(i int) {
-		if ctx.Err() == nil {
-			values[i], failures[i] = changed[i].Decrypt(key)
-			l.decrypted.Add(1)
-		}
-	})
-	for i, f := range changed {
-		c.files[f.ID] = values[i]
-		if failures[i] != nil {
-			failures[i].Path = f.Path
-			problems = append(problems, *failures[i])
-		}
-	}
-	return problems, context.Cause(ctx)
-}
-
-// decryptTree returns t with the real values from c.files, and fills in c.manifests. Manifests without placeholders
-// stay shared.
-func (c *plaintextCache) decryptTree(t check.Tree) check.Tree {
-	before := t.Manifests()
-	after := slices.Clone(before)
-	var changed []int
-	for i, m := range before {
-		if known := c.previous.manifests[m]; known != nil {
-			after[i] = known
-		} else if len(m.Encrypted) > 0 {
-			changed = append(changed, i)
-		}
-	}
-	inParallel(len(changed), func(i int) {
-		m := before[changed[i]]
-		values := encrypted.Plaintexts{}
-		for _, f := range m.Encrypted {
-			maps.Copy(values, c.files[f.ID])
-		}
-		after[changed[i]] = m.Decrypted(values)
-	})
-	c.manifests = make(map[*decode.Manifest]*decode.Manifest, len(c.files))
-	for i, m := range before {
-		if after[i] != m {
-			c.manifests[m] = after[i]
-		}
-	}
-	t.Files, t.Rendered = after[:len(t.Files)], slices.Clone(t.Rendered)
-	for i := range t.Rendered {
-		t.Rendered[i].Manifest = after[len(t.Files)+i]
-	}
-	return t
-}
-
-// inParallel calls work for 0 to n-1, on all processors.
-func inParallel(n int, work func(i int)) {
+// inParallel calls work for 0 to n-1, at most limit at once.
+func inParallel(n, limit int, work func(i int)) {
 	var group errgroup.Group
-	group.SetLimit(runtime.GOMAXPROCS(0))
+	group.SetLimit(limit)
 	for i := range n {
 		group.Go(func() error {
 			work(i)
@@ -226,15 +205,23 @@ func (l *Loader) finishDecrypted(
 	if err != nil {
 		return Set{}, nil, err
 	}
-	if len(result.Problems) > 0 || slices.ContainsFunc(result.Objects, isEncryptedOutsideSecretData) {
+	if len(result.Problems) > 0 || len(decrypted.Applications) > 0 ||
+		slices.ContainsFunc(result.Objects, isEncryptedOutsideSecretData) {
 		public, err := l.check(ctx, withPlaceholders)
 		if err != nil {
 			return Set{}, nil, err
 		}
 		result.HideValues(public)
 	}
+	if i := slices.IndexFunc(result.Objects, hasPlaceholders); i >= 0 && len(result.Problems) == 0 {
+		d := result.Objects[i]
+		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
+			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
+	}
 	return setOf(decrypted, result), result.Problems, nil
 }
+
+func hasPlaceholders(d decode.Located) bool { return d.HasPlaceholders() }
 
 func isEncryptedOutsideSecretData(d decode.Located) bool {
 	return slices.ContainsFunc(d.Encrypted, func(f object.EncryptedField) bool {

@@ -50,7 +50,7 @@ func (l *Layouts) Of(tree plumbing.Hash) (layout Layout, err error) {
 			if sublayout != (Layout{}) {
 				fmt.Fprintf(&rules, "%q %x\n", e.Name, sublayout)
 			}
-		case e.Name == source.IgnoreFile || source.IsKustomization(e.Name):
+		case e.Name == source.IgnoreFile || e.Name == source.ChartFile || source.IsKustomization(e.Name):
 			fmt.Fprintf(&rules, "%q %s %s\n", e.Name, e.Mode, e.Hash)
 		}
 	}

@@ -18,8 +18,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -37,6 +39,8 @@ type Set struct {
 	// Sources are the files that kustomizations use, in the repository that Tree.Whole returns. Like Notes, they are
 	// set even if there are problems.
 	Sources []Entry
+	// Inputs are the remote inputs. They are also set if there are problems.
+	Inputs []remote.Input
 }
 
 // Loader loads trees and caches the manifests that it has decoded, so that only changed files are decoded for the next
@@ -53,6 +57,8 @@ type Loader struct {
 	Server *Server
 	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
 	Minimum *policy.Minimum
+	// Fetcher gets the remote inputs that are not locked. If it is nil, they are problems.
+	Fetcher remote.Fetcher
 	// Recorded must be set if the trees are made of recorded declarations, which hold decrypted values.
 	Recorded policy.RecordedFunc
 
@@ -61,6 +67,8 @@ type Loader struct {
 	policyResults             policy.Cache
 	dirs                      filetree.DirCache
 	kustomize                 kustomize.Source
+	helm                      helm.Source
+	remotes                   remote.Cache
 	plaintexts                atomic.Pointer[plaintextCache]
 	opener                    sealed.Opener
 	parsed, reused, decrypted atomic.Int64
@@ -108,10 +116,14 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.kustomize.DropKustomized(ctx, source.NewRepository(tree, &l.dirs), listing); err != nil {
+	repository := source.NewRepository(tree, &l.dirs)
+	if err := listing.TakeCharts(ctx, repository); err != nil {
 		return nil, err
 	}
-	return slices.Concat(listing.Files, listing.Kustomizations, listing.IgnoreFiles), nil
+	if err := l.kustomize.DropKustomized(ctx, repository, listing); err != nil {
+		return nil, err
+	}
+	return slices.Concat(listing.Files, listing.Kustomizations, listing.Charts, listing.IgnoreFiles), nil
 }
 
 // Load reads all of tree. An error means that the tree could not be read, so nothing is known about its content.
@@ -120,39 +132,21 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 // problem, too; a repository that is meant to be empty has to declare a Cluster in mainstay.yaml.
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
-func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	t, err := l.read(ctx, tree)
+func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+	defer l.helm.Close()
+	p, err := l.read(ctx, tree, nil)
 	if err != nil {
+		return Set{}, nil, err
+	}
+	defer func() { set.Inputs = p.scope.Remotes.Inputs() }()
+	t := p.tree()
+	if err := checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	if l.Server != nil {
 		t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), l.Server.Key)...)
 	}
 	return l.finish(ctx, t)
-}
-
-// read renders and decodes the files of a tree.
-func (l *Loader) read(ctx context.Context, tree Tree) (check.Tree, error) {
-	listing, err := source.Walk(ctx, tree, &l.dirs)
-	if err != nil {
-		return check.Tree{}, err
-	}
-	scope := &source.Scope{Repository: source.NewRepository(tree, &l.dirs), Dirs: &l.dirs, Program: l.Program}
-	units, err := l.kustomize.Units(ctx, scope, listing)
-	if err != nil {
-		return check.Tree{}, err
-	}
-	rendered, err := l.renderUnits(ctx, units)
-	if err != nil {
-		return check.Tree{}, err
-	}
-	inputBytes := countInputs(tree, listing, rendered)
-	files, err := l.decodeFiles(ctx, tree, listing.Files, inputBytes)
-	t := check.Tree{Prefix: tree.Prefix(), Listing: listing, Files: files}
-	for _, m := range rendered {
-		t.Rendered = append(t.Rendered, check.Rendered{Manifest: m})
-	}
-	return t, err
 }
 
 // finish checks a tree, and returns the results of Load.

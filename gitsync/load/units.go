@@ -1,13 +1,10 @@
 package load
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"runtime"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
@@ -16,48 +13,119 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// renderUnits returns the manifest of each unit, in the same order. Like decodeFiles, it reads from one goroutine, and
-// renders and decodes on all processors.
-func (l *Loader) renderUnits(ctx context.Context, units []source.Unit) ([]*decode.Manifest, error) {
-	manifests := make([]*decode.Manifest, len(units))
-	var group errgroup.Group
-	group.SetLimit(runtime.GOMAXPROCS(0))
-	for i, unit := range units {
-		if ctx.Err() != nil {
-			return nil, errors.Join(context.Cause(ctx), group.Wait())
-		}
-		if manifests[i] = l.cached(unit.CacheKey()); manifests[i] != nil {
-			continue
-		}
-		if err := unit.Read(ctx); err != nil {
-			return nil, errors.Join(err, group.Wait())
-		}
-		group.Go(func() (err error) {
-			manifests[i], err = l.renderUnit(ctx, unit)
-			return err
-		})
-	}
-	return manifests, group.Wait()
+// renderedUnit is the manifest of a unit.
+type renderedUnit struct {
+	*decode.Manifest
+	root string // see source.Renderer
+	key  string // see source.Unit.CacheKey
 }
 
-// renderUnit renders and decodes a unit, and caches the result unless it has problems.
-func (l *Loader) renderUnit(ctx context.Context, unit source.Unit) (*decode.Manifest, error) {
+// renderUnits returns the manifest of each unit, in the same order. app is the zero ID for the units below --path.
+func (p *pass) renderUnits(ctx context.Context, app source.ID, units []source.Unit) ([]renderedUnit, error) {
+	rendered := make([]renderedUnit, len(units))
+	errs := make([]error, len(units))
+	inParallel(len(units), cap(p.slots), func(i int) {
+		unit := units[i]
+		rendered[i] = renderedUnit{root: unit.Root(), key: unit.CacheKey()}
+		if p.decryption != nil {
+			rendered[i].Manifest, errs[i] = p.decryptUnit(ctx, unitID{app, i}, unit)
+		} else {
+			rendered[i].Manifest, errs[i] = p.manifestOf(ctx, unit)
+		}
+	})
+	return rendered, cmp.Or(errs...)
+}
+
+// manifestOf returns a unit's manifest with placeholders. It caches the manifest unless rendering has failed.
+func (p *pass) manifestOf(ctx context.Context, unit source.Unit) (*decode.Manifest, error) {
+	key := unit.CacheKey()
+	if m, ok := p.rendered.Load(key); ok {
+		return m.(*decode.Manifest), nil
+	}
+	m := p.cached(key)
+	if m == nil {
+		var err error
+		if m, err = p.render(ctx, unit, nil); err != nil {
+			return nil, err
+		}
+		if len(m.Problems) == 0 {
+			p.cache.put(key, m)
+		}
+		m = withoutDoubtfulProblems(m)
+	}
+	if p.bytes.Add(int64(m.Size)) > limits.RenderedBytes {
+		return tooMuchOutput(unit), nil
+	}
+	if key == "" {
+		return m, nil
+	}
+	first, _ := p.rendered.LoadOrStore(key, m)
+	return first.(*decode.Manifest), nil
+}
+
+// render renders and decodes a unit. edit may replace each document's value before it is decoded.
+func (p *pass) render(
+	ctx context.Context, unit source.Unit, edit func(source.Document) *yamltree.Value,
+) (m *decode.Manifest, err error) {
+	p.slots <- struct{}{}
+	defer func() { <-p.slots }()
+	defer func() {
+		if reason := recover(); reason != nil {
+			problem := startOf(unit).Problem(object.CodeInternalError, source.BugMessage, reason)
+			m, err = failedManifest([]object.Problem{problem}), nil
+		}
+	}()
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case p.bytes.Load() > limits.RenderedBytes:
+		return tooMuchOutput(unit), nil
+	}
 	var d decode.Decoder
-	out, err := unit.Render(ctx, &d.Problems, d.Decode)
-	if err != nil {
-		return nil, err
+	var out source.Output
+	if err = unit.Read(ctx); err == nil {
+		out, err = unit.Render(ctx, &d.Problems, func(doc source.Document) {
+			if edit != nil {
+				doc.Value = edit(doc)
+			}
+			d.Decode(doc)
+		})
 	}
-	m := d.RenderedManifest(unit, out)
-	l.parsed.Add(1)
-	if len(m.Problems) == 0 {
-		l.cache.put(unit.CacheKey(), m)
+	problems, err := splitError(err)
+	out.Problems = append(out.Problems, problems...)
+	p.parsed.Add(1)
+	return d.RenderedManifest(unit, out), err
+}
+
+func startOf(unit source.Unit) source.Place {
+	return source.Place{Path: unit.Root(), Position: yamltree.Start()}
+}
+
+func tooMuchOutput(unit source.Unit) *decode.Manifest {
+	const text = "with this, the charts and kustomizations render more than %d bytes"
+	return failedManifest([]object.Problem{startOf(unit).Problem(object.CodeLimitExceeded, text, limits.RenderedBytes)})
+}
+
+// withoutDoubtfulProblems turns the problems of a chart with hidden values into notes. These values may solve them.
+func withoutDoubtfulProblems(m *decode.Manifest) *decode.Manifest {
+	if m.Hidden == "" || len(m.Problems) == 0 {
+		return m
 	}
-	return m, nil
+	note := m.Problems[0]
+	note.Code = object.CodeSkipped
+	note.Message += "; the chart also has encrypted values, so it is checked only when the commit is activated"
+	return &decode.Manifest{
+		Unparsed:  decode.Unparsed{All: true},
+		Encrypted: m.Encrypted,
+		Findings:  []source.Finding{{Note: note, Cause: note.Message}},
+		Releases:  m.Releases,
+		Hidden:    m.Hidden,
+	}
 }
 
 // countInputs returns the total size of the files that units use, each counted once. If the total exceeds
 // limits.TreeBytes, it adds a problem to listing and clears listing.Files.
-func countInputs(tree Tree, listing *source.Listing, rendered []*decode.Manifest) (total int) {
+func countInputs(tree Tree, listing *source.Listing, rendered []renderedUnit) (total int) {
 	sizes := map[string]int{}
 	for _, m := range rendered {
 		maps.Copy(sizes, m.Inputs)

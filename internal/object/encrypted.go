@@ -1,5 +1,10 @@
 package object
 
+import (
+	"crypto/sha256"
+	"fmt"
+)
+
 // EncryptedField is a field of a declared object whose value is encrypted in Git.
 type EncryptedField struct {
 	// Path leads to the value in the declared JSON, as map keys and decimal list indexes. A Secret's stringData is in
@@ -8,6 +13,13 @@ type EncryptedField struct {
 	// Digest identifies the ciphertext. It reveals nothing about the value, and is the same with and without the key.
 	// If two digests are equal, so are the values.
 	Digest string
+}
+
+// RenderedDigest returns the Digest of a field that a chart computes from encrypted or generated values. public is the
+// field's JSON value when the chart is rendered without a key.
+func RenderedDigest(public any) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%T %v", public, public))
+	return fmt.Sprintf("rendered-%x", sum[:16])
 }
 
 // EncryptedAnnotation records the encrypted fields of a declaration. Package plan defines its format.

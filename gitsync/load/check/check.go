@@ -65,6 +65,7 @@ type Result struct {
 // tree could not be checked.
 func Run(ctx context.Context, t Tree) (Result, error) {
 	in := t.collect()
+	in.objects = withoutCopies(in.objects)
 	incomplete := t.Listing.Incomplete || t.Partial
 	all, skipped := t.resolveHooks(in.objects, in.hooks, &in.unparsed)
 	all, err := t.resolveSealed(ctx, all, in)

@@ -64,6 +64,7 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 
 		Encrypted: d.encryptedFields(v),
 		Remarks:   defined.remarks,
+		value:     keptValue(obj.GroupVersionKind(), v),
 		candidate: &candidate{
 			gvk:                 obj.GroupVersionKind(),
 			problemsIfUndefined: undefined.Problems.List,

@@ -45,7 +45,8 @@ type Declaration struct {
 	Hook      *UnusedHook    // set for a skipped hook; only Pos and File are set along with it
 	Sealed    *Sealed        // set for a SealedSecret
 
-	undecrypted *undecrypted // set if the object has placeholders
+	value       *yamltree.Value // see Value
+	undecrypted *undecrypted    // set if the object has placeholders
 }
 
 // IsCandidate reports whether the object's kind is unknown, but a CustomResourceDefinition may define it.

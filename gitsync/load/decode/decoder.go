@@ -26,6 +26,7 @@ type Decoder struct {
 	remarks      []Remark // the remarks on the object being decoded
 	buffer       []byte   // a buffer that is reused for each object
 	madeOf       []string
+	namespace    string // see source.Document
 
 	placeholders   encrypted.Placeholders // those of the document being decoded
 	encryptedBytes int                    // the total size of the encrypted values in all objects
@@ -36,8 +37,12 @@ type Decoder struct {
 // Decode decodes and validates one document. It reports errors to Problems.
 func (d *Decoder) Decode(doc source.Document) {
 	d.file, d.madeOf = doc.File, doc.MadeOf
-	d.placeholders = doc.Placeholders
+	d.placeholders, d.namespace = doc.Placeholders, doc.Namespace
+	before := len(d.declarations)
 	d.decodeDocument(doc.Value)
+	for i := before; i < len(d.declarations); i++ {
+		d.declarations[i].Release, d.declarations[i].Generated = doc.Release, doc.Generated
+	}
 }
 
 // FileManifest returns what was decoded from a plain file, whose content is data. file is nil unless it is a
@@ -59,13 +64,14 @@ func (d *Decoder) FileManifest(data []byte, file *encrypted.File) *Manifest {
 
 // RenderedManifest returns what was decoded from a unit.
 func (d *Decoder) RenderedManifest(renderer source.Renderer, out source.Output) *Manifest {
-	if len(out.Problems) > 0 {
-		return &Manifest{Problems: out.Problems, Unparsed: Unparsed{All: true}}
+	m := &Manifest{Problems: out.Problems, Unparsed: Unparsed{All: true}}
+	if len(out.Problems) == 0 {
+		m = d.manifest()
+		m.Size, m.Inputs, m.Findings = out.Size, out.Inputs, out.Findings
+		locateProblems(renderer, m.Problems)
 	}
-	m := d.manifest()
-	m.Size, m.Inputs, m.Findings = out.Size, out.Inputs, out.Findings
-	m.Encrypted = out.Encrypted
-	locateProblems(renderer, m.Problems)
+	m.Encrypted, m.Releases = out.Encrypted, out.Releases
+	m.NeedsKey, m.NeedsPlaintext, m.Hidden = out.NeedsKey, out.NeedsPlaintext, out.Hidden
 	return m
 }
 
@@ -104,7 +110,7 @@ func (d *Decoder) decodeDocument(v *yamltree.Value) {
 
 // decodeObject reads one object, unless it is an unused hook.
 func (d *Decoder) decodeObject(v *yamltree.Value) {
-	if !d.skipHook(v) {
+	if v = withNamespace(v, d.namespace); !d.skipHook(v) {
 		d.declare(v)
 	}
 }
@@ -170,6 +176,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 		Encrypted: d.encryptedFields(v),
 		Remarks:   d.remarks,
 		Admission: admission,
+		value:     keptValue(kind.GroupVersionKind, v),
 		rules:     compiledRulesFor(obj),
 		valid:     len(d.Problems.List)+d.Problems.Omitted == problemsBefore,
 	})

@@ -235,6 +235,7 @@ func (d *Declaration) decrypt(values encrypted.Plaintexts) (problems []object.Pr
 	}
 	decrypted := decoder.declarations[0]
 	decrypted.Encrypted, decrypted.Remarks = d.Encrypted, d.Remarks
+	decrypted.Release, decrypted.Generated = d.Release, d.Generated
 	decrypted.Facts.PlainValue = d.Facts.PlainValue
 	*d = decrypted
 	return nil

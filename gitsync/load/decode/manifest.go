@@ -20,6 +20,11 @@ type Manifest struct {
 	// Only for a rendered unit:
 	Findings []source.Finding
 	Inputs   map[string]int // the sizes of its files, by path
+	// See source.Output for the remaining fields.
+	Releases       []source.Release
+	NeedsKey       *source.Place
+	NeedsPlaintext bool
+	Hidden         string
 }
 
 // Part is a document of a large file, which is parsed like a file of its own.

@@ -16,6 +16,10 @@ const (
 	LinkBytes    = 4096     // the target of a symbolic link: PATH_MAX
 	DirBytes     = 8 << 20  // a Git tree object: 20 000 names of 255 bytes are 5.6 MB
 
+	Applications  = 5_000     // Helm releases, Flux Kustomizations and Argo CD Applications
+	Rounds        = 64        // how often applications may lead to further ones, or to new values
+	RenderedBytes = 256 << 20 // the output of all charts and kustomizations together
+
 	// AliasGrowth is how many bytes a document may grow by when all aliases are expanded.
 	AliasGrowth = 1 << 20
 	// ValueCost is added to the size of each value's text, so that aliases of tiny values are limited too.

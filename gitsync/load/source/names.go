@@ -57,5 +57,5 @@ func (l *Listing) Notes(prefix string) (notes []object.Problem) {
 		notes = append(notes,
 			object.Problem{Code: object.CodeTruncated, Path: filetree.OrDot(prefix), Message: message})
 	}
-	return notes
+	return append(notes, l.unusedChartNotes(prefix)...)
 }

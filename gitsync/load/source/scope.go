@@ -24,7 +24,7 @@ type Scope struct {
 	Derive func(purpose string, destination ...string) []byte
 	KeyID  string
 	// Decrypt returns the values of a SOPS file, for units that need them before they render; see
-	// Output.NeedsPlaintext. It is nil unless the tree is being decrypted. Their cache keys must say whether it is set.
+	// Output.NeedsPlaintext. It is nil unless the tree is being decrypted.
 	Decrypt func(*encrypted.File) encrypted.Plaintexts
 }
 
@@ -50,6 +50,11 @@ func (s *Scope) IsOwn(url string) bool {
 
 // Fetch returns a remote input. If that fails for good, the error is Problems with a problem at the given place.
 func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*remote.Content, error) {
+	if encrypted.HasPlaceholder(request.URL + request.Name + request.Version + request.Revision) {
+		const text = "the address, name or version of this source is encrypted, so it cannot be pinned: " +
+			"write it as plain text"
+		return nil, Problems{at.Problem(object.CodeInvalidValue, text)}
+	}
 	content, err := s.Remotes.Get(ctx, request)
 	if failure, ok := remote.AsFailure(err); ok {
 		problem := at.Problem(failure.Code, "%s", failure.Message)

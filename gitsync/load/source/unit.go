@@ -35,6 +35,9 @@ type Output struct {
 	// NeedsPlaintext is set if filling in the placeholders does not yield the real output, as when a template has
 	// processed them. The unit is then rendered again with Scope.Decrypt.
 	NeedsPlaintext bool
+	// Hidden is set if a chart has values that are encrypted as a whole, and changes with their ciphertext. Without
+	// them, the output is only an approximation. It is also set if there are Problems.
+	Hidden string
 }
 
 // ErrSlow means that a unit was not rendered because that would outlast the context's deadline.

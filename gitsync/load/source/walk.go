@@ -27,6 +27,8 @@ type Listing struct {
 	Kustomizations []filetree.Entry // kustomization files, sorted by path; also in Files if IsManifest is true
 	Inputs         []filetree.Entry // the files that units are rendered from, anywhere in the repository
 	IgnoreFiles    []filetree.Entry
+	Charts         []filetree.Entry // the ChartFile of each chart; see TakeCharts
+	UnusedCharts   []filetree.Entry // those of Charts that no unit uses
 }
 
 func (l *Listing) addProblem(code object.ProblemCode, name, format string, args ...any) {

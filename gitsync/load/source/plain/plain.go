@@ -81,9 +81,8 @@ func otherToolMessage(name string) string {
 	case "kustomization.yaml", "kustomization.yml":
 		return "is not named like a kustomization: " +
 			"kustomize reads kustomization.yaml, kustomization.yml and Kustomization"
-	case "Chart.yaml", "values.yaml", "values.yml":
-		return "belongs to a Helm chart: Helm is not supported; " +
-			"commit the output of `helm template` and list the chart in .mainstayignore"
+	case "values.yaml", "values.yml":
+		return "looks like a chart's values, but no release uses it: list it in .mainstayignore"
 	}
 	return ""
 }

@@ -1,0 +1,27 @@
+package check
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+)
+
+// withoutCopies removes the objects that another application or release has already declared in the same way. Charts
+// often bring the same CustomResourceDefinition, and applications the same Namespace. It modifies all.
+func withoutCopies(all []decode.Located) []decode.Located {
+	isShared := func(d decode.Located) bool { return d.Application != nil || d.Release != "" }
+	if !slices.ContainsFunc(all, isShared) {
+		return all
+	}
+	seen := make(map[source.ID]decode.Located, len(all))
+	return slices.DeleteFunc(all, func(d decode.Located) bool {
+		first, ok := seen[d.SourceID()]
+		if !ok {
+			seen[d.SourceID()] = d
+		}
+		isOther := first.Declaration != nil && (first.Application != d.Application || first.Release != d.Release)
+		return isOther && bytes.Equal(first.Declared, d.Declared)
+	})
+}
