@@ -169,6 +169,8 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 		}
 		if run := c.Source.Run(); run != "" {
 			source.SetJob(run, c.Source.Order())
+		} else {
+			source.SetOrder(c.Source.Order())
 		}
 		setEncrypted(source, c.Source.Annotations[encryptedAnnotation])
 		tx.Update(source)

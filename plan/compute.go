@@ -312,6 +312,8 @@ func sourceOf(d *Desired, key state.Key) *object.Source {
 	source.Namespace, source.Name = key.Namespace, object.SourceName(d.Kind, key.Name)
 	if job, ok := d.Object.(*batchv1.Job); ok {
 		source.SetJob(object.JobHash(job), object.OrderOf(job))
+	} else if d.Kind.Workload != nil {
+		source.SetOrder(object.OrderOf(d.Object))
 	}
 	setEncrypted(source, encodeEncrypted(d.Encrypted))
 	return source

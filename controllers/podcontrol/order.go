@@ -17,13 +17,13 @@ import (
 // "" if they may start. A controller that calls it needs OrderTriggers.
 func HeldReason(r state.Reader, workload object.Object) string {
 	name := object.KindOf(workload).Kind + "/" + workload.GetName()
-	for source := range state.ListBy(r, tables.OrderedJobs, workload.GetNamespace()+"/"+name) {
+	for source := range state.ListBy(r, tables.OrderedSources, workload.GetNamespace()+"/"+name) {
 		if why := jobWaitMessage(r, source); why != "" {
 			return why
 		}
 	}
 	order := object.OrderOf(workload)
-	for source := range state.ListBy(r, tables.OrderedJobs, workload.GetNamespace()) {
+	for source := range state.ListBy(r, tables.OrderedSources, workload.GetNamespace()) {
 		if why := jobWaitMessage(r, source); why != "" && source.Order().Precedes(order) && Declared(r, workload) {
 			return why
 		}
@@ -115,7 +115,7 @@ func addDependents(r state.Reader, source *object.Source, kind object.Kind, add 
 
 // addStagedJobs adds the unfinished Jobs with a hook or a sync wave in the namespace of an object.
 func addStagedJobs[T object.Object](r state.Reader, changed T, add func(state.Key)) {
-	for source := range state.ListBy(r, tables.OrderedJobs, changed.GetNamespace()) {
+	for source := range state.ListBy(r, tables.OrderedSources, changed.GetNamespace()) {
 		if tables.ResultOf(r, source) == nil {
 			add(state.Key{Namespace: source.Namespace, Name: source.Spec.Name})
 		}

@@ -55,6 +55,7 @@ func daemonSetRollout(obj Object) Rollout {
 	progressing := DaemonSetCondition(d, DaemonSetProgressing)
 	r.Held = progressing.Reason == ReasonHeld
 	r.Timed = progressing.Reason != "" && progressing.Reason != ReasonComplete
+	r.Completed = r.Observed && progressing.Reason == ReasonComplete
 	r.Done = r.Done && !r.Held
 	r.Message = progressing.Message
 	r.WaitingFor = cmp.Or(awaitedImages(r.Message), r.Message) // it may also wait for a node, or for a back-off to end

@@ -31,5 +31,8 @@ func sourceRequiredLevel(obj Object) int {
 	if _, encrypted := obj.GetAnnotations()[EncryptedAnnotation]; encrypted {
 		return SecretsLevel
 	}
+	if source := obj.(*Source); source.Annotations[orderAnnotation] != "" && source.Run() == "" {
+		return ApplicationsLevel // an older server would take the workload for a Job
+	}
 	return 0
 }

@@ -7,10 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// BeforeAnnotation on a Job lists workloads in the Job's namespace, such as Deployment/web. Their new Pods wait until
-// the Job has succeeded.
+// BeforeAnnotation on a workload lists other workloads in its namespace, such as Deployment/web. Their new Pods wait
+// until the workload has rolled out or, if it is a Job, has succeeded.
 const BeforeAnnotation = "mainstay.dev/before"
 
 // The annotations by which Argo CD and Helm order Jobs.
@@ -81,10 +83,15 @@ func UsedHooks(annotation, value string) []string {
 	return slices.DeleteFunc(SplitList(value), func(hook string) bool { return UnusedHook(annotation, hook) != "" })
 }
 
-// Stage is a workload's position among the hooks and sync waves of its namespace.
+// Stage is a workload's position among the hooks and sync waves of its namespace or application.
 type Stage struct {
 	Phase Phase `json:"phase,omitempty"`
 	Wave  int   `json:"wave,omitempty"`
+}
+
+// Compare orders stages from first to last.
+func (s Stage) Compare(other Stage) int {
+	return cmp.Or(cmp.Compare(s.Phase, other.Phase), cmp.Compare(s.Wave, other.Wave))
 }
 
 // Order says where a declared workload stands in the rollout of a commit.
@@ -100,13 +107,13 @@ func OrderedKinds() []string {
 }
 
 // OrderOf reads a workload's annotations. It skips invalid values; on Jobs, validation has already rejected them. For
-// other kinds it reads only the sync wave, which orders the workload relative to Jobs that have a wave.
+// other kinds it does not read hooks.
 func OrderOf(obj Object) Order {
 	annotations := obj.GetAnnotations()
 	wave, staged := annotations[ArgoWave]
-	var order Order
+	order := Order{Before: SplitList(annotations[BeforeAnnotation])}
 	if KindOf(obj).Kind == "Job" {
-		order = Order{Before: SplitList(annotations[BeforeAnnotation]), Staged: staged}
+		order.Staged = staged
 		for _, annotation := range []string{HelmHook, ArgoHook} { // Argo CD's own annotation takes precedence
 			for _, hook := range UsedHooks(annotation, annotations[annotation]) {
 				order.Stage.Phase, order.Staged = HookPhase(annotation, hook)
@@ -120,11 +127,10 @@ func OrderOf(obj Object) Order {
 	return order
 }
 
-// Precedes reports whether hooks and sync waves put one workload before another. Two workloads are ordered only if at
-// least one of them is a Job with a hook or a wave.
+// Precedes reports whether hooks and sync waves put one workload before another outside of applications. Two workloads
+// are ordered only if at least one of them is a Job with a hook or a wave.
 func (o Order) Precedes(other Order) bool {
-	earlier := cmp.Or(cmp.Compare(o.Stage.Phase, other.Stage.Phase), cmp.Compare(o.Stage.Wave, other.Stage.Wave)) < 0
-	return earlier && (o.Staged || other.Staged)
+	return o.Stage.Compare(other.Stage) < 0 && (o.Staged || other.Staged)
 }
 
 // SplitList splits an annotation's value at commas and white space.
@@ -143,15 +149,17 @@ func HookDeletes(annotations map[string]string, result *JobResult) bool {
 		annotations[HelmHook] != "" && slices.Contains(SplitList(annotations[HelmDeletePolicy]), helm)
 }
 
-// orderAnnotation on a Job's Source holds the Job's Order as JSON. It still applies after the Job has been deleted.
+// orderAnnotation on a workload's Source holds its Order as JSON. It still applies after a Job has been deleted.
 const orderAnnotation = "mainstay.dev/order"
 
 // SetJob records the run (see JobHash) and the Order of the Job that the Source declares.
 func (s *Source) SetJob(run string, order Order) {
-	if s.Annotations == nil {
-		s.Annotations = map[string]string{}
-	}
-	s.Annotations[RunAnnotation] = run
+	metav1.SetMetaDataAnnotation(&s.ObjectMeta, RunAnnotation, run)
+	s.SetOrder(order)
+}
+
+// SetOrder records the Order of the workload that the Source declares, if it makes other workloads wait.
+func (s *Source) SetOrder(order Order) {
 	delete(s.Annotations, orderAnnotation)
 	if len(order.Before) == 0 && !order.Staged {
 		return
@@ -160,13 +168,13 @@ func (s *Source) SetJob(run string, order Order) {
 	if err != nil {
 		panic(err) // impossible: an Order holds only numbers and text
 	}
-	s.Annotations[orderAnnotation] = string(text)
+	metav1.SetMetaDataAnnotation(&s.ObjectMeta, orderAnnotation, string(text))
 }
 
 // Run returns the run that SetJob has recorded, or "" if the Source does not declare a Job.
 func (s *Source) Run() string { return s.Annotations[RunAnnotation] }
 
-// Order returns the Order that SetJob has recorded.
+// Order returns the Order that SetOrder has recorded.
 func (s *Source) Order() (order Order) {
 	if text := s.Annotations[orderAnnotation]; text != "" && json.Unmarshal([]byte(text), &order) != nil {
 		return Order{}

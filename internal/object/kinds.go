@@ -434,6 +434,7 @@ var kinds = []Kind{
 		RequiredLevel:    clusterRequiredLevel,
 	},
 	{GroupVersionKind: GroupVersion.WithKind("Server"), Resource: "servers", New: newObject[Server]},
+	inventoryKind,
 }
 
 // internalKinds are stored but not served by the API. They do not appear in repositories, plans or commands.

@@ -41,6 +41,7 @@ func statefulSetRollout(obj Object) Rollout {
 		}
 		r.Held = c.Reason == ReasonHeld
 		r.Timed = c.Reason != ReasonComplete
+		r.Completed = r.Observed && !r.Timed
 		r.Done = r.Done && !r.Held
 		r.Message = c.Message
 		r.WaitingFor = awaitedImages(c.Message)

@@ -45,6 +45,7 @@ type Rollout struct {
 	Held       bool   // its status has ReasonHeld: its new Pods wait for another workload
 	Timed      bool   // its controller enforces the deadline: a rollout is in progress, or has failed
 	Done       bool   // nothing is left to do for the newest spec
+	Completed  bool   // the newest template has rolled out, but Pods may have failed since; false if it is not known
 	Failed     string // why the controller has given up; "" while it is still trying
 	WaitingFor string // which images are missing on which nodes; "" if none is
 	Message    string // why it is not done, according to its own status; "" if the status gives no reason
@@ -100,6 +101,7 @@ func deploymentRollout(obj Object) Rollout {
 	r.Done = r.Observed && (r.Paused || r.allAvailable()) // a paused Deployment is in its desired state
 	progressing := progressingOf(d)
 	r.Timed = !r.Paused && progressing.Reason != "" && progressing.Reason != ReasonRolledOut
+	r.Completed = r.Observed && progressing.Reason == ReasonRolledOut && *r.Updated == r.Pods
 	r.WaitingFor = awaitedImages(progressing.Message)
 	r.Message = r.WaitingFor
 	if progressing.Reason == ReasonHeld {

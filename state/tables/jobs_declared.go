@@ -12,9 +12,6 @@ import (
 )
 
 var (
-	// OrderedJobs finds the Sources of Jobs by the namespace/Kind/name of each workload that they must run before. It
-	// also finds Jobs with a hook or a sync wave, by their namespace.
-	OrderedJobs = state.NewIndex("order", orderKeys)
 	// UnfinishedJobPods finds the unfinished Pods of Jobs by the Job's namespace/name, including the Pods of an earlier
 	// Job with the same name.
 	UnfinishedJobPods = state.NewIndex("unfinished-job", func(pod *corev1.Pod) []string {
@@ -37,25 +34,9 @@ var (
 )
 
 func addDeclaredJobIndexes(s *state.Schema) {
-	state.AddIndex(s, OrderedJobs)
 	state.AddIndex(s, UnfinishedJobPods)
 	state.AddIndex(s, ResultsByJob)
 	state.AddIndex(s, ResultsByNode)
-}
-
-func orderKeys(source *object.Source) (keys []string) {
-	order := source.Order()
-	seen := map[string]bool{}
-	for _, target := range order.Before {
-		if !seen[target] {
-			keys = append(keys, source.Namespace+"/"+target)
-		}
-		seen[target] = true
-	}
-	if order.Staged {
-		keys = append(keys, source.Namespace)
-	}
-	return keys
 }
 
 // JobSource returns the Source of a Job, or nil if the repository does not declare the Job.

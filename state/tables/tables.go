@@ -188,6 +188,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, GRPCRoutesByGateway)
 	state.AddIndex(s, EventsByObject)
 	addDeclaredJobIndexes(s)
+	addOrderIndexes(s)
 	addRetainedIndexes(s)
 	state.AddIndex(s, externalSecretsByTarget)
 	return s

@@ -47,6 +47,7 @@ func (c *checker) checkMissing(all []decode.Located, unparsed *decode.Unparsed) 
 	}
 	c.checkClassMappings(unparsed)
 	c.checkOrder(all, unparsed)
+	c.checkHookPhases(all)
 	c.checkIngresses(all, unparsed)
 	c.checkGateways(all, unparsed)
 	c.checkAutoscalers(all, unparsed)

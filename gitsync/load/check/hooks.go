@@ -66,3 +66,25 @@ func undeclaredDependencies(all []decode.Located) map[decode.Identity]bool {
 	}
 	return needed
 }
+
+// checkHookPhases reports Jobs with hooks of two phases. Only a release tells an install from an upgrade.
+func (c *checker) checkHookPhases(all []decode.Located) {
+	for _, d := range all {
+		for _, key := range []string{object.ArgoHook, object.HelmHook} {
+			if d.ID.Kind != "Job" || key == object.HelmHook && d.Release != "" {
+				continue
+			}
+			hooks := object.UsedHooks(key, d.Object.GetAnnotations()[key])
+			for _, hook := range hooks {
+				first, _ := object.HookPhase(key, hooks[0])
+				if phase, ok := object.HookPhase(key, hook); ok && phase != first {
+					const text = "hooks %s and %s would run the Job at different times: " +
+						"keep one, or replace both with %s"
+					c.add(d.FieldProblem(object.CodeUnsupportedValue, "metadata.annotations["+key+"]", text,
+						object.Shorten(hooks[0]), hook, object.BeforeAnnotation))
+					break
+				}
+			}
+		}
+	}
+}

@@ -27,6 +27,8 @@ type Application struct {
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
 	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
 	DependsOn []Dependency
+	// NoWait means that its hooks and dependents do not wait for its workloads, as with Flux's disableWait.
+	NoWait bool
 	// Limit restricts its objects, as a tenant's service account or project does. See EffectiveLimit.
 	Limit *Limit
 	// Notes are shown unless the application is skipped. Equal causes share one note.
@@ -39,6 +41,7 @@ type Application struct {
 
 	Skipped  *object.Problem // the note that says why it is left out, or nil
 	Releases []Release       // the charts that it has rendered
+	Digest   string          // see object.InventorySpec
 }
 
 // Origin is a chart or a directory.

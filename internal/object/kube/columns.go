@@ -250,6 +250,8 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Age", "Time since the object was first declared."),
 		wide(stringColumn("Now", "The file and line where the object is currently declared."))),
 
+	groupKind[*object.Inventory](): inventoryPrinter,
+
 	groupKind[*object.Cluster](): newPrinter(func(c *object.Cluster) []any {
 		return []any{c.Name, c.Spec.PodCIDR, c.Spec.ServiceCIDR, age(c.CreationTimestamp)}
 	},

@@ -2,7 +2,6 @@ package kube
 
 import (
 	"fmt"
-	"maps"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -35,10 +34,7 @@ func validateJobCreate(j *batch.Job) field.ErrorList {
 func validateJobUpdate(j, _ *batch.Job) field.ErrorList { return validateJobCreate(j) }
 
 func strictJob(j *batchv1.Job) field.ErrorList {
-	annotations := maps.Clone(j.Annotations)
-	delete(annotations, object.BeforeAnnotation) // the only reserved annotation that a Job may set
-	errs := validateReservedKeys(field.NewPath("metadata"), j.Labels, annotations)
-	errs = append(errs, strictOrder(j.Annotations)...)
+	errs := append(strictOrderedMeta(j, j.Annotations), strictOrder(j.Annotations)...)
 	errs = append(errs, strictJobSpec(field.NewPath("spec"), j)...)
 	return append(errs, strictTemplate(&j.Spec.Template)...)
 }

@@ -12,6 +12,21 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
+// strictOrderedMeta is strictMeta for the workloads that others can wait for. It checks annotations instead of obj's.
+func strictOrderedMeta(obj object.Object, annotations map[string]string) field.ErrorList {
+	metadata := field.NewPath("metadata")
+	targets, isSet := annotations[object.BeforeAnnotation]
+	if isSet {
+		annotations = maps.Clone(annotations)
+		delete(annotations, object.BeforeAnnotation)
+	}
+	errs := validateReservedKeys(metadata, obj.GetLabels(), annotations)
+	if why := targetsProblem(object.SplitList(targets)); isSet && why != "" {
+		errs = append(errs, field.Forbidden(metadata.Child("annotations").Key(object.BeforeAnnotation), why))
+	}
+	return errs
+}
+
 // strictOrder checks the annotations that order a Job within a commit.
 func strictOrder(annotations map[string]string) (errs field.ErrorList) {
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
@@ -25,8 +40,6 @@ func strictOrder(annotations map[string]string) (errs field.ErrorList) {
 // orderAnnotationProblem returns why one annotation of a Job is invalid, or "" if it is valid.
 func orderAnnotationProblem(key, value string) string {
 	switch key {
-	case object.BeforeAnnotation:
-		return targetsProblem(object.SplitList(value))
 	case object.ArgoHook:
 		return hooksProblem(key, value, "PreSync, Sync or PostSync")
 	case object.HelmHook:
@@ -54,7 +67,7 @@ func targetsProblem(targets []string) string {
 	for _, target := range targets {
 		kind, name, _ := strings.Cut(target, "/")
 		if name == "" || strings.Contains(name, "/") {
-			return "must list workloads in the Job's namespace as Kind/name, such as Deployment/web" + gotSuffix(target)
+			return "must list workloads in the same namespace as Kind/name, such as Deployment/web" + gotSuffix(target)
 		}
 		if !slices.Contains(object.OrderedKinds(), kind) {
 			return "supports only these kinds: " + strings.Join(object.OrderedKinds(), ", ") + gotSuffix(kind)
@@ -67,15 +80,9 @@ func hooksProblem(key, value, supported string) string {
 	if len(object.SplitList(value)) == 0 {
 		return "is empty: use " + supported + ", or remove it"
 	}
-	hooks := object.UsedHooks(key, value)
-	for _, hook := range hooks {
-		first, _ := object.HookPhase(key, hooks[0])
-		switch phase, ok := object.HookPhase(key, hook); {
-		case !ok:
+	for _, hook := range object.UsedHooks(key, value) {
+		if _, ok := object.HookPhase(key, hook); !ok {
 			return fmt.Sprintf("hook %q is not supported: use %s, or remove the Job", object.Shorten(hook), supported)
-		case phase != first:
-			const format = "hooks %s and %s would run the Job at different times: keep one, or replace both with %s"
-			return fmt.Sprintf(format, hooks[0], hook, object.BeforeAnnotation)
 		}
 	}
 	return ""

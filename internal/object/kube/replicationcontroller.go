@@ -23,7 +23,7 @@ func validateReplicationControllerUpdate(rc, old *core.ReplicationController) fi
 }
 
 func strictReplicationController(rc *corev1.ReplicationController) field.ErrorList {
-	errs := append(strictMeta(rc), strictReplicas(rc.Spec.Replicas)...)
+	errs := append(strictOrderedMeta(rc, rc.Annotations), strictReplicas(rc.Spec.Replicas)...)
 	return append(errs, strictTemplate(object.KindOf(rc).Workload.Template(rc))...)
 }
 

@@ -56,7 +56,7 @@ func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.Error
 				detail = "is only valid as an annotation of a Pod or a Pod template: move it there"
 			}
 			if key == object.BeforeAnnotation {
-				detail = "is only valid on a Job that is declared in Git: move it there, or remove it"
+				detail = "is only valid in the metadata of a workload other than a CronJob: move it there, or remove it"
 			}
 			errs = append(errs, field.Forbidden(at.Key(key), detail))
 		}
@@ -92,7 +92,7 @@ func strictPodMeta(at *field.Path, labels, annotations map[string]string) field.
 }
 
 func strictReplicaSet(rs *appsv1.ReplicaSet) field.ErrorList {
-	errs := append(strictMeta(rs), strictReplicas(rs.Spec.Replicas)...)
+	errs := append(strictOrderedMeta(rs, rs.Annotations), strictReplicas(rs.Spec.Replicas)...)
 	return append(errs, strictTemplate(&rs.Spec.Template)...)
 }
 
@@ -103,11 +103,11 @@ func strictDeployment(d *appsv1.Deployment) field.ErrorList {
 
 // strictRollingMeta is strictMeta for the workloads that roll out a changed template.
 func strictRollingMeta(obj object.Object) field.ErrorList {
-	const key = object.RollOnConfigAnnotation // the only reserved annotation that these kinds may set
+	const key = object.RollOnConfigAnnotation
 	metadata := field.NewPath("metadata")
 	annotations := maps.Clone(obj.GetAnnotations())
 	delete(annotations, key)
-	errs := validateReservedKeys(metadata, obj.GetLabels(), annotations)
+	errs := strictOrderedMeta(obj, annotations)
 	if value, set := obj.GetAnnotations()[key]; set && value != "true" && value != "false" {
 		errs = append(errs, field.Invalid(metadata.Child("annotations").Key(key), value, `must be "true" or "false"`))
 	}

@@ -1,0 +1,121 @@
+package tables
+
+import (
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+var (
+	// OrderedSources finds the Sources of workloads by the namespace/Kind/name of each workload that they must precede.
+	// It also finds Jobs with a hook or a sync wave, by their namespace.
+	OrderedSources = state.NewIndex("order", orderKeys)
+	// InventoriesByParent finds Inventories by Spec.Parent.
+	InventoriesByParent = state.NewIndex("parent", func(i *object.Inventory) []string {
+		return []string{i.Spec.Parent}
+	})
+	inventoriesByMember = state.NewIndex("member", func(i *object.Inventory) (keys []string) {
+		for _, m := range i.Spec.Workloads {
+			keys = append(keys, WorkloadID{m.Kind, state.Key{Namespace: m.Namespace, Name: m.Name}}.String())
+		}
+		return keys
+	})
+)
+
+func addOrderIndexes(s *state.Schema) {
+	state.AddIndex(s, OrderedSources)
+	state.AddIndex(s, InventoriesByParent)
+	state.AddIndex(s, inventoriesByMember)
+	state.AddIndex(s, HeldWorkloads[*appsv1.Deployment]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.StatefulSet]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.DaemonSet]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.ReplicaSet]())
+	state.AddIndex(s, HeldWorkloads[*corev1.ReplicationController]())
+	state.AddIndex(s, HeldWorkloads[*batchv1.Job]())
+}
+
+func orderKeys(source *object.Source) (keys []string) {
+	order := source.Order()
+	seen := map[string]bool{}
+	for _, target := range order.Before {
+		if !seen[target] {
+			keys = append(keys, source.Namespace+"/"+target)
+		}
+		seen[target] = true
+	}
+	if order.Staged {
+		keys = append(keys, source.Namespace)
+	}
+	return keys
+}
+
+// WorkloadID identifies a workload of any kind.
+type WorkloadID struct {
+	Kind string
+	Key  state.Key
+}
+
+// IDOf returns the ID of a workload.
+func IDOf(workload object.Object) WorkloadID {
+	return WorkloadID{object.KindOf(workload).Kind, state.KeyOf(workload)}
+}
+
+// String returns the ID as messages show it: "Deployment shop/web".
+func (id WorkloadID) String() string { return id.Kind + " " + id.Key.String() }
+
+// waitsFor begins the message of a held workload.
+const waitsFor = "waits for "
+
+// WaitsFor begins the message of a workload in namespace that waits for id, as in "waits for Job migrate".
+func (id WorkloadID) WaitsFor(namespace string) string {
+	if namespace == id.Key.Namespace {
+		return waitsFor + id.Kind + " " + id.Key.Name
+	}
+	return waitsFor + id.String()
+}
+
+// Awaited returns what a workload waits for, according to its status. ok is false if the workload is not held.
+func Awaited(workload object.Object) (id WorkloadID, ok bool) {
+	rollout := object.KindOf(workload).Workload.Rollout(workload)
+	if !rollout.Held {
+		return WorkloadID{}, false
+	}
+	kind, name, _ := strings.Cut(strings.TrimPrefix(rollout.Message, waitsFor), " ")
+	if end := strings.IndexAny(name, " ,"); end >= 0 {
+		name = name[:end]
+	}
+	if namespace, name, ok := strings.Cut(name, "/"); ok {
+		return WorkloadID{kind, state.Key{Namespace: namespace, Name: name}}, true
+	}
+	return WorkloadID{kind, state.Key{Namespace: workload.GetNamespace(), Name: name}}, true
+}
+
+// HeldWorkloads finds the held workloads of type T by the WorkloadID that they wait for; "" finds all of them.
+func HeldWorkloads[T object.Object]() state.Index[T] {
+	return state.NewIndex("held", func(workload T) []string {
+		if id, ok := Awaited(workload); ok {
+			return []string{"", id.String()}
+		}
+		return nil
+	})
+}
+
+// InventoryOf returns the Inventory that lists a workload or a Pod, or nil if there is none.
+func InventoryOf(r state.Reader, id WorkloadID) *object.Inventory {
+	for inventory := range state.ListBy(r, inventoriesByMember, id.String()) {
+		return inventory
+	}
+	return nil
+}
+
+// Inventory returns the Inventory with the given namespace/name, or nil if there is none.
+func Inventory(r state.Reader, ref string) *object.Inventory {
+	namespace, name, _ := strings.Cut(ref, "/")
+	inventory, _ := state.Get[*object.Inventory](r, state.Key{Namespace: namespace, Name: name})
+	return inventory
+}
