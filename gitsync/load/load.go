@@ -21,7 +21,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -67,7 +66,6 @@ type Loader struct {
 	policyResults             policy.Cache
 	dirs                      filetree.DirCache
 	kustomize                 kustomize.Source
-	helm                      helm.Source
 	remotes                   remote.Cache
 	plaintexts                atomic.Pointer[plaintextCache]
 	opener                    sealed.Opener
@@ -133,7 +131,7 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
 func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
-	defer l.helm.Close()
+	defer l.kustomize.Helm.Close()
 	p, err := l.read(ctx, tree, nil)
 	if err != nil {
 		return Set{}, nil, err

@@ -52,8 +52,8 @@ func (l *Loader) newPass(prefix string, scope source.Scope) *pass {
 		prefix: prefix,
 		scope:  scope,
 		expanders: []source.Expander{
-			flux.Source{Kustomize: &l.kustomize, Helm: &l.helm},
-			argo.Source{Kustomize: &l.kustomize, Helm: &l.helm},
+			flux.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
+			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
 		},
 		credentials: plainCredentials,
 		slots:       make(chan struct{}, runtime.GOMAXPROCS(0)),

@@ -24,6 +24,7 @@ type build struct {
 	indexes      map[string]int // maps a path to its index in files
 	texts        map[string][]byte
 	inputs       map[string]*inputFile
+	rendered     map[int]*rendered // the outputs of other units, by index in files
 	hasOwnSchema bool
 	deadline     time.Time // zero if there is no deadline
 	program      string    // see Loader.Program
@@ -37,12 +38,19 @@ type build struct {
 
 // In a built object, Position.Line encodes both the source file and the line. The low fileShift bits hold the line,
 // and the high bits hold the file's index.
-const fileShift = 32
+const fileShift = 40
 
 // Locate unpacks the position of a value in a built object into a file and a position in that file.
 func (b *build) Locate(pos yamltree.Position) (path string, filePos yamltree.Position) {
-	return b.displayPaths[pos.Line>>fileShift],
-		yamltree.Position{Line: pos.Line & (1<<fileShift - 1), Column: pos.Column}
+	file := pos.Line >> fileShift
+	pos.Line &= 1<<fileShift - 1
+	place := source.Place{Path: b.displayPaths[file], Position: pos}
+	if file == 0 {
+		place = b.root.place(pos)
+	} else if r := b.rendered[file]; r != nil {
+		place = r.place(pos)
+	}
+	return place.Path, place.Position
 }
 
 func (b *build) index(file string) int { return b.indexes[file] }
@@ -57,8 +65,7 @@ func (b *build) documents(file string) []*yamltree.Value {
 
 // addProblem adds a problem with a file.
 func (b *build) addProblem(code object.ProblemCode, file string, pos yamltree.Position, format string, args ...any) {
-	b.problems = append(b.problems,
-		source.NewProblem(code, b.displayPaths[b.index(file)], pos, fmt.Sprintf(format, args...)))
+	b.problems = append(b.problems, b.problemAt(code, b.index(file), pos, fmt.Sprintf(format, args...)))
 }
 
 // Root returns the path of the outermost kustomization file.
@@ -105,11 +112,10 @@ func (b *build) checkObjects(file int, documents []*yamltree.Value) {
 		case v.Type != yamltree.Object || kind == "":
 			const text = "has no kind: files listed in resources must contain Kubernetes objects; " +
 				"use a generator or a patch for other content"
-			b.problems = append(b.problems,
-				source.NewProblem(object.CodeInvalidManifest, b.displayPaths[file], v.Position, text))
+			b.problems = append(b.problems, b.problemAt(object.CodeInvalidManifest, file, v.Position, text))
 		case name == "" && !isList:
 			b.problems = append(b.problems,
-				source.NewProblem(object.CodeInvalidManifest, b.displayPaths[file], v.Position, "has no metadata.name"))
+				b.problemAt(object.CodeInvalidManifest, file, v.Position, "has no metadata.name"))
 		}
 	}
 }

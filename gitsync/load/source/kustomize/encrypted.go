@@ -22,10 +22,7 @@ func (b *build) usePlaceholders(index int, parsed *parsedInput) {
 	if parsed.encrypted == nil {
 		return
 	}
-	if b.placeholders == nil {
-		b.placeholders = encrypted.Placeholders{}
-	}
-	maps.Copy(b.placeholders, parsed.encrypted.Placeholders)
+	b.addPlaceholders(parsed.encrypted.Placeholders)
 	b.texts[b.files[index].file.Path] = parsed.text
 	b.encrypted = append(b.encrypted, source.EncryptedFile{File: parsed.encrypted, Path: b.displayPaths[index]})
 }

@@ -13,12 +13,13 @@ const SmallBuild = smallBuild
 
 // BuildDir returns what the library builds from the files that the kustomization in a directory uses.
 func BuildDir(t *testing.T, files map[string][]byte, name string) ([][]byte, error) {
-	r := new(Source).newRepository(source.NewRepository(filetree.Files(files, ""), new(filetree.DirCache)))
-	dir, err := r.files.Find(t.Context(), name)
+	tree := source.NewRepository(filetree.Files(files, ""), new(filetree.DirCache))
+	r := new(Source).newRepository(&source.Scope{Repository: tree}, tree)
+	dir, err := r.find(t.Context(), "", name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := r.layer(t.Context(), dir)
+	app, err := r.layer(t.Context(), dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}

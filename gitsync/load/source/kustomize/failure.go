@@ -49,6 +49,10 @@ var knownErrors = []knownError{
 		"the %s %s gets the same key twice",
 		(*build).locateGenerator,
 	}, {
+		regexp.MustCompile(`operation does not apply: doc is missing (?:path|key): "?(/[A-Za-z0-9_./~-]*)`),
+		"the patch cannot be applied at %s, because its target lacks that field or its parent: correct the path",
+		(*build).locateOperation,
+	}, {
 		regexp.MustCompile(`is empty$`), "is empty: add files or directories to resources", nil,
 	}, {
 		regexp.MustCompile(`(apiVersion for [A-Za-z]+ should be [a-z0-9./]+|kind should be [A-Za-z ]+)`), "%s", nil,
@@ -136,6 +140,20 @@ func (b *build) locatePatch(origins *origins, id []string) (variant, bool) {
 			if yamltree.StringOf(p.v.Get("kind")) == id[0] &&
 				yamltree.StringOf(p.v.Get("metadata").Get("name")) == id[1] {
 				return variant{v: p.v, file: p.file, offset: p.offset}, true
+			}
+		}
+	}
+	return variant{}, false
+}
+
+// locateOperation locates the operation of a JSON patch that has the given path.
+func (b *build) locateOperation(origins *origins, found []string) (variant, bool) {
+	for l := range b.layers() {
+		for _, p := range origins.patches(l) {
+			for _, operation := range p.v.Items {
+				if path := operation.Get("path"); yamltree.StringOf(path) == found[0] {
+					return variant{v: path, file: p.file, offset: p.offset}, true
+				}
 			}
 		}
 	}

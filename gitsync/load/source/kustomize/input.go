@@ -14,9 +14,10 @@ import (
 
 // inputFile is a file that kustomizations use. Its parsed documents stay in memory while a build is using them.
 type inputFile struct {
-	name string
-	text []byte
-	role encrypted.Role
+	name     string
+	text     []byte
+	role     encrypted.Role
+	rendered *rendered // set instead of text for the output of another unit
 
 	mu     sync.Mutex
 	parsed weak.Pointer[parsedInput] // guarded by mu
@@ -53,7 +54,9 @@ func (s *inputFile) parse() *parsedInput {
 	}
 	parsed := &parsedInput{}
 	var p yamltree.Problems
-	if s.role != encrypted.Documents {
+	if s.rendered != nil {
+		parsed.documents = s.rendered.parse(&p)
+	} else if s.role != encrypted.Documents {
 		if bytes.HasPrefix(s.text, []byte("version https://git-lfs.github.com/")) {
 			p.Addf(object.CodeInvalidFile, yamltree.Start(),
 				"is a Git LFS pointer: store the files of a kustomization in Git itself")

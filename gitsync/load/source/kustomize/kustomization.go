@@ -19,6 +19,7 @@ type kustomization struct {
 	text                   []byte
 	value                  *yamltree.Value
 	uses                   []library.Use
+	charts                 []library.Chart
 	problems               []object.Problem // the problems found; their Path is not set
 }
 
@@ -79,12 +80,16 @@ func (k *kustomization) decode(p *yamltree.Problems) {
 		p.Addf(object.CodeInvalidKustomization, k.value.Position, "cannot be read as a kustomization")
 		return
 	}
-	for _, r := range rejected {
+	charts, rejectedCharts := library.Charts(content)
+	for _, r := range append(rejected, rejectedCharts...) {
 		k.addProblem(p, r.Field, "%s", r.Message)
 	}
 	k.checkLiterals(p, "configMapGenerator")
 	k.checkLiterals(p, "secretGenerator")
 	k.Kustomization, k.uses = content, uses
+	if len(rejectedCharts) == 0 {
+		k.charts = charts
+	}
 }
 
 // addProblem adds a problem with a field.

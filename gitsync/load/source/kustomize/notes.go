@@ -18,14 +18,20 @@ func (b *build) findings(origins *origins) (all []source.Finding) {
 		for _, d := range library.Deprecations(l.Kustomization) {
 			message := "works, but kustomize has deprecated it: use " + d.Successor
 			_, pos, _ := l.value.Lookup(d.Field)
-			note := source.NewProblem(object.CodeDeprecated, b.displayPaths[b.index(l.file)], pos, message)
-			note.Field = d.Field
+			note := l.problem(object.CodeDeprecated, pos, d.Field, message)
 			all = append(all, source.Finding{Note: note, Cause: d.Field})
 		}
 		for _, use := range l.uses {
 			if use.As == library.Data && envField.MatchString(use.Field) {
 				all = append(all, envFindings(b.displayPaths[b.index(use.file.Path)], b.texts[use.file.Path])...)
 			}
+		}
+		for _, note := range l.notes {
+			all = append(all, source.Finding{Note: note, Cause: note.Message})
+		}
+		if l.HelmGlobals != nil && l.HelmGlobals.ConfigHome != "" {
+			const message = "has no effect, because Helm's configuration and credentials are not read: remove it"
+			all = append(all, b.finding(l, "helmGlobals.configHome", message))
 		}
 		all = append(all, origins.targetFindings(l)...)
 	}
@@ -44,8 +50,7 @@ func (b *build) printsWarnings() bool {
 
 // finding returns a finding about a field of a kustomization. message is "" if the field is correct.
 func (b *build) finding(l *layer, field, message string) source.Finding {
-	note := source.NewProblem(object.CodeNoEffect, b.displayPaths[b.index(l.file)], l.positionOf(field), message)
-	note.Field = field
+	note := l.problem(object.CodeNoEffect, l.positionOf(field), field, message)
 	return source.Finding{Note: note, Cause: note.Path + " " + field}
 }
 

@@ -1,10 +1,6 @@
 package kustomize
 
-//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
-
 import (
-	"bytes"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -175,6 +171,13 @@ func (o *origins) match(v *yamltree.Value) *origin {
 			}
 		}
 	}
+	if len(candidates) == 0 { // the object of a chart must not lose its release, whatever its new name
+		for _, from := range o.byKind[kind] {
+			if o.build.rendered[from.file] != nil && slices.ContainsFunc(o.patchesOf(from), patch.mayRename) {
+				candidates = append(candidates, from)
+			}
+		}
+	}
 	var best *origin
 	bestScore := -1
 	namespace := yamltree.StringOf(v.Get("metadata").Get("namespace"))
@@ -197,7 +200,7 @@ func (o *origins) match(v *yamltree.Value) *origin {
 // files returns the files that contribute to an object, with their paths as shown in problems.
 func (o *origins) files(from *origin) []string {
 	if from == nil {
-		return o.build.displayPaths
+		return slices.Clone(o.build.displayPaths)
 	}
 	all := []int{from.file}
 	for _, p := range o.patchesOf(from) {
@@ -214,105 +217,16 @@ func (o *origins) files(from *origin) []string {
 	slices.Sort(all)
 	var names []string
 	for _, file := range slices.Compact(all) {
-		names = append(names, o.build.displayPaths[file])
+		if o.build.rendered[file] == nil {
+			names = append(names, o.build.displayPaths[file])
+		}
 	}
-	return names
-}
-
-// patch is a change that a layer makes to objects.
-type patch struct {
-	v        *yamltree.Value
-	file     int
-	size     int               // the size of the patch's text
-	copies   int               // the number of copy operations
-	offset   yamltree.Position // where the text begins in the file, for an inline patch
-	selected func(kind string, names ...string) bool
-}
-
-// patchesOf returns the patches that may have changed an object, the last one first.
-func (o *origins) patchesOf(from *origin) (all []patch) {
-	for _, l := range slices.Backward(from.changedBy) {
-		for _, p := range slices.Backward(o.patches(l)) {
-			if p.selected(from.kind, from.names...) {
-				all = append(all, p)
+	if overlay := o.build.root.overlay; overlay != nil {
+		for _, name := range overlay.madeOf {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}
-	return all
+	return names
 }
-
-// patches returns the patches of a layer in the order in which kustomize applies them.
-func (o *origins) patches(l *layer) []patch {
-	if known, ok := o.patched[l]; ok {
-		return known
-	}
-	var all []patch
-	for i, text := range l.PatchesStrategicMerge {
-		all = append(all, o.parsePatch(l, "patchesStrategicMerge", i, "", string(text), nil)...)
-	}
-	for i := range l.Patches {
-		p := &l.Patches[i]
-		all = append(all, o.parsePatch(l, "patches", i, "patch", p.Patch+p.Path, p.Target)...)
-	}
-	for i := range l.PatchesJson6902 {
-		p := &l.PatchesJson6902[i]
-		all = append(all, o.parsePatch(l, "patchesJson6902", i, "patch", p.Patch+p.Path, p.Target)...)
-	}
-	o.patched[l] = all
-	return all
-}
-
-// parsePatch returns the documents of one patch. text is the patch itself, or the path of its file.
-func (o *origins) parsePatch(l *layer, field string, i int, inner, text string, target *library.Target) (all []patch) {
-	b := o.build
-	entry := l.value.Get(field).Items[i]
-	file := b.index(l.file)
-	var offset yamltree.Position
-	var documents []*yamltree.Value
-	if name := path.Join(l.dir, text); b.inputs[name] != nil {
-		file = b.index(name)
-		documents = b.documents(name)
-	} else {
-		var p yamltree.Problems
-		documents = yamltree.ParseYAML([]byte(text), &p)
-		inline := entry
-		if inner != "" {
-			inline = entry.Get(inner)
-		}
-		offset = offsetOf(l, inline)
-	}
-	isPatch := func(v *yamltree.Value) bool { return v.Type == yamltree.Object || v.Type == yamltree.List }
-	if !slices.ContainsFunc(documents, isPatch) {
-		b.addProblemAt(variant{v: entry, file: b.index(l.file)}, "is neither a strategic merge patch nor a JSON patch")
-	}
-	for _, v := range documents {
-		selected := func(kind string, names ...string) bool {
-			return kind == yamltree.StringOf(v.Get("kind")) &&
-				slices.Contains(names, yamltree.StringOf(v.Get("metadata").Get("name")))
-		}
-		if target != nil {
-			selected = library.Selector(target)
-		}
-		all = append(all, patch{
-			v:        v,
-			file:     file,
-			size:     v.Size,
-			copies:   copiesIn(v),
-			offset:   offset,
-			selected: selected,
-		})
-	}
-	return all
-}
-
-// offsetOf returns the offset of an inline patch's text within its kustomization file.
-func offsetOf(l *layer, text *yamltree.Value) yamltree.Position {
-	if !blockScalarHeader.Match(yamltree.LineOf(l.text, text.Line)) {
-		return yamltree.Position{Line: text.Line - 1}
-	}
-	first := yamltree.LineOf(l.text, text.Line+1)
-	return yamltree.Position{Line: text.Line, Column: len(first) - len(bytes.TrimLeft(first, " "))}
-}
-
-// blockScalarHeader matches the header of a YAML block scalar, whose text begins on the next line.
-var blockScalarHeader = regexp.MustCompile(`[|>][-+0-9]*\s*(#.*)?$`)

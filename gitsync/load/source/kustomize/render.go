@@ -25,8 +25,25 @@ func (u unit) Render(
 		}
 	}()
 	b.deadline, _ = ctx.Deadline()
+	if out, err = u.repository.renderInputs(ctx, b); err != nil {
+		return source.Output{}, err
+	}
+	for name, input := range b.inputs {
+		if inner, isOwn := u.repository.ownPath(name); isOwn {
+			out.Inputs[inner] = len(input.text)
+		}
+	}
+	built, err := b.render(ctx, p, emit)
+	out.Problems, out.Size, out.Encrypted = built.Problems, built.Size, built.Encrypted
+	out.Findings = append(out.Findings, built.Findings...)
+	return out, err
+}
+
+// render builds the kustomization from inputs that have been read and rendered.
+func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
 	parsed := b.parseInputs()
 	defer runtime.KeepAlive(parsed)
+	b.editLayers()
 	if len(b.problems) > 0 {
 		return source.Output{Problems: b.problems}, nil
 	}
@@ -56,6 +73,19 @@ func (u unit) Render(
 		return source.Output{Problems: b.problems}, nil
 	}
 	return b.emitObjects(objects, origins, p, emit)
+}
+
+// editLayers replaces the texts of the kustomizations that differ from their files.
+func (b *build) editLayers() {
+	for l := range b.layers() {
+		if !l.isEdited() {
+			continue
+		}
+		var err error
+		if b.texts[l.file], err = library.Edit(l.Kustomization, l.edits); err != nil {
+			b.addProblem(object.CodeInvalidKustomization, l.file, yamltree.Start(), "cannot be read as a kustomization")
+		}
+	}
 }
 
 // checkCost records a problem if the build would be too large or too slow. It returns ErrSlow if the build is within
@@ -89,10 +119,7 @@ func (b *build) reject(code object.ProblemCode, format string, args ...any) sour
 func (b *build) emitObjects(
 	objects [][]byte, origins *origins, p *yamltree.Problems, emit func(source.Document),
 ) (source.Output, error) {
-	out := source.Output{Inputs: make(map[string]int, len(b.inputs)), Encrypted: b.encrypted}
-	for name, input := range b.inputs {
-		out.Inputs[name] = len(input.text)
-	}
+	out := source.Output{Encrypted: b.encrypted}
 	for _, text := range objects {
 		if b.missesDeadline(0) {
 			return source.Output{}, source.ErrSlow
@@ -106,8 +133,9 @@ func (b *build) emitObjects(
 		from := origins.match(v)
 		origins.record(v, from)
 		origins.trace(v, from)
-		file := &source.File{Text: text, Parse: b.reparser(from), Renderer: b}
-		emit(source.Document{Value: v, File: file, MadeOf: origins.files(from), Placeholders: b.placeholders})
+		doc := origins.document(from)
+		doc.Value, doc.File = v, &source.File{Text: text, Parse: b.reparser(from), Renderer: b}
+		emit(doc)
 	}
 	out.Findings = b.findings(origins)
 	b.texts = nil

@@ -1,6 +1,7 @@
 package kustomize
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -9,31 +10,47 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // repository resolves the references of kustomizations. It can read the whole repository, not just the loaded tree.
-// Only readAll is safe for concurrent use.
+// It is not safe for concurrent use until all layers are resolved.
 type repository struct {
-	files  *source.Repository // a fork: a file is not used just because it was looked at
-	record *source.Repository // records the files that builds use
-	parsed *kustomizationCache
-	layers map[string]*layer
+	scope    *source.Scope
+	helm     *helm.Source
+	parsed   *kustomizationCache
+	rendered *renderedCache // nil while the tree is being decrypted, since the outputs then hold secrets
+
+	fetches      bool // remote references and charts are resolved; otherwise their layers are incomplete
+	unrestricted bool // a kustomization may use files outside its directory
+	remotes      int  // the remote references so far
+
+	mounts  map[string]*mount // by directory
+	virtual map[string]virtualFile
+	layers  map[string]*layer
 
 	mu     sync.Mutex
 	inputs map[inputKey]*inputFile // guarded by mu
 }
 
-func (s *Source) newRepository(files *source.Repository) *repository {
-	return &repository{
-		files:  files.Fork(),
-		record: files,
-		parsed: &s.cache,
-		layers: make(map[string]*layer),
-		inputs: make(map[inputKey]*inputFile),
+// newRepository returns a repository with the given files at its root.
+func (s *Source) newRepository(scope *source.Scope, files *source.Repository) *repository {
+	r := &repository{
+		scope:   scope,
+		helm:    &s.Helm,
+		parsed:  &s.cache,
+		mounts:  map[string]*mount{"": {files: files.Fork(), record: files}},
+		virtual: make(map[string]virtualFile),
+		layers:  make(map[string]*layer),
+		inputs:  make(map[inputKey]*inputFile),
 	}
+	if scope.Derive == nil && scope.Decrypt == nil {
+		r.rendered = &s.rendered
+	}
+	return r
 }
 
 // splitError returns the message of a *source.PathError as problem, and any other error as it is.
@@ -49,7 +66,7 @@ func (r *repository) kustomization(ctx context.Context, file filetree.Entry) (*k
 	if k, cached := r.parsed.get(file.ID); cached {
 		return k, nil
 	}
-	text, err := r.files.Read(ctx, file)
+	text, err := r.read(ctx, file)
 	problem, err := splitError(err)
 	if err != nil {
 		return nil, err
@@ -68,96 +85,118 @@ func (r *repository) kustomization(ctx context.Context, file filetree.Entry) (*k
 }
 
 // layer returns the kustomization in a directory with its references resolved, or nil if the directory has none.
-func (r *repository) layer(ctx context.Context, dir filetree.Entry) (*layer, error) {
+// namespace is that of the enclosing kustomizations.
+func (r *repository) layer(ctx context.Context, dir filetree.Entry, namespace string) (*layer, error) {
 	if l, ok := r.layers[dir.Path]; ok {
-		return l, nil
+		if l == nil || l.resolving || !l.inherits || l.outerNamespace == namespace {
+			return l, nil
+		}
+		m, inner := r.mountOf(dir.Path) // its charts differ in this namespace, so kustomize needs a second copy
+		dir.Path = path.Join(r.mount(m.dir+" in "+namespace, m.record).dir, inner)
+		return r.layer(ctx, dir, namespace)
 	}
-	entries, err := r.files.List(ctx, dir)
+	l, err := r.openLayer(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	var l *layer
+	if r.layers[dir.Path] = l; l == nil {
+		return nil, nil
+	}
+	l.outerNamespace = namespace
+	return l, r.resolveLayer(ctx, l)
+}
+
+// openLayer is like layer, but resolves no references.
+func (r *repository) openLayer(ctx context.Context, dir filetree.Entry) (l *layer, err error) {
+	entries, err := r.list(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
 	for _, e := range entries {
 		if e.Mode != filetree.ModeFile || !source.IsKustomization(e.Path) {
 			continue
 		}
-		k, err := r.kustomization(ctx, e)
-		if err != nil {
+		switch k, err := r.kustomization(ctx, e); {
+		case err != nil:
 			return nil, err
+		case k == nil:
+		case l == nil:
+			l = r.newLayer(e, k)
+		default:
+			const text = "is in the same directory as %s: kustomize accepts only one of them"
+			l.problems = append(l.problems,
+				l.place(yamltree.Start()).Problem(object.CodeInvalidKustomization, text, path.Base(e.Path)))
 		}
-		if k == nil {
-			continue
-		}
-		if l != nil {
-			l.addProblem(r, yamltree.Start(), "",
-				"is in the same directory as %s: kustomize accepts only one of them", path.Base(e.Path))
-			continue
-		}
-		l = &layer{kustomization: k, dir: dir.Path, file: e.Path, resolving: true}
-		for _, p := range k.problems {
-			p.Path = r.files.DisplayPath(l.file)
-			l.problems = append(l.problems, p)
-		}
-		l.uses = append(l.uses, resolvedUse{file: e, Use: library.Use{As: library.Config}})
 	}
-	r.layers[dir.Path] = l
-	if l == nil {
-		return nil, nil
+	return l, nil
+}
+
+func (r *repository) newLayer(file filetree.Entry, k *kustomization) *layer {
+	l := &layer{
+		kustomization: k,
+		dir:           parentDir(file.Path),
+		file:          file.Path,
+		displayPath:   r.displayPath(file.Path),
+		uses:          []resolvedUse{{file: file, Use: library.Use{As: library.Config}}},
 	}
+	for _, p := range k.problems {
+		p.Path = l.displayPath
+		l.problems = append(l.problems, p)
+	}
+	return l
+}
+
+func (r *repository) resolveLayer(ctx context.Context, l *layer) error {
+	l.resolving = true
 	for _, use := range l.kustomization.uses {
 		if err := r.resolve(ctx, l, use); err != nil {
-			return nil, err
+			return err
+		}
+	}
+	for _, chart := range l.charts {
+		if err := r.resolveChart(ctx, l, chart); err != nil {
+			return err
 		}
 	}
 	l.resolving = false
-	return l, nil
+	return nil
 }
 
 // resolve looks up one reference of a layer. It adds the target to l.uses, or records a problem.
 func (r *repository) resolve(ctx context.Context, l *layer, use library.Use) error {
-	reject := func(problem string) error {
-		l.addProblem(r, l.positionOf(use.Field), use.Field, "%s", problem)
-		return nil
+	if use.Address != nil {
+		return r.resolveRemote(ctx, l, use)
 	}
-	name := path.Join(l.dir, use.Path)
-	switch {
-	case path.IsAbs(use.Path):
-		return reject("is an absolute path: make it relative to this kustomization")
-	case name == ".." || strings.HasPrefix(name, "../"):
-		return reject("points outside the repository: copy what you need into it")
-	case name == ".":
-		name = ""
-	}
-	entry, err := r.files.Find(ctx, name)
-	problem, err := splitError(err)
+	entry, err := r.find(ctx, l.dir, use.Path)
 	if err != nil {
-		return err
+		return l.rejectIfInvalid(use, err)
 	}
-	if problem != "" {
-		return reject(problem)
-	}
-	if entry.Mode == filetree.ModeDir {
-		return r.resolveDirectory(ctx, l, use, entry)
-	}
+	return r.resolveEntry(ctx, l, use, entry)
+}
+
+func (r *repository) resolveEntry(ctx context.Context, l *layer, use library.Use, entry filetree.Entry) error {
 	switch {
+	case entry.Mode == filetree.ModeDir:
+		return r.resolveDirectory(ctx, l, use, entry)
 	case use.As == library.Component:
-		return reject("must be a directory with a component, not a file")
-	case l.dir != "" && !strings.HasPrefix(name, l.dir+"/"):
-		return reject("is outside this kustomization's directory, so kustomize will not read it: " +
+		l.reject(use, "must be a directory with a component, not a file")
+	case !r.unrestricted && use.Address == nil && l.dir != "" && !strings.HasPrefix(entry.Path, l.dir+"/"):
+		l.reject(use, "is outside this kustomization's directory, so kustomize will not read it: "+
 			"add a kustomization next to the file and list that directory")
-	case use.As == library.Resource && name == path.Join(r.files.Subdir(), source.ClusterFile):
-		return reject("is always read on its own: do not list it here")
-	}
-	l.uses = append(l.uses, resolvedUse{Use: use, file: entry})
-	if use.As == library.Plugin {
-		return r.resolvePlugin(ctx, l, use, entry)
+	case use.As == library.Resource && r.isClusterFile(entry.Path):
+		l.reject(use, "is always read on its own: do not list it here")
+	default:
+		l.uses = append(l.uses, resolvedUse{Use: use, file: entry})
+		if use.As == library.Plugin {
+			return r.resolvePlugin(ctx, l, use, entry)
+		}
 	}
 	return nil
 }
 
 // resolveDirectory resolves a layer's reference to a directory.
 func (r *repository) resolveDirectory(ctx context.Context, l *layer, use library.Use, dir filetree.Entry) error {
-	target, err := r.layer(ctx, dir)
+	target, err := r.layer(ctx, dir, cmp.Or(l.Namespace, l.outerNamespace))
 	problem, err := splitError(err)
 	if err != nil {
 		return err
@@ -179,9 +218,14 @@ func (r *repository) resolveDirectory(ctx context.Context, l *layer, use library
 			"use only resources in its kustomization, or list the files here"
 	}
 	if problem != "" {
-		l.addProblem(r, l.positionOf(use.Field), use.Field, "%s", problem)
+		l.reject(use, problem)
 		return nil
 	}
+	if target.dir != dir.Path {
+		l.redirect(use, &filetree.Entry{Path: target.dir})
+	}
+	l.inherits = l.inherits || target.inherits && l.Namespace == ""
+	l.incomplete = l.incomplete || target.incomplete
 	l.uses = append(l.uses, resolvedUse{Use: use, layer: target})
 	if use.As == library.Plugin {
 		return r.resolvePlugins(ctx, l, use, target)
@@ -197,6 +241,8 @@ func (r *repository) resolvePlugins(ctx context.Context, l *layer, use library.U
 		case inner.layer != nil && !inner.layer.onlyListsResources():
 			// reports the problem
 			return r.resolveDirectory(ctx, l, use, filetree.Entry{Path: inner.layer.dir, Mode: filetree.ModeDir})
+		case inner.Address != nil:
+			l.reject(use, "lists a remote plugin configuration, which is not fetched: copy it into the repository")
 		case inner.layer != nil:
 			err = r.resolvePlugins(ctx, l, use, inner.layer)
 		case inner.As == library.Resource:
@@ -212,18 +258,18 @@ func (r *repository) resolvePlugins(ctx context.Context, l *layer, use library.U
 
 // resolvePlugin resolves the references in one plugin configuration file.
 func (r *repository) resolvePlugin(ctx context.Context, l *layer, use library.Use, file filetree.Entry) error {
-	text, err := r.files.Read(ctx, file)
+	text, err := r.read(ctx, file)
 	problem, err := splitError(err)
 	if err != nil {
 		return err
 	}
 	if problem != "" {
-		l.addProblem(r, l.positionOf(use.Field), use.Field, "%s", problem)
+		l.reject(use, problem)
 		return nil
 	}
 	pluginUses, rejections := library.ReadPlugin(text, use.Field)
 	for _, rejection := range rejections {
-		l.addProblem(r, l.positionOf(use.Field), use.Field, "%s", rejection.Message)
+		l.reject(use, rejection.Message)
 	}
 	for _, next := range pluginUses {
 		if err := r.resolve(ctx, l, next); err != nil {

@@ -13,7 +13,8 @@ import (
 func TestKustomizationIsFoundWhileCacheIsCleared(t *testing.T) {
 	var s Source
 	tree := filetree.Files(map[string][]byte{"kustomization.yaml": []byte("resources: []\n")}, "")
-	repo := s.newRepository(source.NewRepository(tree, new(filetree.DirCache)))
+	files := source.NewRepository(tree, new(filetree.DirCache))
+	repo := s.newRepository(&source.Scope{Repository: files}, files)
 	file := filetree.Entry{Path: "kustomization.yaml", ID: "id"}
 
 	var done atomic.Bool

@@ -6,10 +6,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"iter"
-	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
@@ -41,15 +39,11 @@ func (r *repository) roots(ctx context.Context, listing *source.Listing) ([]*lay
 		if layers[dir] != nil {
 			continue
 		}
-		name := path.Join(r.files.Subdir(), dir)
-		if name == "." {
-			name = ""
-		}
-		entry, err := r.files.Find(ctx, name)
+		entry, err := r.find(ctx, r.scope.Repository.Subdir(), dir)
 		if err != nil {
 			return nil, err
 		}
-		l, err := r.layer(ctx, entry)
+		l, err := r.layer(ctx, entry, "")
 		if err != nil {
 			return nil, err
 		}
@@ -95,23 +89,38 @@ func removeKustomized(listing *source.Listing, layers map[string]*layer) {
 }
 
 // claimInputs moves the files that kustomizations use from Files to Inputs.
-func (r *repository) claimInputs(listing *source.Listing, uses map[string]filetree.Entry) {
+func (r *repository) claimInputs(listing *source.Listing) {
+	listing.Inputs = r.scope.Repository.Used()
+	uses := make(map[string]bool, len(listing.Inputs))
+	for _, e := range listing.Inputs {
+		uses[e.Path] = true
+	}
 	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool {
-		_, used := uses[path.Join(r.files.Subdir(), e.Path)]
-		return used
+		return uses[path.Join(r.scope.Repository.Subdir(), e.Path)]
 	})
-	listing.Inputs = slices.SortedFunc(maps.Values(uses), func(a, b filetree.Entry) int {
-		return strings.Compare(a.Path, b.Path)
-	})
+}
+
+// newUnit returns the unit that builds a resolved kustomization, and records the files that it uses.
+func (r *repository) newUnit(ctx context.Context, root *layer) (source.Unit, error) {
+	b := r.newBuild(root)
+	if err := r.setCacheKey(ctx, b); err != nil {
+		return nil, err
+	}
+	return unit{b, r}, nil
 }
 
 // newBuild returns the build of a kustomization, with the files that it uses.
 func (r *repository) newBuild(root *layer) *build {
 	b := &build{
-		root:    root,
-		texts:   make(map[string][]byte),
-		inputs:  make(map[string]*inputFile),
-		indexes: make(map[string]int),
+		root:     root,
+		texts:    make(map[string][]byte),
+		inputs:   make(map[string]*inputFile),
+		indexes:  make(map[string]int),
+		rendered: make(map[int]*rendered),
+		program:  r.scope.Program,
+	}
+	if root.overlay != nil {
+		b.addPlaceholders(root.overlay.placeholders)
 	}
 	for l := range b.layers() {
 		b.problems = append(b.problems, l.problems...)
@@ -120,7 +129,7 @@ func (r *repository) newBuild(root *layer) *build {
 			if _, has := b.indexes[use.file.Path]; !has && use.layer == nil {
 				b.indexes[use.file.Path] = len(b.files)
 				b.files = append(b.files, use)
-				b.displayPaths = append(b.displayPaths, r.files.DisplayPath(use.file.Path))
+				b.displayPaths = append(b.displayPaths, r.displayPath(use.file.Path))
 			}
 		}
 	}
@@ -150,14 +159,24 @@ func (b *build) layers() iter.Seq[*layer] {
 // setCacheKey sets the cache key of a build to a digest of the paths and contents of all its files.
 func (r *repository) setCacheKey(ctx context.Context, b *build) error {
 	sum := sha256.New()
+	cacheable := len(b.problems) == 0 // the digest does not cover missing files
 	for i, use := range b.files {
-		id, err := r.record.ID(ctx, use.file)
+		id, err := r.use(ctx, use.file)
 		if _, err := splitError(err); err != nil { // readAll reports a file that is too large
 			return err
 		}
+		cacheable = cacheable && id != ""
 		fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", b.displayPaths[i], use.file.Path, id)
 	}
-	if len(b.problems) == 0 { // the digest does not cover missing files
+	for l := range b.layers() {
+		if l.isEdited() {
+			fmt.Fprintln(sum, l.edits, l.notes)
+		}
+	}
+	if b.root.overlay != nil {
+		fmt.Fprint(sum, b.root.overlay.digest)
+	}
+	if cacheable {
 		b.cacheKey = "kustomization " + hex.EncodeToString(sum.Sum(nil))
 	}
 	return nil
@@ -193,8 +212,18 @@ func (r *repository) input(ctx context.Context, use resolvedUse) (*inputFile, er
 	if known := r.inputs[key]; known != nil {
 		return known, nil
 	}
-	text, err := r.files.Read(ctx, use.file)
-	input := &inputFile{name: key.name, text: text, role: key.role}
+	input := &inputFile{name: key.name, role: key.role}
+	var err error
+	switch virtual, isVirtual := r.virtual[key.name]; {
+	case !isVirtual:
+		input.text, err = r.read(ctx, use.file)
+	case virtual.content != nil:
+		input.text, err = virtual.content.Bytes(ctx)
+	case virtual.unit != nil:
+		if input.rendered = r.rendered.get(virtual.id); input.rendered == nil {
+			err = virtual.unit.Read(ctx)
+		}
+	}
 	if err == nil {
 		r.inputs[key] = input
 	}

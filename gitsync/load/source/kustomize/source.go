@@ -1,18 +1,23 @@
-// Package kustomize is the source for kustomizations. It resolves their references within the repository, bounds the
-// cost of each build before running it, and traces every field of the output back to the line that sets it. It never
-// fetches or runs anything. Start at Source.Units.
+// Package kustomize is the source for kustomizations. It resolves their references, bounds the cost of each build
+// before running it, and traces every field of the output back to the line that sets it. The kustomize library never
+// fetches or runs anything: it gets remote bases and rendered charts as files. Start at Source.Units.
 package kustomize
 
 import (
 	"context"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 )
 
 // Source finds the kustomizations of trees. It caches their parsed files. The zero value is ready to use, and it is
 // safe for concurrent use.
-type Source struct{ cache kustomizationCache }
+type Source struct {
+	Helm helm.Source // renders helmCharts; the other sources share it
+
+	cache    kustomizationCache
+	rendered renderedCache
+}
 
 // Units returns the kustomizations to build. It moves the files that they use from listing.Files to listing.Inputs, and
 // drops all other files in their directories. It records the files in scope.Repository, too.
@@ -20,29 +25,43 @@ func (s *Source) Units(ctx context.Context, scope *source.Scope, listing *source
 	if !hasKustomizations(listing) {
 		return nil, nil
 	}
-	r := s.newRepository(scope.Repository)
+	r := s.newRepository(scope, scope.Repository)
 	roots, err := r.roots(ctx, listing)
 	if err != nil {
 		return nil, err
 	}
 	units := make([]source.Unit, len(roots))
-	inputs := make(map[string]filetree.Entry)
 	for i, root := range roots {
-		if ctx.Err() != nil {
+		switch {
+		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
+		case root.incomplete:
+			units[i], err = s.completeUnit(ctx, scope, root.dir)
+		default:
+			units[i], err = r.newUnit(ctx, root)
 		}
-		b := r.newBuild(root)
-		b.program = scope.Program
-		for _, use := range b.files {
-			inputs[use.file.Path] = use.file
-		}
-		if err := r.setCacheKey(ctx, b); err != nil {
+		if err != nil {
 			return nil, err
 		}
-		units[i] = unit{b, r}
 	}
-	r.claimInputs(listing, inputs)
+	r.claimInputs(listing)
 	return units, nil
+}
+
+// completeUnit resolves a kustomization again, now with remote references and charts. So nothing is fetched for the
+// kustomizations that are not built.
+func (s *Source) completeUnit(ctx context.Context, scope *source.Scope, name string) (source.Unit, error) {
+	r := s.newRepository(scope, scope.Repository)
+	r.fetches = true
+	dir, err := r.find(ctx, "", name)
+	if err != nil {
+		return nil, err
+	}
+	root, err := r.layer(ctx, dir, "")
+	if err != nil {
+		return nil, err
+	}
+	return r.newUnit(ctx, root)
 }
 
 // DropKustomized removes the files in and below the directories of kustomizations from listing.Files. Unlike Units, it
@@ -51,7 +70,7 @@ func (s *Source) DropKustomized(ctx context.Context, files *source.Repository, l
 	if !hasKustomizations(listing) {
 		return nil
 	}
-	_, err := s.newRepository(files).roots(ctx, listing)
+	_, err := s.newRepository(&source.Scope{Repository: files}, files).roots(ctx, listing)
 	return err
 }
 

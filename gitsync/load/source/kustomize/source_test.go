@@ -208,19 +208,20 @@ func TestPositionOfABuiltFieldIsWhereItIsSet(t *testing.T) {
 	}
 }
 
-func TestKustomizationsThatFetchOrRunAreRejected(t *testing.T) {
+func TestKustomizeItselfFetchesAndRunsNothing(t *testing.T) {
 	const outside = "refers to something outside this repository"
 	const runs = "which is not supported"
+	const unlocked, invalid = "run `mainstay lock`", "is not an address that can be fetched"
 	for entry, want := range map[string]string{
-		"resources: [http://127.0.0.1:1/a.yaml]":                                                          outside,
-		"resources: ['HTTPS://127.0.0.1:1/a/b']":                                                          outside,
-		"Resources: ['https:127.0.0.1/a']":                                                                outside,
-		"bases: ['git::https://127.0.0.1:1/a/b']":                                                         outside,
-		"resources: ['ssh://git@127.0.0.1:1/a/b']":                                                        outside,
-		"resources: ['git@127.0.0.1:a/b']":                                                                outside,
-		"resources: ['file:///tmp/a']":                                                                    outside,
-		"resources: ['github.com/a/b?ref=main']":                                                          outside,
-		"components: ['GitHub.com:a/b']":                                                                  outside,
+		"resources: [http://127.0.0.1:1/a.yaml]":                                                          unlocked,
+		"resources: ['HTTPS://127.0.0.1:1/a/b']":                                                          unlocked,
+		"Resources: ['https:127.0.0.1/a']":                                                                invalid,
+		"bases: ['git::https://127.0.0.1:1/a/b']":                                                         unlocked,
+		"resources: ['ssh://git@127.0.0.1:1/a/b']":                                                        unlocked,
+		"resources: ['git@127.0.0.1:a/b']":                                                                unlocked,
+		"resources: ['file:///tmp/a']":                                                                    invalid,
+		"resources: ['github.com/a/b?ref=main']":                                                          unlocked,
+		"components: ['GitHub.com:a/b']":                                                                  unlocked,
 		"crds: [http://127.0.0.1:1/a]":                                                                    outside,
 		"configurations: [http://127.0.0.1:1/a]":                                                          outside,
 		"openapi: {path: 'http://127.0.0.1:1/a'}":                                                         outside,
@@ -235,8 +236,7 @@ func TestKustomizationsThatFetchOrRunAreRejected(t *testing.T) {
 		"transformers: ['{apiVersion: builtin, kind: PatchTransformer, path: \"http://127.0.0.1:1/a\"}']": outside,
 		"generators: [plugin.yaml]":                                                                       runs,
 		"validators: ['{apiVersion: v1, kind: X, metadata: {name: a}}']":                                  runs,
-		"helmCharts: [{name: a, repo: 'http://127.0.0.1:1'}]":                                             runs,
-		"helmChartInflationGenerator: [{chartName: a}]":                                                   runs,
+		"helmCharts: [{name: a, repo: 'http://127.0.0.1:1'}]":                                             unlocked,
 		"generators: ['{apiVersion: builtin, kind: HelmChartInflationGenerator}']":                        runs,
 	} {
 		got := loadtest.ProblemsOf(t, map[string]string{

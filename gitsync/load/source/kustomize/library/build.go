@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"sigs.k8s.io/kustomize/api/krusty"
+	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/kustomize/kyaml/openapi"
 )
@@ -22,7 +23,7 @@ type Task struct {
 }
 
 // Build returns the objects of a kustomization, each as JSON, in the order of `kustomize build`. Call it only if Read
-// returned no rejections.
+// returned no rejections, and after Edit has replaced all addresses.
 func Build(task Task) (objects [][]byte, err error) {
 	if task.OwnSchema {
 		schema.Lock()
@@ -45,6 +46,8 @@ func Build(task Task) (objects [][]byte, err error) {
 	}
 	options := krusty.MakeDefaultOptions()
 	options.Reorder = krusty.ReorderOptionUnspecified // otherwise sortOptions triggers a warning
+	// The caller has checked which files a kustomization may use, and Files has no others.
+	options.LoadRestrictions = types.LoadRestrictionsNone
 	built, err := krusty.MakeKustomizer(options).Run(memory, "/"+task.Dir)
 	if err != nil {
 		return nil, err

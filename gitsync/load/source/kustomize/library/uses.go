@@ -1,6 +1,7 @@
 // Package library wraps the kustomize library. It finds the files that a kustomization uses, and builds it from files
-// in memory. It never fetches or runs anything. The kustomize library would do both, so Read rejects every field that
-// could trigger a fetch or run a program. Start at Read, then Build.
+// in memory. It never fetches or runs anything. The kustomize library would do both, so Read returns or rejects every
+// field that could trigger a fetch or run a program, and Edit replaces those that it returns.
+// Start at Read, then Build.
 package library
 
 //lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
@@ -32,6 +33,8 @@ type Use struct {
 	Path  string // the path as written in that field
 	As    Role
 	IsEnv bool // the file is Data, and has KEY=VALUE lines
+	// Address is set if Path is remote. The reference must then be replaced with Edit.
+	Address *Address
 }
 
 // Role is what a kustomization uses a file for.
@@ -62,9 +65,9 @@ func Read(text []byte) (*Kustomization, []Use, []Rejection, error) {
 		return nil, nil, nil, err
 	}
 	var u uses
-	u.paths("resources", Resource, k.Resources)
-	u.paths("bases", Resource, k.Bases)
-	u.paths("components", Component, k.Components)
+	u.pathsOrAddresses("resources", Resource, k.Resources)
+	u.pathsOrAddresses("bases", Resource, k.Bases)
+	u.pathsOrAddresses("components", Component, k.Components)
 	u.paths("configurations", Config, k.Configurations)
 	u.paths("crds", Config, k.Crds)
 	for i, patch := range k.PatchesStrategicMerge {
@@ -95,7 +98,7 @@ func (u *uses) path(field string, as Role, name string) {
 	switch {
 	case name == "":
 	case remote.MatchString(name):
-		u.reject(field, "refers to something outside this repository, and remote resources are not fetched: "+
+		u.reject(field, "refers to something outside this repository, and only resources and components are fetched: "+
 			"copy it into the repository and use its path")
 	default:
 		u.list = append(u.list, Use{Field: field, Path: name, As: as})
@@ -105,6 +108,23 @@ func (u *uses) path(field string, as Role, name string) {
 func (u *uses) paths(field string, as Role, names []string) {
 	for i, name := range names {
 		u.path(fmt.Sprintf("%s[%d]", field, i), as, name)
+	}
+}
+
+func (u *uses) pathOrAddress(field string, as Role, name string) {
+	if !remote.MatchString(name) {
+		u.path(field, as, name)
+	} else if address := parseAddress(name, as); address != nil {
+		u.list = append(u.list, Use{Field: field, Path: name, As: as, Address: address})
+	} else {
+		u.reject(field, "is not an address that can be fetched: "+
+			"write https://HOST/OWNER/REPOSITORY//PATH?ref=TAG, or the HTTP address of a file")
+	}
+}
+
+func (u *uses) pathsOrAddresses(field string, as Role, names []string) {
+	for i, name := range names {
+		u.pathOrAddress(fmt.Sprintf("%s[%d]", field, i), as, name)
 	}
 }
 
@@ -133,14 +153,6 @@ func (u *uses) generators(k *Kustomization) {
 	}
 	for i, g := range k.SecretGenerator {
 		u.sources(fmt.Sprintf("secretGenerator[%d].", i), g.KvPairSources)
-	}
-	const message = "would run Helm, which is not supported: " +
-		"commit the output of `helm template`, and list that file in resources"
-	if len(k.HelmCharts) > 0 {
-		u.reject("helmCharts", message)
-	}
-	if len(k.HelmChartInflationGenerator) > 0 {
-		u.reject("helmChartInflationGenerator", message)
 	}
 }
 

@@ -1,0 +1,39 @@
+package library
+
+//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
+
+import (
+	"cmp"
+	"fmt"
+
+	"sigs.k8s.io/kustomize/api/types"
+	"sigs.k8s.io/yaml"
+)
+
+// Edits replace what kustomize would fetch or render by files.
+type Edits struct {
+	Paths     map[string]string // the new paths of resources, bases and components, by field; "" removes the entry
+	Resources []string          // additional resources
+}
+
+// Edit returns the text of a kustomization with edits, and without charts. It may list nothing.
+func Edit(original *Kustomization, edits Edits) ([]byte, error) {
+	edit := func(field string, paths []string) (edited []string) {
+		for i, name := range paths {
+			if other, ok := edits.Paths[fmt.Sprintf("%s[%d]", field, i)]; ok {
+				name = other
+			}
+			if name != "" {
+				edited = append(edited, name)
+			}
+		}
+		return edited
+	}
+	k := *original
+	k.Resources = append(edit("resources", k.Resources), edits.Resources...)
+	k.Bases = edit("bases", k.Bases)
+	k.Components = edit("components", k.Components)
+	k.HelmCharts, k.HelmChartInflationGenerator = nil, nil
+	k.MetaData = cmp.Or(k.MetaData, &types.ObjectMeta{}) // kustomize refuses a file without any field
+	return yaml.Marshal(k)
+}
