@@ -209,6 +209,7 @@ func (a *API) addClientHandlers(cfg Config, forwarder *forward.Forwarder) {
 		Store:          cfg.Store,
 		Replica:        a.replica,
 		Heartbeats:     a.heartbeats,
+		Health:         a.health,
 		ChangesEncoded: a.metrics.encoded,
 		SupportsDryRun: cfg.DryRun != nil,
 	}

@@ -28,10 +28,14 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	if err := printChanges(w, r.Objects, func(i int) [][]cell { return fieldRows(r.Objects[i].Fields) }); err != nil {
 		return err
 	}
-	rows := [][]cell{
-		{{"Objects", cyan}, {objectCounts(r.Counts), ""}},
-		{{"Pods", cyan}, {podCounts(r.Pods), ""}},
+	var rows [][]cell
+	for _, c := range r.Charts {
+		rows = append(rows, []cell{{"Chart", cyan}, {oneLine(c.Namespace + "/" + c.Release + ": " + c.String()), ""}})
 	}
+	rows = append(rows,
+		[]cell{{"Objects", cyan}, {objectCounts(r.Counts), ""}},
+		[]cell{{"Pods", cyan}, {podCounts(r.Pods), ""}},
+	)
 	if err := writeGrid(w, "", rows); err != nil {
 		return err
 	}
@@ -264,7 +268,8 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 
 // placementText says where a workload's new Pods would be scheduled.
 func placementText(w *plan.Workload) string {
-	return joinCounts([]string{nodeCountsText(w.Nodes)}, countText(w.Gated, "held by scheduling gates"))
+	parts := []string{nodeCountsText(w.Nodes), countText(w.Gated, "held by scheduling gates")}
+	return joinCounts(parts, oneLine(w.Waits))
 }
 
 func nodeCountsText(nodes []plan.NodePodCount) string {

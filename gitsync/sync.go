@@ -36,6 +36,15 @@ func Desired(set load.Set) []plan.Desired {
 			Encrypted: o.Encrypted,
 		}
 	}
+	for _, inventory := range set.Inventories {
+		out = append(out, plan.Desired{
+			Object:   inventory.Inventory,
+			Kind:     object.KindOf(inventory.Inventory),
+			Declared: inventory.Declared,
+			Path:     inventory.Path,
+			Line:     inventory.Line,
+		})
+	}
 	return out
 }
 

@@ -116,6 +116,8 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 		c.rejectNameConflict(d, metav1.GetControllerOf(live))
 		return
 	case unchanged, live.GetDeletionTimestamp() != nil: // an object that is being deleted is recreated from its Source
+	case isInventory(d.Kind):
+		replaceInventory(d, &change)
 	case d.isIncomparable:
 		c.replaceWithoutComparing(d, &change)
 	default:
@@ -220,6 +222,10 @@ func podSpecChanged(before, after object.Object) bool {
 
 func (c *planner) addChange(change Change) {
 	switch {
+	case isInventory(change.Kind):
+		if change.Action == Record && change.Source == nil {
+			return
+		}
 	case change.Action == Create:
 		c.plan.Counts.Created++
 	case change.Action == Update:

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -8,14 +10,34 @@ import (
 )
 
 // configData is the data of a ConfigMap or Secret before and after a plan. A map is nil if the object does not exist.
-type configData struct{ before, after map[string]string }
+type configData struct {
+	before, after map[string]string
+	kind          string
+	key           state.Key
+	annotations   map[string]string
+}
+
+// configDataOf returns the change of a ConfigMap or Secret. Either before or after may be nil.
+func configDataOf(before, after object.Object) configData {
+	newest := cmp.Or(after, before)
+	return configData{
+		before:      dataOf(before),
+		after:       dataOf(after),
+		kind:        object.KindOf(newest).Kind,
+		key:         state.KeyOf(newest),
+		annotations: newest.GetAnnotations(),
+	}
+}
 
 // rollOnConfig triggers a rollout of each workload that has opted in and whose configuration the plan changes.
 func (c *planner) rollOnConfig() {
 	var optedIn []*Desired
 	for i := range c.desired {
 		d := &c.desired[i]
-		if d.Kind.Workload != nil && d.Object.GetAnnotations()[object.RollOnConfigAnnotation] == "true" {
+		if d.Kind.Workload == nil {
+			continue
+		}
+		if _, ok := rollPolicyOf(d.Object); ok {
 			optedIn = append(optedIn, d)
 		}
 	}
@@ -63,11 +85,14 @@ func (c *planner) changedConfig() (changed map[string]configData, workloads map[
 		if change.Action == Create {
 			before = retainedObject(c.reader, change.After)
 		}
+		if before == nil && change.After == nil {
+			continue // it was already missing
+		}
 		if change.Action == Create && before != nil && change.desired.NotCompared {
 			continue // a retained Secret is not compared either
 		}
 		ref := object.Reference{Kind: kind, Name: change.Key.Name}
-		changed[ref.ObjectKey(change.Key.Namespace)] = configData{dataOf(before), dataOf(change.After)}
+		changed[ref.ObjectKey(change.Key.Namespace)] = configDataOf(before, change.After)
 	}
 	c.addExternalChanges(changed)
 	return changed, workloads
@@ -103,11 +128,25 @@ func withConfigChange(workload object.Object) object.Object {
 // name. In that case the Pod template changes anyway. Ignoring the object also keeps the old Pods up to date if the
 // commit is reverted.
 func usesChangedConfig(live, declared object.Object, changed map[string]configData) bool {
+	policy, ok := rollPolicyOf(declared)
+	if !ok {
+		return false
+	}
 	previous, _ := object.PodSpec(live)
 	spec, _ := object.PodSpec(declared)
 	for ref := range object.References(spec) {
 		data, affected := changed[ref.ObjectKey(live.GetNamespace())]
+		affected = affected && policy.followsUsed(data)
 		if affected && !ref.KeysOnly && data.differs(ref.Key) && (data.before != nil || refersTo(previous, ref)) {
+			return true
+		}
+	}
+	if policy.always {
+		return false
+	}
+	for _, data := range changed {
+		isUpdate := data.key.Namespace == live.GetNamespace() && data.before != nil && data.after != nil
+		if isUpdate && data.differs("") && policy.names(data) {
 			return true
 		}
 	}

@@ -13,13 +13,17 @@ import (
 // RollOnSecretChange triggers the same rollouts as a commit that makes this change to a Secret. Either before or after
 // may be nil. It reports whether the data differs.
 func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
-	var data configData
+	var old, current object.Object
 	if before != nil {
-		data.before = dataOf(before)
+		old = before
 	}
 	if after != nil {
-		data.after = dataOf(after)
+		current = after
 	}
+	if old == nil && current == nil {
+		return false
+	}
+	data := configDataOf(old, current)
 	if maps.Equal(data.before, data.after) {
 		return false
 	}
@@ -28,7 +32,7 @@ func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
 	var rolled []object.Object
 	for _, kind := range object.Workloads() {
 		for live := range state.ListKind(tx, kind, secret.Namespace) {
-			if live.GetAnnotations()[object.RollOnConfigAnnotation] != "true" {
+			if _, ok := rollPolicyOf(live); !ok {
 				continue
 			}
 			_, declared := state.Get[*object.Source](tx, sourceKey(kind, state.KeyOf(live)))
@@ -68,7 +72,7 @@ func (c *planner) addExternalChanges(changed map[string]configData) {
 		key := state.Key{Namespace: e.Namespace, Name: e.TargetName()}
 		secret, exists := state.Get[*corev1.Secret](c.reader, key)
 		if exists && object.IsFetched(secret) && !targets[key] && !c.isDeclared("secrets", key) {
-			changed[secretID(key)] = configData{before: dataOf(secret)}
+			changed[secretID(key)] = configDataOf(secret, nil)
 		}
 	}
 }

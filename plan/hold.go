@@ -47,7 +47,7 @@ type Hold struct {
 func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	h := &Hold{
 		Deleted:    p.Counts.Deleted,
-		Declared:   state.Len[*object.Source](r),
+		Declared:   state.Len[*object.Source](r) - state.Len[*object.Inventory](r),
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  p.protectedDeletions(r),
 	}
@@ -91,7 +91,7 @@ func (p *Plan) changesObjects() bool {
 func (p *Plan) deletedNonEmptyNamespaces() (names []string) {
 	nonEmpty := map[string]bool{}
 	for i := range p.Changes {
-		if c := &p.Changes[i]; c.Action == Delete {
+		if c := &p.Changes[i]; c.Action == Delete && !isInventory(c.Kind) {
 			nonEmpty[c.Key.Namespace] = true
 		}
 	}
@@ -112,7 +112,7 @@ func (p *Plan) Deletions() []object.Problem {
 	var protected, others []object.Problem
 	for i := range slices.Backward(p.Changes) {
 		c := &p.Changes[i]
-		if c.Action != Delete {
+		if c.Action != Delete || isInventory(c.Kind) {
 			continue
 		}
 		deletion := object.Problem{

@@ -40,7 +40,9 @@ func (c *planner) prune() {
 			c.plan.Changes = append(c.plan.Changes, change)
 			continue
 		}
-		c.plan.Counts.Deleted++
+		if !isInventory(kind) {
+			c.plan.Counts.Deleted++
+		}
 		c.plan.Changes = append(c.plan.Changes, change)
 	}
 }

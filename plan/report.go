@@ -20,7 +20,7 @@ func Describe(p Plan) []ObjectChange {
 }
 
 func (c *Change) isDescribed() bool {
-	return (c.Source != nil || c.OldSource != nil) && c.Action != Record
+	return (c.Source != nil || c.OldSource != nil) && c.Action != Record && !isInventory(c.Kind)
 }
 
 func describeChange(c *Change) ObjectChange {
@@ -56,6 +56,7 @@ type Report struct {
 	Version uint64         `json:"version"`           // the store version that the plan was computed from
 	Counts  Counts         `json:"counts"`
 	Objects []ObjectChange `json:"objects"` // ordered by kind, namespace and name; omits moved objects
+	Charts  []ChartChange  `json:"charts,omitempty"`
 	Pods    PodReport      `json:"pods"`
 	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
 	// Stopped is how many running workloads the commit message allows a recovering cluster to stop.
@@ -199,6 +200,8 @@ type Workload struct {
 	Nodes         []NodePodCount  `json:"nodes,omitempty"` // where new Pods would run, ordered by name
 	Unschedulable []Unschedulable `json:"unschedulable,omitempty"`
 	Gated         int             `json:"gated,omitempty"` // new Pods that have scheduling gates
+	// Waits says what its new Pods wait for first, as in "waits for Job migrate to succeed".
+	Waits string `json:"waits,omitempty"`
 }
 
 // NodePodCount is how many new Pods a node would get.
@@ -216,5 +219,5 @@ type Unschedulable struct {
 // Empty reports whether the commit would change nothing. Objects that are not compared do not count.
 func (r *Report) Empty() bool {
 	return len(r.Problems) == 0 && len(r.Objects) == 0 && len(r.Pods.Workloads) == 0 &&
-		len(r.Volumes) == 0 && r.Stopped == 0
+		len(r.Charts) == 0 && len(r.Volumes) == 0 && r.Stopped == 0
 }

@@ -19,8 +19,14 @@ func referenceCell(obj object.Object) string {
 	return target.Kind + "/" + target.Name
 }
 
-// tableOf is like kube.Table, but also knows the columns of derived kinds.
-func tableOf(kind object.Kind, objs []object.Object) *metav1.Table {
+// tableFunc returns a Table of objects of one kind.
+type tableFunc func(kind object.Kind, objs []object.Object) *metav1.Table
+
+// tableOf is like kube.Table, but also knows the columns of derived kinds and of applications.
+func (h *Handler) tableOf(kind object.Kind, objs []object.Object) *metav1.Table {
+	if isApplicationKind(kind.GroupKind()) {
+		return applicationTable(h.Store.View(), h.Health.Current(), kind, objs)
+	}
 	switch kind.GroupVersionKind {
 	case catalog.EventsV1Kind.GroupVersionKind:
 		core := make([]object.Object, len(objs))

@@ -72,6 +72,7 @@ type encoder struct {
 	kind    object.Kind
 	format  format
 	include metav1.IncludeObjectPolicy // how much of the object a row of a Table contains
+	tableOf tableFunc
 }
 
 // encodeObject encodes one visible object.
@@ -108,7 +109,7 @@ func (e encoder) bookmark(version string, annotations map[string]string) ([]byte
 
 // table returns a Table of visible objects.
 func (e encoder) table(objs []object.Object, meta metav1.ListMeta) *metav1.Table {
-	table := tableOf(e.kind, objs)
+	table := e.tableOf(e.kind, objs)
 	table.TypeMeta = metav1.TypeMeta{Kind: "Table", APIVersion: metaGroup + "/v1"}
 	table.ListMeta = meta
 	for i := range table.Rows {

@@ -25,6 +25,7 @@ type readRequest struct {
 	key    state.Key // Name is "" for a collection
 	format format
 	r      *http.Request
+	table  tableFunc
 }
 
 // listOrWatch serves a list or a watch.
@@ -68,7 +69,7 @@ func isKubectlDefaultPaging(r *http.Request, opts *metainternal.ListOptions) boo
 // encoder returns the encoder for the format that the client asked for.
 func (q readRequest) encoder() encoder {
 	include := metav1.IncludeObjectPolicy(q.r.URL.Query().Get("includeObject"))
-	return encoder{kind: q.kind, format: q.format, include: include}
+	return encoder{kind: q.kind, format: q.format, include: include, tableOf: q.table}
 }
 
 // get finds one object, and passes its visible part to write.

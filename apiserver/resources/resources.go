@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -21,6 +22,7 @@ type Handler struct {
 	Store      *state.Store
 	Replica    *replica.Replica
 	Heartbeats *Heartbeats
+	Health     *health.Monitor
 	// ChangesEncoded counts the changes that are encoded for watches.
 	ChangesEncoded prometheus.Counter
 	// SupportsDryRun makes `kubectl diff` get objects in the form that its dry runs return.
@@ -37,6 +39,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, kind object.Kind
 		key:    info.Key,
 		format: negotiate(r.Header.Get("Accept")),
 		r:      r,
+		table:  h.tableOf,
 	}
 	switch sub := info.Subresource; {
 	case info.Key.Name == "":

@@ -46,7 +46,7 @@ type deploymentSync struct {
 	pods          podCounter
 	scaleEvents   []string // messages about what was scaled, for one Event
 	awaitedImages string   // which images are missing on which nodes; "" if none are
-	heldReason    string   // which Job the rollout waits for; "" if none
+	heldReason    string   // what the rollout waits for; "" if none
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 )
 
-// computeHeldReason returns a message that names the Job the rollout is waiting for, or "". Without a rollout there is
+// computeHeldReason returns a message that names what the rollout is waiting for, or "". Without a rollout there is
 // nothing to hold back: the Deployment is scaled as usual.
 func (r *deploymentSync) computeHeldReason() string {
 	hasPods := func(rs *appsv1.ReplicaSet) bool { return replicas(rs) > 0 }

@@ -77,6 +77,22 @@ func EachKind(kind object.Kind, keys KeysOf[object.Object]) Trigger {
 	}
 }
 
+// Any returns a trigger that calls keys once for each batch of changes of a kind, and not at the start.
+func Any[T object.Object](keys func(r state.Reader, add func(state.Key))) Trigger {
+	return Trigger{
+		list: func(state.Reader, func(state.Key)) {},
+		watch: func(s *state.Store, after state.Version) nextChanges {
+			next := readFeed(s, state.Changes[T](s, after), nil, func(state.Change[T], func(T)) {})
+			return func(ctx context.Context, add func(state.Key)) (more bool, err error) {
+				if more, err = next(ctx, add); err == nil {
+					keys(s.View(), add)
+				}
+				return more, err
+			}
+		},
+	}
+}
+
 // OnDelete adds keys only when an object is deleted, and none at the start. Another trigger must list the keys that
 // depend on objects that were deleted earlier.
 func OnDelete[T object.Object](keys KeysOf[T]) Trigger {

@@ -18,7 +18,7 @@ type Progress struct {
 
 // Step describes the outcome of one reconcile.
 type Step struct {
-	Held     bool // the rollout waits for a Job, so its deadline does not run
+	Held     bool // the rollout waits for another workload, so its deadline does not run
 	Done     bool // the rollout is complete
 	Changed  bool // the workload has a new spec
 	Advanced bool // more Pods are up to date, ready or available than before

@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// syncHeldCondition reports whether a declared ReplicaSet has a new spec that must wait for a Job, and records that in
+// syncHeldCondition reports whether a declared ReplicaSet has a new spec that must wait, and records that in
 // rs.status. Such a ReplicaSet is not scaled at all, because it does not keep its previous template.
 func syncHeldCondition(r state.Reader, rs *replicaSet, now time.Time) bool {
 	isHeld := func(c appsv1.ReplicaSetCondition) bool { return c.Type == object.ReasonHeld }

@@ -104,8 +104,8 @@ func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 	case !rollout.Observed:
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
-	if why := podcontrol.HeldReason(r, obj); why != "" && rollout.Held {
-		return &pendingWorkload{held: true, message: func() string { return name + " " + why }}
+	if rollout.Held {
+		return &pendingWorkload{held: true, message: func() string { return name + " " + rollout.Message }}
 	}
 	pending := &pendingWorkload{object: obj, message: func() string {
 		return joinReason(name+": "+rolloutProgress(&rollout), cmp.Or(explainWorstPod(r, obj), waitReason(&rollout)))

@@ -4,7 +4,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 )
 
-// applyHold substitutes the previous template in r.set if the template in Git has to wait for a Job. If there is no
+// applyHold substitutes the previous template in r.set if the template in Git has to wait. If there is no
 // previous template, it writes the status and returns true: no Pod may start.
 func (r *statefulSetSync) applyHold() (idle bool, err error) {
 	reason, previous, err := podcontrol.HeldTemplate(r.tx, r.set)

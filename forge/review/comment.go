@@ -190,6 +190,9 @@ func placement(w *plan.Workload) string {
 	if w.Gated > 0 {
 		nodes = append(nodes, fmt.Sprintf("held by scheduling gates (%d)", w.Gated))
 	}
+	if w.Waits != "" {
+		nodes = append(nodes, truncatedCodeSpan(maxMessageLen, w.Waits))
+	}
 	if len(nodes) == 0 {
 		return ""
 	}

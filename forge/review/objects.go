@@ -13,7 +13,12 @@ const maxDiffBytes = 20_000
 
 // writeObjectChanges adds the changes field by field, in a collapsed section.
 func (r *Review) writeObjectChanges(b *commentBuilder) {
-	var items []string
+	var charts, items []string
+	for _, c := range r.Report.Charts {
+		release := codeSpan(c.Namespace + "/" + c.Release)
+		charts = append(charts, "- "+release+": "+truncatedCodeSpan(maxMessageLen, c.String()))
+	}
+	b.list("Charts", charts)
 	diffBudget := maxDiffBytes
 	for i := range r.Report.Objects {
 		change := &r.Report.Objects[i]

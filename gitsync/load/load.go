@@ -31,7 +31,9 @@ import (
 type Set struct {
 	Objects []Object        // all objects, sorted by kind (built-in, then custom), namespace and name
 	Cluster *object.Cluster // the Cluster in mainstay.yaml, with defaults; nil if the tree has none
-	Files   int             // how many manifests were read
+	// Inventories are stored together with Objects. There is one for each application.
+	Inventories []check.Inventory
+	Files       int // how many manifests were read
 	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that
 	// have no effect. They are set even if there are problems.
 	Notes []object.Problem
@@ -172,6 +174,7 @@ func setOf(t check.Tree, result check.Result) Set {
 		return set
 	}
 	all := result.Objects
+	set.Inventories = result.Inventories
 	set.Files = len(t.Listing.Files) + len(t.Listing.Inputs)
 	set.Objects = make([]Object, len(all))
 	slices.SortFunc(all, func(a, b decode.Located) int {

@@ -2,9 +2,11 @@ package simulate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -31,4 +33,18 @@ func blockedByJob(r state.Reader) string {
 		}
 	}
 	return ""
+}
+
+// markWaiting records what the workloads with new Pods wait for when their commit has just become active.
+func markWaiting(workloads []plan.Workload, activated state.Reader) {
+	for i := range workloads {
+		w := &workloads[i]
+		kind, _ := object.ByName(w.Kind)
+		if kind.Workload == nil || w.Created+w.Replaced == 0 || !slices.Contains(object.OrderedKinds(), w.Kind) {
+			continue
+		}
+		if workload, ok := state.GetKind(activated, kind, state.Key{Namespace: w.Namespace, Name: w.Name}); ok {
+			w.Waits = podcontrol.HeldReason(activated, workload)
+		}
+	}
 }

@@ -56,6 +56,7 @@ func Run(
 		return report, nil
 	}
 	report.Counts, report.Objects = p.Counts, plan.Describe(p)
+	report.Charts = plan.ChartChanges(p)
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
 	if p.Empty() {
 		report.Pods.Kept = podCount(snap)
@@ -145,7 +146,8 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	if err := f.activate(ctx, desired, commit); err != nil {
 		return fmt.Errorf("simulate the activation: %w", err)
 	}
-	markManualRuns(report.Objects, before, f.store.View(), f.now)
+	activated := f.store.View()
+	markManualRuns(report.Objects, before, activated, f.now)
 	unfinished := ""
 	if err := f.converge(ctx); errors.Is(err, errNotConverged) {
 		unfinished = err.Error()
@@ -154,6 +156,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	}
 	after := f.store.View()
 	report.Pods = comparePods(before, after)
+	markWaiting(report.Pods.Workloads, activated)
 	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after))
 	report.Pods.ServicesWithoutPods = servicesWithoutPods(before, after)
 	report.Pods.Preempted = preemptedPods(before, after, f.preempted)

@@ -189,7 +189,8 @@ func relatedSources(req writes.DryRunRequest) (sources []*object.Source) {
 			continue
 		}
 		kind, key, ok := plan.DeclaredObject(source)
-		if ok && kind.Redact == nil && !isRequestedObject(req, kind, key) && req.MayList(kind, key.Namespace) {
+		if ok && kind.Declarable && kind.Redact == nil && !isRequestedObject(req, kind, key) &&
+			req.MayList(kind, key.Namespace) {
 			sources = append(sources, source)
 		}
 	}
@@ -245,7 +246,7 @@ func filesAfter(req writes.DryRunRequest) (files, custom map[string][]byte, with
 	files, custom = map[string][]byte{}, map[string][]byte{}
 	for source := range state.List[*object.Source](req.View, "") {
 		switch kind, key, ok := plan.DeclaredObject(source); {
-		case !ok || isRequestedObject(req, kind, key):
+		case !ok || !kind.Declarable || isRequestedObject(req, kind, key):
 		case mustWithhold(kind, source):
 			withheld = append(withheld, source)
 		case kind.GroupKind() == storedCustom().GroupKind():

@@ -58,7 +58,8 @@ type Result struct {
 	Problems []object.Problem // problems within and across files, sorted by position
 	Notes    []object.Problem
 	// Doubtful holds the problems and notes that placeholders may have caused. They are not in the other lists.
-	Doubtful []object.Problem
+	Doubtful    []object.Problem
+	Inventories []Inventory // one for each application
 }
 
 // Run resolves hooks and custom resources, and runs all checks that need more than one object. An error means that the
@@ -86,7 +87,12 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	c.checkCount(withCustom)
 	c.checkUIHost(all, t.UIHost)
 	external := c.checkExternal(all, &in.unparsed)
+	c.apps = t.applicationsOf(all)
+	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
+	if t.Policies.Recorded == nil { // recorded declarations do not name their releases
+		c.checkHookPhases(all)
+	}
 	c.checkCustom(custom.Objects, &in.unparsed)
 	plainSecrets := c.checkEncryption(all)
 	problems := slices.Concat(in.problems, custom.Problems, c.problems)
@@ -101,8 +107,10 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		skipped,
 		findingNotes(t.Rendered),
 		plainSecrets,
+		dependencyNotes,
 	)
 	result := Result{Objects: withCustom, Problems: sortProblems(problems), Notes: notes}
+	result.Inventories = c.apps.inventories()
 	result.setAside(in.problems) // the decoder has already allowed for placeholders
 	return t.applyPolicies(ctx, result)
 }

@@ -46,8 +46,7 @@ func (c *checker) checkMissing(all []decode.Located, unparsed *decode.Unparsed) 
 		c.checkAccount(d, unparsed)
 	}
 	c.checkClassMappings(unparsed)
-	c.checkOrder(all, unparsed)
-	c.checkHookPhases(all)
+	c.checkOrder(unparsed)
 	c.checkIngresses(all, unparsed)
 	c.checkGateways(all, unparsed)
 	c.checkAutoscalers(all, unparsed)
@@ -57,6 +56,7 @@ func (c *checker) checkMissing(all []decode.Located, unparsed *decode.Unparsed) 
 
 // checker collects the problems between the objects of a tree.
 type checker struct {
+	apps       *applications
 	compared   map[[2]source.Renderer]bool // the pairs of kustomizations that reportOverlap has reported
 	byIdentity map[decode.Identity]decode.Located
 	fetched    map[decode.Identity]decode.Located // the ExternalSecrets, by the Secrets that they create

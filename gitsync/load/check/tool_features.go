@@ -15,7 +15,16 @@ import (
 var toolFeatures = []toolFeature{
 	{
 		keys: "reloader.stakater.com/auto reloader.stakater.com/search configmap.reloader.stakater.com/ " +
-			"secret.reloader.stakater.com/ wave.pusher.com/update-on-config-change",
+			"secret.reloader.stakater.com/",
+		effect: "a changed ConfigMap or Secret restarts only the Pods of Deployments, StatefulSets and DaemonSets",
+		applies: func(m metadataEntry) bool {
+			return m.isEnabled() && !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, m.ID.Kind)
+		},
+	}, {
+		keys:   "deployment.reloader.stakater.com/pause-period",
+		effect: "Pods restart once for each commit that changes their configuration",
+	}, {
+		keys: "wave.pusher.com/update-on-config-change",
 		effect: "no Pod restarts when a ConfigMap or Secret changes; annotate the workload with " +
 			object.RollOnConfigAnnotation + `: "true"`,
 		applies: func(m metadataEntry) bool {
@@ -91,18 +100,22 @@ var toolFeatures = []toolFeature{
 		keys: object.ArgoHook + " " + object.HelmHook,
 		effect: "only a Job runs before or after other workloads; " +
 			"this workload starts with the commit and keeps running",
-		applies: func(m metadataEntry) bool { return m.runsPods() && m.Kind.Kind != "Job" && m.Kind.Kind != "CronJob" },
+		applies: func(m metadataEntry) bool {
+			isOrdered := m.key == object.HelmHook && m.Release != "" || m.key == object.ArgoHook && m.hasWaves()
+			return m.runsPods() && m.Kind.Kind != "Job" && m.Kind.Kind != "CronJob" &&
+				(!isOrdered || m.Kind.Kind == "Pod")
+		},
 	}, {
 		keys: object.ArgoWave,
 		effect: "waves only order workloads before or after Jobs, " +
 			"and this namespace has no Job with a wave or hook",
 		applies: func(m metadataEntry) bool {
-			return m.runsPods() && m.value != "0" && !m.tree.stagedNamespaces[m.ID.Namespace]
+			return m.runsPods() && m.value != "0" && !m.hasWaves() && !m.tree.stagedNamespaces[m.ID.Namespace]
 		},
 	}, {
 		keys: "config.kubernetes.io/depends-on kapp.k14s.io/change-rule kapp.k14s.io/change-rule.",
 		effect: "all objects of a commit are applied together; " +
-			"to run a Job before other workloads, use " + object.BeforeAnnotation,
+			"to start a workload before others, use " + object.BeforeAnnotation,
 	}, {
 		keys:   "container.apparmor.security.beta.kubernetes.io/",
 		effect: "the AppArmor profile is not applied; set securityContext.appArmorProfile",
@@ -176,6 +189,11 @@ var toolFeatures = []toolFeature{
 func (m metadataEntry) runsPods() bool {
 	spec, _ := object.PodSpec(m.Object)
 	return spec != nil && m.Object.GetAnnotations()[m.key] != ""
+}
+
+// hasWaves reports whether the object belongs to an application of Argo CD.
+func (m metadataEntry) hasWaves() bool {
+	return m.Application != nil && m.Application.Kind == object.ArgoApplicationKind
 }
 
 func isService(m metadataEntry) bool { return m.ID.Kind == "Service" }

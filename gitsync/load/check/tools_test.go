@@ -26,8 +26,8 @@ func marked(kind, field, mark string) string {
 // Each line has a kind, an annotation or label, and a part of its note. No note is expected if the feature is provided
 // by Mainstay or by a read-only program, or if the value requests nothing.
 const marksOfOtherTools = `
-Pod | reloader.stakater.com/auto: "true" | roll-on-config-change
-Pod | configmap.reloader.stakater.com/reload: app | roll-on-config-change
+Pod | reloader.stakater.com/auto: "true" | only the Pods of Deployments
+Pod | configmap.reloader.stakater.com/reload: app | only the Pods of Deployments
 Pod | reloader.stakater.com/auto: "false" |
 Service | cert-manager.io/cluster-issuer: le | spec.certificates
 Secret | cert-manager.io/inject-ca-from: a-b | [cert-manager.io/inject-ca-from]
