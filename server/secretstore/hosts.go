@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 )
 
 // Hosts lists the hosts that stores may use. An empty list allows all hosts.
@@ -60,18 +62,10 @@ func canonicalName(host string) string {
 	return host
 }
 
-// metadataAddresses are the addresses of clouds' metadata services that are not link-local.
-var metadataAddresses = []netip.Addr{
-	netip.MustParseAddr("100.100.100.200"),
-	netip.MustParseAddr("168.63.129.16"),
-	netip.MustParseAddr("fd00:ec2::254"),
-	netip.MustParseAddr("fd20:ce::254"),
-}
-
 // check returns an error unless a store may connect to an address, which it has resolved from the name host.
 func (h Hosts) check(host string, address netip.AddrPort) error {
 	ip, name := address.Addr().Unmap().WithZone(""), canonicalName(host)
-	if ip.IsUnspecified() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || slices.Contains(metadataAddresses, ip) {
+	if netguard.IsForbidden(ip) {
 		return ErrForbiddenAddress
 	}
 	matches := func(rule hostRule) bool {
