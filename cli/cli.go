@@ -41,13 +41,14 @@ func Groups() []*cobra.Group {
 
 // Commands returns the client commands.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{
+	return withFetchers([]*cobra.Command{
 		statusCommand(), getCommand(), describeCommand(), logsCommand(), eventsCommand(), hostsCommand(),
 		historyCommand(), waitCommand(), lintCommand(), planCommand(), diffCommand(), blameCommand(), versionCommand(),
 		healthCommand(),
 		topCommand(), openCommand(), execCommand(), portForwardCommand(), keyCommand(), secretCommand(),
 		restartCommand(), runCommand(), setCommand(),
-	}
+		lockCommand(),
+	})
 }
 
 // negativeResult is a negative result, not a failure: the command exits with exitNegative. Execute prints its text, if

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -139,7 +140,7 @@ func (r *commitReader) load(ctx context.Context, c *gitobject.Commit) (load.Set,
 	if err != nil {
 		return load.Set{}, nil, err
 	}
-	return r.loader.Load(ctx, tree)
+	return r.loader.Load(ctx, remote.WithFetcher(tree, fetcherOf(ctx)))
 }
 
 // objects returns the objects that a commit declares. It fails if a cluster would reject the commit.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -74,7 +75,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	loader := load.Loader{Minimum: minimum}
+	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Minimum: minimum}
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(cmd.Context(), tree, "", "")
@@ -82,6 +83,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
+	problems = remote.OnePerHost(problems)
 	report := LintReport{Problems: append([]object.Problem{}, problems...), Notes: append(notes, set.Notes...)}
 	if len(problems) == 0 {
 		report.Files, report.Objects = set.Files, len(set.Objects)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -253,7 +254,9 @@ func (o *planOptions) requestPlan(
 	ctx context.Context, c *client, input planInput, target *planTarget,
 ) (*plan.Report, error) {
 	report := &plan.Report{}
-	var loader load.Loader
+	fetcher := fetcherOf(ctx)
+	fetcher.Pins = target.unlockedInputs()
+	loader := load.Loader{Fetcher: fetcher}
 	set, problems, err := loader.Load(ctx, input.tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
@@ -268,6 +271,9 @@ func (o *planOptions) requestPlan(
 		}
 		sources, err := collectSources(ctx, input.tree, set.Sources)
 		if err != nil {
+			return nil, err
+		}
+		if err := addInputs(ctx, files, sources, set.Inputs, fetcher.Pins); err != nil {
 			return nil, err
 		}
 		_, subdir := input.tree.Whole()
@@ -286,7 +292,7 @@ func (o *planOptions) requestPlan(
 		}
 		secrets.addTo(report)
 	} else {
-		report.Problems = problems
+		report.Problems = remote.OnePerHost(problems)
 	}
 	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
 	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own

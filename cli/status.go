@@ -107,6 +107,10 @@ type Repository struct {
 	Error   string       `json:"error,omitempty"` // why the repository cannot be read
 	ErrorAt *metav1.Time `json:"errorAt,omitempty"`
 	Warning string       `json:"warning,omitempty"` // set while the cluster's own repository is nearly full
+	// Waiting is set while the newest commit waits for a remote input.
+	Waiting *object.WaitingCommit `json:"waiting,omitempty"`
+	// Unlocked names the inputs of the active commit that a rebuild would have to fetch.
+	Unlocked []string `json:"unlocked,omitempty"`
 }
 
 // NodeSummary counts the nodes, and how much of their resources Pods request.
@@ -268,6 +272,7 @@ func (in *statusInput) status(now time.Time) Status {
 			Error:   cl.Error,
 			ErrorAt: cl.ErrorAt,
 			Warning: repositoryWarning(cl),
+			Waiting: cl.Waiting,
 		},
 		Nodes:    nodeSummary(in.nodes, in.pods),
 		Pods:     podSummary(in.pods),
@@ -283,6 +288,7 @@ func (in *statusInput) status(now time.Time) Status {
 		commit := commitOf(r, cl.Revision)
 		if commit.Active {
 			s.Revision = &commit
+			s.Repository.Unlocked = unlockedNames(r.Spec.Inputs)
 		}
 		if r.Spec.Commit == cl.Head && r.Status.Phase == object.RevisionRejected {
 			s.Rejected = &commit
@@ -321,6 +327,8 @@ func notConvergedReason(s Status) string {
 		return oneLine(s.Repository.Error) // no other line would explain why the cluster is empty
 	case s.Repository.Error != "":
 		return "the repository cannot be read"
+	case s.Repository.Waiting != nil:
+		return "commit " + shortCommit(s.Repository.Waiting.Commit) + " is " + oneLine(s.Repository.Waiting.String())
 	case s.Rejected != nil:
 		problems := plural(s.Rejected.ProblemCount, "problem")
 		return "head commit " + shortCommit(s.Rejected.Commit) + " was rejected: " + problems

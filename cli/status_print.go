@@ -86,6 +86,7 @@ func (p *statusPrinter) printHeadline(s Status) {
 func (p *statusPrinter) why(s Status) string {
 	switch {
 	case s.NoQuorum != "" || s.Repository.Error != "" || s.Revision != nil && s.Revision.Phase == object.RevisionFailed:
+	case s.Repository.Waiting != nil:
 	case slices.ContainsFunc(p.findings, isAboutCommit):
 		return ""
 	case s.isRollingOut() && len(s.NotReady) > 0:
@@ -110,7 +111,7 @@ func needsAttention(s Status) bool {
 
 // summary returns the rows with labels, from Branch to Pods.
 func (p *statusPrinter) summary(s Status) [][]cell {
-	rows := append(p.commits(s), p.servers(s)...)
+	rows := slices.Concat(p.commits(s), p.unlockedRows(s.Repository.Unlocked), p.servers(s))
 	if !s.hides("nodes") {
 		rows = append(rows, p.label("Nodes", nodesText(s.Nodes)))
 	}

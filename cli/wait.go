@@ -299,6 +299,8 @@ func (w *waiter) pendingReason() string {
 	switch {
 	case w.unsyncedKinds > 0:
 		return "the server has not responded yet"
+	case s.Waiting != nil && strings.HasPrefix(s.Waiting.Commit, w.hash):
+		return "it is " + oneLine(s.Waiting.String())
 	case s.Error != "":
 		return "the cluster has not seen it, because it cannot read its repository: " + oneLine(s.Error)
 	case s.Head != "" && strings.HasPrefix(s.Head, w.hash):

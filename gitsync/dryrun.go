@@ -11,6 +11,7 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -36,6 +37,8 @@ type DryRunResult struct {
 	Desired    []plan.Desired
 	Deletes    []string        // the claims whose data the commit message would delete, as namespace/name
 	NewCluster *object.Cluster // the new Cluster, if the store has none
+	// Unchecked means that an input was not available, so only Notes and NewCluster are set.
+	Unchecked bool
 }
 
 // errDryRun aborts a transaction, so that it writes nothing.
@@ -56,8 +59,12 @@ func (p Proposal) DryRun(
 		return DryRunResult{}, err
 	}
 	loaded := loadedCommit{commit: proposed, fetchedAt: time.Now(), isProposal: true}
+	loaded.fetcher = ProposalInputs(store.View(), Pusher)
 	if err := f.loadManifests(ctx, &loaded); err != nil {
 		return DryRunResult{}, err
+	}
+	if problem, ok := Unavailable(loaded.problems); ok {
+		return p.unchecked(ctx, f, loaded, problem)
 	}
 	plan.MaskEncrypted(loaded.desired, PlanRules, store.View())
 	outcome := DryRunResult{Notes: loaded.notes, Desired: loaded.desired}
@@ -82,6 +89,25 @@ func (p Proposal) DryRun(
 		return DryRunResult{}, err
 	}
 	return outcome, nil
+}
+
+// unchecked returns the result for a commit with an input that only its activation may fetch.
+func (p Proposal) unchecked(
+	ctx context.Context, f *follower, c loadedCommit, cause object.Problem,
+) (DryRunResult, error) {
+	cause.Message = "the commit is checked after the push, when the cluster has fetched from " + cause.Subject
+	result := DryRunResult{Notes: []object.Problem{cause}, Unchecked: true}
+	if tables.Cluster(f.store.View()) != nil {
+		return result, nil
+	}
+	tree, err := load.Git(c.objects, c.hash, f.Path)
+	if err != nil {
+		return result, err
+	}
+	declared, err := clusterOf(ctx, tree)
+	result.NewCluster = p.NewCluster(deriveClusterID(rootCommit(c.commit), f.Path), declared)
+	result.NewCluster.Status.Branch = p.Branch
+	return result, err
 }
 
 func declaredCluster(desired []plan.Desired) *object.Cluster {

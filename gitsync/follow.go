@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -50,6 +51,7 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 		return err
 	}
 	defer f.repository.Close()
+	defer f.downloader.running.Wait()
 	if err := store.WaitForLeadership(ctx); err != nil {
 		return err
 	}
@@ -80,6 +82,7 @@ type follower struct {
 	effects      chan effectJob // capacity maxEffectJobs
 	watching     bool
 	limiter      activationLimiter
+	downloader   downloader
 	syncedHead   plumbing.Hash   // the last head that was activated or rejected
 	rejectedBy   *verify.Signers // the keys that did not trust syncedHead, or nil
 	failures     int             // number of consecutive failures
@@ -204,6 +207,9 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 		return wait // heads that are superseded during the wait are skipped
 	}
 	if step, err := f.syncCommit(ctx, tip, since); err != nil {
+		if down, ok := errors.AsType[*fetch.HostError](err); ok {
+			return f.awaitHost(ctx, tip, down)
+		}
 		return f.handleFailure(ctx, step, err)
 	}
 	f.syncedHead = tip.hash
@@ -225,6 +231,7 @@ func (f *follower) branch() string {
 // handleSuccess clears earlier errors and returns the time to the next poll.
 func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
 	f.metrics.endLag()
+	f.downloader.switchTo(plumbing.ZeroHash)
 	if f.loggedError != "" {
 		f.log.Info("repository is readable again", "branch", tip.branch, "commit", shortHash(tip.hash))
 	}
@@ -309,7 +316,7 @@ func (f *follower) withCommit(ctx context.Context, tip head, fn func(commit) err
 		if err = readErr; err == nil {
 			err = fn(c)
 		}
-		if err == nil || ctx.Err() != nil || isUnverifiable(err) {
+		if err == nil || ctx.Err() != nil || isUnverifiable(err) || isHostError(err) {
 			return err
 		}
 	}

@@ -155,6 +155,9 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if tables.Level(tx) >= object.SecretsLevel {
 		rev.Spec.Signer = c.signer
 	}
+	if tables.Level(tx) >= object.RemoteLevel && status.Phase == object.RevisionActive {
+		rev.Spec.Inputs = c.inputs
+	}
 	rev.Name = RevisionName(c.hash.String())
 	old, known := state.Get[*object.Revision](tx, state.KeyOf(rev))
 	if !known {
@@ -166,6 +169,9 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 		return
 	}
 	rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
+	if status.Phase != object.RevisionActive { // it may still be a fallback
+		rev.Spec.Inputs = old.Spec.Inputs
+	}
 	rev.SetViolations(nil)
 	rev.SetBaseline(c.baseline)
 	rev.SetNotes(c.notes)
@@ -243,6 +249,7 @@ func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.Cluster
 	s.Revision = repository.Revision
 	s.Error = repository.Error
 	s.ErrorAt = repository.ErrorAt
+	s.Waiting = repository.Waiting
 	s.HoldDeletions = cmp.Or(repository.HoldDeletions, s.HoldDeletions)
 	if s.Repo != OwnRepository {
 		apimeta.RemoveStatusCondition(&s.Conditions, object.RepositoryNearlyFull)
@@ -252,7 +259,7 @@ func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.Cluster
 
 // clearError clears the Cluster's error once the repository can be read again. It writes nothing if no error is set.
 func (f *follower) clearError(ctx context.Context, tip head) error {
-	if cluster := tables.Cluster(f.store.View()); cluster == nil || cluster.Status.Error == "" {
+	if c := tables.Cluster(f.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
 		return nil
 	}
 	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
@@ -261,6 +268,7 @@ func (f *follower) clearError(ctx context.Context, tip head) error {
 		status := cluster.Status
 		status.Error = ""
 		status.ErrorAt = nil
+		status.Waiting = nil
 		status.Head = tip.hash.String()
 		setStatus(tx, cluster, status)
 		return nil

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -66,6 +67,10 @@ type loadedCommit struct {
 	baseline           object.Baseline           // set on activation
 	clusterKey         string                    // the fingerprint of the commit's cluster key, or ""
 	isProposal         bool                      // it is only checked, so nothing may be decrypted
+
+	fetcher   remote.Fetcher
+	inputs    []object.RemoteInput
+	downloads map[string][]byte // the inputs that the store lacks, by digest
 }
 
 // syncCommit activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing
@@ -78,7 +83,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 	}
 	var loaded loadedCommit
 	if err := f.withCommit(ctx, tip, func(c commit) error {
-		loaded = loadedCommit{commit: c, fetchedAt: time.Now()}
+		loaded = loadedCommit{commit: c, fetchedAt: time.Now(), fetcher: f.headInputs(ctx, tip)}
 		return f.loadManifests(ctx, &loaded)
 	}); err != nil {
 		var unreachable *unreachableError
@@ -105,7 +110,8 @@ func (f *follower) warmLoader(ctx context.Context, tip head) {
 		return
 	}
 	if c, err := readCommit(objects, tip); err == nil {
-		if loaded := (loadedCommit{commit: c}); f.loadManifests(ctx, &loaded) == nil {
+		loaded := loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}
+		if f.loadManifests(ctx, &loaded) == nil {
 			f.checkActive(ctx, loaded)
 		}
 	}
@@ -138,10 +144,13 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if c.isProposal {
 		loadTree = f.loader.Load
 	}
-	set, problems, err := loadTree(ctx, tree)
+	set, problems, err := loadTree(ctx, remote.WithFetcher(tree, c.fetcher))
 	c.notes = append(c.ignored, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		c.problems = problems
+		return err
+	}
+	if err := c.keepInputs(ctx, f.store.View(), set.Inputs); err != nil {
 		return err
 	}
 	c.desired = Desired(set)
@@ -231,6 +240,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	}
 	f.recordActive(tx, c, &p, now)
 	recordClusterKey(tx, c.clusterKey)
+	storeInputs(tx, c.downloads, now)
 	result.effect = f.recordPlan(tx, c, &p, deleted)
 	result.counts = p.Counts // keeping the whole plan would hold it in memory until tx is stored
 	return result

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -84,7 +85,7 @@ func (f *follower) warmHead(ctx context.Context) bool {
 	err := f.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
 		if err == nil {
-			_, _, err = f.Loader.LoadDecrypted(ctx, tree)
+			_, _, err = f.Loader.LoadDecrypted(ctx, remote.WithFetcher(tree, storedInputs{view: snap}))
 		}
 		return err
 	})

@@ -30,6 +30,7 @@ const (
 	reasonRepositoryUnreadable = "RepositoryUnreadable"
 	reasonRepositoryNearlyFull = "RepositoryNearlyFull"
 	reasonCommitRejected       = "CommitRejected"
+	reasonCommitWaiting        = "CommitWaiting"
 	reasonCommitHeld           = "CommitHeld"
 	reasonCommitRolledBack     = "CommitRolledBack"
 	reasonRefreshFailed        = "RefreshFailed"
@@ -77,6 +78,15 @@ func (j *judge) repository(subject Ref, status *object.ClusterStatus) verdict {
 		text := withDetail("the repository cannot be read", status.Error)
 		v := newAdvisory(subject, reasonRepositoryUnreadable, text, command)
 		v.Since = status.ErrorAt.Time
+		return v
+	}
+	if w := status.Waiting; w != nil {
+		if deadline := w.Since.Add(fetchGrace); j.now.Before(deadline) {
+			return verdict{recheckAt: deadline}
+		}
+		text := withDetail("commit "+abbreviate(w.Commit)+" is waiting for "+object.OneLine(w.Host), w.Reason)
+		v := newAdvisory(subject, reasonCommitWaiting, text, command)
+		v.Since = w.Since.Time
 		return v
 	}
 	if c := apimeta.FindStatusCondition(status.Conditions, object.RepositoryNearlyFull); c != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
@@ -27,7 +28,8 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	}
 	// Each request gets its own Loader. A shared Loader would cache the repository's files, so its timing would reveal
 	// a correct guess of a Secret's value.
-	set, problems, err := s.cfg.newLoader().Load(ctx, uploadedTree(req, dir))
+	tree := remote.WithFetcher(uploadedTree(req, dir), gitsync.ProposalInputs(s.store.View(), gitsync.Anyone))
+	set, problems, err := s.cfg.newLoader().Load(ctx, tree)
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// jobResultChanges returns the JobResults that a node must store or delete, or nil if its copies are up to date. stored
-// is nil if the agent is too old to store JobResults.
+// jobResultChanges returns the JobResults and pins that a node must store or delete, or nil if its copies are up to
+// date. stored is nil if the agent is too old to store them.
 func jobResultChanges(r state.Reader, node string, stored *nodeproto.StoredRecords) *nodeproto.RecordChanges {
 	if stored == nil {
 		return nil
@@ -33,6 +33,13 @@ func jobResultChanges(r state.Reader, node string, stored *nodeproto.StoredRecor
 			changes.Keep[result.UID] = encodeResult(result)
 		}
 		delete(onNode, result.UID)
+	}
+	if pins, ok := remotePins(r); ok {
+		uid := types.UID(pins.Spec.Record)
+		if !onNode[uid] {
+			changes.Keep[uid] = encodePins(pins.Spec)
+		}
+		delete(onNode, uid)
 	}
 	changes.Drop = slices.Sorted(maps.Keys(onNode))
 	if len(changes.Keep)+len(changes.Drop) == 0 {

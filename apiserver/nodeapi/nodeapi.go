@@ -75,6 +75,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, nodeIfPullsChanged))
 	g.Go(notifier(ctx, h, nodesWithVolumeWork))
 	g.Go(notifier(ctx, h, nodesStoringResult))
+	g.Go(notifier(ctx, h, h.wakeAllForPins))
 	g.Go(notifier(ctx, h, nodesMounting[*corev1.ConfigMap](h.Store, "ConfigMap")))
 	g.Go(notifier(ctx, h, nodesMounting[*corev1.Secret](h.Store, "Secret")))
 	g.Go(notifier(ctx, h, h.nodesAwaitingSecret))

@@ -186,6 +186,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	}
 	out.Adopted = adoptPods(tx, cluster, node, req)
 	adoptResults(tx, cluster, req)
+	adoptPins(tx, cluster, req)
 	volumes.RestoreBindings(tx, name, req.Volumes)
 	return out, nil
 }

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -42,8 +43,8 @@ type NotFoundError struct{ text string }
 func (e *NotFoundError) Error() string { return e.text }
 
 // Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository.
-func Open(ctx context.Context, root string, tree load.Tree) (*Editor, error) {
-	e := &Editor{root: root, tree: tree}
+func Open(ctx context.Context, root string, tree load.Tree, fetcher remote.Fetcher) (*Editor, error) {
+	e := &Editor{root: root, tree: tree, loader: load.Loader{Fetcher: fetcher}}
 	e.onDisk, e.edited = map[string][]byte{}, map[string][]byte{}
 	set, problems, err := e.loader.Load(ctx, tree)
 	if err != nil {

@@ -58,7 +58,7 @@ func (e *editing) open() (err error) {
 	if err != nil {
 		return inFile(e.path, err)
 	}
-	key, err := e.key()
+	key, err := e.Key()
 	if err != nil {
 		return err
 	}

@@ -145,7 +145,7 @@ func (w *Workspace) recordPublicKey(cluster, public string) error {
 
 // PrintPublicKeys prints the public key of each identity in the user's key.
 func (w *Workspace) PrintPublicKeys() error {
-	key, err := w.key()
+	key, err := w.Key()
 	if err == nil && key == nil {
 		return errors.New("no key found: name its file, as in `mainstay key public FILE`")
 	}
@@ -156,8 +156,8 @@ func (w *Workspace) PrintPublicKeys() error {
 	return err
 }
 
-// key returns the key in KeyFile, or else all keys that sops would find. It returns nil if there is none.
-func (w *Workspace) key() (*agekey.Key, error) {
+// Key returns the key in KeyFile, or else all keys that sops would find. It returns nil if there is none.
+func (w *Workspace) Key() (*agekey.Key, error) {
 	if w.KeyFile != "" {
 		return agekey.Load(w.KeyFile)
 	}

@@ -19,7 +19,7 @@ func (w *Workspace) Rekey(ctx context.Context, paths []string) error {
 	if err != nil {
 		return unchangedError(err)
 	}
-	key, err := w.key()
+	key, err := w.Key()
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ func (t *target) keptSecrets(file *sops.File, v values) string {
 
 // decryptTarget replaces the documents of t with their plaintext.
 func (w *Workspace) decryptTarget(t *target, s *Secret, file *sops.File, kept string) error {
-	key, err := w.key()
+	key, err := w.Key()
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -36,7 +37,11 @@ var (
 type target struct {
 	base plumbing.Hash
 	pull gitsync.Pull
+	// audience says which private inputs the plan may show.
+	audience gitsync.Audience
 }
+
+var errUnavailableInput = errors.New("a remote input is new, private or unreachable: run `mainstay lock`")
 
 // review plans a pull request. It returns an error only if a retry may succeed.
 func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target) (*Review, error) {
@@ -54,7 +59,7 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 		merged, err = merge.Commits(limited, objects, t.base, t.pull.Commit)
 		if out.Conflicts = merged.Conflicts; err == nil && len(merged.Conflicts) == 0 {
 			message := commitMessage(objects, t.pull.Commit)
-			out.Report, err = r.plan(limited, cluster.Status.Path, merged, message)
+			out.Report, err = r.plan(limited, cluster.Status.Path, merged, message, t.audience)
 			out.Report.Stopped = plan.StoppedWorkloads(cluster, message)
 			out.applyTrailers(message)
 			if known := cluster.Status.ClusterKey; clusterkey.Confirms(message, known) {
@@ -83,6 +88,8 @@ func skipReason(err error) string {
 		return "it is too large to fetch"
 	case errors.Is(err, errPlanTimeout), errors.Is(err, load.ErrSlow):
 		return errPlanTimeout.Error()
+	case errors.Is(err, errUnavailableInput):
+		return errUnavailableInput.Error()
 	case errors.Is(err, errPlanPanic):
 		return errPlanPanic.Error()
 	case merge.IsUnrelated(err):
@@ -96,7 +103,7 @@ func skipReason(err error) string {
 //
 // A panic must not crash the leader, because the next leader would review the same pull request.
 func (r *reviewer) plan(
-	ctx context.Context, dir string, merged merge.Result, message string,
+	ctx context.Context, dir string, merged merge.Result, message string, audience gitsync.Audience,
 ) (report plan.Report, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // reason may contain a secret, so log only its type
@@ -117,7 +124,10 @@ func (r *reviewer) plan(
 	if err != nil {
 		return plan.Report{}, err
 	}
-	set, problems, err := r.loader.Load(ctx, tree)
+	set, problems, err := r.loader.Load(ctx, remote.WithFetcher(tree, gitsync.ProposalInputs(r.store.View(), audience)))
+	if _, ok := gitsync.Unavailable(problems); ok {
+		return plan.Report{}, errUnavailableInput
+	}
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, tree, gitsync.ClusterKeyOf(r.store.View()), message)
 	}

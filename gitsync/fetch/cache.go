@@ -15,9 +15,10 @@ import (
 
 // User is the remote.Fetcher of a client command. It tries a host that is down only once, and reports it as a Failure.
 type User struct {
-	Dir      string // caches what is fetched; "" for no cache
-	Offline  bool   // use only the cache
-	Pins     remote.Pins
+	Dir      string           // caches what is fetched; "" for no cache
+	Offline  bool             // use only the cache
+	Refresh  bool             // only write to the cache
+	Pins     remote.Pins      // the versions to use
 	Progress func(remote.Ref) // is called before each download; may be nil
 
 	once   sync.Once
@@ -70,7 +71,7 @@ func (u *User) download(ctx context.Context, request remote.Request) (remote.Dow
 
 // read returns a cached Download. A file of the cache holds a line of JSON, and then the bytes.
 func (u *User) read(key string) (remote.Download, bool) {
-	if u.Dir == "" {
+	if u.Dir == "" || u.Refresh {
 		return remote.Download{}, false
 	}
 	text, _ := os.ReadFile(filepath.Join(u.Dir, key)) // a missing file fails the check below

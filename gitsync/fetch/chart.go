@@ -132,7 +132,7 @@ func (x *index) find(s *session) (chartVersion, error) {
 		names = append(names, v.Version)
 	}
 	if len(names) == 0 {
-		return chartVersion{}, remote.Failf(object.CodeUndeclaredReference, "%s: the repository has no such chart", s.Ref)
+		return chartVersion{}, remote.Failf(object.CodeUndeclaredReference, "%s: there is no such chart", s.Ref)
 	}
 	name, err := s.newest(names, s.version())
 	if err != nil {

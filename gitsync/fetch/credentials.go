@@ -101,7 +101,8 @@ func (s *session) registryLogin(ctx context.Context, host string) (auth.Credenti
 	if !s.userConfig {
 		return auth.EmptyCredential, nil
 	}
-	helm, _ := credentials.NewStore(helmFile("HELM_REGISTRY_CONFIG", "registry/config.json"), credentials.StoreOptions{})
+	file := helmFile("HELM_REGISTRY_CONFIG", "registry/config.json")
+	helm, _ := credentials.NewStore(file, credentials.StoreOptions{})
 	docker, _ := credentials.NewStoreFromDocker(credentials.StoreOptions{})
 	for _, store := range []*credentials.DynamicStore{helm, docker} {
 		if store == nil {

@@ -133,6 +133,7 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
 func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
 	defer l.kustomize.Helm.Close()
 	p, err := l.read(ctx, tree, nil)
 	if err != nil {

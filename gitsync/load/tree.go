@@ -1,6 +1,8 @@
 package load
 
 import (
+	"path"
+
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"github.com/go-git/go-git/v5/plumbing/storer"
@@ -8,7 +10,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Aliases for the subpackage types that callers of Load need.
@@ -59,4 +63,14 @@ func Files(files map[string][]byte, prefix string) Tree { return filetree.Files(
 // FilesBelow returns a part of an uploaded repository; see filetree.FilesBelow.
 func FilesBelow(files map[string][]byte, subdir, prefix string) Tree {
 	return filetree.FilesBelow(files, subdir, prefix)
+}
+
+// withRemoteFailure turns an error into a problem if the files of a remote input have caused it.
+func withRemoteFailure(tree Tree, problems []object.Problem, err error) ([]object.Problem, error) {
+	failure, ok := remote.AsFailure(err)
+	if !ok {
+		return problems, err
+	}
+	name := path.Join(tree.Prefix(), remote.LockFile)
+	return []object.Problem{{Path: name, Code: failure.Code, Subject: failure.Subject, Message: failure.Message}}, nil
 }

@@ -27,6 +27,7 @@ func (r *Runner) startNotifiers(ctx context.Context, g *errgroup.Group) {
 	}
 	if r.Forge.TokenFile != "" {
 		listeners = append(listeners, notify.CommitStatuses(r.OpenForge))
+		g.Go(func() error { return notify.ReportWaiting(ctx, r.Store, r.OpenForge, r.Log) })
 	}
 	for _, l := range listeners {
 		g.Go(func() error { return notify.Run(ctx, r.Store, l, r.Log) })

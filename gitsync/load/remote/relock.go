@@ -45,12 +45,10 @@ func (r *Resolver) resolveAgain(ctx context.Context, request Request, pin *objec
 	return download, err
 }
 
-// Result returns the lock of the inputs that the load has used, and their bytes by file name.
-func (l *Relock) Result(ctx context.Context) (*Lock, map[string][]byte, error) {
+// Result returns the lock of the inputs that the load has used, and their bytes by file name. If the load had
+// problems, it may have missed inputs, so the other entries of the old lock stay.
+func (l *Relock) Result(ctx context.Context, old *Lock, problems []object.Problem) (*Lock, map[string][]byte, error) {
 	lock, files := &Lock{}, map[string][]byte{}
-	if l.resolver == nil {
-		return lock, files, nil
-	}
 	for _, in := range l.resolver.Inputs() {
 		read := in.Bytes
 		if in.request.Type == Git {
@@ -60,13 +58,32 @@ func (l *Relock) Result(ctx context.Context) (*Lock, map[string][]byte, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		entry := in.lockEntry(data)
+		entry := in.LockEntry(data)
 		lock.Inputs, files[entry.File] = append(lock.Inputs, entry), data
+	}
+	for _, e := range old.Inputs {
+		isSame := func(other LockEntry) bool { return other.Request().Key() == e.Request().Key() }
+		if len(problems) > 0 && !slices.ContainsFunc(lock.Inputs, isSame) {
+			lock.Inputs = append(lock.Inputs, e)
+		}
 	}
 	return lock, files, nil
 }
 
-func (in Input) lockEntry(data []byte) LockEntry {
+// Caused reports whether a problem of the load is about an input that could not be fetched.
+func (l *Relock) Caused(p object.Problem) bool {
+	for _, s := range l.resolver.slots {
+		for _, err := range s.failures {
+			if err != nil && strings.Contains(p.Message, err.Error()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// LockEntry returns the entry for an input with these bytes.
+func (in Input) LockEntry(data []byte) LockEntry {
 	r, digest := in.request, DigestOf(data)
 	return LockEntry{
 		Type:      r.Type,

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
@@ -128,10 +129,22 @@ func Failf(code object.ProblemCode, format string, args ...any) error {
 	return &Failure{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Unavailable returns the Failure for a host that cannot be used. reason names no input, so that all inputs of the
-// host share one problem.
+// Unavailable returns the Failure for a host that cannot be used.
 func Unavailable(host, reason string) error {
 	return &Failure{Code: object.CodeUnavailable, Subject: host, Message: "cannot fetch from " + host + ": " + reason}
+}
+
+// OnePerHost returns problems with only the first of those that say that a host is unavailable.
+func OnePerHost(problems []object.Problem) []object.Problem {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool {
+		if p.Code != object.CodeUnavailable {
+			return false
+		}
+		isRepeated := seen[p.Subject]
+		seen[p.Subject] = true
+		return isRepeated
+	})
 }
 
 // AsFailure returns the Failure in err's chain.

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// fetcherKey is the context key of a command's fetcher.
+type fetcherKey struct{}
+
+// loadingCommands are the commands that load manifests.
+var loadingCommands = strings.Fields("blame diff get history init lint lock plan render restart run set")
+
+func withFetchers(commands []*cobra.Command) []*cobra.Command {
+	for _, cmd := range commands {
+		if slices.Contains(loadingCommands, cmd.Name()) {
+			addFetcher(cmd)
+		}
+	}
+	return commands
+}
+
+// addFetcher adds --offline to a command that loads manifests, and to its subcommands. They get their fetcher from
+// fetcherOf.
+func addFetcher(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		addFetcher(sub)
+	}
+	run := cmd.RunE
+	if run == nil || cmd.HasSubCommands() {
+		return
+	}
+	offline := cmd.Flags().Bool("offline", false, "do not fetch charts and other remote inputs")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var printing sync.Mutex
+		fetcher := &fetch.User{Offline: *offline, Progress: func(ref remote.Ref) {
+			printing.Lock()
+			defer printing.Unlock()
+			fmt.Fprintf(cmd.ErrOrStderr(), "Fetching %s\n", ref)
+		}}
+		if dir, err := os.UserCacheDir(); err == nil {
+			fetcher.Dir = filepath.Join(dir, "mainstay", "remote")
+		}
+		cmd.SetContext(context.WithValue(cmd.Context(), fetcherKey{}, fetcher))
+		return run(cmd, args)
+	}
+}
+
+// fetcherOf returns the fetcher of the running command. Only loadingCommands fetch anything.
+func fetcherOf(ctx context.Context) *fetch.User {
+	if fetcher, ok := ctx.Value(fetcherKey{}).(*fetch.User); ok {
+		return fetcher
+	}
+	return &fetch.User{Offline: true}
+}
+
+// unlockedInputs returns the inputs of the active revision that are not in the repository.
+func (t *planTarget) unlockedInputs() (pins remote.Pins) {
+	for _, r := range t.revisions {
+		if r.Name == t.cluster.Status.Revision {
+			pins = slices.DeleteFunc(slices.Clone(r.Spec.Inputs), func(in object.RemoteInput) bool { return in.Locked })
+		}
+	}
+	return pins
+}
+
+// addInputs adds a lock of a tree's inputs to the files of a plan. It omits what the server has and may show to
+// anybody. It also omits unlocked inputs that exceed the limit of an upload, which the server may be able to fetch.
+func addInputs(ctx context.Context, files, sources map[string][]byte, inputs []remote.Input, stored remote.Pins) error {
+	room := limits.TreeBytes
+	for _, data := range slices.Concat(slices.Collect(maps.Values(files)), slices.Collect(maps.Values(sources))) {
+		room -= len(data)
+	}
+	var lock remote.Lock
+	for _, in := range inputs {
+		isPublic := func(pin object.RemoteInput) bool {
+			return pin.Key == in.Key && pin.Digest == in.RemoteInput.Digest && len(pin.Secrets) == 0
+		}
+		if slices.ContainsFunc(stored, isPublic) {
+			continue
+		}
+		data, err := in.Bytes(ctx)
+		if err != nil {
+			return err
+		}
+		if in.Locked || len(data) <= room {
+			entry := in.LockEntry(data)
+			lock.Inputs, room = append(lock.Inputs, entry), room-len(data)
+			files[path.Join(remote.LockDir, entry.File)] = data
+		}
+	}
+	if len(lock.Inputs) > 0 {
+		files[remote.LockFile] = lock.Encode()
+	}
+	return nil
+}
+
+func unlockedNames(inputs []object.RemoteInput) (names []string) {
+	for _, in := range inputs {
+		if !in.Locked {
+			names = append(names, in.String())
+		}
+	}
+	return slices.Compact(names)
+}
+
+// unlockedRows returns the rows of `status` about the inputs that a rebuild would have to fetch.
+func (p *statusPrinter) unlockedRows(inputs []string) [][]cell {
+	if len(inputs) == 0 {
+		return nil
+	}
+	return [][]cell{
+		p.label("Unlocked", oneLine(object.FirstFew(inputs))),
+		plainCells("", "a rebuild would have to fetch them: run `mainstay lock`"),
+	}
+}

@@ -1,0 +1,164 @@
+package gitsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/go-git/go-git/v5/plumbing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// downloadPatience is how long a load waits for hosts. Downloads then continue while the branch is polled again, so a
+// host that hangs does not block the next commit.
+const downloadPatience = 2 * time.Second
+
+// downloader fetches the inputs of the branch's head in the background. The zero value is ready to use.
+type downloader struct {
+	running sync.WaitGroup
+
+	mu        sync.Mutex
+	commit    plumbing.Hash        // guarded by mu, like the fields below
+	client    *fetch.Client        // for this commit
+	downloads map[string]*download // by input and Secrets
+}
+
+// download is one attempt to fetch an input. Its result is valid once done is closed.
+type download struct {
+	done     chan struct{}
+	cancel   context.CancelFunc
+	attempt  int
+	previous error // of the attempt before
+
+	result  remote.Download
+	err     error
+	retryAt time.Time // zero unless the host is down
+}
+
+// switchTo abandons the downloads of an earlier commit.
+func (d *downloader) switchTo(commit plumbing.Hash) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.commit == commit {
+		return
+	}
+	for _, old := range d.downloads {
+		old.cancel()
+	}
+	d.commit, d.client = commit, &fetch.Client{}
+	d.downloads = map[string]*download{}
+}
+
+// start returns the download of a request. It starts one if there is none, or if a retry is due.
+func (d *downloader) start(ctx context.Context, request remote.Request, wake chan<- struct{}) *download {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key := fmt.Sprint(request.Key(), request.Input().Secrets)
+	next := &download{done: make(chan struct{}), attempt: 1}
+	if old := d.downloads[key]; old != nil {
+		if !old.isDue() {
+			return old
+		}
+		next.attempt, next.previous = old.attempt+1, old.err
+	}
+	ctx, next.cancel = context.WithCancel(ctx)
+	d.downloads[key] = next
+	client := d.client
+	d.running.Go(func() {
+		defer next.cancel()
+		next.result, next.err = client.Fetch(ctx, request)
+		if isHostError(next.err) {
+			next.retryAt = time.Now().Add(remoteBackoff.Delay(next.attempt))
+		}
+		close(next.done)
+		wakeUp(wake)
+	})
+	return next
+}
+
+func (d *download) isDue() bool {
+	select {
+	case <-d.done:
+		return !d.retryAt.IsZero() && !time.Now().Before(d.retryAt)
+	default:
+		return false
+	}
+}
+
+func isHostError(err error) bool { return errors.As(err, new(*fetch.HostError)) }
+
+// headInputs returns the Fetcher for one load of the head. Downloads last as long as term.
+func (f *follower) headInputs(term context.Context, tip head) remote.Fetcher {
+	f.downloader.switchTo(tip.hash)
+	view := f.store.View()
+	deadline := sync.OnceValue(func() time.Time { return time.Now().Add(downloadPatience) })
+	return storedInputs{view, fetcherFunc(func(ctx context.Context, request remote.Request) (remote.Download, error) {
+		request.Secrets = readSecrets(ctx, view, request.Secrets)
+		d := f.downloader.start(term, request, f.wake)
+		select {
+		case <-d.done:
+		case <-time.After(time.Until(deadline())):
+		case <-ctx.Done():
+			return remote.Download{}, context.Cause(ctx)
+		}
+		select {
+		case <-d.done:
+			return d.result, d.err
+		default:
+			slow := &fetch.HostError{Host: remote.HostOf(request.URL), Reason: "the download has not finished yet"}
+			return remote.Download{}, cmp.Or(d.previous, error(slow))
+		}
+	})}
+}
+
+// readSecrets returns Secrets that stay valid after the load. It takes those that Git does not declare from the store,
+// where an ExternalSecret may have created them.
+func readSecrets(ctx context.Context, view state.Reader, secrets []*remote.Secret) (read []*remote.Secret) {
+	for _, secret := range secrets {
+		if secret == nil {
+			continue
+		}
+		copied := liveSecret(view, secret.Namespace+"/"+secret.Name)
+		if data := secret.Data(ctx); data != nil {
+			copied.Data = func(context.Context) map[string][]byte { return data }
+		}
+		read = append(read, copied)
+	}
+	return read
+}
+
+// awaitHost records that the head waits for a host, and returns the time until the next attempt.
+func (f *follower) awaitHost(ctx context.Context, tip head, down *fetch.HostError) time.Duration {
+	f.failures = 0
+	waiting := &object.WaitingCommit{Commit: tip.hash.String(), Host: down.Host, Reason: sanitizeText(down.Reason)}
+	waiting.Since = *timestamp(time.Now())
+	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+		requireCluster(tx)
+		cluster := f.getOrCreateCluster(tx)
+		status := cluster.Status
+		if old := status.Waiting; old != nil && old.Commit == waiting.Commit {
+			waiting.Since = old.Since
+		}
+		if status.Error == "" && status.Waiting != nil && *status.Waiting == *waiting ||
+			tables.Level(tx) < object.RemoteLevel {
+			return nil
+		}
+		f.log.Warn("commit waits for a remote input", "commit", shortHash(tip.hash), "err", down)
+		status.Error, status.ErrorAt = "", nil
+		status.Waiting = waiting
+		setStatus(tx, cluster, status)
+		return nil
+	})
+	if err != nil {
+		f.log.Debug("record the waiting commit", "err", err)
+	}
+	return min(max(remoteBackoff.First, time.Since(waiting.Since.Time)/4), f.pollInterval(), localPollInterval)
+}
