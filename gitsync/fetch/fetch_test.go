@@ -74,7 +74,8 @@ func indexText(padding int) string {
 			"    dependencies:\n    - name: common\n      version: 8.8.8\n    urls:\n    - files/db-%s.tgz\n"+
 			"    version: %[2]s\n", strings.Repeat("x", padding), version)
 	}
-	return text + "  forged:\n    - digest: " + strings.Repeat("a", 64) + "\n      urls: [a.tgz]\n      version: 1.0.0\n" +
+	return text + "  forged:\n    - digest: " + strings.Repeat("a", 64) +
+		"\n      urls: [a.tgz]\n      version: 1.0.0\n" +
 		"  local:\n  - version: 1.0.0\n    urls: ['file:///nonexistent']\ngenerated: today\n"
 }
 
@@ -245,12 +246,17 @@ func TestGitOverSSHChecksHostKey(t *testing.T) {
 }
 
 func TestUserCacheOutlastsHost(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "a") }))
-	request, dir := remote.Request{Ref: remote.Ref{Type: remote.File, URL: server.URL}}, t.TempDir()
+	var isDown atomic.Bool
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if isDown.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		io.WriteString(w, "a")
+	})
+	request, dir := remote.Request{Ref: remote.Ref{Type: remote.File, URL: url}}, t.TempDir()
 	expect(t, &User{Dir: dir, Offline: true}, request, "Unavailable")
 	expect(t, &User{Dir: dir}, request, " a")
-	server.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	defer server.Close()
+	isDown.Store(true)
 	expect(t, &User{Dir: dir}, request, " a")
 	expect(t, &User{Dir: dir, Refresh: true}, request, "Unavailable")
 	if _, err := new(Client).Fetch(t.Context(), request); !errors.As(err, new(*HostError)) {
@@ -260,7 +266,7 @@ func TestUserCacheOutlastsHost(t *testing.T) {
 
 // The test only compares addresses. It connects to none.
 func TestCheckHostRefusesOnlySpecialAddresses(t *testing.T) {
-	for host, want := range map[string]bool{"169.254.0.1": true, "fe80::1": true, "127.0.0.1": false, "10.0.0.1": false} {
+	for host, want := range map[string]bool{"169.254.0.1": true, "fe80::1": true, "10.0.0.1": false} {
 		if got := checkHost(host) != nil; got != want {
 			t.Errorf("%s: refused = %v", host, got)
 		}

@@ -1,0 +1,156 @@
+package gitsync_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// fileHost serves /VALUE.yaml, a ConfigMap with that value and the suffix.
+type fileHost struct {
+	*httptest.Server
+	isDown atomic.Bool
+	suffix atomic.Value
+}
+
+func newFileHost(t *testing.T) *fileHost {
+	h := &fileHost{}
+	h.suffix.Store("")
+	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch name := strings.TrimSuffix(r.URL.Path[1:], ".yaml"); {
+		case h.isDown.Load():
+			panic(http.ErrAbortHandler)
+		case name == "hangs":
+			<-r.Context().Done()
+		default:
+			io.WriteString(w, configMap("fetched", name+h.suffix.Load().(string)))
+		}
+	}))
+	t.Cleanup(h.Close)
+	return h
+}
+
+func (r repo) use(h *fileHost, name string) string {
+	r.write("app/kustomization.yaml", "resources: ['"+h.URL+"/"+name+".yaml']\n")
+	return r.commit("use " + name)
+}
+
+func storeForInputs(t *testing.T, objects ...object.Object) *state.Store {
+	cluster := tables.Cluster(storeHoldingDeletions(t).View()).DeepCopy()
+	cluster.Status.Level = object.RemoteLevel
+	return statetest.New(t, append(objects, cluster)...)
+}
+
+func (c *cluster) awaitWaiting(commit string) *state.Snapshot {
+	return c.await("the commit to wait", func(r state.Reader) bool {
+		return status(r).Waiting != nil && status(r).Waiting.Commit == commit
+	})
+}
+
+func TestP3HostThatIsDownStopsOnlyCommitsThatNeedIt(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	first := r.use(host, "one")
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	if inputs := revision(c.awaitActive(first), first).Spec.Inputs; len(inputs) != 1 || inputs[0].Digest == "" {
+		t.Fatalf("inputs = %v", inputs)
+	}
+	host.isDown.Store(true)
+	c.stop()
+	c = follow(t, c.store, gitsync.Config{Repo: r.dir})
+	c.awaitActive(r.put("a", "1"))
+
+	second := r.use(host, "two")
+	snap := c.awaitWaiting(second)
+	if got := status(snap).Waiting.Host; value(snap, "fetched") != "one" || got != remote.HostOf(host.URL) {
+		t.Errorf("value %q, waiting for %q", value(snap, "fetched"), got)
+	}
+	host.isDown.Store(false)
+	snap = c.awaitActive(second)
+	if parts := state.Len[*object.RemotePart](snap); value(snap, "fetched") != "two" || status(snap).Waiting != nil ||
+		parts != 1 {
+		t.Errorf("value %q, %d parts, status %+v", value(snap, "fetched"), parts, status(snap))
+	}
+}
+
+func TestHangingHostDoesNotBlockNextCommit(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	hanging := r.use(host, "hangs")
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	c.awaitWaiting(hanging)
+	c.awaitActive(r.use(host, "one"))
+}
+
+func TestRebuildRejectsOtherBytesThanPinned(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	commit := r.use(host, "one")
+	snap := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit)
+	old, _ := state.Get[*object.RemotePins](snap, state.Key{Name: object.RemotePinsName})
+	adopted := &object.RemotePins{Spec: old.Spec}
+	adopted.Name = old.Name
+	host.suffix.Store("changed")
+	rev := follow(t, storeForInputs(t, adopted), gitsync.Config{Repo: r.dir}).awaitRejected(commit)
+	if got := rev.Status.Problems[0]; got.Code != object.CodeDigestMismatch {
+		t.Errorf("problem = %+v", got)
+	}
+}
+
+func TestP11ProposalGetsCredentialsOnlyForActiveInput(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		io.WriteString(w, r.Header.Get("Authorization"))
+	})
+	known, other := httptest.NewServer(handler), httptest.NewServer(handler)
+	defer known.Close()
+	defer other.Close()
+	login := &corev1.Secret{Data: map[string][]byte{"bearerToken": []byte("t")}}
+	login.Namespace, login.Name = "default", "login"
+	active := &object.Revision{}
+	active.Name = "active"
+	active.Spec.Inputs = []object.RemoteInput{{Type: "file", URL: known.URL + "/a", Secrets: []string{"default/login"}}}
+	store := storeForInputs(t, login, active)
+	statetest.Update(t, store, func(tx *state.Txn) {
+		cluster := tables.Cluster(tx).DeepCopy()
+		cluster.Status.Revision = active.Name
+		tx.SetStatus(cluster)
+	})
+	named := &remote.Secret{Data: func(context.Context) map[string][]byte { return login.Data }}
+	for _, tc := range []struct {
+		audience  gitsync.Audience
+		url, want string
+	}{
+		{gitsync.Pusher, known.URL + "/a", "Bearer t"},
+		{gitsync.Pusher, known.URL + "/b", ""},
+		{gitsync.Anyone, known.URL + "/a", ""},
+		{gitsync.Pusher, other.URL + "/a", "refused"},
+	} {
+		request := remote.Request{Ref: remote.Ref{Type: remote.File, URL: tc.url}, Secrets: []*remote.Secret{named}}
+		got := []byte("refused")
+		if download, err := gitsync.ProposalInputs(store.View(), tc.audience).Fetch(t.Context(), request); err == nil {
+			got, _ = download.Read(t.Context())
+		}
+		if string(got) != tc.want {
+			t.Errorf("%+v: got %q", tc, got)
+		}
+	}
+	if n := requests.Load(); n != 3 {
+		t.Errorf("%d requests, want 3", n)
+	}
+}
