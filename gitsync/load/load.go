@@ -42,6 +42,8 @@ type Set struct {
 	Sources []Entry
 	// Inputs are the remote inputs. They are also set if there are problems.
 	Inputs []remote.Input
+	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
+	Survey *check.Survey
 }
 
 // Loader loads trees and caches the manifests that it has decoded, so that only changed files are decoded for the next
@@ -54,6 +56,8 @@ type Loader struct {
 	// Part indicates that the loaded trees contain only some of the repository's files. References to undeclared
 	// objects are then not reported, because the missing files may declare them.
 	Part bool
+	// Survey asks for Set.Survey.
+	Survey bool
 	// Server holds the settings of the server that loads the trees. It is nil in a client, which does not know them.
 	Server *Server
 	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
@@ -161,7 +165,7 @@ func (l *Loader) finish(ctx context.Context, t check.Tree) (Set, []object.Proble
 
 // check checks the manifests of a tree against each other.
 func (l *Loader) check(ctx context.Context, t check.Tree) (check.Result, error) {
-	t.Partial = l.Part
+	t.Partial, t.Survey = l.Part, l.Survey
 	t.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
 	t.Policies = l.Policies()
 	t.UIHost = cmp.Or(l.Server, &Server{}).UIHost
@@ -171,6 +175,7 @@ func (l *Loader) check(ctx context.Context, t check.Tree) (check.Result, error) 
 // setOf returns the Set of a checked tree. It sorts result.Objects in place.
 func setOf(t check.Tree, result check.Result) Set {
 	set := Set{Notes: append(t.Listing.Notes(t.Prefix), result.Notes...), Sources: t.Listing.Inputs}
+	set.Survey = result.Survey
 	if len(result.Problems) > 0 {
 		return set
 	}

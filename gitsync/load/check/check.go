@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -31,6 +32,7 @@ type Tree struct {
 	// Partial is set if the tree holds only some of the repository's files. References to undeclared objects are then
 	// not reported.
 	Partial  bool
+	Survey   bool              // Run sets Result.Survey
 	Rules    *celrules.Process // evaluates CEL rules; Run closes it
 	Unseal   Unseal            // if nil, SealedSecrets get placeholders
 	Policies policy.Checker
@@ -60,6 +62,7 @@ type Result struct {
 	// Doubtful holds the problems and notes that placeholders may have caused. They are not in the other lists.
 	Doubtful    []object.Problem
 	Inventories []Inventory // one for each application
+	Survey      *Survey
 }
 
 // Run resolves hooks and custom resources, and runs all checks that need more than one object. An error means that the
@@ -67,11 +70,17 @@ type Result struct {
 func Run(ctx context.Context, t Tree) (Result, error) {
 	in := t.collect()
 	in.objects = withoutCopies(in.objects)
+	skipper := t.skipObjects(in)
 	incomplete := t.Listing.Incomplete || t.Partial
 	all, skipped := t.resolveHooks(in.objects, in.hooks, &in.unparsed)
 	all, err := t.resolveSealed(ctx, all, in)
 	if err != nil {
 		return Result{}, err
+	}
+	all = supplyIngressClasses(t.supplyNamespaces(supplyDefinitions(all), skipper.cluster), skipper.cluster)
+	var survey *Survey
+	if t.Survey {
+		survey = &Survey{Objects: slices.Clone(all), Omitted: skipper.omitted}
 	}
 	custom := decode.CustomResolver{
 		Partial:  incomplete && len(in.problems) == 0,
@@ -95,7 +104,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	}
 	c.checkCustom(custom.Objects, &in.unparsed)
 	plainSecrets := c.checkEncryption(all)
-	problems := slices.Concat(in.problems, custom.Problems, c.problems)
+	problems := slices.Concat(in.problems, skipper.problems, custom.Problems, c.problems)
 	if len(all)+len(problems)+len(custom.Notes)+len(skipped) == 0 {
 		problems = append(problems, noObjects(t.Prefix, len(t.Listing.Files)))
 	}
@@ -105,14 +114,19 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		custom.Notes,
 		external,
 		skipped,
-		findingNotes(t.Rendered),
+		withoutRepeats(append(findingNotes(t.Rendered), skipper.componentNotes()...)),
+		skipper.ruleNotes(t.Partial),
 		plainSecrets,
 		dependencyNotes,
 	)
 	result := Result{Objects: withCustom, Problems: sortProblems(problems), Notes: notes}
 	result.Inventories = c.apps.inventories()
 	result.setAside(in.problems) // the decoder has already allowed for placeholders
-	return t.applyPolicies(ctx, result)
+	if result, err = t.applyPolicies(ctx, result); err == nil && t.Survey {
+		result.Survey = survey
+		t.judge(survey, in.rejected, result.Problems)
+	}
+	return result, err
 }
 
 // content is the combined content of a tree's manifests.
@@ -120,6 +134,7 @@ type content struct {
 	objects, hooks []decode.Located
 	problems       []object.Problem
 	unparsed       decode.Unparsed
+	rejected       []rejectedObject
 }
 
 func (t Tree) collect() *content {
@@ -151,6 +166,10 @@ func (in *content) add(m Rendered, path, treePath string) {
 	for _, p := range m.Problems {
 		p.Path = cmp.Or(path, p.Path)
 		in.problems = append(in.problems, p)
+	}
+	for _, r := range m.Rejected {
+		at := source.Place{Path: cmp.Or(path, m.Problems[0].Path), Position: yamltree.Start()}
+		in.rejected = append(in.rejected, rejectedObject{r, m.Application, at})
 	}
 	at := decode.Located{Path: path, TreePath: treePath, Application: m.Application}
 	in.objects = m.Locate(in.objects, at)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -41,6 +42,9 @@ func operatorNotes(objects []decode.Located, clients []*apiClient) []object.Prob
 // that writeNotes does not add a second note.
 func operatorMessage(kind object.Kind, readers []*apiClient) string {
 	effect := decode.OperatorEffect(kind.Group, kind.Kind)
+	if effect == "" && source.IsToolKind(kind.Group, kind.Kind) {
+		return ""
+	}
 	var writer *apiClient
 	for _, client := range readers {
 		if client.writes() {

@@ -30,14 +30,7 @@ func TestCustomObjectsThatNothingActsOnAreNoted(t *testing.T) {
 	widget := customObject("example.com", "Widget")
 	const widgets = "apiGroups: [example.com], resources: [widgets], verbs: "
 	loadtest.CheckNotes(t, map[string]loadtest.NoteCase{
-		"Flux": loadtest.OneFile([]string{
-			customObject("kustomize.toolkit.fluxcd.io", "Kustomization"),
-			customObject("helm.toolkit.fluxcd.io", "HelmRelease"),
-			customObject("source.toolkit.fluxcd.io", "GitRepository"),
-		}, "a.yaml:6:1: Kustomization default/x: is only stored: Flux objects … (and 2 more)"),
-		"Argo": loadtest.OneFile([]string{customObject("argoproj.io", "Application"),
-			customObject("argoproj.io", "Rollout")},
-			"Argo CD objects", "use a Deployment"),
+		"Argo":      loadtest.OneFile([]string{customObject("argoproj.io", "Rollout")}, "use a Deployment"),
 		"database":  loadtest.OneFile([]string{customObject("postgresql.cnpg.io", "Cluster")}, "no database"),
 		"unknown":   loadtest.OneFile([]string{widget}, "does not act on objects of example.com"),
 		"only read": loadtest.OneFile([]string{widget, program(widgets+"[watch]", "")}),

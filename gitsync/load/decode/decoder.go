@@ -23,6 +23,7 @@ type Decoder struct {
 	Problems     yamltree.Problems
 	declarations []Declaration
 	hooks        []Declaration
+	rejected     []Rejected
 	remarks      []Remark // the remarks on the object being decoded
 	buffer       []byte   // a buffer that is reused for each object
 	madeOf       []string
@@ -89,6 +90,7 @@ func (d *Decoder) manifest() *Manifest {
 	return &Manifest{
 		Declarations: d.declarations,
 		Hooks:        d.hooks,
+		Rejected:     d.rejected,
 		Problems:     d.Problems.Finish(),
 		Unparsed:     d.unparsed,
 	}
@@ -110,8 +112,12 @@ func (d *Decoder) decodeDocument(v *yamltree.Value) {
 
 // decodeObject reads one object, unless it is an unused hook.
 func (d *Decoder) decodeObject(v *yamltree.Value) {
+	listed, omitted := len(d.Problems.List), d.Problems.Omitted
 	if v = withNamespace(v, d.namespace); !d.skipHook(v) {
 		d.declare(v)
+	}
+	if len(d.Problems.List) > listed || d.Problems.Omitted > omitted {
+		d.recordRejected(v, listed)
 	}
 }
 

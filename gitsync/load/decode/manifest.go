@@ -12,6 +12,7 @@ type Manifest struct {
 	Hooks        []Declaration    // the objects that are skipped
 	Parts        []Part           // set instead of Declarations for a large file
 	Problems     []object.Problem // the problems found; for a plain file, their Path is not set
+	Rejected     []Rejected       // the objects that Problems are about
 	Unparsed     Unparsed
 	Size         int // bytes of text
 

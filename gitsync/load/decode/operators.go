@@ -16,16 +16,15 @@ type operator struct {
 }
 
 var operators = []operator{
-	{"fluxcd.io fluxcd.controlplane.io", "",
-		"Flux objects do not install charts or read other paths or repositories; " +
-			"keep the manifests below --path, and for a chart commit the output of `helm template`"},
-	{"argoproj.io", "Application ApplicationSet AppProject",
-		"Argo CD objects do not install charts or read other paths or repositories; " +
-			"keep the manifests below --path, and for a chart commit the output of `helm template`"},
+	{"notification.toolkit.fluxcd.io", "",
+		"no notification is sent or received; set spec.alerts in " + source.ClusterFile},
+	{"image.toolkit.fluxcd.io", "", "no image is updated automatically; use Renovate, or commit the new tag"},
+	{"fluxcd.controlplane.io", "ResourceSet ResourceSetInputProvider",
+		"no objects are generated from it; commit the objects themselves"},
 	{"argoproj.io flagger.app", "Rollout Canary AnalysisTemplate ClusterAnalysisTemplate MetricTemplate",
 		"no Pod is created from it, and no canary is analyzed; use a Deployment"},
 	{"argoproj.io tekton.dev", "", "no Pod is created from it; use a Job or a CronJob"},
-	{"helm.cattle.io", "", "no chart is installed; commit the output of `helm template`"},
+	{"helm.cattle.io", "", "no chart is installed; use a HelmRelease"},
 	{"cert-manager.io", "",
 		"no certificate is issued; commit the Secret, or for a host set spec.certificates in " + source.ClusterFile},
 	{"external-secrets.io", "ClusterExternalSecret",
@@ -38,9 +37,16 @@ var operators = []operator{
 		"no database or backup is created from it; use a StatefulSet, and a CronJob for backups"},
 	{"monitoring.coreos.com", "Prometheus PrometheusAgent Alertmanager ThanosRuler",
 		"no Pod is created from it; use a StatefulSet with its configuration in a ConfigMap"},
+	{"monitoring.coreos.com", "",
+		"no Prometheus operator reads it; put targets and rules into Prometheus' configuration"},
+	{"grafana.integreatly.org", "", "Grafana is not configured; use its chart, with dashboards in ConfigMaps"},
+	{"ceph.rook.io objectbucket.io longhorn.io", "", "no storage is provided; use local volumes or NFS"},
+	{"azure.com crossplane.io upbound.io services.k8s.aws cnrm.cloud.google.com", "",
+		"no cloud resource is created; create it from outside the cluster"},
+	{"aadpodidentity.k8s.io secrets-store.csi.x-k8s.io", "", "Pods get no cloud credentials; mount a Secret"},
 	{"keda.sh", "", "nothing is scaled; use a HorizontalPodAutoscaler"},
 	{"autoscaling.k8s.io", "VerticalPodAutoscaler", "no Pod is resized; set resources in each container"},
-	{"velero.io k8up.io volsync.backube snapshot.storage.k8s.io", "",
+	{"velero.io k8up.io volsync.backube kopiur.home-operations.com snapshot.storage.k8s.io", "",
 		"no backup is made; back up from a Pod that mounts the volume, or on the node"},
 	{"metallb.io", "",
 		"no address is assigned; list the addresses in spec.loadBalancer.addresses of " + source.ClusterFile},
@@ -53,6 +59,9 @@ var operators = []operator{
 // OperatorEffect returns what does not happen for objects of a kind, or "" if its operator is not a well-known one.
 func OperatorEffect(group, kind string) string {
 	isGroup := func(domain string) bool { return group == domain || strings.HasSuffix(group, "."+domain) }
+	if group == "argoproj.io" && source.IsToolKind(group, kind) {
+		return ""
+	}
 	for _, o := range operators {
 		byKind := o.kinds == "" || slices.Contains(strings.Fields(o.kinds), kind)
 		if byKind && slices.ContainsFunc(strings.Fields(o.groups), isGroup) {
