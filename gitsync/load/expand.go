@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/skip"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -105,12 +106,12 @@ func depthOf(o *source.Object) (depth int) {
 	return depth
 }
 
-// claimed returns the files that applications have taken over, by their paths as problems show them. A tenant takes
-// over nothing: it could otherwise remove the objects that restrict it, by using their files as data.
+// claimed returns the files that applications have taken over, by their paths as problems show them. A tenant's objects
+// take over nothing: they could otherwise remove the objects that restrict the tenant, by using their files as data.
 func (p *pass) claimed() map[string]bool {
 	paths := map[string]bool{}
 	for _, e := range p.expansions {
-		if slices.ContainsFunc(e.applications, func(a *application) bool { return a.EffectiveLimit() != nil }) {
+		if e.object.Owner.IsRestricted() {
 			continue
 		}
 		for _, file := range e.used {
@@ -134,6 +135,9 @@ func (p *pass) newIndex() *index {
 		if !claimed[unit.root] {
 			x.add(unit.Manifest, decode.Located{})
 		}
+	}
+	for _, m := range p.charts {
+		x.add(m, decode.Located{})
 	}
 	for _, e := range p.sortedExpansions() {
 		for app, m := range e.manifests {
@@ -259,8 +263,13 @@ func (p *pass) build(ctx context.Context, app *application) error {
 	if app.units, err = p.renderUnits(ctx, app.ID, units); err != nil {
 		return err
 	}
+	var hidden, keys string
 	for _, unit := range app.units {
 		app.Releases = append(app.Releases, unit.Releases...)
+		hidden, keys = hidden+unit.Hidden, keys+unit.key
+	}
+	if hidden != "" {
+		app.Digest = encrypted.Digest(hidden) + ":" + encrypted.Digest(keys)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/argo"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -73,6 +74,7 @@ type Loader struct {
 	dirs                      filetree.DirCache
 	kustomize                 kustomize.Source
 	remotes                   remote.Cache
+	templates                 argo.Templates
 	plaintexts                atomic.Pointer[plaintextCache]
 	opener                    sealed.Opener
 	parsed, reused, decrypted atomic.Int64

@@ -38,6 +38,7 @@ type pass struct {
 	files      []*decode.Manifest // for each of listing.Files
 	rootUnits  []source.Unit      // the kustomizations below --path
 	roots      []renderedUnit
+	charts     []*decode.Manifest // see implicitCharts
 	expansions map[source.ID]*expansion
 	problems   []object.Problem
 
@@ -53,7 +54,7 @@ func (l *Loader) newPass(prefix string, scope source.Scope) *pass {
 		scope:  scope,
 		expanders: []source.Expander{
 			flux.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
-			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
+			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm, Templates: &l.templates},
 		},
 		credentials: plainCredentials,
 		slots:       make(chan struct{}, runtime.GOMAXPROCS(0)),
@@ -97,6 +98,9 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	}
 	inputBytes := countInputs(tree, p.listing, p.roots)
 	if p.files, err = l.decodeFiles(ctx, tree, p.listing.Files, inputBytes); err != nil {
+		return nil, err
+	}
+	if p.charts, err = p.implicitCharts(ctx); err != nil {
 		return nil, err
 	}
 	return p, p.expandAll(ctx)
@@ -167,6 +171,12 @@ func (e *expansion) addTo(t *check.Tree) {
 		}
 		if app.Skipped == nil && len(app.Notes) > 0 {
 			add(app.Application, &decode.Manifest{Findings: app.Notes})
+		}
+		if app.Digest != "" {
+			const text = "has values that are encrypted as a whole, so `lint` and `plan` render the chart without " +
+				"them: for exact plans, give each encrypted value its own key and a targetPath"
+			note := source.Finding{Note: app.Object.Problem(object.CodeSkipped, "", text), Cause: text}
+			add(app.Application, &decode.Manifest{Findings: []source.Finding{note}})
 		}
 		for _, unit := range app.units {
 			add(app.Application, unit.Manifest)

@@ -197,7 +197,7 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	}
 	p := d.loader.newPass(first.prefix, scope)
 	p.decryption, p.listing, p.reusable = d, first.listing, d.remember(first)
-	p.files = slices.Clone(first.files)
+	p.files, p.charts = slices.Clone(first.files), first.charts
 	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
 	units, err := first.rootUnits, error(nil)
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {

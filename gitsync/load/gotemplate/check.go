@@ -32,7 +32,7 @@ reverse mustReverse uniq mustUniq without mustWithout has mustHas slice mustSlic
 semver semverCompare urlParse urlJoin
 regexMatch mustRegexMatch regexFindAll mustRegexFindAll regexFind mustRegexFind regexReplaceAll mustRegexReplaceAll
 regexReplaceAllLiteral mustRegexReplaceAllLiteral regexSplit mustRegexSplit regexQuoteMeta
-toYaml fromYaml filterPEM
+toYaml fromYaml filterPEM normalize
 `
 
 const builtinNames = "and call html index slice js len not or print printf println urlquery eq ge gt le lt ne"
@@ -74,3 +74,11 @@ func Check(text string) error {
 
 // IsLiteral reports whether a template has no actions, and so is its own output.
 func IsLiteral(text string) bool { return !strings.Contains(text, "{{") }
+
+var notInName = regexp.MustCompile(`[^a-z0-9.-]`)
+
+// Normalize returns text as a DNS name, like the function of Argo CD.
+func Normalize(text string) string {
+	text = notInName.ReplaceAllString(strings.ToLower(text), "-")
+	return strings.Trim(text[:min(len(text), 253)], "-.")
+}

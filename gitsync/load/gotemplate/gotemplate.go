@@ -33,6 +33,10 @@ type Request struct {
 	// error.
 	Values map[string][]byte
 	Groups map[string]map[string][]byte
+	// Data holds JSON values that are available too.
+	Data map[string]any
+	// MissingKey is the option of text/template: "default", "zero" or "error". If it is "", it is "error".
+	MissingKey string
 }
 
 // Template is the text of a template, and the name by which errors refer to it.

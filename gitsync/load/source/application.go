@@ -41,7 +41,9 @@ type Application struct {
 
 	Skipped  *object.Problem // the note that says why it is left out, or nil
 	Releases []Release       // the charts that it has rendered
-	Digest   string          // see object.InventorySpec
+	// Digest is set if it has hidden values; see Output.Hidden. It is a digest of their ciphertext, a colon, and a
+	// digest of all other inputs.
+	Digest string
 }
 
 // Origin is a chart or a directory.

@@ -21,3 +21,9 @@ func (a *Application) EffectiveLimit() *Limit {
 	}
 	return nil
 }
+
+// IsRestricted reports whether the application belongs to a tenant: it may not declare every object. a may be nil.
+func (a *Application) IsRestricted() bool {
+	limit := a.EffectiveLimit()
+	return limit != nil && (limit.Account.Name != "" || limit.Refuse != nil)
+}

@@ -21,6 +21,7 @@ func functions() template.FuncMap {
 		"toYaml":    toYAML,
 		"fromYaml":  fromYAML,
 		"filterPEM": filterPEM,
+		"normalize": gotemplate.Normalize,
 		// Sprig's versions return a random order.
 		"keys":   sortedKeys,
 		"values": sortedValues,

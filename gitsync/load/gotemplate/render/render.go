@@ -4,12 +4,16 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 	"text/template"
+
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 )
@@ -31,7 +35,7 @@ func respond(requests []gotemplate.Request) (response gotemplate.Response) {
 	for _, request := range requests {
 		for _, t := range request.Templates {
 			out := &limitedBuffer{room: room}
-			if err := execute(t.Text, funcs, dataOf(request), out); err != nil {
+			if err := execute(t.Text, funcs, request, out); err != nil {
 				return gotemplate.Response{Error: &gotemplate.Error{Name: t.Name, Message: err.Error()}}
 			}
 			room = out.room
@@ -44,6 +48,7 @@ func respond(requests []gotemplate.Request) (response gotemplate.Response) {
 // dataOf returns new maps for each template, because a template can modify them.
 func dataOf(request gotemplate.Request) map[string]any {
 	data := stringsOf(request.Values)
+	maps.Copy(data, runtime.DeepCopyJSON(request.Data))
 	for name, group := range request.Groups {
 		data[name] = stringsOf(group)
 	}
@@ -59,13 +64,13 @@ func stringsOf(values map[string][]byte) map[string]any {
 }
 
 // execute runs one template. Its error is safe to show.
-func execute(text string, funcs template.FuncMap, data map[string]any, out *limitedBuffer) error {
+func execute(text string, funcs template.FuncMap, request gotemplate.Request, out *limitedBuffer) error {
 	if err := gotemplate.Check(text); err != nil {
 		return err
 	}
-	t, err := template.New("t").Option("missingkey=error").Funcs(funcs).Parse(text)
+	t, err := template.New("t").Option("missingkey=" + cmp.Or(request.MissingKey, "error")).Funcs(funcs).Parse(text)
 	if err == nil {
-		err = t.Execute(out, data)
+		err = t.Execute(out, dataOf(request))
 	}
 	if err == nil || errors.Is(err, errTooLarge) {
 		return err

@@ -1,0 +1,187 @@
+package argo
+
+import (
+	"context"
+	"errors"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// sourceSpec is one source of an Application.
+type sourceSpec struct {
+	RepoURL        string          `json:"repoURL"`
+	Path           string          `json:"path"`
+	TargetRevision *yamltree.Value `json:"targetRevision"` // a version may be written as a number
+	Chart          string          `json:"chart"`
+	Ref            string          `json:"ref"`
+	Name           string          `json:"name"`
+	Helm           *helmSpec       `json:"helm"`
+	Kustomize      *kustomizeSpec  `json:"kustomize"`
+	Directory      *directorySpec  `json:"directory"`
+	Plugin         *yamltree.Value `json:"plugin"`
+
+	field string // its path in the Application
+}
+
+func (s sourceSpec) revision() string {
+	if s.TargetRevision == nil {
+		return ""
+	}
+	return s.TargetRevision.Text
+}
+
+var (
+	// pinnedRevision matches commits, tags and ranges of tags. Anything else is taken for a branch.
+	pinnedRevision = regexp.MustCompile(`^([0-9a-f]{7,64}|refs/tags/.*|v?\d+(\.\d+)+.*)$|[*^~<>=]`)
+	versionRange   = regexp.MustCompile(`[*^~<>=]|\.x\b`)
+)
+
+// isOwn reports whether a repository and a revision mean the commit that is being loaded.
+func isOwn(scope *source.Scope, url, revision string) bool {
+	return url == "" || scope.IsOwn(url) && !pinnedRevision.MatchString(revision)
+}
+
+func (b *builder) originOf(src sourceSpec) source.Origin {
+	origin := source.Origin{URL: src.RepoURL, Path: src.Path, Chart: src.Chart, Version: src.revision()}
+	if src.Chart == "" && isOwn(b.scope, src.RepoURL, src.revision()) {
+		origin.URL, origin.Version = "", ""
+	}
+	return origin
+}
+
+// withCredentials returns the request for ref, with the credentials of Argo CD's repository Secrets. A Secret for the
+// repository itself takes precedence over those for a prefix, and a longer prefix over a shorter one.
+func withCredentials(scope *source.Scope, o *source.Object, ref remote.Ref) remote.Request {
+	request, best := remote.Request{Ref: ref}, 0
+	url := strings.TrimPrefix(ref.URL, "oci://")
+	for _, secret := range scope.All("", "Secret") {
+		prefix := strings.TrimPrefix(secret.Data["url"], "oci://")
+		length := len(prefix)
+		switch yamltree.StringOf(secret.Value.Get("metadata").Get("labels").Get("argocd.argoproj.io/secret-type")) {
+		case "repository":
+			if length = len(url) + 1; prefix != url && !remote.SameRepository(prefix, url) {
+				continue
+			}
+		case "repo-creds":
+			if !strings.HasPrefix(url, prefix) {
+				continue
+			}
+		default:
+			continue
+		}
+		if length > best && secret.Namespace == homeOf(o) {
+			best = length
+			request.Secrets = []*remote.Secret{scope.Credentials(secret.Namespace, secret.Name)}
+			request.PlainHTTP = secret.Data["insecureOCIForceHttp"] == "true"
+		}
+	}
+	return request
+}
+
+// repositoryOf returns a Git repository or an OCI artifact at a revision.
+func repositoryOf(
+	ctx context.Context, scope *source.Scope, o *source.Object, url, revision string, at source.Place,
+) (*source.Repository, error) {
+	if isOwn(scope, url, revision) {
+		return scope.Repository, nil
+	}
+	ref := remote.Ref{Type: remote.Git, URL: url}
+	if strings.HasPrefix(url, "oci://") {
+		ref.Type = remote.Artifact
+	}
+	if versionRange.MatchString(revision) {
+		ref.Version = revision
+	} else if revision != "HEAD" {
+		ref.Revision = revision
+	}
+	return scope.FetchRepository(ctx, withCredentials(scope, o, ref), at)
+}
+
+func (b *builder) repositoryOf(ctx context.Context, src sourceSpec) (*source.Repository, error) {
+	return repositoryOf(ctx, b.scope, b.object, src.RepoURL, src.revision(), b.object.Place(src.field+".repoURL"))
+}
+
+// unitsOf returns the units of one source.
+func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, error) {
+	if src.Chart != "" {
+		return b.remoteChart(ctx, src)
+	}
+	if src.Ref != "" && src.Path == "" { // it only provides values files
+		return nil, nil
+	}
+	repository, err := b.repositoryOf(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	units, err := b.directoryUnits(ctx, src, repository)
+	return units, atField(b.object, src.field+".path", err)
+}
+
+// directoryUnits returns the units of a source's directory. It detects the tool as Argo CD does.
+func (b *builder) directoryUnits(
+	ctx context.Context, src sourceSpec, repository *source.Repository,
+) ([]source.Unit, error) {
+	name, err := source.Join("", src.Path)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := repository.Find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if dir.Mode != filetree.ModeDir {
+		return nil, &source.PathError{Message: "is a file: name its directory"}
+	}
+	entries, err := repository.List(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	has := func(matches func(name string) bool) bool {
+		return slices.ContainsFunc(entries, func(e filetree.Entry) bool { return matches(path.Base(e.Path)) })
+	}
+	isChart, isKustomized := has(func(name string) bool { return name == source.ChartFile }), has(source.IsKustomization)
+	switch {
+	case has(func(name string) bool { return name == ".argocd-source.yaml" || name == b.overridesFile() }):
+		return nil, &source.PathError{Message: "has an .argocd-source file, which is not read: " +
+			"move its settings into the Application, and delete it"}
+	case src.Plugin != nil && isKustomized && !isChart && onlyEnablesHelm(src.Plugin):
+		b.report.Note(object.CodeSubstituted, src.field+".plugin",
+			"is not run: the directory is built like `kustomize build --enable-helm`")
+		return b.kustomization(ctx, src, repository, name)
+	case src.Plugin != nil:
+		b.report.Addf(object.CodeUnsupportedField, src.field+".plugin",
+			"is not supported, because Mainstay runs no programs from Git: commit the plugin's output")
+		return nil, nil
+	case src.Helm != nil, isChart && src.Kustomize == nil && src.Directory == nil:
+		return b.release(ctx, src, helm.Chart{Repository: repository, Path: name})
+	case src.Kustomize != nil, isKustomized && src.Directory == nil:
+		return b.kustomization(ctx, src, repository, name)
+	}
+	return b.manifests(ctx, src, repository, dir)
+}
+
+func (b *builder) overridesFile() string { return ".argocd-source-" + b.object.Name + ".yaml" }
+
+// helmPlugin matches the usual names of the plugin that Argo CD's manual gives for kustomize's helmCharts.
+var helmPlugin = regexp.MustCompile(`^kustomized?(-(build|with|enabled?|helm|plugin))*$`)
+
+func onlyEnablesHelm(plugin *yamltree.Value) bool {
+	return len(plugin.Keys) == 1 && helmPlugin.MatchString(yamltree.StringOf(plugin.Get("name")))
+}
+
+// atField turns a *source.PathError into a problem at a field. It returns other errors unchanged.
+func atField(o *source.Object, field string, err error) error {
+	if bad, ok := errors.AsType[*source.PathError](err); ok {
+		return source.Problems{o.Problem(object.CodeInvalidReference, field, "%s", bad.Message)}
+	}
+	return err
+}
