@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -37,7 +38,11 @@ func deletionRow(p object.Problem) []cell {
 // printConfirm prints the line to copy into a commit message to confirm a held commit.
 func printConfirm(w io.Writer, line string) error {
 	const format = "\nTo confirm, add this line to the message of the commit, or of a new commit:\n\n%s\n"
-	_, err := fmt.Fprintf(w, format, oneLine(line))
+	lines := strings.Split(line, "\n")
+	for i := range lines {
+		lines[i] = oneLine(lines[i])
+	}
+	_, err := fmt.Fprintf(w, format, strings.Join(lines, "\n"))
 	return err
 }
 

@@ -66,6 +66,7 @@ func (p Proposal) DryRun(
 	if problem, ok := Unavailable(loaded.problems); ok {
 		return p.unchecked(ctx, f, loaded, problem)
 	}
+	loaded.desired = plan.KeepUnrendered(loaded.desired, PlanRules, store.View())
 	plan.MaskEncrypted(loaded.desired, PlanRules, store.View())
 	outcome := DryRunResult{Notes: loaded.notes, Desired: loaded.desired}
 	_, err = store.Update(ctx, func(tx *state.Txn) error {

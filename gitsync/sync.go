@@ -35,6 +35,10 @@ func Desired(set load.Set) []plan.Desired {
 			Line:      o.Line,
 			Position:  o.Position,
 			Encrypted: o.Encrypted,
+			Generated: o.Generated,
+		}
+		if app := o.Application; app != nil && app.Digest != "" {
+			out[i].Hidden = plan.HiddenValues{Application: app.ID.String(), Digest: app.Digest}
 		}
 	}
 	for _, inventory := range set.Inventories {
@@ -44,6 +48,7 @@ func Desired(set load.Set) []plan.Desired {
 			Declared: inventory.Declared,
 			Path:     inventory.Path,
 			Line:     inventory.Line,
+			Hidden:   plan.HiddenValues{Application: inventory.Title(), Digest: inventory.Spec.Digest},
 		})
 	}
 	return out

@@ -103,7 +103,7 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 	}
 	unchanged := hasSource && bytes.Equal(source.Spec.Declared, d.Declared)
 	if !unchanged || source.Spec.Path != d.Path || source.Spec.Line != d.Line ||
-		source.Annotations[encryptedAnnotation] != encodeEncrypted(d.Encrypted) {
+		source.Annotations[encryptedAnnotation] != d.annotation() {
 		change.Source = sourceOf(d, key)
 	}
 	switch {
@@ -321,6 +321,6 @@ func sourceOf(d *Desired, key state.Key) *object.Source {
 	} else if d.Kind.Workload != nil {
 		source.SetOrder(object.OrderOf(d.Object))
 	}
-	setEncrypted(source, encodeEncrypted(d.Encrypted))
+	setEncrypted(source, d.annotation())
 	return source
 }

@@ -114,7 +114,12 @@ func HasOtherCiphertext(fields, recorded []object.EncryptedField) bool {
 	return slices.ContainsFunc(fields, func(f object.EncryptedField) bool { return !old.has(f) })
 }
 
+// decodeEncrypted returns the encrypted fields in a value of encryptedAnnotation.
 func decodeEncrypted(annotation string) []object.EncryptedField {
+	return slices.DeleteFunc(decodeAnnotation(annotation), isRecord)
+}
+
+func decodeAnnotation(annotation string) []object.EncryptedField {
 	var nested any
 	if annotation == "" || json.Unmarshal([]byte(annotation), &nested) != nil {
 		return nil

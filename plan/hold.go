@@ -17,6 +17,8 @@ import (
 const (
 	DeleteObjects  = "Delete-Objects"  // value: how many objects the commit may delete
 	ReplaceHistory = "Replace-History" // value: the commit whose history is replaced
+	// ChangePassword has as its value the Secrets whose generated values the commit may change, as namespace/name.
+	ChangePassword = "Change-Password"
 )
 
 // A commit is held if its deletions exceed both of these limits.
@@ -32,7 +34,8 @@ type Hold struct {
 	Namespaces []string `json:"namespaces,omitempty"` // Namespaces that would be deleted with their contents
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
-	Confirm    string   `json:"confirm"`              // the trailer that confirms the commit
+	Passwords  []string `json:"passwords,omitempty"`  // Secrets in which generated values would change
+	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
 	// Requested is set only in the JSON of `mainstay plan`, if the commit's message requests deletions. CI pipelines
 	// stop if a plan has a Hold, and they must also stop for requested deletions. If Confirm is "", the cluster would
 	// not hold the commit.
@@ -50,21 +53,31 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Declared:   state.Len[*object.Source](r) - state.Len[*object.Inventory](r),
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  p.protectedDeletions(r),
+		Passwords:  p.changedGeneratedValues(),
 	}
 	enabled := p.holdsDeletions(r)
 	if enabled && unrelated != "" && p.changesObjects() {
 		h.Unrelated = unrelated
 	}
 	exceeded := ExceedsDeleteLimit(h.Deleted, h.Declared) || len(h.Namespaces) > 0 || h.Unrelated != ""
-	if !(exceeded && enabled) && len(h.Protected) == 0 {
-		return nil
+	var trailers []string
+	switch {
+	case h.Unrelated != "":
+		trailers = append(trailers, ReplaceHistory+": "+h.Unrelated)
+	case exceeded && enabled || len(h.Protected) > 0:
+		trailers = append(trailers, fmt.Sprintf("%s: %d", DeleteObjects, h.Deleted))
 	}
-	h.Confirm = fmt.Sprintf("%s: %d", DeleteObjects, h.Deleted)
-	if h.Unrelated != "" {
-		h.Confirm = ReplaceHistory + ": " + h.Unrelated
+	if len(h.Passwords) > 0 {
+		trailers = append(trailers, ChangePassword+": "+strings.Join(h.Passwords, ", "))
+	}
+	if h.Confirm = strings.Join(trailers, "\n"); h.Confirm == "" {
+		return nil
 	}
 	return h
 }
+
+// onlyPasswords reports whether the commit's deletions need no confirmation.
+func (h *Hold) onlyPasswords() bool { return strings.HasPrefix(h.Confirm, ChangePassword) }
 
 // ExceedsDeleteLimit reports whether the number of deleted objects, out of total, requires confirmation.
 func ExceedsDeleteLimit(deleted, total int) bool {
@@ -134,6 +147,18 @@ func (p *Plan) Deletions() []object.Problem {
 
 // Reason describes why the commit is held, as a clause that can end a sentence.
 func (h *Hold) Reason() string {
+	if len(h.Passwords) == 0 {
+		return h.deletionReason()
+	}
+	text := "it would change a generated password or key in the Secret " + object.FirstFew(h.Passwords) +
+		", but a database keeps its first password"
+	if h.onlyPasswords() {
+		return text
+	}
+	return h.deletionReason() + "; " + text
+}
+
+func (h *Hold) deletionReason() string {
 	text := fmt.Sprintf("it would delete %d of %d objects", h.Deleted, h.Declared)
 	switch len(h.Namespaces) {
 	case 0:
@@ -154,6 +179,13 @@ func (h *Hold) Reason() string {
 // ConfirmedBy reports whether a commit message confirms the held commit. The message may allow more deletions than the
 // plan has, but not fewer. A lower number means that the author does not know about some of the deletions.
 func (h *Hold) ConfirmedBy(message string) bool {
+	confirmed := object.SplitList(strings.Join(trailerValues(ChangePassword, message), ","))
+	if slices.ContainsFunc(h.Passwords, func(secret string) bool { return !slices.Contains(confirmed, secret) }) {
+		return false
+	}
+	if h.onlyPasswords() {
+		return true
+	}
 	if h.Unrelated == "" {
 		return AllowedDeletions(message) >= h.Deleted
 	}

@@ -44,6 +44,10 @@ func MaskEncrypted(desired []Desired, rules Rules, r state.Reader) {
 			oldFields: treeOf(fields),
 			newFields: treeOf(d.Encrypted),
 		}
+		if hasSameValues(recordOf(source, hiddenRecord)[d.Hidden.Application], d.Hidden.Digest) {
+			d.Encrypted = slices.Concat(d.Encrypted, m.unchangedRendered(d, fields))
+		}
+		m.newFields = treeOf(d.Encrypted)
 		d.hasPlaceholders = m.maskEncrypted(d.Encrypted)
 		if decrypted := m.maskDecrypted(fields); len(decrypted) > 0 {
 			d.Encrypted, d.hasPlaceholders = slices.Concat(d.Encrypted, decrypted), true
@@ -102,6 +106,22 @@ type masker struct {
 	// compared.
 	changed, unchanged   document
 	oldFields, newFields *fieldTree
+}
+
+// unchangedRendered returns the recorded fields that a chart computes from secrets, and that it renders without the key
+// as it did before.
+func (m *masker) unchangedRendered(d *Desired, recorded []object.EncryptedField) (fields []object.EncryptedField) {
+	public := m.changed
+	if d.public != nil {
+		public = parseDocument(d.Kind, d.public)
+	}
+	for _, f := range recorded {
+		value := public.get(f.Path)
+		if value != nil && m.newFields.at(f.Path...) == nil && f.Digest == object.RenderedDigest(value) {
+			fields = append(fields, f)
+		}
+	}
+	return fields
 }
 
 // maskEncrypted sets the values of the fields that are encrypted now. It reports whether any placeholders remain.

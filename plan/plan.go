@@ -26,7 +26,11 @@ type Desired struct {
 	NotCompared bool
 	// Encrypted lists the fields that are encrypted in Git. No plan shows their values. See MaskEncrypted.
 	Encrypted []object.EncryptedField
+	// Generated lists the keys of a Secret whose values a chart has generated. Each has a digest that changes with it.
+	Generated map[string]string
+	Hidden    HiddenValues // see KeepUnrendered
 
+	public          []byte        // Declared as it was loaded, if MaskSecrets has replaced it
 	hasPlaceholders bool          // some values are unknown, and are assumed to change
 	withOldValues   object.Object // Object if those values do not change; nil if there are no old values
 	isIncomparable  bool          // the live Pod has secret values that Object must not be compared with

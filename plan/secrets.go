@@ -51,7 +51,7 @@ func MaskSecrets(desired []Desired, changed map[string][]string, r state.Reader)
 		keys, isChanged := changed[state.KeyOf(declared).String()]
 		if live, exists := state.Get[*corev1.Secret](r, state.KeyOf(declared)); isChanged && exists {
 			d.Object, d.NotCompared = placeholderSecret(declared, live, keys), false
-			d.Declared = marshal(d.Object)
+			d.public, d.Declared = d.Declared, marshal(d.Object)
 		}
 	}
 }

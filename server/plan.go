@@ -38,6 +38,7 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	}
 	desired, view := gitsync.Desired(set), s.store.View()
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
+	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
 	commit := simulate.Commit{Deletes: req.Deletes, Unrelated: req.Unrelated}
 	report, err := simulate.Run(ctx, view, leader.SimulationConfig(), desired, commit)

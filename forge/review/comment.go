@@ -75,10 +75,11 @@ func (r *Review) writeHold(b *commentBuilder) {
 	if h == nil {
 		return
 	}
-	b.list("Held until confirmed", []string{
-		"- " + truncatedCodeSpan(maxMessageLen, h.Reason()),
-		"- to confirm, add this line to the merge commit message: " + codeSpan(h.Confirm),
-	})
+	items := []string{"- " + truncatedCodeSpan(maxMessageLen, h.Reason())}
+	for line := range strings.SplitSeq(h.Confirm, "\n") {
+		items = append(items, "- to confirm, add this line to the merge commit message: "+codeSpan(line))
+	}
+	b.list("Held until confirmed", items)
 }
 
 // writePrivileges lists the changes that gain access to nodes or Secrets.

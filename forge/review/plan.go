@@ -139,6 +139,7 @@ func (r *reviewer) plan(
 	if desiredPods(desired) > int64(state.Len[*corev1.Pod](snap))+maxNewPods {
 		return plan.Report{}, &merge.LimitError{Exceeds: fmt.Sprintf("it requests more than %d new Pods", maxNewPods)}
 	}
+	desired = plan.KeepUnrendered(desired, r.Cluster.Rules, snap)
 	plan.MaskEncrypted(desired, r.Cluster.Rules, snap)
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
 	report, err = simulate.Run(ctx, snap, r.Cluster, desired, commit)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/forge/review"
@@ -88,7 +89,9 @@ func (t *pendingPush) printDeletions(ctx context.Context, v gitsync.DryRunResult
 	}
 	t.out.printf("To confirm, add this line to the commit message with `git commit --amend`, and push again:")
 	t.out.printf("")
-	t.out.printf("%s", v.Hold.Confirm)
+	for line := range strings.SplitSeq(v.Hold.Confirm, "\n") {
+		t.out.printf("%s", line)
+	}
 	t.out.printf("")
 	return "the commit must be confirmed: see above"
 }
