@@ -88,7 +88,7 @@ func addInputs(ctx context.Context, files, sources map[string][]byte, inputs []r
 	var lock remote.Lock
 	for _, in := range inputs {
 		isPublic := func(pin object.RemoteInput) bool {
-			return pin.Key == in.Key && pin.Digest == in.RemoteInput.Digest && len(pin.Secrets) == 0
+			return pin.Key == in.Key && len(pin.Secrets) == 0 && (!in.Locked || pin.Digest == in.RemoteInput.Digest)
 		}
 		if slices.ContainsFunc(stored, isPublic) {
 			continue

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 )
 
 func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
@@ -63,5 +66,27 @@ func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
 	write(kustomization, fmt.Sprintf("resources: ['%s/a.yaml']\n", host.URL))
 	if expect(0, "- "+host.URL+"/b.yaml", "lock"); len(files()) != 1 {
 		t.Errorf("files = %v", files())
+	}
+}
+
+func TestPlanUploadsInputsThatServerMayNotShow(t *testing.T) {
+	ref := remote.Ref{Type: remote.File, URL: "https://example.com/a.yaml"}
+	download := remote.NewDownload("", "", []byte("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"))
+	files := map[string][]byte{"kustomization.yaml": []byte("resources: ['" + ref.URL + "']\n")}
+	client := load.Loader{Fetcher: remote.Memory{ref: download}}
+	set, problems, err := client.Load(t.Context(), load.Files(files, ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(problems, err)
+	}
+	stored := remote.Pins{set.Inputs[0].RemoteInput}
+	if err := addInputs(t.Context(), files, nil, set.Inputs, stored); err != nil || len(files) != 1 {
+		t.Fatalf("a public input that the server has is uploaded: %d files, %v", len(files), err)
+	}
+	stored[0].Secrets = []string{"default/login"}
+	if err := addInputs(t.Context(), files, nil, set.Inputs, stored); err != nil {
+		t.Fatal(err)
+	}
+	if set, problems, err = new(load.Loader).Load(t.Context(), load.Files(files, "")); len(set.Objects) != 1 {
+		t.Errorf("the upload does not load without fetching: %v, %v", problems, err)
 	}
 }

@@ -35,7 +35,7 @@ func (s storedInputs) Fetch(ctx context.Context, request remote.Request) (remote
 	if s.next == nil {
 		return remote.Download{}, remote.Unavailable(remote.HostOf(request.URL), "only the leader fetches")
 	}
-	if tables.Level(s.view) < object.RemoteLevel {
+	if tables.Cluster(s.view) != nil && tables.Level(s.view) < object.RemoteLevel {
 		const text = "%s is not locked, which needs format level %d: upgrade all servers, or run `mainstay lock`"
 		return remote.Download{}, remote.Failf(object.CodeUpgradeRequired, text, request.Ref, object.RemoteLevel)
 	}

@@ -160,5 +160,9 @@ func (f *follower) awaitHost(ctx context.Context, tip head, down *fetch.HostErro
 	if err != nil {
 		f.log.Debug("record the waiting commit", "err", err)
 	}
-	return min(max(remoteBackoff.First, time.Since(waiting.Since.Time)/4), f.pollInterval(), localPollInterval)
+	wait := min(max(remoteBackoff.First, time.Since(waiting.Since.Time)/4), f.pollInterval())
+	if f.isLocal() {
+		return min(wait, localPollInterval)
+	}
+	return wait
 }

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/go-git/go-git/v5"
+	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
@@ -51,7 +53,9 @@ func (r repo) use(h *fileHost, name string) string {
 func storeForInputs(t *testing.T, objects ...object.Object) *state.Store {
 	cluster := tables.Cluster(storeHoldingDeletions(t).View()).DeepCopy()
 	cluster.Status.Level = object.RemoteLevel
-	return statetest.New(t, append(objects, cluster)...)
+	store := statetest.New(t, cluster)
+	statetest.Put(t, store, objects...)
+	return store
 }
 
 func (c *cluster) awaitWaiting(commit string) *state.Snapshot {
@@ -107,6 +111,22 @@ func TestRebuildRejectsOtherBytesThanPinned(t *testing.T) {
 	rev := follow(t, storeForInputs(t, adopted), gitsync.Config{Repo: r.dir}).awaitRejected(commit)
 	if got := rev.Status.Problems[0]; got.Code != object.CodeDigestMismatch {
 		t.Errorf("problem = %+v", got)
+	}
+}
+
+func TestPushWithNewHostIsLeftToActivation(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	commit := plumbing.NewHash(r.use(host, "hangs"))
+	opened, err := git.PlainOpen(r.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	push := gitsync.Proposal{Branch: "main", Commit: commit, Objects: opened.Storer}
+	push.NewCluster = func(string, *object.Cluster) *object.Cluster { return &object.Cluster{} }
+	got, err := push.DryRun(t.Context(), gitsync.Config{Repo: r.dir}, statetest.New(t), metrics(), discardLogger())
+	if err != nil || !got.Unchecked || len(got.Problems) > 0 || got.NewCluster == nil {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
 

@@ -370,7 +370,7 @@ func TestReviewWorkIsBounded(t *testing.T) {
 	for name, tc := range map[string]struct{ file, text, want string }{
 		"many Pods":  {"web.yaml", strings.Replace(web("web:1"), "replicas: 3", "replicas: 50000", 1), "new Pods"},
 		"much text":  {"b.txt", strings.Repeat("0123456789abcdef", 1<<19), "MiB of files"},
-		"a fetch":    {"kustomization.yaml", "resources: ['" + remote.URL + "/x.yaml']\n", "Would be rejected"},
+		"a fetch":    {"kustomization.yaml", "resources: ['" + remote.URL + "/x.yaml']\n", "mainstay lock"},
 		"a secret":   {"s.yaml", fmt.Sprintf(secret, "hunter3"), "changes (hidden)"},
 		"a conflict": {"b.yaml", "b: 1\n", "added on both sides"},
 	} {
