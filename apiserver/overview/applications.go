@@ -5,23 +5,68 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// applicationOf returns the application that an object belongs to, or "" if there is none. It and namespaceOf are all
-// that defines an application.
-func applicationOf(ref health.Ref) string { return ref.Namespace }
+// An application is named either after a namespace, and has all its objects, or after an Inventory, as namespace/name.
+// It then has the workloads of that Inventory, and the other objects in their namespaces.
+
+func isInventory(app string) bool { return strings.Contains(app, "/") }
+
+// applicationOf returns the application under which a workload is listed: its Inventory if the user may see that, or
+// else its namespace.
+func (v *Viewer) applicationOf(ref health.Ref) string {
+	id := tables.WorkloadID{Kind: ref.Kind, Key: state.Key{Namespace: ref.Namespace, Name: ref.Name}}
+	if inventory := tables.InventoryOf(v.View, id); inventory != nil && v.maySee(inventory) {
+		return state.KeyOf(inventory).String()
+	}
+	return ref.Namespace
+}
+
+func (v *Viewer) maySee(obj object.Object) bool { return v.visible(object.KindOf(obj), obj) != nil }
 
 // namespaceOf returns the namespace that holds all objects of an application, or "" if they may be anywhere.
-func namespaceOf(app string) string { return app }
+func namespaceOf(app string) string {
+	if isInventory(app) {
+		return ""
+	}
+	return app
+}
+
+// belongsTo returns a function that reports whether an object belongs to an application. All do if app is "".
+func (v *Viewer) belongsTo(app string) func(health.Ref) bool {
+	if !isInventory(app) {
+		return func(ref health.Ref) bool { return app == "" || ref.Namespace == app }
+	}
+	namespaces := map[string]bool{}
+	if inventory := tables.Inventory(v.View, app); inventory != nil && v.maySee(inventory) {
+		for _, m := range inventory.Spec.Workloads {
+			namespaces[m.Namespace] = true
+		}
+	}
+	return func(ref health.Ref) bool {
+		return namespaces[ref.Namespace] && (!runsPods(ref) || v.applicationOf(ref) == app)
+	}
+}
+
+func runsPods(ref health.Ref) bool {
+	return ref.Kind == "Pod" || ref.Kind == "CronJob" || slices.Contains(object.OrderedKinds(), ref.Kind)
+}
 
 // inApplication yields the objects that belong to an application, or all of them if app is "".
-func inApplication[T object.Object](app string, objects iter.Seq[T]) iter.Seq[T] {
+func inApplication[T object.Object](v *Viewer, app string, objects iter.Seq[T]) iter.Seq[T] {
+	if app == "" {
+		return objects
+	}
 	return func(yield func(T) bool) {
+		belongs := v.belongsTo(app)
 		for obj := range objects {
-			if (app == "" || applicationOf(health.RefOf(obj)) == app) && !yield(obj) {
+			if belongs(health.RefOf(obj)) && !yield(obj) {
 				return
 			}
 		}
@@ -50,15 +95,21 @@ func (v *Viewer) Applications() Applications {
 
 // applications returns one application, or all of them if only is "".
 func (v *Viewer) applications(only string) []Application {
-	apps := applicationSet{}
+	apps, used := applicationSet{}, map[string]bool{} // used holds the namespaces with workloads
 	for obj := range v.topLevel(only) {
-		s := v.stateOf(obj)
-		apps.add(health.RefOf(obj), s).Workloads[s]++
+		ref, s := health.RefOf(obj), v.stateOf(obj)
+		apps.add(cmp.Or(only, v.applicationOf(ref)), s).Workloads[s]++
+		used[ref.Namespace] = true
 	}
 	for check := range v.Checks.All() {
-		name := applicationOf(check.Subject)
-		if name != "" && (only == "" || only == name) && check.State != health.Suspended && v.shows(check.Subject) {
-			apps.add(check.Subject, check.State)
+		name := check.Subject.Namespace
+		// Other objects count for their namespace, unless all of its workloads are listed elsewhere.
+		if name == "" || only != "" && only != name || used[name] && apps[name] == nil ||
+			only == "" && v.applicationOf(check.Subject) != name {
+			continue
+		}
+		if check.State != health.Suspended && v.shows(check.Subject) {
+			apps.add(name, check.State)
 		}
 	}
 	var sorted []Application
@@ -76,8 +127,7 @@ func (v *Viewer) shows(ref health.Ref) bool { return v.Health == nil || v.Health
 type applicationSet map[string]*Application
 
 // add records the state of one object, and returns its application.
-func (set applicationSet) add(ref health.Ref, s health.State) *Application {
-	name := applicationOf(ref)
+func (set applicationSet) add(name string, s health.State) *Application {
 	if set[name] == nil {
 		set[name] = &Application{Name: name, State: s, Workloads: Counts{}}
 	}

@@ -74,13 +74,13 @@ type HostPage struct {
 
 // HostPage returns the view of one Host. names is as in Network.
 func (v *Viewer) HostPage(ref health.Ref, names []ingress.Name) HostPage {
-	all := v.hosts(applicationOf(ref))
+	all := v.hosts(ref.Namespace)
 	i := slices.IndexFunc(all, func(h Host) bool { return h.Ref == ref })
 	if i < 0 {
 		return HostPage{}
 	}
 	all[i].addDetails(names)
-	page := HostPage{Host: &all[i], Application: applicationOf(ref), Findings: v.findingOf(ref)}
+	page := HostPage{Host: &all[i], Application: ref.Namespace, Findings: v.findingOf(ref)}
 	page.Health.Findings = append(page.Health.Findings, v.findingOf(certificateOf(ref)).Health.Findings...)
 	return page
 }
@@ -118,7 +118,7 @@ func (v *Viewer) hosts(app string) (all []Host) {
 func (v *Viewer) hostsOfUI(app string) []Host {
 	name := hosts.UIName(hosts.UIURL(v.View))
 	service, ok := get[*corev1.Service](v, object.UINamespace, object.UIService)
-	if !ok || name == "" || app != "" && app != applicationOf(health.RefOf(service)) {
+	if !ok || name == "" || !v.belongsTo(app)(health.RefOf(service)) {
 		return nil
 	}
 	h := v.hostOf(service, name, endpoint{tls: true, port: rules.HTTPSPort}, nil)

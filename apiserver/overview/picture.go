@@ -40,30 +40,39 @@ type PictureWorkload struct {
 func (v *Viewer) Picture(app string) Picture {
 	p := Picture{
 		Application: Application{Name: app},
-		Findings:    limitFindings(v.reportWith(affects(app)), maxHomeFindings, maxAffected),
-		Hosts:       worstOf(v.hosts(app), maxPictureRows),
+		Findings:    limitFindings(v.reportWith(v.affects(app)), maxHomeFindings, maxAffected),
 		Workloads:   v.pictureWorkloads(app),
 		Edges:       [][2]string{},
 	}
 	if found := v.applications(app); len(found) > 0 {
 		p.Application = found[0]
 	}
-	p.connectHosts()
-	services := v.services(app)
+	hosts, services, volumes := v.hosts(app), v.services(app), v.volumes(app)
 	for _, s := range services {
 		p.connectService(s)
 	}
 	p.connectPods()
-	p.Services, p.Volumes = connectedOf(&p, services), connectedOf(&p, v.volumes(app))
+	if isInventory(app) { // show only what leads to its workloads, and what they use
+		ends := p.edgeEnds()
+		services = slices.DeleteFunc(services, func(s Service) bool { return !ends[keyOf(s.Ref)] })
+		volumes = slices.DeleteFunc(volumes, func(v Volume) bool { return !ends[keyOf(v.Ref)] })
+		hosts = slices.DeleteFunc(hosts, func(h Host) bool {
+			return !slices.ContainsFunc(h.Paths, func(path Path) bool { return ends[keyOf(path.Service)] })
+		})
+	}
+	p.Hosts = worstOf(hosts, maxPictureRows)
+	p.connectHosts()
+	p.Services, p.Volumes = connectedOf(&p, services), connectedOf(&p, volumes)
 	p.connectVolumes()
 	p.Nodes = v.pictureNodes(&p)
 	return p
 }
 
-func affects(app string) func(*health.Finding) bool {
-	return func(f *health.Finding) bool {
-		return slices.ContainsFunc(f.Affected, func(ref health.Ref) bool { return applicationOf(ref) == app })
-	}
+func (v *Viewer) affects(app string) func(*health.Finding) bool {
+	belongs := v.belongsTo(app)
+	// The other objects in the namespaces of an Inventory may be those of another application.
+	isOwn := func(ref health.Ref) bool { return belongs(ref) && (!isInventory(app) || runsPods(ref)) }
+	return func(f *health.Finding) bool { return slices.ContainsFunc(f.Affected, isOwn) }
 }
 
 func (v *Viewer) pictureWorkloads(app string) List[PictureWorkload] {
@@ -87,7 +96,10 @@ func (p *Picture) connect(from, to health.Ref) {
 	p.Edges = append(p.Edges, [2]string{keyOf(from), keyOf(to)})
 }
 
+// connectHosts adds the edges of the hosts, before all others.
 func (p *Picture) connectHosts() {
+	others := p.Edges
+	p.Edges = [][2]string{}
 	for _, h := range p.Hosts.Items {
 		seen := map[health.Ref]bool{}
 		for _, path := range h.Paths {
@@ -97,6 +109,7 @@ func (p *Picture) connectHosts() {
 			}
 		}
 	}
+	p.Edges = append(p.Edges, others...)
 }
 
 func (p *Picture) connectService(s Service) {
@@ -141,15 +154,21 @@ func (p *Picture) connectVolumes() {
 	}
 }
 
+// edgeEnds returns the keys of the objects that have an edge.
+func (p *Picture) edgeEnds() map[string]bool {
+	ends := map[string]bool{}
+	for _, edge := range p.Edges {
+		ends[edge[0]], ends[edge[1]] = true, true
+	}
+	return ends
+}
+
 // connectedOf returns the rows that fit into the picture. If not all of them do, it keeps those that are failing or
 // have an edge.
 func connectedOf[T row](p *Picture, rows []T) List[T] {
 	total := len(rows)
 	if total > maxPictureRows {
-		ends := map[string]bool{}
-		for _, edge := range p.Edges {
-			ends[edge[0]], ends[edge[1]] = true, true
-		}
+		ends := p.edgeEnds()
 		rows = slices.DeleteFunc(rows, func(r T) bool {
 			return !ends[keyOf(r.item().Ref)] && !r.item().State.IsFailing()
 		})

@@ -57,7 +57,7 @@ func visibleOf[T object.Object](v *Viewer, kind object.Kind, objects iter.Seq[T]
 
 // list yields the visible objects of an application, or of the whole cluster if app is "".
 func list[T object.Object](v *Viewer, app string) iter.Seq[T] {
-	return visibleOf(v, object.KindFor[T](), inApplication(app, state.List[T](v.View, namespaceOf(app))))
+	return visibleOf(v, object.KindFor[T](), inApplication(v, app, state.List[T](v.View, namespaceOf(app))))
 }
 
 func listBy[T object.Object](v *Viewer, index state.Index[T], value string) iter.Seq[T] {

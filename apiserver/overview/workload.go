@@ -37,7 +37,7 @@ func (v *Viewer) WorkloadPage(ref health.Ref) WorkloadPage {
 	w := v.workloadOf(obj)
 	page := WorkloadPage{
 		Workload:    &w,
-		Application: applicationOf(w.Ref),
+		Application: v.applicationOf(w.Ref),
 		Pods:        worstOf(v.podsOf(obj), maxPods),
 		Manifest:    v.manifestOf(obj),
 		Findings:    v.findingOf(w.Ref),

@@ -79,7 +79,7 @@ func (v *Viewer) workloads(app string) (all []Workload) {
 func (v *Viewer) topLevel(app string) iter.Seq[object.Object] {
 	return func(yield func(object.Object) bool) {
 		for _, kind := range object.Workloads() {
-			for obj := range inApplication(app, state.ListKind(v.View, kind, namespaceOf(app))) {
+			for obj := range inApplication(v, app, state.ListKind(v.View, kind, namespaceOf(app))) {
 				if metav1.GetControllerOfNoCopy(obj) != nil {
 					continue // most ReplicaSets and Jobs
 				}
@@ -88,7 +88,7 @@ func (v *Viewer) topLevel(app string) iter.Seq[object.Object] {
 				}
 			}
 		}
-		for pod := range visibleOf(v, object.KindFor[*corev1.Pod](), inApplication(app, v.topLevelPods(app))) {
+		for pod := range visibleOf(v, object.KindFor[*corev1.Pod](), inApplication(v, app, v.topLevelPods(app))) {
 			if !yield(pod) {
 				return
 			}

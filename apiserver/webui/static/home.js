@@ -90,7 +90,7 @@ export function applicationsView(state) {
     applicationCards(shown),
     more && h('div', {class: 'more'}, more),
     omittedNote(applications, 'applications'),
-    note('An application is everything in one namespace.'),
+    note('An application is a Helm release, an application of Flux or Argo CD, or else a namespace.'),
   ];
 }
 

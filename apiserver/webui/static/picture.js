@@ -28,7 +28,7 @@ function pictureView(state, name) {
       h('div', {class: 'buttons'},
         data.hosts.items.slice(0, 1).map(host => siteLink(host.url, 'Open', 'button')),
         lists.map(title => h('a', {class: 'button', href: link(title.toLowerCase(), name)}, title)),
-        logButton({namespace: name}, 'Logs'))),
+        !name.includes('/') && logButton({namespace: name}, 'Logs'))),
     findingCards(state, failing.slice(0, 1)),
     boxes.size === 0 ? empty('This application has no objects that you may list.')
       : h('div', {class: 'card picture'}, narrowScreen.matches ? drawTree(boxes) : drawColumns(boxes)),
