@@ -53,6 +53,11 @@ var knownErrors = []knownError{
 		"the patch cannot be applied at %s, because its target lacks that field or its parent: correct the path",
 		(*build).locateOperation,
 	}, {
+		regexp.MustCompile(`unable to parse SM or JSON patch`),
+		"has a patch that kustomize cannot read: a strategic merge patch needs a kind and a name, " +
+			"and a patch that begins with [ must be JSON",
+		nil,
+	}, {
 		regexp.MustCompile(`is empty$`), "is empty: add files or directories to resources", nil,
 	}, {
 		regexp.MustCompile(`(apiVersion for [A-Za-z]+ should be [a-z0-9./]+|kind should be [A-Za-z ]+)`), "%s", nil,

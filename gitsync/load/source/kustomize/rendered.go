@@ -3,6 +3,7 @@ package kustomize
 import (
 	"context"
 	"maps"
+	"regexp"
 	"slices"
 	"sort"
 	"strconv"
@@ -89,6 +90,12 @@ func visitPositions(v *yamltree.Value, visit func(*yamltree.Position)) {
 	}
 }
 
+// Names and quantities get no quotes. Kustomize would keep them when a patch replaces the value with a number.
+var (
+	plainText = regexp.MustCompile(`^([A-Za-z][\w.-]{0,62}|\d+(%|[smh]|[KMGT]i?))$`)
+	keyword   = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
+)
+
 // appendYAML appends v on one line. Unlike AppendJSON, it keeps nulls, which patches can refer to, and the keys' order.
 func appendYAML(b []byte, v *yamltree.Value) []byte {
 	brackets := "[]"
@@ -98,6 +105,9 @@ func appendYAML(b []byte, v *yamltree.Value) []byte {
 	case yamltree.Bool, yamltree.Number:
 		return append(b, v.Text...)
 	case yamltree.String:
+		if plainText.MatchString(v.Text) && !keyword.MatchString(v.Text) {
+			return append(b, v.Text...)
+		}
 		return strconv.AppendQuote(b, v.Text) // YAML has all of Go's escapes
 	case yamltree.Object:
 		brackets = "{}"

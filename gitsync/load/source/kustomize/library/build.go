@@ -7,7 +7,6 @@ import (
 
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/api/types"
-	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/kustomize/kyaml/openapi"
 )
 
@@ -38,17 +37,11 @@ func Build(task Task) (objects [][]byte, err error) {
 			err = fmt.Errorf("kustomize cannot build this: %v", reason)
 		}
 	}()
-	memory := filesys.MakeFsInMemory()
-	for name, text := range task.Files {
-		if err := memory.WriteFile("/"+name, text); err != nil {
-			return nil, err
-		}
-	}
 	options := krusty.MakeDefaultOptions()
 	options.Reorder = krusty.ReorderOptionUnspecified // otherwise sortOptions triggers a warning
 	// The caller has checked which files a kustomization may use, and Files has no others.
 	options.LoadRestrictions = types.LoadRestrictionsNone
-	built, err := krusty.MakeKustomizer(options).Run(memory, "/"+task.Dir)
+	built, err := krusty.MakeKustomizer(options).Run(newFiles(task.Files), "/"+task.Dir)
 	if err != nil {
 		return nil, err
 	}
