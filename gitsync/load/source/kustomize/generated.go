@@ -12,6 +12,12 @@ import (
 // generators maps a kind to the kustomization field that generates objects of that kind.
 var generators = map[string]string{"ConfigMap": "configMapGenerator", "Secret": "secretGenerator"}
 
+// overrides reports whether the entry of a generator changes an object instead of creating one.
+func overrides(entry *yamltree.Value) bool {
+	behavior := yamltree.StringOf(entry.Get("behavior"))
+	return behavior == "merge" || behavior == "replace"
+}
+
 // generatedData returns a variant of a built object that holds the positions from which generators read its data. It
 // returns false if no generator contributes data. The variant has positions but no values, so a patch or a replacement
 // that sets a value takes precedence. pos is the position of the object.
@@ -19,9 +25,8 @@ func (b *build) generatedData(from *origin, pos yamltree.Position) (variant, boo
 	positions := map[string]yamltree.Position{}
 	for _, l := range from.changedBy {
 		for _, entry := range yamltree.ListField(l.value, generators[from.kind]) {
-			behavior := yamltree.StringOf(entry.Get("behavior"))
-			overrides := behavior == "merge" || behavior == "replace"
-			if entry == from.v || overrides && slices.Contains(from.names, yamltree.StringOf(entry.Get("name"))) {
+			name := yamltree.StringOf(entry.Get("name"))
+			if entry == from.v || overrides(entry) && slices.Contains(from.names, name) {
 				b.locateKeys(positions, l, entry)
 			}
 		}

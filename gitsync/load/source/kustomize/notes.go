@@ -14,6 +14,7 @@ import (
 
 // findings returns the findings of the build about its kustomizations.
 func (b *build) findings(origins *origins) (all []source.Finding) {
+	skipsParts := b.skipsParts()
 	for l := range b.layers() {
 		for _, d := range library.Deprecations(l.Kustomization) {
 			message := "works, but kustomize has deprecated it: use " + d.Successor
@@ -33,7 +34,17 @@ func (b *build) findings(origins *origins) (all []source.Finding) {
 			const message = "has no effect, because Helm's configuration and credentials are not read: remove it"
 			all = append(all, b.finding(l, "helmGlobals.configHome", message))
 		}
-		all = append(all, origins.targetFindings(l)...)
+		if !skipsParts {
+			all = append(all, origins.targetFindings(l)...)
+			continue
+		}
+		for _, field := range origins.orphans(l) {
+			const message = "has no effect: its object is not built, and may belong to a base or chart that is skipped"
+			all = append(all, source.Finding{Note: b.finding(l, field, message).Note, Cause: message})
+		}
+	}
+	if skipsParts {
+		return all
 	}
 	return append(all, origins.imageFindings()...)
 }

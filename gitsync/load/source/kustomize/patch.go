@@ -4,6 +4,7 @@ package kustomize
 
 import (
 	"bytes"
+	"fmt"
 	"path"
 	"regexp"
 	"slices"
@@ -16,6 +17,8 @@ import (
 // patch is a change that a layer makes to objects.
 type patch struct {
 	v        *yamltree.Value
+	field    string // its entry in the kustomization
+	optional bool   // it has a target, which need not match anything
 	file     int
 	size     int               // the size of the patch's text
 	copies   int               // the number of copy operations
@@ -96,6 +99,8 @@ func (o *origins) parsePatch(l *layer, field string, i int, inner, text string, 
 		}
 		all = append(all, patch{
 			v:        v,
+			field:    fmt.Sprintf("%s[%d]", field, i),
+			optional: target != nil,
 			file:     file,
 			size:     v.Size,
 			copies:   copiesIn(v),

@@ -43,7 +43,6 @@ func (u unit) Render(
 func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
 	parsed := b.parseInputs()
 	defer runtime.KeepAlive(parsed)
-	b.editLayers()
 	if len(b.problems) > 0 {
 		return source.Output{Problems: b.problems}, nil
 	}
@@ -52,6 +51,7 @@ func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(sour
 		return source.Output{}, err
 	}
 	if len(b.problems) == 0 {
+		b.editLayers(origins)
 		b.checkMergeKeys(origins)
 		b.checkMatches(origins)
 	}
@@ -76,13 +76,18 @@ func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(sour
 }
 
 // editLayers replaces the texts of the kustomizations that differ from their files.
-func (b *build) editLayers() {
+func (b *build) editLayers(origins *origins) {
+	skipsParts := b.skipsParts()
 	for l := range b.layers() {
-		if !l.isEdited() {
+		edits := l.edits
+		if skipsParts {
+			edits.Removed = origins.orphans(l)
+		}
+		if !l.isEdited() && len(edits.Removed) == 0 {
 			continue
 		}
 		var err error
-		if b.texts[l.file], err = library.Edit(l.Kustomization, l.edits); err != nil {
+		if b.texts[l.file], err = library.Edit(l.Kustomization, edits); err != nil {
 			b.addProblem(object.CodeInvalidKustomization, l.file, yamltree.Start(), "cannot be read as a kustomization")
 		}
 	}

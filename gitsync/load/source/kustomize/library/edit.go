@@ -5,6 +5,7 @@ package library
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/yaml"
@@ -14,6 +15,7 @@ import (
 type Edits struct {
 	Paths     map[string]string // the new paths of resources, bases and components, by field; "" removes the entry
 	Resources []string          // additional resources
+	Removed   []string          // entries of patches, replicas and generators, such as patches[2]
 }
 
 // Edit returns the text of a kustomization with edits, and without charts. It may list nothing.
@@ -33,7 +35,22 @@ func Edit(original *Kustomization, edits Edits) ([]byte, error) {
 	k.Resources = append(edit("resources", k.Resources), edits.Resources...)
 	k.Bases = edit("bases", k.Bases)
 	k.Components = edit("components", k.Components)
+	k.Patches = without(k.Patches, "patches", edits.Removed)
+	k.PatchesStrategicMerge = without(k.PatchesStrategicMerge, "patchesStrategicMerge", edits.Removed)
+	k.Replicas = without(k.Replicas, "replicas", edits.Removed)
+	k.ConfigMapGenerator = without(k.ConfigMapGenerator, "configMapGenerator", edits.Removed)
+	k.SecretGenerator = without(k.SecretGenerator, "secretGenerator", edits.Removed)
 	k.HelmCharts, k.HelmChartInflationGenerator = nil, nil
 	k.MetaData = cmp.Or(k.MetaData, &types.ObjectMeta{}) // kustomize refuses a file without any field
 	return yaml.Marshal(k)
+}
+
+// without returns the entries of a field that are not removed.
+func without[T any](entries []T, field string, removed []string) (kept []T) {
+	for i, entry := range entries {
+		if !slices.Contains(removed, fmt.Sprintf("%s[%d]", field, i)) {
+			kept = append(kept, entry)
+		}
+	}
+	return kept
 }
