@@ -20,7 +20,7 @@ import (
 
 // mainstayEndpoints are all endpoints below request.MainstayPrefix, except the servers' own.
 var mainstayEndpoints = []string{
-	"health", "plan", "trace", "servers", "hosts", "custom-resources", "join", "page-link",
+	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
 	"node/scrape", "logs",
@@ -142,6 +142,8 @@ func (a *API) serveMainstayEndpoint(w http.ResponseWriter, r *http.Request) erro
 		return a.servePlan(w, r)
 	case "custom-resources":
 		return a.serveCustomResources(w, r)
+	case "scrape-targets":
+		return a.serveScrapeTargets(w, r)
 	case "health":
 		return a.reports.Serve(w, r)
 	case "servers":

@@ -45,6 +45,7 @@ var summaryPaths = map[string][]Access{
 	request.MainstayPrefix + "servers": {{Verb: "list", Group: object.GroupVersion.Group, Resource: "servers"}},
 
 	request.MainstayPrefix + "custom-resources": {ListEverything}, // it is built from Pods and roles, too
+	request.MainstayPrefix + "scrape-targets":   {},               // the handler checks the permission for each object
 	request.MainstayPrefix + "hosts": {
 		{Verb: "list", Resource: "services"},
 		{Verb: "list", Group: "networking.k8s.io", Resource: "ingresses"},

@@ -20,6 +20,7 @@ rules:
   - {verbs: [list], apiGroups: [external-secrets.io], resources: [externalsecrets]}
   - {verbs: [list], apiGroups: [gateway.networking.k8s.io], resources: [grpcroutes, httproutes]}
   - {verbs: [list], apiGroups: [mainstay.dev], resources: [clusters, revisions, servers]}
+  - {verbs: [list], apiGroups: [monitoring.coreos.com], resources: [podmonitors, servicemonitors]}
   - {verbs: [list], apiGroups: [networking.k8s.io], resources: [ingresses]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -192,6 +192,7 @@ func (c *checker) notes(all, custom []decode.Located) []object.Problem {
 		c.bindingNotes(all),
 		c.subPathNotes(all),
 		operators,
+		monitorNotes(custom),
 		writeNotes(clients),
 		toolNotes(all),
 	)

@@ -37,6 +37,8 @@ var operators = []operator{
 		"no database or backup is created from it; use a StatefulSet, and a CronJob for backups"},
 	{"monitoring.coreos.com", "Prometheus PrometheusAgent Alertmanager ThanosRuler",
 		"no Pod is created from it; use a StatefulSet with its configuration in a ConfigMap"},
+	{"monitoring.coreos.com", "ServiceMonitor PodMonitor",
+		"no Prometheus operator reads it; let Prometheus discover its targets at /mainstay/v1/scrape-targets"},
 	{"monitoring.coreos.com", "",
 		"no Prometheus operator reads it; put targets and rules into Prometheus' configuration"},
 	{"grafana.integreatly.org", "", "Grafana is not configured; use its chart, with dashboards in ConfigMaps"},
