@@ -82,12 +82,18 @@ func (r *repo) rebuilt() *repo {
 // commit activates manifests, and returns the names of the Jobs that will run again according to the plan.
 func (r *repo) commit(manifests ...string) (again []string) {
 	r.t.Helper()
-	r.commits++
-	r.now = r.now.Add(time.Second)
 	var desired []plan.Desired
 	for _, manifest := range manifests { // Each commit moves all files.
-		desired = append(desired, plantest.Desired(r.t, fmt.Sprint(r.commits, ".yaml"), manifest))
+		desired = append(desired, plantest.Desired(r.t, fmt.Sprint(r.commits+1, ".yaml"), manifest))
 	}
+	return r.commitDesired(desired)
+}
+
+// commitDesired is like commit for decoded objects.
+func (r *repo) commitDesired(desired []plan.Desired) (again []string) {
+	r.t.Helper()
+	r.commits++
+	r.now = r.now.Add(time.Second)
 	statetest.Update(r.t, r.store, func(tx *state.Txn) {
 		p, problems := plan.Compute(desired, gitsync.PlanRules, tx)
 		if len(problems) > 0 {

@@ -55,6 +55,12 @@ func TestPlanRespectsJobOrdering(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			waits := slices.ContainsFunc(report.Pods.Workloads, func(w plan.Workload) bool {
+				return w.Name == "web" && w.Waits == "waits for Job migrate to succeed"
+			})
+			if want := tc.again && tc.replaced > 0; waits != want {
+				t.Errorf("the plan says that web waits: %t, want %t", waits, want)
+			}
 			again := slices.ContainsFunc(report.Objects, func(c plan.ObjectChange) bool { return c.RunsAgain() })
 			if again != tc.again || report.Pods.Replaced != tc.replaced {
 				t.Errorf("runs again: %t, %d Pods replaced; want %+v", again, report.Pods.Replaced, tc)
