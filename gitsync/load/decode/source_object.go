@@ -16,7 +16,16 @@ import (
 
 // keptValue returns v if sources may look the object up, and otherwise nil.
 func keptValue(gvk schema.GroupVersionKind, v *yamltree.Value) *yamltree.Value {
-	if gvk.Group == "" && (gvk.Kind == "ConfigMap" || gvk.Kind == "Secret") || source.IsToolKind(gvk.Group, gvk.Kind) {
+	switch gvk.GroupKind().String() {
+	case "ConfigMap", "Secret", "ExternalSecret.external-secrets.io":
+		return v
+	case "Deployment.apps": // the flags of Flux's controllers limit its tenants
+		name := yamltree.StringOf(v.Get("metadata").Get("name"))
+		if name == "kustomize-controller" || name == "helm-controller" {
+			return v
+		}
+	}
+	if source.IsToolKind(gvk.Group, gvk.Kind) {
 		return v
 	}
 	return nil

@@ -65,7 +65,8 @@ func IsToolKind(group, kind string) bool {
 	return strings.HasSuffix(group, ".fluxcd.io") || group == "fluxcd.controlplane.io"
 }
 
-// Object is a declared object as an Expander sees it: a ConfigMap, a Secret, or one for which IsToolKind is true.
+// Object is a declared object as an Expander sees it: a ConfigMap, a Secret, an ExternalSecret, the Deployment of
+// one of Flux's controllers, or one for which IsToolKind is true.
 type Object struct {
 	ID
 	Fragment // the whole document

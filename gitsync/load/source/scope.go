@@ -19,6 +19,8 @@ type Scope struct {
 	Program    string // the executable for child processes; see load.Loader.Program
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string
+	// NoFetch is the message with which Fetch refuses every input, or "".
+	NoFetch string
 	// Derive returns 32 secret bytes for a destination, from the cluster key. It is nil unless the tree is being
 	// decrypted. KeyID is then "", and otherwise identifies the key.
 	Derive func(purpose string, destination ...string) []byte
@@ -50,6 +52,9 @@ func (s *Scope) IsOwn(url string) bool {
 
 // Fetch returns a remote input. If that fails for good, the error is Problems with a problem at the given place.
 func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*remote.Content, error) {
+	if s.NoFetch != "" {
+		return nil, Problems{at.Problem(object.CodeAdmissionDenied, "%s", s.NoFetch)}
+	}
 	if encrypted.HasPlaceholder(request.URL + request.Name + request.Version + request.Revision) {
 		const text = "the address, name or version of this source is encrypted, so it cannot be pinned: " +
 			"write it as plain text"
