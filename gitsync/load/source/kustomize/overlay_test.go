@@ -284,7 +284,9 @@ func TestRemoteReferencesAreBuiltFromFetchedFiles(t *testing.T) {
 	const repo, file, own = "https://example.com/org/base", "https://example.com/a.yaml", "https://example.com/org/own"
 	scope := scopeOf(map[string]string{
 		"app/kustomization.yaml": "resources: ['" + repo + "//web?ref=v1.0', '" + file + "']\n" +
-			"components: ['" + repo + "/part?ref=v1.0']\nnamespace: shop\n",
+			"components: ['" + repo + "/part?ref=v1.0']\nnamespace: shop\n" +
+			"configMapGenerator: [{name: c, files: ['" + file + "']}]\n" +
+			"generatorOptions: {disableNameSuffixHash: true}\n",
 		"lib/kustomization.yaml": "resources: [b.yaml]\n",
 		"lib/b.yaml":             loadtest.ConfigMap("b"),
 	})
@@ -304,6 +306,7 @@ func TestRemoteReferencesAreBuiltFromFetchedFiles(t *testing.T) {
 		"web kind":             `"Deployment" base/web/web.yaml:2:7`,
 		"web spec.replicas":    "3 base/part/kustomization.yaml:2:31",
 		"a kind":               `"ConfigMap" a.yaml:2:7`,
+		"c data[a.yaml]":       fmt.Sprintf("%q app/kustomization.yaml:4:40", loadtest.ConfigMap("a")),
 		"b kind":               `"ConfigMap" lib/b.yaml:2:7`,
 		"b metadata.namespace": `"shop" app/kustomization.yaml:3:12`,
 	})

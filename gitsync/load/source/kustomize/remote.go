@@ -32,7 +32,7 @@ func (r *repository) resolveRemote(ctx context.Context, l *layer, use library.Us
 		return nil
 	}
 	at := l.placeOf(use.Field)
-	if note := skip.Base(use.Path, at, r.scope.Cluster); note != nil {
+	if note := skip.Base(use.Path, at, r.scope.Cluster); note != nil && use.As != library.Data {
 		l.notes = append(l.notes, *note)
 		l.redirect(use, nil)
 		return nil

@@ -39,12 +39,13 @@ func parseAddress(text string, as Role) *Address {
 	host := gitHost.FindString(location)
 	rest := location[len(host):]
 	isGit := strings.Contains(rest, "//") || strings.Contains(rest+"/", ".git/")
+	needsFile := as == Config || as == Data
 	switch {
 	case host == "":
 		return nil
-	case httpAddress.MatchString(host) && (as == Config || as == Resource && !isGit && filePath.MatchString(rest)):
+	case httpAddress.MatchString(host) && (needsFile || as == Resource && !isGit && filePath.MatchString(rest)):
 		return &Address{URL: text, IsFile: true}
-	case as == Config:
+	case needsFile:
 		return nil
 	case strings.HasPrefix(strings.ToLower(host), "github.com"):
 		host = "https://github.com/"

@@ -5,7 +5,9 @@ package library
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 
 	"sigs.k8s.io/kustomize/api/types"
 	"sigs.k8s.io/yaml"
@@ -13,7 +15,7 @@ import (
 
 // Edits replace what kustomize would fetch or render by files.
 type Edits struct {
-	Paths     map[string]string // the new paths of resources, bases and components, by field; "" removes the entry
+	Paths     map[string]string // the new paths of addresses, by field; "" removes a resource or a component
 	Resources []string          // additional resources
 	Removed   []string          // entries of patches, replicas and generators, such as patches[2]
 }
@@ -35,6 +37,13 @@ func Edit(original *Kustomization, edits Edits) ([]byte, error) {
 	k.Resources = append(edit("resources", k.Resources), edits.Resources...)
 	k.Bases = edit("bases", k.Bases)
 	k.Components = edit("components", k.Components)
+	k.ConfigMapGenerator, k.SecretGenerator = slices.Clone(k.ConfigMapGenerator), slices.Clone(k.SecretGenerator)
+	for i := range k.ConfigMapGenerator {
+		edits.editFiles(fmt.Sprintf("configMapGenerator[%d]", i), &k.ConfigMapGenerator[i].KvPairSources)
+	}
+	for i := range k.SecretGenerator {
+		edits.editFiles(fmt.Sprintf("secretGenerator[%d]", i), &k.SecretGenerator[i].KvPairSources)
+	}
 	k.Patches = without(k.Patches, "patches", edits.Removed)
 	k.PatchesStrategicMerge = without(k.PatchesStrategicMerge, "patchesStrategicMerge", edits.Removed)
 	k.Replicas = without(k.Replicas, "replicas", edits.Removed)
@@ -43,6 +52,20 @@ func Edit(original *Kustomization, edits Edits) ([]byte, error) {
 	k.HelmCharts, k.HelmChartInflationGenerator = nil, nil
 	k.MetaData = cmp.Or(k.MetaData, &types.ObjectMeta{}) // kustomize refuses a file without any field
 	return yaml.Marshal(k)
+}
+
+// editFiles replaces the addresses among the files of a generator. Their keys stay the same.
+func (e Edits) editFiles(field string, sources *types.KvPairSources) {
+	sources.FileSources = slices.Clone(sources.FileSources)
+	for i, file := range sources.FileSources {
+		key, _, hasKey := strings.Cut(file, "=")
+		if !hasKey {
+			key = path.Base(file)
+		}
+		if other, ok := e.Paths[fmt.Sprintf("%s.files[%d]", field, i)]; ok {
+			sources.FileSources[i] = key + "=" + other
+		}
+	}
 }
 
 // without returns the entries of a field that are not removed.

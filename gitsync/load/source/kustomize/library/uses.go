@@ -98,7 +98,7 @@ func (u *uses) path(field string, as Role, name string) {
 	switch {
 	case name == "":
 	case remote.MatchString(name):
-		u.reject(field, "refers to something outside this repository, and only resources and components are fetched: "+
+		u.reject(field, "refers to something outside this repository, and is not fetched for this field: "+
 			"copy it into the repository and use its path")
 	default:
 		u.list = append(u.list, Use{Field: field, Path: name, As: as})
@@ -162,7 +162,11 @@ func (u *uses) sources(fieldPrefix string, s types.KvPairSources) {
 		if _, filePath, ok := strings.Cut(file, "="); ok {
 			file = filePath
 		}
-		u.path(fmt.Sprintf("%sfiles[%d]", fieldPrefix, i), Data, file)
+		add := u.pathOrAddress
+		if fieldPrefix == "" { // Edit does not reach the configuration of a plugin
+			add = u.path
+		}
+		add(fmt.Sprintf("%sfiles[%d]", fieldPrefix, i), Data, file)
 	}
 	files := len(u.list)
 	u.paths(fieldPrefix+"envs", Data, s.EnvSources)
