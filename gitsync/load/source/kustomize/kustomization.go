@@ -2,6 +2,7 @@ package kustomize
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -72,6 +73,9 @@ func (k *kustomization) decode(p *yamltree.Problems) {
 		return
 	}
 	decode.FieldsIgnoringCase("Kustomization", k.value, &library.Kustomization{}, p)
+	p.List = slices.DeleteFunc(p.List, func(problem object.Problem) bool { // a chart's values may be null
+		return strings.Contains(problem.Field, "].valuesInline[") || strings.Contains(problem.Field, "].valuesLocal[")
+	})
 	if len(p.List) > 0 {
 		return
 	}
