@@ -44,7 +44,7 @@ func Commands() []*cobra.Command {
 	return withFetchers([]*cobra.Command{
 		statusCommand(), getCommand(), describeCommand(), logsCommand(), eventsCommand(), hostsCommand(),
 		historyCommand(), waitCommand(), lintCommand(), planCommand(), diffCommand(), blameCommand(), versionCommand(),
-		healthCommand(),
+		healthCommand(), initCommand(), renderCommand(),
 		topCommand(), openCommand(), execCommand(), portForwardCommand(), keyCommand(), secretCommand(),
 		restartCommand(), runCommand(), setCommand(),
 		lockCommand(),

@@ -33,6 +33,9 @@ PATH is the directory that the server's --path points to, by default the current
 command reads the files that "git add --all" would commit: ignored files are skipped unless they are
 tracked.
 
+If there are applications of Flux or Argo CD, each cause is printed once, and a table says which of
+them run.
+
 Supported kinds: ` + supportedKinds() + `.
 
 Exit codes:
@@ -64,6 +67,10 @@ type LintReport struct {
 	Objects  int              `json:"objects,omitempty"` // objects declared; omitted if there are problems
 	Problems []object.Problem `json:"problems"`
 	Notes    []object.Problem `json:"notes,omitempty"` // warnings, such as skipped files; they do not reject a commit
+
+	// These are set only if there are applications of Flux or Argo CD, even if there are problems.
+	Applications []LintApplication `json:"applications,omitempty"`
+	Declared     []LintObject      `json:"declared,omitempty"`
 }
 
 func (o *lintOptions) run(cmd *cobra.Command, path string) error {
@@ -75,7 +82,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Minimum: minimum}
+	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Minimum: minimum, Survey: true}
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(cmd.Context(), tree, "", "")
@@ -88,10 +95,16 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if len(problems) == 0 {
 		report.Files, report.Objects = set.Files, len(set.Objects)
 	}
+	if report.Applications = applicationsOf(set.Survey); len(report.Applications) > 0 {
+		report.Declared = declaredObjects(set.Survey)
+	}
 	if err := o.print(cmd, report); err != nil {
 		return err
 	}
 	if len(problems) > 0 {
+		if hint := initHint(cmd.Context(), tree, path); hint != "" && !o.output.isStructured() {
+			return negativef("%s", hint)
+		}
 		return errNegative
 	}
 	return nil
@@ -125,13 +138,20 @@ func (o *lintOptions) print(cmd *cobra.Command, report LintReport) error {
 	if o.output.isStructured() {
 		return o.output.write(out, report)
 	}
-	printProblems(out, report.Problems, len(report.Problems))
+	if len(report.Applications) > 0 {
+		printCauses(out, report.Problems)
+	} else {
+		printProblems(out, report.Problems, len(report.Problems))
+	}
 	printNotes(stderr, report.Notes)
 	if n := len(report.Problems); n > 0 {
 		fmt.Fprintf(stderr, "%s\n", colorize(stderr, red, plural(n, "problem")))
+		if len(report.Applications) > 0 {
+			return printApplications(stderr, report.Applications)
+		}
 		return o.printSummary(stderr, report.Problems)
 	}
 	objects, files := plural(report.Objects, "object"), plural(report.Files, "file")
 	fmt.Fprintf(stderr, "%s %s in %s, no problems\n", colorize(stderr, green, "✓"), objects, files)
-	return nil
+	return printApplications(stderr, report.Applications)
 }

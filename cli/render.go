@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// hiddenValue replaces secret values. It is not base64, so no cluster accepts it as the data of a Secret.
+const hiddenValue = "(hidden)"
+
+// renderOptions are the flags of `render`.
+type renderOptions struct {
+	output       *Output
+	applications []string
+	objects      []string
+}
+
+func renderCommand() *cobra.Command {
+	o := &renderOptions{}
+	cmd := &cobra.Command{
+		Use:     "render [PATH]",
+		GroupID: GroupGit,
+		Short:   "Print the objects that a directory declares",
+		Long: `Print the objects that the manifests, kustomizations, charts and applications in a directory
+produce. No cluster is required. The values of Secrets and encrypted fields are hidden.
+
+PATH is the directory that the server's --path points to, by default the current directory. If it has
+problems, they are printed too, some objects may be missing, and the exit code is 1.`,
+		Example: `  # Print everything
+  mainstay render
+
+  # Print what one HelmRelease, Kustomization or Application deploys
+  mainstay render clusters/production --application shop/db
+
+  # Print one object, and all objects of a kind
+  mainstay render --object deployment/web --object service`,
+		Args: AtMostOneArg("the directory to render"),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, ".")[0]) },
+	}
+	o.output = AddOutput(cmd)
+	cmd.Flags().StringArrayVar(&o.applications, "application", nil,
+		"print only the objects of this application, as [NAMESPACE/]NAME")
+	cmd.Flags().StringArrayVar(&o.objects, "object", nil, "print only these objects, as KIND[/NAME]")
+	return cmd
+}
+
+func (o *renderOptions) run(cmd *cobra.Command, dir string) error {
+	tree, err := worktree(dir, dir)
+	if err != nil {
+		return err
+	}
+	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Survey: true}
+	set, problems, err := loader.Load(cmd.Context(), tree)
+	if err != nil {
+		return err
+	}
+	selected := slices.DeleteFunc(set.Survey.Objects, func(d decode.Located) bool { return !o.selects(d) })
+	if err := o.print(cmd.OutOrStdout(), selected); err != nil {
+		return err
+	}
+	if printCauses(cmd.ErrOrStderr(), problems); len(problems) > 0 {
+		return negativef("%s", plural(len(problems), "problem"))
+	}
+	if len(selected) == 0 && len(o.applications)+len(o.objects) > 0 {
+		return negativef("no object matches: `mainstay lint -o json` lists the applications and objects")
+	}
+	return nil
+}
+
+// selects reports whether an object is printed. What Mainstay supplies, and its settings, come from no source.
+func (o *renderOptions) selects(d decode.Located) bool {
+	h := d.Header()
+	isObject := func(text string) bool {
+		kind, name, hasName := strings.Cut(text, "/")
+		_, isKind := object.FindKind([]object.Kind{d.Kind}, kind)
+		return (isKind || strings.EqualFold(kind, h.Kind)) && (!hasName || name == h.Name)
+	}
+	isApplication := func(text string) bool {
+		for app := d.Application; app != nil; app = app.Object.Owner {
+			if text == app.Name || text == app.Namespace+"/"+app.Name {
+				return true
+			}
+			if app.Object == nil {
+				break
+			}
+		}
+		return false
+	}
+	return !d.IsSupplied() && !d.Kind.Singleton &&
+		(o.objects == nil || slices.ContainsFunc(o.objects, isObject)) &&
+		(o.applications == nil || slices.ContainsFunc(o.applications, isApplication))
+}
+
+func (o *renderOptions) print(w io.Writer, objects []decode.Located) error {
+	items := []any{}
+	for _, d := range objects {
+		manifest := renderedManifest(d)
+		if manifest == nil {
+			continue
+		}
+		if items = append(items, manifest); o.output.value != "json" {
+			fmt.Fprintf(w, "---\n# Source: %s\n", oneLine(d.Location()))
+			if err := (&Output{value: "yaml"}).write(w, manifest); err != nil {
+				return err
+			}
+		}
+	}
+	if o.output.value != "json" {
+		return nil
+	}
+	return o.output.write(w, map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
+}
+
+// renderedManifest returns an object as it is declared, without secret values. It returns nil if the object is so
+// malformed that it is not JSON.
+func renderedManifest(d decode.Located) (manifest map[string]any) {
+	decoder := json.NewDecoder(bytes.NewReader(plan.HideInManifest(d.Declared, d.Encrypted)))
+	decoder.UseNumber()
+	if decoder.Decode(&manifest) != nil {
+		return nil
+	}
+	if d.Header().Kind != "Secret" {
+		return manifest
+	}
+	unstructured.RemoveNestedField(manifest, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+	for name, value := range manifest {
+		if slices.Contains([]string{"apiVersion", "kind", "metadata", "type", "immutable"}, name) {
+			continue
+		}
+		entries, isMap := value.(map[string]any)
+		for key := range entries {
+			entries[key] = hiddenValue
+		}
+		if !isMap && value != nil {
+			manifest[name] = hiddenValue
+		}
+	}
+	return manifest
+}

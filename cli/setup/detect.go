@@ -1,0 +1,258 @@
+// Package setup works out the settings with which Mainstay reads an existing repository. It fetches nothing and writes
+// no files. Start at Detect and Suggest.
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+)
+
+// Sort is a sort of repository. Its text fits after "is".
+type Sort string
+
+// The sorts of repositories.
+const (
+	Empty     Sort = "empty"
+	Plain     Sort = "a repository of plain manifests"
+	Kustomize Sort = "a repository of kustomizations"
+	Chart     Sort = "a Helm chart"
+	Charts    Sort = "a repository of Helm charts"
+	Flux      Sort = "a Flux repository"
+	ArgoCD    Sort = "an Argo CD repository"
+)
+
+// Repository is what Detect has found. Paths are relative to the repository's root, which is ".".
+type Repository struct {
+	Sort  Sort
+	Paths []string // the candidates for --path
+	URLs  []string // the addresses under which its manifests seem to refer to it
+
+	dirs      map[string]bool
+	charts    []string
+	manifests []string
+	declaring map[string]Sort     // the directories with applications
+	targets   map[string][]string // the directories that the applications in each directory deploy
+	bootstrap []string            // the directories that Flux itself starts at
+}
+
+// toolObject matches a file that declares an application, even if it is a template.
+var toolObject = regexp.MustCompile(`(?m)^apiVersion: *["']?(kustomize\.toolkit\.fluxcd\.io/|` +
+	`argoproj\.io/.*\r?\nkind: *["']?Application)`)
+
+// Detect looks at the whole repository of a tree. Paths holds only directories at or below the tree's own.
+func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
+	repository := source.NewRepository(tree, new(filetree.DirCache))
+	isHidden := func(e filetree.Entry) bool { return strings.HasPrefix(path.Base(e.Path), ".") }
+	files, err := repository.Walk(ctx, filetree.Entry{Mode: filetree.ModeDir}, isHidden)
+	if err != nil {
+		return nil, err
+	}
+	r := &Repository{dirs: map[string]bool{}, declaring: map[string]Sort{}, targets: map[string][]string{}}
+	for _, file := range files {
+		for dir := path.Dir(file.Path); !r.dirs[dir]; dir = path.Dir(dir) {
+			r.dirs[dir] = true
+		}
+		if path.Base(file.Path) == "Chart.yaml" {
+			r.charts = append(r.charts, path.Dir(file.Path))
+		}
+	}
+	for _, file := range files {
+		if file.Mode != filetree.ModeFile || !source.IsManifest(file.Path) {
+			continue
+		}
+		r.manifests = append(r.manifests, file.Path)
+		if text, err := repository.Read(ctx, file); err == nil { // lint reports what cannot be read
+			r.scan(file.Path, text)
+		}
+	}
+	r.classify(cmp.Or(repository.Subdir(), "."))
+	return r, nil
+}
+
+func isWithin(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+// chartOf returns the outermost chart that holds a file, or "".
+func (r *Repository) chartOf(name string) (chart string) {
+	for _, dir := range r.charts {
+		if isWithin(name, dir) && (chart == "" || isWithin(chart, dir)) {
+			chart = dir
+		}
+	}
+	return chart
+}
+
+// scan records what a file says about applications.
+func (r *Repository) scan(name string, text []byte) {
+	dir := cmp.Or(r.chartOf(name), path.Dir(name))
+	if m := toolObject.FindSubmatch(text); m != nil {
+		r.declaring[dir] = ArgoCD
+		if bytes.HasPrefix(m[1], []byte("kustomize")) {
+			r.declaring[dir] = Flux
+		}
+	} else if !bytes.Contains(text, []byte("GitRepository")) && !bytes.Contains(text, []byte("repoURL")) {
+		return
+	}
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var document map[string]any
+		if decoder.Decode(&document) != nil {
+			return
+		}
+		isRoot := textAt(document, "metadata", "name") == "flux-system"
+		switch target := textAt(document, "spec", "path"); textAt(document, "kind") {
+		case "GitRepository":
+			if isRoot {
+				r.addURL(textAt(document, "spec", "url"))
+			}
+		case "Kustomization":
+			if target = path.Join(".", target); isRoot && target != "." && r.dirs[target] {
+				r.bootstrap = append(r.bootstrap, target)
+			}
+			r.addTarget(dir, target)
+		}
+		visitMaps(document, func(m map[string]any) { r.scanArgoSource(dir, m) })
+	}
+}
+
+// scanArgoSource records a source or a generator of Argo CD whose path exists in this repository.
+func (r *Repository) scanArgoSource(dir string, m map[string]any) {
+	if textAt(m, "repoURL") == "" {
+		return
+	}
+	visitMaps(m, func(inner map[string]any) {
+		pattern := textAt(inner, "path")
+		if i := strings.IndexAny(pattern, "*{"); i >= 0 {
+			pattern = path.Dir(pattern[:i] + "x")
+		}
+		if r.addTarget(dir, path.Join(".", pattern)) {
+			r.addURL(textAt(m, "repoURL"))
+		}
+	})
+}
+
+func (r *Repository) addTarget(dir, target string) bool {
+	exists := target != "." && r.dirs[target]
+	if exists {
+		r.targets[dir] = append(r.targets[dir], target)
+	}
+	return exists
+}
+
+func (r *Repository) addURL(url string) {
+	if url = WithoutCredentials(url); url != "" && !strings.ContainsAny(url, "{$ ") && !slices.Contains(r.URLs, url) {
+		r.URLs = append(r.URLs, url)
+	}
+}
+
+var credentials = regexp.MustCompile(`^(https?://)[^/]*@|^([a-z+]+://[^/:]*):[^/]*(@)`)
+
+// WithoutCredentials removes a password or a token from the address of a repository.
+func WithoutCredentials(url string) string { return credentials.ReplaceAllString(url, "$1$2$3") }
+
+// classify sets Sort and Paths for the directory that the user has named.
+func (r *Repository) classify(dir string) {
+	isOutside := func(name string) bool { return !isWithin(name, dir) }
+	manifests := slices.DeleteFunc(slices.Clone(r.manifests), isOutside)
+	entries := slices.DeleteFunc(r.entryPoints(), isOutside)
+	r.Sort, r.Paths = Plain, []string{dir}
+	switch {
+	case len(manifests) == 0:
+		r.Sort = Empty
+	case len(entries) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(r.declaring)), func(name string) bool {
+		return !isOutside(name)
+	}):
+		r.Sort = ArgoCD
+		if slices.Contains(slices.Collect(maps.Values(r.declaring)), Flux) {
+			r.Sort = Flux
+		}
+		if len(entries) > 0 && !slices.Contains(entries, dir) {
+			r.Paths = entries
+		}
+	case slices.Contains(r.charts, dir):
+		r.Sort = Chart
+	case len(r.ChartPatterns(dir)) > 0:
+		r.Sort = Charts
+	case slices.ContainsFunc(manifests, source.IsKustomization):
+		r.Sort = Kustomize
+	}
+	isSetUp := func(name string) bool { return slices.Contains(r.manifests, path.Join(name, source.ClusterFile)) }
+	if isSetUp(dir) {
+		r.Paths = []string{dir}
+	}
+}
+
+// entryPoints returns the directories at which Flux or Argo CD starts to read.
+func (r *Repository) entryPoints() (entries []string) {
+	if len(r.bootstrap) > 0 {
+		return slices.Compact(slices.Sorted(slices.Values(r.bootstrap)))
+	}
+	for dir := range r.declaring {
+		if !r.isDeployed(dir) {
+			entries = append(entries, dir)
+		}
+	}
+	if slices.Contains(entries, ".") && len(r.targets["."]) == 1 { // a root application beside unrelated files
+		return r.targets["."]
+	}
+	depth := func(dir string) int { return strings.Count(dir, "/") }
+	slices.SortFunc(entries, func(a, b string) int { return cmp.Or(depth(a)-depth(b), strings.Compare(a, b)) })
+	return slices.DeleteFunc(slices.Clone(entries), func(dir string) bool { return depth(dir) > depth(entries[0]) })
+}
+
+// isDeployed reports whether an application in another directory deploys dir.
+func (r *Repository) isDeployed(dir string) bool {
+	for from, targets := range r.targets {
+		if !isWithin(from, dir) && slices.ContainsFunc(targets, func(t string) bool {
+			return isWithin(dir, t) && !isWithin(from, t)
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// ChartPatterns returns patterns for spec.charts that match the charts below dir.
+func (r *Repository) ChartPatterns(dir string) (patterns []string) {
+	for _, chart := range r.charts {
+		if chart != dir && isWithin(chart, dir) && r.chartOf(chart) == chart {
+			patterns = append(patterns, path.Join(path.Dir(strings.TrimPrefix(chart, dir+"/")), "*"))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(patterns)))
+}
+
+// textAt returns the string at a path of keys, or "".
+func textAt(m map[string]any, keys ...string) string {
+	for _, key := range keys[:len(keys)-1] {
+		m, _ = m[key].(map[string]any)
+	}
+	text, _ := m[keys[len(keys)-1]].(string)
+	return text
+}
+
+// visitMaps calls visit for each map in a value, including the value itself.
+func visitMaps(value any, visit func(map[string]any)) {
+	switch value := value.(type) {
+	case []any:
+		for _, item := range value {
+			visitMaps(item, visit)
+		}
+	case map[string]any:
+		visit(value)
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			visitMaps(value[key], visit)
+		}
+	}
+}

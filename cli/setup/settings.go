@@ -1,0 +1,132 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Setting is an entry of a list or a map in mainstay.yaml.
+type Setting struct {
+	Field   string // its path below spec
+	Key     string // "" for a list
+	Value   string // text; for spec.skip, YAML
+	Comment string
+}
+
+// fieldComments explain the fields that Merge adds.
+var fieldComments = map[string]string{
+	"repositoryURLs": "Applications that name one of these addresses are read from the same commit.",
+	"charts":         "Each of these charts is installed in a namespace that is named after its directory.",
+	"namespaces":     "The repository uses these namespaces, but does not declare them.",
+	"storageClasses": "A volume of class local is a directory on one node. It is not replicated.",
+	"ingressClasses": "The built-in routers serve these classes, on all addresses of the nodes.",
+	"loadBalancer":   "Services of type LoadBalancer get these addresses. No other cluster may use them meanwhile.",
+	"skip":           "These objects are not deployed.",
+}
+
+// Merge adds settings to the text of a mainstay.yaml, and returns those that were new. It keeps all values and
+// comments. If nothing is new, it returns text unchanged.
+func Merge(text []byte, settings []Setting) (merged []byte, added []Setting, err error) {
+	var documents []*yaml.Node
+	var cluster *yaml.Node
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		document := new(yaml.Node)
+		if err := decoder.Decode(document); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, nil, errors.New("is not valid YAML: `mainstay lint` shows where")
+		}
+		documents = append(documents, document)
+		if kind := valueOf(document.Content[0], "kind"); kind != nil && kind.Value == "Cluster" {
+			cluster = document.Content[0]
+		}
+	}
+	if cluster == nil {
+		return nil, nil, errors.New("declares no Cluster: rename the file, or add one")
+	}
+	for _, s := range settings {
+		if s.addTo(cluster) {
+			added = append(added, s)
+		}
+	}
+	if len(added) == 0 {
+		return text, nil, nil
+	}
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	for _, document := range documents {
+		err = errors.Join(err, encoder.Encode(document))
+	}
+	err = errors.Join(err, encoder.Close())
+	return out.Bytes(), added, err
+}
+
+// addTo adds the setting to a Cluster, unless it is there or the field has another type.
+func (s Setting) addTo(node *yaml.Node) bool {
+	steps := strings.Split("spec."+s.Field, ".")
+	for i, name := range steps {
+		kind := yaml.MappingNode
+		if i == len(steps)-1 && s.Key == "" {
+			kind = yaml.SequenceNode
+		}
+		child := valueOf(node, name)
+		if child == nil {
+			key := scalar(name)
+			key.HeadComment = fieldComments[name]
+			child = &yaml.Node{Kind: kind}
+			node.Content = append(node.Content, key, child)
+		}
+		if child.Tag == "!!null" {
+			child.Kind, child.Tag, child.Value = kind, "", ""
+		}
+		if node = child; node.Kind != kind {
+			return false
+		}
+	}
+	entry := scalar(s.Value)
+	if s.Field == "skip" {
+		var document yaml.Node
+		if yaml.Unmarshal([]byte(s.Value), &document) != nil {
+			return false
+		}
+		entry = document.Content[0]
+	}
+	if node.Style&yaml.FlowStyle == 0 {
+		entry.LineComment = s.Comment
+	}
+	switch {
+	case s.Key != "" && valueOf(node, s.Key) == nil:
+		node.Content = append(node.Content, scalar(s.Key), entry)
+	case s.Key == "" && !slices.ContainsFunc(node.Content, func(n *yaml.Node) bool { return isEqual(n, entry) }):
+		node.Content = append(node.Content, entry)
+	default:
+		return false
+	}
+	return true
+}
+
+func scalar(text string) *yaml.Node {
+	node := new(yaml.Node)
+	_ = node.Encode(text) // this cannot fail; it quotes text such as "on"
+	return node
+}
+
+func isEqual(a, b *yaml.Node) bool {
+	return a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, isEqual)
+}
+
+// valueOf returns the value of a key, or nil.
+func valueOf(mapping *yaml.Node, key string) *yaml.Node {
+	for i := 0; mapping.Kind == yaml.MappingNode && i+1 < len(mapping.Content); i += 2 {
+		if mapping.Content[i].Value == key {
+			return mapping.Content[i+1]
+		}
+	}
+	return nil
+}

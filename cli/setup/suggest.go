@@ -1,0 +1,198 @@
+package setup
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/check"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/skip"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Suggestions are what would make a tree acceptable.
+type Suggestions struct {
+	Settings  []Setting
+	Ignore    []string // paths as problems show them
+	Decisions []string // what a person must decide
+}
+
+// suggester collects Suggestions.
+type suggester struct {
+	Suggestions
+	spec     object.ClusterSpec
+	declared map[decode.Identity]object.Object
+	// volumeClasses holds the classes of PersistentVolumes, which need no mapping.
+	volumeClasses map[string]bool
+}
+
+// Suggest returns what a tree's settings lack. Applying them may reveal more.
+func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
+	s := &suggester{declared: map[decode.Identity]object.Object{}, volumeClasses: map[string]bool{}}
+	for _, d := range survey.Objects {
+		s.declared[d.ID] = d.Object
+		if c, ok := d.Object.(*object.Cluster); ok {
+			s.spec = c.Spec
+		}
+		if d.ID.Kind == "PersistentVolume" {
+			s.volumeClasses[textAt(contentOf(d.Declaration), "spec", "storageClassName")] = true
+		}
+	}
+	unknownKinds := s.suggestSkips(survey, problems)
+	for _, d := range survey.Objects {
+		h := d.Header()
+		if !unknownKinds[h.Kind] || !d.IsCandidate() {
+			s.addNamespace(h.Namespace)
+		}
+		if d.ID.Kind != "Secret" && d.ID.Kind != "CustomResourceDefinition" && d.ID.Kind != "PersistentVolume" {
+			visitMaps(contentOf(d.Declaration), s.addClasses)
+		}
+		if class, ok := d.Object.(*storagev1.StorageClass); ok {
+			s.addStorageClass(class.Name)
+		}
+	}
+	for _, app := range survey.Applications {
+		if app.Skipped == nil {
+			s.addNamespace(app.TargetNamespace)
+		}
+	}
+	for _, o := range survey.Omitted {
+		if o.Declaration != nil && (o.Kind == "IPAddressPool" || o.Kind == "CiliumLoadBalancerIPPool") {
+			visitMaps(contentOf(o.Declaration)["spec"], s.addAddresses)
+		}
+	}
+	s.suggestIgnores(problems)
+	return s.Suggestions
+}
+
+func contentOf(d *decode.Declaration) (content map[string]any) {
+	_ = json.Unmarshal(d.Declared, &content) // what is not JSON has a problem, and no content
+	return content
+}
+
+func (s *suggester) add(setting Setting) {
+	if !slices.Contains(s.Settings, setting) {
+		s.Settings = append(s.Settings, setting)
+	}
+}
+
+func (s *suggester) decide(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Decisions, text) {
+		s.Decisions = append(s.Decisions, text)
+	}
+}
+
+// isName reports whether text can be the name of an object, and is not a variable or a placeholder.
+func isName(text string) bool {
+	return len(validation.IsDNS1123Subdomain(text)) == 0 && !strings.Contains(text, "encrypted")
+}
+
+func (s *suggester) addNamespace(name string) {
+	isDeclared := s.declared[decode.Identity{Kind: "Namespace", Name: name}] != nil
+	if isName(name) && !strings.Contains(name, ".") && !isDeclared && !object.IsBuiltInNamespace(name) {
+		s.add(Setting{Field: "namespaces", Value: name})
+	}
+}
+
+// addClasses handles the classes that a map names, in a manifest or in a chart's values.
+func (s *suggester) addClasses(m map[string]any) {
+	s.addStorageClass(textAt(m, "storageClassName"))
+	s.addStorageClass(textAt(m, "storageClass"))
+	s.addIngressClass(cmp.Or(textAt(m, "ingressClassName"), textAt(m, object.IngressClassAnnotation)))
+	visitMaps(m["ingress"], func(ingress map[string]any) { s.addIngressClass(textAt(ingress, "className")) })
+}
+
+func (s *suggester) addStorageClass(name string) {
+	class, _ := s.declared[decode.Identity{Kind: "StorageClass", Name: name}].(*storagev1.StorageClass)
+	works := name == object.DefaultStorageClass || s.volumeClasses[name] ||
+		class != nil && object.Provisioner(class.Provisioner) != ""
+	if isName(name) && !works && s.spec.StorageClasses[name] == "" {
+		s.add(Setting{Field: "storageClasses", Key: name, Value: object.DefaultStorageClass})
+	}
+}
+
+func (s *suggester) addIngressClass(name string) {
+	class, _ := s.declared[decode.Identity{Kind: "IngressClass", Name: name}].(*networkingv1.IngressClass)
+	switch {
+	case !isName(name) || name == object.DefaultIngressClass || slices.Contains(s.spec.IngressClasses, name):
+	case class != nil: // it is served, or its controller is deployed
+	case object.IngressController(name, nil) == "":
+		s.decide("Ingresses of class %s are not served, because routers listen on all addresses of the nodes. "+
+			"If that is safe, add %[1]s to spec.ingressClasses.", name)
+	default:
+		s.add(Setting{Field: "ingressClasses", Value: name})
+	}
+}
+
+// addAddresses handles a part of a pool of MetalLB or Cilium.
+func (s *suggester) addAddresses(m map[string]any) {
+	listed, _ := m["addresses"].([]any)
+	if start := textAt(m, "start"); start != "" {
+		listed = append(listed, start+"-"+cmp.Or(textAt(m, "stop"), start))
+	}
+	for _, entry := range append(listed, m["cidr"]) {
+		text, _ := entry.(string)
+		text = strings.ReplaceAll(text, " ", "")
+		first, _, _ := strings.Cut(strings.ReplaceAll(text, "/", "-"), "-")
+		if address, err := netip.ParseAddr(first); err == nil && address.Is4() && s.spec.LoadBalancer == nil {
+			s.add(Setting{Field: "loadBalancer.addresses", Value: text})
+		}
+	}
+}
+
+// suggestSkips handles the kinds that Mainstay does not support, and returns them.
+func (s *suggester) suggestSkips(survey *check.Survey, problems []object.Problem) (kinds map[string]bool) {
+	kinds = map[string]bool{}
+	for _, p := range problems {
+		kinds[p.Subject] = kinds[p.Subject] || p.Code == object.CodeUnsupportedKind
+	}
+	isComplete := !slices.ContainsFunc(problems, func(p object.Problem) bool { return p.Code == object.CodeUnavailable })
+	for _, d := range survey.Objects {
+		h := d.Header()
+		if !d.IsCandidate() || !kinds[h.Kind] || h.Kind == "" || s.isDefined(survey, h) {
+			continue
+		}
+		rule := fmt.Sprintf("{group: %s, kind: %s}", h.Group, h.Kind)
+		switch effect := decode.OperatorEffect(h.Group, h.Kind); {
+		case skip.MayGuard(h.Group, h.Kind):
+			s.decide("%s is not enforced, and may guard something. Replace it, or add %s to spec.skip.", h.Kind, rule)
+		case effect != "":
+			s.add(Setting{Field: "skip", Value: rule, Comment: effect})
+		case isComplete: // otherwise a chart may define it
+			s.add(Setting{Field: "skip", Value: rule, Comment: "it needs an operator that writes to the API"})
+		}
+	}
+	return kinds
+}
+
+func (s *suggester) isDefined(survey *check.Survey, h decode.Header) bool {
+	return slices.ContainsFunc(survey.Objects, func(d decode.Located) bool {
+		crd, ok := d.Object.(*object.Definition)
+		return ok && crd.Spec.Group == h.Group && crd.Spec.Names.Kind == h.Kind
+	})
+}
+
+// suggestIgnores lists the files that are not manifests at all.
+func (s *suggester) suggestIgnores(problems []object.Problem) {
+	for _, p := range problems {
+		isForeign := p.Code == object.CodeInvalidManifest && p.Object == "" && path.Base(p.Path) != source.ClusterFile
+		if isForeign && !slices.Contains(s.Ignore, p.Path) {
+			s.Ignore = append(s.Ignore, p.Path)
+		}
+	}
+}
+
+// IsManifest reports whether a file's text seems to declare an object, so that it must not be ignored.
+func IsManifest(text []byte) bool {
+	return strings.Contains(string(text), "apiVersion") || strings.Contains(string(text), "metadata")
+}
