@@ -91,7 +91,8 @@ func printApplications(w io.Writer, apps []LintApplication) error {
 	rows := [][]cell{plainCells("APPLICATION", "KIND", "STATUS", "DETAILS")}
 	for _, app := range apps {
 		if !app.Group {
-			row := plainCells(oneLine(app.Namespace+"/"+app.Name), app.Kind, "", oneLine(listSome(app.Reasons, 3, "; ")))
+			details := oneLine(listSome(app.Reasons, 3, "; "))
+			row := plainCells(oneLine(app.Namespace+"/"+app.Name), app.Kind, "", details)
 			row[2] = statusTexts[app.Status]
 			rows = append(rows, row)
 		}

@@ -153,10 +153,11 @@ func (s *suggester) addAddresses(m map[string]any) {
 // suggestSkips handles the kinds that Mainstay does not support, and returns them.
 func (s *suggester) suggestSkips(survey *check.Survey, problems []object.Problem) (kinds map[string]bool) {
 	kinds = map[string]bool{}
+	isComplete := true
 	for _, p := range problems {
+		isComplete = isComplete && p.Code != object.CodeUnavailable
 		kinds[p.Subject] = kinds[p.Subject] || p.Code == object.CodeUnsupportedKind
 	}
-	isComplete := !slices.ContainsFunc(problems, func(p object.Problem) bool { return p.Code == object.CodeUnavailable })
 	for _, d := range survey.Objects {
 		h := d.Header()
 		if !d.IsCandidate() || !kinds[h.Kind] || h.Kind == "" || s.isDefined(survey, h) {
