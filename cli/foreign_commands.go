@@ -58,7 +58,7 @@ var foreignCommands = []foreignCommand{
 	{"validate, check, verify, test", "`mainstay lint` validates manifests"},
 	{"ps, ls, list", "`mainstay get pods -A` lists all Pods"},
 	{"ui, dashboard, web", "`mainstay open` opens the web UI"},
-	{"start, init, install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this host"},
+	{"start, install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this host"},
 	{
 		"stop, down, uninstall, destroy",
 		"containers keep running when `mainstay up` exits; `mainstay up --cleanup` removes everything that it created",

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -128,8 +129,9 @@ func firstSettings(found *setup.Repository, dir, path string) (settings []setup.
 			urls = append(urls, setup.WithoutCredentials(origin.Config().URLs[0]))
 		}
 	}
-	for _, url := range urls {
-		if strings.Contains(url, ":") { // not a local directory
+	for i, url := range urls {
+		isRepeated := slices.ContainsFunc(urls[:i], func(u string) bool { return remote.SameRepository(u, url) })
+		if !isRepeated && strings.Contains(url, ":") { // not a local directory
 			settings = append(settings, setup.Setting{Field: "repositoryURLs", Value: url})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/check"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -19,7 +20,7 @@ func (in *initializer) print(w io.Writer) error {
 	if in.sort == setup.Empty {
 		fmt.Fprintln(w, "There are no manifests yet, so here is an example: a web server on port 30080.")
 	} else {
-		fmt.Fprintf(w, "This is %s. Use --path %s.\n", in.sort, shellWord(in.path))
+		fmt.Fprintf(w, "This is %s. Use --path %s\n", in.sort, shellWord(in.path))
 	}
 	if len(in.written) == 0 {
 		fmt.Fprintf(w, "%s is up to date.\n", oneLine(filepath.Join(in.dir, source.ClusterFile)))
@@ -68,7 +69,7 @@ func (in *initializer) addedRows() (rows [][]cell) {
 
 // steps returns what is left to do. A step's second line is a command.
 func (in *initializer) steps() (steps []string) {
-	dir := shellWord(in.dir)
+	dir, keys := shellWord(in.dir), shellWord(filepath.Join(in.dir, "sealed-secrets-keys.yaml"))
 	has := func(code object.ProblemCode) bool {
 		return slices.ContainsFunc(in.problems, func(p object.Problem) bool { return p.Code == code })
 	}
@@ -78,13 +79,13 @@ func (in *initializer) steps() (steps []string) {
 	}
 	isEncrypted := false
 	for _, d := range in.set.Survey.Objects {
-		isEncrypted = isEncrypted || d.HasPlaceholders() && d.Sealed == nil
+		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
 	secrets := in.missingSecrets()
 	if isEncrypted {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.")
 	}
-	if has(object.CodeMissingKey) || len(secrets) > 0 && !isEncrypted {
+	if has(object.CodeMissingKey) || len(secrets)+len(in.set.Survey.Unopened) > 0 && !isEncrypted {
 		steps = append(steps, "Create the key for Secrets and generated passwords, unless you have one:\n"+
 			"mainstay key create")
 	}
@@ -93,6 +94,10 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, fmt.Sprintf("Create %s (%s). For example:\nmainstay secret create %s -n %s "+
 			"--from-literal KEY=VALUE", plural(len(secrets), "Secret"), listSome(secrets, 3, ", "),
 			shellWord(name), shellWord(namespace)))
+	}
+	if len(in.set.Survey.Unopened) > 0 {
+		steps = append(steps, "Save the keys of the Sealed Secrets controller, and encrypt them before you commit:\n"+
+			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
 	}
 	steps = append(steps, in.decisions...)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == setup.Flux {

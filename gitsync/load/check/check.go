@@ -73,14 +73,17 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	skipper := t.skipObjects(in)
 	incomplete := t.Listing.Incomplete || t.Partial
 	all, skipped := t.resolveHooks(in.objects, in.hooks, &in.unparsed)
+	survey := &Survey{Omitted: skipper.omitted}
+	if t.Survey {
+		survey.Unopened = unopened(all)
+	}
 	all, err := t.resolveSealed(ctx, all, in)
 	if err != nil {
 		return Result{}, err
 	}
 	all = supplyIngressClasses(t.supplyNamespaces(supplyDefinitions(all), skipper.cluster), skipper.cluster)
-	var survey *Survey
 	if t.Survey {
-		survey = &Survey{Objects: slices.Clone(all), Omitted: skipper.omitted}
+		survey.Objects = slices.Clone(all)
 	}
 	custom := decode.CustomResolver{
 		Partial:  incomplete && len(in.problems) == 0,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -33,9 +34,10 @@ type rejectedObject struct {
 
 // skipper removes from a tree the objects that spec.skip selects, and those of known components.
 type skipper struct {
-	cluster *decode.Located
-	spec    object.ClusterSpec
-	hasApps bool
+	cluster  *decode.Located
+	spec     object.ClusterSpec
+	hasApps  bool
+	ownChart string // the Chart.yaml at --path
 	// installed holds the components whose workloads an application declares. The key nil stands for --path.
 	installed map[*source.Application][]*skip.Component
 
@@ -48,6 +50,7 @@ type skipper struct {
 // skipObjects removes the objects that are not deployed from in, with their problems.
 func (t Tree) skipObjects(in *content) *skipper {
 	s := &skipper{hasApps: len(t.Applications) > 0, matches: map[string]int{}, first: map[string]object.Problem{}}
+	s.ownChart = path.Join(t.Prefix, source.ChartFile)
 	if i := slices.IndexFunc(in.objects, func(d decode.Located) bool { return d.Kind.Singleton }); i >= 0 {
 		cluster := in.objects[i]
 		s.cluster, s.spec = &cluster, cluster.Object.(*object.Cluster).Spec
@@ -145,9 +148,11 @@ func (s *skipper) findInstalled(all []decode.Located) {
 }
 
 // mayOmit reports whether a component is skipped at this place. Plain manifests are deployed as they are, except for
-// those of the tool whose applications the tree has.
+// those of the tool whose applications the tree has. So is a chart that --path itself names.
 func (s *skipper) mayOmit(c *skip.Component, app *source.Application) *skip.Component {
-	if c == nil || !s.hasApps || !c.Tool && (app == nil || app.Object == nil) {
+	isPlain := app == nil || app.Object == nil
+	isOwnChart := !isPlain && app.Object.Owner == nil && slices.Contains(app.Object.MadeOf, s.ownChart)
+	if c == nil || !s.hasApps || isPlain && !c.Tool || isOwnChart {
 		return nil
 	}
 	return c

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/skip"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -18,6 +19,8 @@ type Survey struct {
 	Objects      []decode.Located // including invalid ones, and those of unknown kinds
 	Rejected     []decode.Rejected
 	Omitted      []Omitted
+	// Unopened holds the SealedSecrets if the tree declares no key for them.
+	Unopened []decode.Located
 }
 
 // Status says whether an application runs.
@@ -77,6 +80,18 @@ func (s *surveyor) of(app *source.Application) *Verdict {
 		return nil
 	}
 	return s.byID[app.ID]
+}
+
+// unopened returns the SealedSecrets in all, unless it has a key.
+func unopened(all []decode.Located) (secrets []decode.Located) {
+	for _, d := range all {
+		if d.Sealed != nil {
+			secrets = append(secrets, d)
+		} else if sealed.IsKey(d.Object) {
+			return nil
+		}
+	}
+	return secrets
 }
 
 // judge fills in survey.Applications.
@@ -141,6 +156,8 @@ func verdictOn(p object.Problem) (Status, string) {
 		return NotFetched, p.Subject
 	case p.Code == object.CodeUndeclaredReference && isSecret:
 		return NeedsSecret, name
+	case p.Code == object.CodeUndeclaredReference && strings.HasPrefix(p.Object, "SealedSecret "):
+		return NeedsSecret, "" // addMissingSecrets says why
 	case p.Code == object.CodeMissingKey:
 		return NeedsSecret, "the cluster's key"
 	case p.Code == object.CodeUndeclaredReference && p.Subject != "":
@@ -151,7 +168,11 @@ func verdictOn(p object.Problem) (Status, string) {
 		return Runs, ""
 	}
 	message, _, _ := strings.Cut(p.Message, ": ")
-	if field := p.Field[strings.LastIndexByte(p.Field, '.')+1:]; field != "" {
+	field, _, _ := strings.Cut(p.Field, "[")
+	if !strings.Contains(p.Field, "/") { // it has no key such as that of an annotation
+		field, _, _ = strings.Cut(p.Field[strings.LastIndexByte(p.Field, '.')+1:], "[")
+	}
+	if field != "" {
 		message = field + ": " + message
 	}
 	return CannotRun, message
@@ -184,6 +205,9 @@ func (s *surveyor) addMissingSecrets() {
 				s.of(d.Application).raise(NeedsSecret, reason)
 			}
 		}
+	}
+	for _, d := range s.Unopened {
+		s.of(d.Application).raise(NeedsSecret, "the keys of Sealed Secrets")
 	}
 	for _, d := range s.Objects {
 		for _, ref := range d.Facts.Refs {

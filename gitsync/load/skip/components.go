@@ -247,7 +247,12 @@ var components = []Component{
 	}, {
 		Name:     "reflector",
 		Instead:  "declare the object in each namespace",
-		charts:   "reflector kubernetes-replicator trust-manager",
+		charts:   "reflector kubernetes-replicator",
+		Operator: true,
+	}, {
+		Name:     "trust-manager",
+		Instead:  "declare the certificates in a ConfigMap",
+		charts:   "trust-manager",
 		Operator: true,
 	}, {
 		Name:     "service-mesh",
