@@ -50,7 +50,8 @@ var foreign = map[string]string{
 	"github.com/miekg/dns":                     "node/network/dns",
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
-	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render",
+	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render gitsync/load/source/helm/engine",
+	"helm.sh/helm/":                            "gitsync/load/source/helm/engine",
 	"sigs.k8s.io/kustomize/":                   "gitsync/load/source/kustomize/library",
 }
 

@@ -13,11 +13,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate/render"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 )
 
 func main() {
 	load.ServeChild()
-	child.Serve(map[string]child.Job{gotemplate.Job: render.Serve})
+	child.Serve(map[string]child.Job{gotemplate.Job: render.Serve, job.Name: engine.Serve})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills the process immediately
 	os.Exit(cli.Execute(ctx, root(), os.Args[1:]))

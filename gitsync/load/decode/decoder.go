@@ -80,7 +80,9 @@ func (d *Decoder) RenderedManifest(renderer source.Renderer, out source.Output) 
 func locateProblems(renderer source.Renderer, problems []object.Problem) {
 	for i := range problems {
 		p := &problems[i]
-		path, pos := renderer.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
+		rendered := yamltree.Position{Line: p.Line, Column: p.Column}
+		path, pos := renderer.Locate(rendered)
+		p.Message += source.RenderedBy(renderer, rendered)
 		p.Path, p.Line = path, pos.Line
 	}
 }

@@ -46,6 +46,20 @@ type Renderer interface {
 	IsEncrypted(path string) bool
 }
 
+// Templater is a Renderer whose documents come from templates.
+type Templater interface {
+	// Template returns the template that has made a value, or "" if Locate leads there anyway.
+	Template(pos yamltree.Position) string
+}
+
+// RenderedBy returns a suffix for the message of a problem that names its template, or "". r may be nil.
+func RenderedBy(r Renderer, pos yamltree.Position) string {
+	if templater, ok := r.(Templater); ok && templater.Template(pos) != "" {
+		return " (in " + templater.Template(pos) + ")"
+	}
+	return ""
+}
+
 // File is the text that documents were parsed from. It is kept so that a field can be located later, such as when a
 // plan reports a problem with the field.
 type File struct {

@@ -1,21 +1,35 @@
-// Package helm is the source for Helm charts. Start at Source.Unit.
+// Package helm is the source for Helm charts. It collects a release's files and values, and maps the rendered fields
+// back to them. It never imports Helm: package engine renders, in a child process. Start at Source.Unit.
 package helm
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 )
 
 // Source renders charts in child processes. The zero value is ready to use, and it is safe for concurrent use.
-type Source struct{}
+type Source struct {
+	maxTime time.Duration // overrides MaxTime in tests
+	renders atomic.Int64
+
+	mu   sync.Mutex
+	idle []*process // guarded by mu
+	// responses has the renderings that cached units still use, by their content's key. Guarded by mu.
+	responses map[string]weak.Pointer[job.Response]
+}
 
 // Release is a chart with everything that its output depends on.
 type Release struct {
 	Name, Namespace string
 	At              source.Place // where the release is declared
+	MadeOf          []string     // the files that declare it; see source.Document.MadeOf
 	Chart           Chart
 	// ValuesFiles are files of the chart that replace its values.yaml, as in Flux. Later files take precedence.
 	ValuesFiles        []string
@@ -56,8 +70,13 @@ type Values struct {
 
 // Unit returns the unit that renders a release. It fetches missing dependencies. The error may be source.Problems.
 func (s *Source) Unit(ctx context.Context, scope *source.Scope, release Release) (source.Unit, error) {
-	return nil, source.Problems{release.At.Problem(object.CodeUnsupportedKind, "charts are not rendered")}
+	u := &unit{source: s, scope: scope, release: release}
+	if err := u.findChart(ctx); err != nil {
+		return nil, err
+	}
+	if err := u.findLayers(ctx); err != nil {
+		return nil, err
+	}
+	u.setKeys()
+	return u, nil
 }
-
-// Close ends the idle child processes. The Source stays usable.
-func (s *Source) Close() {}

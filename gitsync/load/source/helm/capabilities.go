@@ -1,0 +1,34 @@
+package helm
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// kubeVersion is what charts see as .Capabilities.KubeVersion. It omits Mainstay's version, which would restart Pods.
+const kubeVersion = "v" + object.KubernetesMajor + "." + object.KubernetesMinor + ".0"
+
+// kindsWithoutDefinitions has the kinds of operators that Mainstay accepts, by API version.
+var kindsWithoutDefinitions = map[string]string{
+	"monitoring.coreos.com/v1": "ServiceMonitor PodMonitor PrometheusRule",
+	"cert-manager.io/v1":       "Certificate Issuer ClusterIssuer",
+	"traefik.io/v1alpha1":      "IngressRoute Middleware",
+}
+
+// apiVersions returns what charts see as .Capabilities.APIVersions.
+var apiVersions = sync.OnceValue(func() (all []string) {
+	for _, kind := range object.Kinds() {
+		version := kind.GroupVersion().String()
+		all = append(all, version, version+"/"+kind.Kind)
+	}
+	for version, kinds := range kindsWithoutDefinitions {
+		for kind := range strings.FieldsSeq(kinds) {
+			all = append(all, version, version+"/"+kind)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+})
