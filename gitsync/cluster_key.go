@@ -22,7 +22,8 @@ func (f *follower) checkClusterKey(ctx context.Context, tree load.Tree, c *loade
 	if f.loader.Server != nil {
 		key = f.loader.Server.Key
 	}
-	_, problems := file.Open(key)
+	opened, problems := file.Open(key)
+	f.ClusterKeys.Add(opened)
 	c.problems = append(problems, file.Check(ClusterKeyOf(f.store.View()), c.message)...)
 	c.clusterKey = file.Fingerprint
 	return nil

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -37,6 +38,8 @@ type Config struct {
 
 	// CacheKey encrypts the Git objects in CacheDir. It may be nil.
 	CacheKey *agekey.Key
+	// ClusterKeys receives the cluster key of each commit that is loaded. It may be nil.
+	ClusterKeys *clusterkey.Ring
 
 	// Signers is a file with the keys that may sign commits. It is read again for each head. If Signers is "", commits
 	// are not verified.

@@ -17,7 +17,9 @@ import (
 
 var (
 	// subjectKinds are the kinds whose objects are subjects, besides the workloads.
-	subjectKinds = []string{kindService, kindClaim, kindNode, "ExternalSecret", kindRevision, "JoinToken"}
+	subjectKinds = []string{
+		kindService, kindClaim, kindNode, "ExternalSecret", "Certificate", kindRevision, "JoinToken",
+	}
 	// routeKinds define the hosts.
 	routeKinds = []string{
 		"Ingress", "IngressClass", "Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "ReferenceGrant",
@@ -26,7 +28,7 @@ var (
 	// otherKinds are read by the checks of other subjects.
 	otherKinds = []string{
 		kindPod, kindEvent, kindSecret, kindSource, kindCluster, kindUserToken,
-		"EndpointSlice", "PersistentVolume", "JobResult", "Certificate", "Authority",
+		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
 	}
 )
 
@@ -119,6 +121,9 @@ func (s *changeSet) addObject(obj object.Object) {
 		}
 	case *corev1.Secret, *object.Certificate:
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: obj.GetName()}] = true
+	case *object.ManagedCertificate:
+		s.subjects[RefOf(o)] = true
+		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: o.Spec.SecretName}] = true
 	case *corev1.Node:
 		s.subjects[RefOf(o)], s.read[RefOf(o)] = true, true
 		s.read[Ref{Kind: kindNode}] = true

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/hosts"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const (
@@ -210,6 +211,9 @@ func (j *judge) certificateIn(subject Ref, name ingress.Secret) verdict {
 
 // isBeingIssued reports whether the CA is expected to issue a missing certificate, and no attempt has failed.
 func (j *judge) isBeingIssued(secret state.Key, host string) bool {
+	if managed := tables.CertificateOf(j.view, secret); managed != nil {
+		return managed.Issuing().Status != "False"
+	}
 	c, requested := state.Get[*object.Certificate](j.view, secret)
 	hasFailed := requested && c.Status.Message != ""
 	return hosts.CertificatePending(j.view, secret) && !hasFailed && !strings.Contains(host, "*")

@@ -79,6 +79,8 @@ func (j *judge) object(obj object.Object) verdict {
 		return j.node(o)
 	case *object.ExternalSecret:
 		return j.externalSecret(o)
+	case *object.ManagedCertificate:
+		return j.managedCertificate(o)
 	case *object.Revision:
 		return j.revision(o)
 	case *object.JoinToken:
@@ -105,6 +107,8 @@ var kindsByName = func() map[string]object.Kind {
 	for _, kind := range object.StoredKinds() {
 		byName[kind.Kind] = kind
 	}
+	byName[object.CertificateKind] = object.KindFor[*object.ManagedCertificate]()
+	byName[kindHostCertificate] = object.KindFor[*object.Certificate]()
 	return byName
 }()
 

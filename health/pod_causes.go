@@ -102,7 +102,7 @@ func claimsOf(pod *corev1.Pod) (claims []Ref) {
 	return claims
 }
 
-// externalSecretsOf returns the ExternalSecrets whose Secrets a Pod needs, and that were never fetched.
+// externalSecretsOf returns the ExternalSecrets and Certificates whose Secrets a Pod waits for.
 func (j *judge) externalSecretsOf(pod *corev1.Pod) (refs []Ref) {
 	for ref := range object.References(&pod.Spec) {
 		key := state.Key{Namespace: pod.Namespace, Name: ref.Name}
@@ -111,6 +111,8 @@ func (j *judge) externalSecretsOf(pod *corev1.Pod) (refs []Ref) {
 		}
 		if external := tables.ExternalSecretOf(j.view, key); external != nil {
 			refs = append(refs, RefOf(external))
+		} else if certificate := tables.CertificateOf(j.view, key); certificate != nil {
+			refs = append(refs, RefOf(certificate))
 		}
 	}
 	return refs

@@ -59,6 +59,9 @@ func (c *planner) addExternalChanges(changed map[string]configData) {
 		if e, ok := c.desired[i].Object.(*object.ExternalSecret); ok {
 			targets[state.Key{Namespace: e.Namespace, Name: e.TargetName()}] = true
 		}
+		if certificate, ok := c.desired[i].Object.(*object.ManagedCertificate); ok {
+			targets[state.Key{Namespace: certificate.Namespace, Name: certificate.Spec.SecretName}] = true
+		}
 	}
 	for i := range c.plan.Changes {
 		change := &c.plan.Changes[i]

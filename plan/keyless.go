@@ -88,7 +88,7 @@ func recordedDeclaration(d *Desired, source *object.Source, r state.Reader) ([]b
 		return nil, nil
 	}
 	var fields []object.EncryptedField
-	if object.IsRetained(live) && !object.IsFetched(live) {
+	if object.IsRetained(live) && !object.IsFetched(live) && !object.IsIssued(live) {
 		fields = decodeEncrypted(live.GetAnnotations()[encryptedAnnotation])
 	} else if secret, ok := live.(*corev1.Secret); ok { // its values come from elsewhere, such as a secret store
 		for key := range secret.Data {

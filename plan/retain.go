@@ -24,9 +24,9 @@ func (cache retentionCache) mustRetain(r state.Reader, obj object.Object) bool {
 }
 
 // isReplaceable reports whether a new declaration overwrites a live object: one that is retained, or a Secret that an
-// ExternalSecret has created.
+// ExternalSecret or a Certificate has created.
 func isReplaceable(live object.Object) bool {
-	return object.IsRetained(live) && object.IsRetainable(live) || object.IsFetched(live)
+	return object.IsRetained(live) && object.IsRetainable(live) || object.IsFetched(live) || object.IsIssued(live)
 }
 
 // retainedObject returns the replaceable object with the same kind and name as a declared object, or nil.

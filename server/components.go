@@ -134,6 +134,10 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, fmt.Errorf("--secret-store-hosts: %w", err)
 	}
+	issuers, err := cfg.issuers()
+	if err != nil {
+		return nil, err
+	}
 	if err := cfg.checkUIURL(); err != nil {
 		return nil, err
 	}
@@ -181,6 +185,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	}
 	s.registry = newRegistry(s.store)
 	s.addComponents(identity, advertise)
+	s.runner.Issuers = issuers
 	s.runner.ExternalSecrets = externalsecret.Config{
 		Render:      gotemplate.InChild(cfg.Program),
 		AccountKeys: s.accountKeys,

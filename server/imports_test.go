@@ -48,6 +48,8 @@ var foreign = map[string]string{
 	"github.com/hiddeco/sshsig":                "gitsync/verify gitsync/verify/verifytest",
 	"github.com/ProtonMail/go-crypto":          "gitsync/verify",
 	"github.com/miekg/dns":                     "node/network/dns",
+	"github.com/go-acme/lego/":                 "server/issuer/dnsprovider",
+	"github.com/aws/":                          "server/issuer/dnsprovider",
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
 	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render gitsync/load/source/helm/engine",

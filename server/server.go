@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/server/githost"
+	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
@@ -60,7 +61,12 @@ type Config struct {
 	ForgeURL        string // see forge.Access.Trusted
 
 	SecretStoreHosts []string // the hosts that secret stores may use; see secretstore.ParseHosts
-	AlertHosts       []string // likewise, for the receivers of alerts
+
+	IssuerHosts      []string                              // the internal hosts that Issuers may use
+	DNS01Nameservers []string                              // where DNS providers look up zones
+	NewDNSProviders  func(nameservers []string) issuer.DNS // nil disables DNS-01
+
+	AlertHosts []string // likewise, for the receivers of alerts
 
 	OIDC oidc.Config // the issuer whose ID tokens the API accepts; see docs/guides/users.md
 

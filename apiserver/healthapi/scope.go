@@ -32,6 +32,7 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*gatewayv1.HTTPRoute](),
 		object.KindFor[*gatewayv1.GRPCRoute](),
 		object.KindFor[*object.ExternalSecret](),
+		object.KindFor[*object.ManagedCertificate](),
 	)
 	return namespaced, []object.Kind{
 		object.KindFor[*corev1.Node](),

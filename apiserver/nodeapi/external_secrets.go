@@ -1,6 +1,7 @@
 package nodeapi
 
 import (
+	"cmp"
 	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
@@ -44,4 +45,15 @@ func (h *Handler) nodesAwaitingSecret(c state.Change[*object.ExternalSecret]) (n
 		}
 	}
 	return nodes
+}
+
+// nodesAwaitingCertificate returns the nodes whose Pods mount the missing Secret of a changed Certificate.
+func (h *Handler) nodesAwaitingCertificate(c state.Change[*object.ManagedCertificate]) []string {
+	certificate := cmp.Or(c.New, c.Old)
+	secret := &corev1.Secret{}
+	secret.Namespace, secret.Name = certificate.Namespace, certificate.Spec.SecretName
+	if _, exists := state.Get[*corev1.Secret](h.Store.View(), state.KeyOf(secret)); exists {
+		return nil
+	}
+	return nodesMounting[*corev1.Secret](h.Store, "Secret")(state.Change[*corev1.Secret]{New: secret})
 }

@@ -79,6 +79,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, nodesMounting[*corev1.ConfigMap](h.Store, "ConfigMap")))
 	g.Go(notifier(ctx, h, nodesMounting[*corev1.Secret](h.Store, "Secret")))
 	g.Go(notifier(ctx, h, h.nodesAwaitingSecret))
+	g.Go(notifier(ctx, h, h.nodesAwaitingCertificate))
 	g.Go(notifier(ctx, h, h.routersForSecret))
 	g.Go(notifier(ctx, h, h.routersForIngress))
 	g.Go(notifier(ctx, h, h.routersForGateway))

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/server"
+	"github.com/mainstay-cluster/mainstay/server/issuer/dnsprovider"
 )
 
 // gitTokenEnv is the environment variable that holds the repository's token, if --git-token-file is not set.
@@ -123,6 +124,11 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"`FILE` with the age key that decrypts Secrets in Git and encrypts the data directory")
 	f.StringSliceVar(&cfg.SecretStoreHosts, "secret-store-hosts", nil,
 		"`HOSTS` from which ExternalSecrets may fetch: names, *.DOMAIN, addresses or CIDRs, each with an optional port")
+	f.StringSliceVar(&cfg.IssuerHosts, "issuer-hosts", nil,
+		"internal `HOSTS` that Issuers may use, in the format of --secret-store-hosts")
+	f.StringSliceVar(&cfg.DNS01Nameservers, "dns01-nameservers", nil,
+		"`ADDRESSES` of the name servers at which DNS-01 solvers look up zones (default: this host's)")
+	cfg.NewDNSProviders = dnsprovider.New
 	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "`DIRECTORY` in which the server stores its state")
 	f.StringVar(&cfg.Advertise, "advertise", "",
 		"`HOST:PORT` to advertise to agents, Pods and other servers "+

@@ -15,7 +15,6 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/hosts"
@@ -50,6 +49,9 @@ func Controller() engine.Controller {
 			engine.Each(engine.FixedKey[*object.Server](singletonKey)), // for the web UI's host
 			engine.Each(engine.FixedKey[*corev1.Secret](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*object.ExternalSecret](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*object.ManagedCertificate](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*object.Issuer](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*object.ClusterIssuer](singletonKey)),
 			engine.Each(engine.FixedKey[*object.Certificate](singletonKey)),
 		},
 		Reconcile: reconcile,
@@ -122,11 +124,9 @@ func namespaceExists(r state.Reader, namespace string) bool {
 	return ok || object.IsBuiltInNamespace(namespace)
 }
 
-// secretDeclared reports whether Git declares a Secret, or an ExternalSecret that creates it.
+// secretDeclared reports whether Git declares a Secret, or an ExternalSecret or a Certificate that creates it.
 func secretDeclared(r state.Reader, secret state.Key) bool {
-	return tables.ExternalSecretOf(r, secret) != nil || podcontrol.Declared(r, &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: secret.Namespace, Name: secret.Name},
-	})
+	return tables.IsSecretProvided(r, secret) || tables.CertificateOf(r, secret) != nil
 }
 
 // syncCertificate updates a Certificate and its Secret for the given host names. If names is empty, the Certificate is
@@ -140,13 +140,15 @@ func syncCertificate(
 	case len(names) > 0:
 		next.Spec.UnusedSince = nil
 		next.Spec.Authority = settings.Authority
+	case tables.CertificateOf(tx, state.KeyOf(c)) != nil: // c holds its challenges, and will expire its Secret
+		next.Spec.UnusedSince = nil
 	case c.Spec.UnusedSince == nil:
 		next.Spec.UnusedSince = new(metav1.NewTime(now.Truncate(time.Second)))
 		remaining = unusedRetention
 	default:
 		remaining = c.Spec.UnusedSince.Add(unusedRetention).Sub(now)
 	}
-	if len(names) == 0 && remaining <= 0 {
+	if next.Spec.UnusedSince != nil && remaining <= 0 {
 		tx.Delete(c)
 		if secret, ok := state.Get[*corev1.Secret](tx, state.KeyOf(c)); ok && !secretDeclared(tx, state.KeyOf(c)) {
 			tx.Delete(secret)
@@ -175,7 +177,7 @@ func syncSecret(tx *state.Txn, c *object.Certificate) {
 	switch {
 	case !ok:
 		tx.Create(want)
-	case object.IsRetained(live), object.IsFetched(live): // Take over a Secret that Git no longer provides.
+	case object.IsRetained(live), object.IsFetched(live), object.IsIssued(live): // Git no longer provides it.
 		want.ResourceVersion = live.ResourceVersion
 		tx.Update(want)
 	case live.Type != want.Type || !sameData(live.Data, want.Data):

@@ -20,6 +20,7 @@ func retainedConfigGC() engine.Controller {
 		engine.EachMany(addIfRetaining[*appsv1.ControllerRevision]),
 		engine.EachMany(addIfRetaining[*corev1.ServiceAccount]),
 		engine.EachMany(addIfRetaining[*object.ExternalSecret]),
+		engine.EachMany(addIfRetaining[*object.ManagedCertificate]),
 		engine.Each(namespaceIfRetained[*corev1.ConfigMap]),
 		engine.Each(namespaceIfRetained[*corev1.Secret]),
 	}

@@ -18,6 +18,7 @@ rules:
   - {verbs: [list], apiGroups: [apps], resources: [daemonsets, deployments, replicasets, statefulsets]}
   - {verbs: [list], apiGroups: [batch], resources: [cronjobs, jobs]}
   - {verbs: [list], apiGroups: [external-secrets.io], resources: [externalsecrets]}
+  - {verbs: [list], apiGroups: [cert-manager.io], resources: [certificates]}
   - {verbs: [list], apiGroups: [gateway.networking.k8s.io], resources: [grpcroutes, httproutes]}
   - {verbs: [list], apiGroups: [mainstay.dev], resources: [clusters, revisions, servers]}
   - {verbs: [list], apiGroups: [monitoring.coreos.com], resources: [podmonitors, servicemonitors]}

@@ -77,7 +77,8 @@ type CertificateStatus struct {
 	Failures       int32        `json:"failures,omitempty"` // consecutive failures
 	RetryAt        *metav1.Time `json:"retryAt,omitempty"`  // next retry, unless hosts, CA or DNS results change
 	Message        string       `json:"message,omitempty"`  // why issuance has not succeeded, or ""
-	// ChallengeResponses holds the routers' responses to pending ACME challenges, by token.
+	// ChallengeResponses holds the routers' responses to pending ACME challenges, by token. The token of an
+	// Issuer is prefixed with its host and a slash, so that it proves nothing for other hosts.
 	ChallengeResponses map[string]string `json:"answers,omitempty"`
 }
 

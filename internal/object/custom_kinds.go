@@ -13,9 +13,9 @@ import (
 type Definition = apiextensionsv1.CustomResourceDefinition
 
 // IsBuiltInGroup reports whether Mainstay serves an API group itself. Definitions cannot add kinds to such a group.
-// The group of ExternalSecrets does not count, because only some of its kinds are built in.
+// The groups of other tools do not count, because only some of their kinds are built in.
 func IsBuiltInGroup(group string) bool {
-	if group == ExternalSecretsVersion.Group {
+	if group == ExternalSecretsVersion.Group || group == CertManagerVersion.Group {
 		return false
 	}
 	return slices.Contains(unstoredGroups, group) ||

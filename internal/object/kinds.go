@@ -402,6 +402,9 @@ var kinds = []Kind{
 	secretStoreKind,
 	clusterSecretStoreKind,
 	externalSecretKind,
+	issuerKind,
+	clusterIssuerKind,
+	managedCertificateKind,
 	{
 		GroupVersionKind: apiextensionsv1.SchemeGroupVersion.WithKind("CustomResourceDefinition"),
 		Resource:         "customresourcedefinitions",

@@ -74,10 +74,22 @@ func (r *Router) handle(port int32, w http.ResponseWriter, in *http.Request) {
 	x.serve(t)
 }
 
+// challengeResponse returns the response to an ACME challenge, or "" for any other request.
+func (t *routingTable) challengeResponse(host, path string) string {
+	token, isChallenge := strings.CutPrefix(path, challengePath)
+	if !isChallenge || strings.Contains(token, "/") {
+		return ""
+	}
+	if response := t.challenges[host+"/"+token]; response != "" {
+		return response
+	}
+	return t.challenges[token]
+}
+
 func (x *exchange) serve(t *routingTable) {
-	if token, isChallenge := strings.CutPrefix(x.in.URL.Path, challengePath); isChallenge && t.challenges[token] != "" {
+	if response := t.challengeResponse(x.hostname, x.in.URL.Path); response != "" {
 		x.Header().Set("Content-Type", "text/plain")
-		_, _ = io.WriteString(x, t.challenges[token]) // a CA that has disconnected will retry
+		_, _ = io.WriteString(x, response) // a CA that has disconnected will retry
 		return
 	}
 	hosts := t.hostsFor(x.hostname, x.port)

@@ -19,6 +19,7 @@ type Update struct {
 	RemovedServices []ServiceName  `json:"goneServices,omitempty"`
 	Secrets         []Secret       `json:"secrets,omitempty"`
 	// Challenges, if not nil, replaces all responses to ACME challenges. The key is the last element of the path.
+	// A key of the form HOST/TOKEN applies to only one host.
 	Challenges map[string]string `json:"challenges,omitzero"`
 	Settings   *Settings         `json:"settings,omitempty"` // nil: unchanged
 }

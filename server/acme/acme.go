@@ -30,9 +30,14 @@ const (
 
 var errOrderTimeout = &issueError{message: "the CA did not complete the order within " + orderTimeout.String()}
 
-// ACME is a CA that speaks ACME (RFC 8555). It uses http-01 challenges.
+// ACME is a CA that speaks ACME (RFC 8555).
 type ACME struct {
 	Client *http.Client
+	// BindingID and BindingKey bind a new account to an external one. They may be empty.
+	BindingID  string
+	BindingKey []byte
+	// PreferredChain is the common name of the CA at which a chain should end, or "".
+	PreferredChain string
 }
 
 func (a *ACME) client(account *object.CertificateAccount) (*acme.Client, error) {
@@ -73,10 +78,13 @@ func (a *ACME) Register(ctx context.Context, account *object.CertificateAccount)
 	if account.Spec.Contact != "" {
 		desired.Contact = []string{"mailto:" + account.Spec.Contact}
 	}
-	// Accepting is safe: validation rejects settings without acceptTerms.
+	if a.BindingID != "" {
+		desired.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: a.BindingID, Key: a.BindingKey}
+	}
+	// Validation rejects settings without acceptTerms. As in cert-manager, declaring an Issuer accepts the terms.
 	_, err = client.Register(ctx, desired, acme.AcceptTOS)
 	if errors.Is(err, acme.ErrAccountAlreadyExists) && len(desired.Contact) > 0 {
-		_, err = client.UpdateReg(ctx, desired)
+		_, err = client.UpdateReg(ctx, &acme.Account{Contact: desired.Contact})
 	}
 	if err != nil && !errors.Is(err, acme.ErrAccountAlreadyExists) {
 		return "", err
@@ -86,21 +94,6 @@ func (a *ACME) Register(ctx context.Context, account *object.CertificateAccount)
 
 // Sign implements CA.
 func (a *ACME) Sign(ctx context.Context, o Order, publish Publish) (*IssuedCertificate, error) {
-	client, err := a.client(o.Account)
-	if err != nil {
-		return nil, err
-	}
-	order, err := a.newOrder(ctx, client, o)
-	if err != nil {
-		return nil, err
-	}
-	if err := completeChallenges(ctx, client, order, publish); err != nil {
-		return nil, err
-	}
-	ready, err := client.WaitOrder(ctx, order.URI)
-	if err != nil {
-		return nil, err
-	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -109,12 +102,7 @@ func (a *ACME) Sign(ctx context.Context, o Order, publish Publish) (*IssuedCerti
 	if err != nil {
 		return nil, err
 	}
-	chain, _, err := client.CreateOrderCert(ctx, ready.FinalizeURL, request, true)
-	var rejected *acme.Error
-	var failed *acme.OrderError
-	if err != nil && !errors.As(err, &rejected) && !errors.As(err, &failed) {
-		chain, err = fetchOrderCertificate(ctx, client, order.URI, err)
-	}
+	chain, err := a.Issue(ctx, o, request, publish)
 	if err != nil {
 		return nil, err
 	}
@@ -133,56 +121,6 @@ func fetchOrderCertificate(ctx context.Context, client *acme.Client, url string,
 		return nil, finalizeErr
 	}
 	return client.FetchCert(ctx, order.CertURL, true)
-}
-
-// completeChallenges completes an order's challenges. They prove to the CA that all of the order's hosts point to this
-// cluster.
-func completeChallenges(ctx context.Context, client *acme.Client, order *acme.Order, publish Publish) error {
-	responses := map[string]string{}
-	challenges := map[string]*acme.Challenge{} // by authorization URL
-	for _, url := range order.AuthzURLs {
-		authorization, err := client.GetAuthorization(ctx, url)
-		if err != nil {
-			return err
-		}
-		if authorization.Status == acme.StatusValid {
-			continue // validated in an earlier order
-		}
-		challenge := http01Challenge(authorization)
-		if challenge == nil {
-			return &issueError{message: authorization.Identifier.Value + ": the CA does not offer an http-01 challenge"}
-		}
-		if responses[challenge.Token], err = client.HTTP01ChallengeResponse(challenge.Token); err != nil {
-			return err
-		}
-		challenges[url] = challenge
-	}
-	if len(challenges) == 0 {
-		return nil
-	}
-	if err := publish(ctx, responses); err != nil {
-		return err
-	}
-	for _, challenge := range challenges {
-		if _, err := client.Accept(ctx, challenge); err != nil {
-			return err
-		}
-	}
-	for url := range challenges {
-		if _, err := client.WaitAuthorization(ctx, url); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func http01Challenge(a *acme.Authorization) *acme.Challenge {
-	for _, challenge := range a.Challenges {
-		if challenge.Type == "http-01" {
-			return challenge
-		}
-	}
-	return nil
 }
 
 // encodeCertificate returns a certificate in the format of a TLS Secret, or an error if browsers would reject the

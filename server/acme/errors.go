@@ -86,8 +86,8 @@ func classifyProblem(p *acme.Error) *issueError {
 		e.message = "the CA no longer knows the cluster's ACME account: registering a new one"
 	case "externalAccountRequired":
 		e.caProblem = true
-		e.message = "the CA requires external account binding, which is not supported: " +
-			"choose another CA in spec.certificates of mainstay.yaml"
+		e.message = "the CA requires external account binding: " +
+			"declare a ClusterIssuer, or choose another CA in spec.certificates of mainstay.yaml"
 	case "invalidContact", "unsupportedContact":
 		e.caProblem = true
 		e.message = "the CA rejected spec.certificates.contact of mainstay.yaml: " + detail

@@ -196,7 +196,7 @@ func (m *manager) publisher(t *task) Publish {
 		if err != nil {
 			return err
 		}
-		m.awaitRouters(ctx, responses)
+		AwaitRouters(ctx, m.Store.View(), m.Port, responses)
 		return nil
 	}
 }

@@ -6,11 +6,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"path"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/hosts"
 )
 
@@ -23,9 +26,9 @@ const (
 	challengePath = "/.well-known/acme-challenge/"
 )
 
-// awaitRouters waits until every node with a router serves the challenge responses, since the CA may ask any of them.
-// It gives up after routersTimeout, because a firewall may admit the CA but block this server.
-func (m *manager) awaitRouters(ctx context.Context, responses map[string]string) {
+// AwaitRouters waits until every node with a router serves the challenge responses, since the CA may ask any of them.
+// It gives up after routersTimeout, because a firewall may admit the CA but block this server. port 0 means 80.
+func AwaitRouters(ctx context.Context, r state.Reader, port int, responses map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, routersTimeout)
 	defer cancel()
 	client := &http.Client{
@@ -33,11 +36,12 @@ func (m *manager) awaitRouters(ctx context.Context, responses map[string]string)
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	var wg sync.WaitGroup
-	for _, address := range hosts.Addresses(m.Store.View()) {
-		url := "http://" + net.JoinHostPort(address, strconv.Itoa(cmp.Or(m.Port, httpPort))) + challengePath
+	for _, address := range hosts.Addresses(r) {
+		url := "http://" + net.JoinHostPort(address, strconv.Itoa(cmp.Or(port, httpPort))) + challengePath
 		wg.Go(func() {
 			for token, response := range responses { // responses are published together, so checking one is enough
-				awaitResponse(ctx, client, url+token, response)
+				host, token := path.Split(token)
+				awaitResponse(ctx, client, strings.TrimSuffix(host, "/"), url+token, response)
 				return
 			}
 		})
@@ -45,8 +49,8 @@ func (m *manager) awaitRouters(ctx context.Context, responses map[string]string)
 	wg.Wait()
 }
 
-func awaitResponse(ctx context.Context, client *http.Client, url, want string) {
-	for getBody(ctx, client, url) != want {
+func awaitResponse(ctx context.Context, client *http.Client, host, url, want string) {
+	for getBody(ctx, client, host, url) != want {
 		if !backoff.Sleep(ctx, routerPollInterval) {
 			return
 		}
@@ -54,11 +58,12 @@ func awaitResponse(ctx context.Context, client *http.Client, url, want string) {
 }
 
 // getBody returns the start of the response body at url, or "" on error.
-func getBody(ctx context.Context, client *http.Client, url string) string {
+func getBody(ctx context.Context, client *http.Client, host, url string) string {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return ""
 	}
+	request.Host = host // "" keeps the address
 	response, err := client.Do(request)
 	if err != nil {
 		return ""

@@ -112,7 +112,7 @@ func (b *Backup) Counts() map[string]int {
 	counts := map[string]int{}
 	for _, kind := range object.StoredKinds() {
 		if n := state.LenKind(b.Snapshot, kind); n > 0 {
-			counts[kind.Kind] = n
+			counts[kind.Kind] += n
 		}
 	}
 	return counts

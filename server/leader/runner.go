@@ -56,6 +56,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/acme"
 	"github.com/mainstay-cluster/mainstay/server/externalsecret"
 	"github.com/mainstay-cluster/mainstay/server/heartbeats"
+	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/trust"
@@ -129,6 +130,7 @@ type Runner struct {
 	Metrics    Metrics
 
 	ExternalSecrets externalsecret.Config
+	Issuers         issuer.Config
 
 	Forge    *forge.Access     // its TokenFile may be ""
 	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
@@ -202,6 +204,7 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 	}
 	git.Simulator = simulateEffect
 	git.ClusterLock = r.clusterLock
+	git.ClusterKeys = r.Issuers.Keys
 	g.Go(func() error {
 		defer r.repoCache.lockForLeader()()
 		return gitsync.Follow(ctx, git, r.Store, r.Metrics.git, r.Log)
@@ -214,6 +217,7 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 	g.Go(func() error { return nodelifecycle.LogEvents(ctx, r.Store, r.Log, r.Metrics.nodes) })
 	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log}) })
 	g.Go(func() error { return externalsecret.Run(ctx, r.Store, r.ExternalSecrets, r.Log) })
+	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {

@@ -62,8 +62,8 @@ func canonicalName(host string) string {
 	return host
 }
 
-// check returns an error unless a store may connect to an address, which it has resolved from the name host.
-func (h Hosts) check(host string, address netip.AddrPort) error {
+// Check returns an error unless a store may connect to an address, which it has resolved from the name host.
+func (h Hosts) Check(host string, address netip.AddrPort) error {
 	ip, name := address.Addr().Unmap().WithZone(""), canonicalName(host)
 	if netguard.IsForbidden(ip) {
 		return ErrForbiddenAddress
@@ -87,7 +87,7 @@ func (h Hosts) Dial(ctx context.Context, host, address string) (net.Conn, error)
 		if err != nil {
 			return err
 		}
-		return h.check(host, parsed)
+		return h.Check(host, parsed)
 	}}
 	return dialer.DialContext(ctx, "tcp", address)
 }

@@ -36,7 +36,7 @@ func TestHostsCheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := hosts.check(tc.host, netip.MustParseAddrPort(tc.address)); (err == nil) != tc.allowed {
+		if err := hosts.Check(tc.host, netip.MustParseAddrPort(tc.address)); (err == nil) != tc.allowed {
 			t.Errorf("%v: error is %v", tc, err)
 		}
 	}

@@ -36,13 +36,16 @@ func CertificatePending(r state.Reader, secret state.Key) bool {
 
 // IssuanceProblem returns why the CA has not issued the certificate for a Secret, or "" if none is requested.
 func IssuanceProblem(r state.Reader, secret ingress.Secret, host string) string {
+	if managed := tables.CertificateOf(r, state.Key{Namespace: secret.Namespace, Name: secret.Name}); managed != nil {
+		return managed.Issuing().Message
+	}
 	c, ok := state.Get[*object.Certificate](r, state.Key{Namespace: secret.Namespace, Name: secret.Name})
 	cluster := tables.Cluster(r)
 	switch {
 	case cluster == nil || cluster.Spec.Certificates == nil:
 		return ""
 	case strings.Contains(host, "*"):
-		return "wildcard certificates require a DNS-01 challenge: declare the Secret"
+		return "wildcard certificates require a DNS-01 challenge: declare the Secret, or an issuer with a dns01 solver"
 	case !ok || len(c.Spec.Hosts) == 0:
 		return ""
 	}

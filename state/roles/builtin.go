@@ -68,6 +68,7 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule("apps", withSubresources("scale status", "deployments replicasets statefulsets")),
 		readRule("autoscaling", withSubresources("status", "horizontalpodautoscalers")),
 		readRule("batch", withSubresources("status", "cronjobs jobs")),
+		readRule(object.CertManagerVersion.Group, "certificates issuers"),
 		readRule("discovery.k8s.io", "endpointslices"),
 		readRule("events.k8s.io", "events"),
 		readRule(object.ExternalSecretsVersion.Group, "externalsecrets secretstores"),

@@ -36,6 +36,9 @@ func DependenciesOf(r state.Reader, namespace string) Dependencies {
 	for e := range state.List[*object.ExternalSecret](r, namespace) {
 		deps[dependency{"Secret", e.TargetName()}] = reference{required: true}
 	}
+	for c := range state.List[*object.ManagedCertificate](r, namespace) {
+		deps[dependency{"Secret", c.Spec.SecretName}] = reference{required: true}
+	}
 	return deps
 }
 

@@ -29,12 +29,12 @@ func ExternalSecretOf(r state.Reader, secret state.Key) *object.ExternalSecret {
 // checks only in a repository that declares the kind's CustomResourceDefinition. Nothing waits for such a Secret.
 const ReasonNoUsableStore = "NoUsableStore"
 
-// SecretPending returns why containers must wait for an ExternalSecret before they use a Secret, or "". They wait until
-// the Secret exists, and after a change of the ExternalSecret until the leader has tried to fetch once.
+// SecretPending returns why containers must wait for an ExternalSecret or a Certificate, or "". They wait until the
+// Secret exists, and after a change of the ExternalSecret until the leader has tried to fetch once.
 func SecretPending(r state.Reader, secret state.Key) string {
 	e := ExternalSecretOf(r, secret)
 	if e == nil {
-		return ""
+		return certificatePending(r, secret)
 	}
 	ready, waiting := e.Ready(), "waiting for ExternalSecret "+state.KeyOf(e).String()+": "
 	_, exists := state.Get[*corev1.Secret](r, secret)

@@ -191,6 +191,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	addOrderIndexes(s)
 	addRetainedIndexes(s)
 	state.AddIndex(s, externalSecretsByTarget)
+	state.AddIndex(s, certificatesBySecret)
 	return s
 }
 

@@ -99,6 +99,8 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	c.checkCount(withCustom)
 	c.checkUIHost(all, t.UIHost)
 	external := c.checkExternal(all, &in.unparsed)
+	all, certificates := c.checkManagedCertificates(all, &in.unparsed)
+	withCustom = slices.Concat(all, custom.Objects)
 	c.apps = t.applicationsOf(all)
 	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
@@ -116,6 +118,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		remarkNotes(withCustom),
 		custom.Notes,
 		external,
+		certificates,
 		skipped,
 		withoutRepeats(append(findingNotes(t.Rendered), skipper.componentNotes()...)),
 		skipper.ruleNotes(t.Partial),

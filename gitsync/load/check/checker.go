@@ -60,6 +60,7 @@ type checker struct {
 	compared   map[[2]source.Renderer]bool // the pairs of kustomizations that reportOverlap has reported
 	byIdentity map[decode.Identity]decode.Located
 	fetched    map[decode.Identity]decode.Located // the ExternalSecrets, by the Secrets that they create
+	issued     map[decode.Identity]decode.Located // the Certificates, likewise
 	cluster    *decode.Located
 	secretKeys func() map[decode.Identity][]string // see referencedKeys; only needed for messages
 	problems   []object.Problem

@@ -68,7 +68,7 @@ func (t gatewayResolver) certificateNotes(
 			}
 			hostname := ptr.Deref(l.Hostname, "")
 			id := decode.Identity{Kind: "Secret", Namespace: name.Namespace, Name: name.Name}
-			if t.isFetched(id) {
+			if t.isFetched(id) || t.isIssued(id) {
 				continue
 			}
 			secret, declared := t.byIdentity[id]

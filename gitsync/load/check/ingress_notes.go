@@ -87,7 +87,7 @@ func (c *checker) certificateNotes(d decode.Located, ing *networkingv1.Ingress, 
 		id := decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: tls.SecretName}
 		secret, declared := c.byIdentity[id]
 		if !declared {
-			if text := whyNotIssued(id, tls.Hosts, hasCA); text != "" && !c.isFetched(id) {
+			if text := whyNotIssued(id, tls.Hosts, hasCA); text != "" && !c.isFetched(id) && !c.isIssued(id) {
 				notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, field,
 					"Secret %s is not declared, "+text, id.String()))
 			}
@@ -132,8 +132,8 @@ func whyNotIssued(secret decode.Identity, hosts []string, hasCA bool) string {
 		return "so browsers will warn about the certificate: create it with " + createCommand(secret, tlsFlags) +
 			", or configure a CA in the Cluster's spec.certificates"
 	case slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(host, "*") }):
-		return "and wildcard certificates require DNS-01, which Mainstay does not support: create it with " +
-			createCommand(secret, tlsFlags)
+		return "and wildcard certificates require DNS-01: create it with " + createCommand(secret, tlsFlags) +
+			", or declare an issuer with a dns01 solver"
 	}
 	return ""
 }

@@ -29,6 +29,8 @@ func (c *checker) checkReferences(d decode.Located, unparsed *decode.Unparsed) {
 		switch {
 		case c.isFetched(id):
 			c.checkFetchedReference(d, ref, c.fetched[id])
+		case c.isIssued(id):
+			c.checkIssuedReference(d, ref, c.issued[id])
 		case !ok && (ref.Item || ref.IsRootCA() || unparsed.MayDeclare(ref.Kind, ref.Name)):
 		case ref.Pull && !ok:
 			const text = "Secret %s is not declared in the repository: " +

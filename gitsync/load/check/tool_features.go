@@ -38,9 +38,11 @@ var toolFeatures = []toolFeature{
 	}, {
 		keys: "cert-manager.io/issuer cert-manager.io/cluster-issuer certmanager.k8s.io/issuer " +
 			"certmanager.k8s.io/cluster-issuer kubernetes.io/tls-acme",
-		effect: "cert-manager will not issue or renew a certificate; " +
-			"to have the cluster do that, set spec.certificates in " + source.ClusterFile,
-		applies: func(m metadataEntry) bool { return m.isEnabled() && !m.tree.hasCA },
+		effect: "no certificate is issued or renewed; " +
+			"declare an issuer and name it here, or set spec.certificates in " + source.ClusterFile,
+		applies: func(m metadataEntry) bool {
+			return m.isEnabled() && !m.tree.hasCA && !m.tree.issuers[annotatedIssuer(m.Located)]
+		},
 	}, {
 		keys: "service.beta.openshift.io/serving-cert-secret-name " +
 			"service.alpha.openshift.io/serving-cert-secret-name",

@@ -35,12 +35,17 @@ type toolFacts struct {
 	hasCA          bool // the Cluster has a CA for its hosts
 	hasExternalDNS bool // external-dns runs in the cluster. It only reads the API, so it works
 
-	stagedNamespaces map[string]bool // the namespaces that have a Job with a hook or a sync wave
+	issuers          map[decode.Identity]bool // the declared Issuers and ClusterIssuers
+	stagedNamespaces map[string]bool          // the namespaces that have a Job with a hook or a sync wave
 }
 
 func toolFactsOf(all []decode.Located) *toolFacts {
 	tree := &toolFacts{hasCA: hasIssuer(all), stagedNamespaces: map[string]bool{}}
+	tree.issuers = map[decode.Identity]bool{}
 	for _, d := range all {
+		if object.AsIssuer(d.Object) != nil {
+			tree.issuers[d.ID] = true
+		}
 		tree.hasExternalDNS = tree.hasExternalDNS || runsExternalDNS(d)
 		if d.ID.Kind == "Job" && object.OrderOf(d.Object).Staged {
 			tree.stagedNamespaces[d.ID.Namespace] = true

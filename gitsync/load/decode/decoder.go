@@ -147,7 +147,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	}
 	// ignored fields have no effect, so they are dropped
 	rejected, ignored := kube.Review(kind, v.Raw().(map[string]any))
-	obj, invalidFields := d.decodeFields(kind, withoutOtherFields(kind, v, rejected), ignored)
+	obj, invalidFields := d.decodeFields(kind, withoutOtherFields(kind, v, rejected, ignored), ignored)
 	for _, err := range dropConsequentErrors(rejected, invalidFields) {
 		d.reportFieldError(kind, v, err)
 		invalidFields = append(invalidFields, err.Field)

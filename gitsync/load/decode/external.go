@@ -14,6 +14,7 @@ import (
 
 // ExternalSecrets and their stores are built in, but a repository may also declare their CustomResourceDefinitions. In
 // such a repository, an object that Mainstay cannot act on is a custom resource, and its problems are only notes.
+// The same holds for Certificates and their issuers.
 
 // otherProviders are the providers of External Secrets Operator that Mainstay does not support.
 var otherProviders = strings.Fields(`
@@ -29,13 +30,18 @@ var otherFields = strings.Fields(`auth cert checkAndSet controller finalizers fo
 
 // withoutOtherFields removes from v the otherFields that are already rejected as unsupported. They would otherwise also
 // be reported as misspelled.
-func withoutOtherFields(kind object.Kind, v *yamltree.Value, rejected field.ErrorList) *yamltree.Value {
-	if kind.Group != object.ExternalSecretsVersion.Group {
+func withoutOtherFields(
+	kind object.Kind, v *yamltree.Value, rejected field.ErrorList, ignored map[string]bool,
+) *yamltree.Value {
+	others := otherFields
+	if kind.Group == object.CertManagerVersion.Group {
+		others, v = otherCertManagerFields, v.Without(ignored, "") // the types also lack the fields without effect
+	} else if kind.Group != object.ExternalSecretsVersion.Group {
 		return v
 	}
 	paths := map[string]bool{}
 	for _, err := range rejected {
-		paths[err.Field] = slices.Contains(otherFields, err.Field[strings.LastIndexByte(err.Field, '.')+1:])
+		paths[err.Field] = slices.Contains(others, err.Field[strings.LastIndexByte(err.Field, '.')+1:])
 	}
 	if len(paths) == 0 {
 		return v
@@ -68,12 +74,18 @@ func (d *Decoder) decodeExternal(v *yamltree.Value) bool {
 	if name == "ExternalSecret" {
 		c.unparsed.Add("Secret", cmp.Or(yamltree.StringOf(v.Get("spec").Get("target").Get("name")), objectName))
 	}
+	if name == object.CertificateKind {
+		c.unparsed.Add("Secret", yamltree.StringOf(v.Get("spec").Get("secretName")))
+	}
 	return true
 }
 
 // upgradeExternal converts from v1beta1 to v1, which has the same fields. It reduces the spec of a store with an
 // unsupported provider to the provider's name.
 func upgradeExternal(v *yamltree.Value) *yamltree.Value {
+	if yamltree.StringOf(v.Get("apiVersion")) == object.CertManagerVersion.String() {
+		return v
+	}
 	v = yamltree.CloneOf(v)
 	v.Set("apiVersion", yamltree.NewString(object.ExternalSecretsVersion.String(), v.Get("apiVersion").Position))
 	provider := v.Get("spec").Get("provider")
@@ -89,8 +101,11 @@ func upgradeExternal(v *yamltree.Value) *yamltree.Value {
 	return v
 }
 
-// isExternalKind reports whether a kind is ExternalSecret or a store, in a version that Mainstay reads.
+// isExternalKind reports whether Mainstay implements this kind of External Secrets Operator or cert-manager.
 func isExternalKind(gvk schema.GroupVersionKind) bool {
+	if isCertManagerKind(gvk) {
+		return true
+	}
 	if gvk.Group != object.ExternalSecretsVersion.Group || gvk.Version != "v1" && gvk.Version != "v1beta1" {
 		return false
 	}

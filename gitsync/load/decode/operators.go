@@ -26,7 +26,7 @@ var operators = []operator{
 	{"argoproj.io tekton.dev", "", "no Pod is created from it; use a Job or a CronJob"},
 	{"helm.cattle.io", "", "no chart is installed; use a HelmRelease"},
 	{"cert-manager.io", "",
-		"no certificate is issued; commit the Secret, or for a host set spec.certificates in " + source.ClusterFile},
+		"no certificate is issued; use a Certificate, Issuer or ClusterIssuer of cert-manager.io/v1"},
 	{"external-secrets.io", "ClusterExternalSecret",
 		"no Secret is created from it; declare an ExternalSecret in each namespace"},
 	{"external-secrets.io", "PushSecret ClusterPushSecret", "nothing is written to secret stores; remove it"},

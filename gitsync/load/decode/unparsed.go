@@ -28,6 +28,7 @@ var referableKinds = []string{
 	"Role", "ClusterRole",
 	"Cluster",
 	object.SecretStoreKind, object.ClusterSecretStoreKind,
+	object.IssuerKind, object.ClusterIssuerKind,
 }
 
 // MayDeclare reports whether an unparsed part may declare an object, in any namespace.
@@ -72,6 +73,7 @@ func (u *Unparsed) Merge(other Unparsed) {
 func (u *Unparsed) addWords(document []byte) {
 	for _, kind := range referableKinds {
 		isTarget := kind == "Secret" && (hasWord(document, "ExternalSecret") || hasWord(document, "SealedSecret"))
+		isTarget = isTarget || kind == "Secret" && hasWord(document, object.CertificateKind)
 		if !isTarget && !hasWord(document, kind) && !hasWord(document, kind+"List") {
 			continue
 		}

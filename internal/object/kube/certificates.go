@@ -1,7 +1,6 @@
 package kube
 
 import (
-	"net/mail"
 	"net/netip"
 	"net/url"
 
@@ -23,9 +22,8 @@ func validateCertificates(at *field.Path, s *object.CertificatesSpec) (errs fiel
 	if s.Staging != "" && !isACMEURL(s.Staging) {
 		errs = append(errs, field.Invalid(at.Child("staging"), s.Staging, invalidACMEURL))
 	}
-	if parsed, err := mail.ParseAddress(s.Contact); s.Contact != "" && (err != nil || parsed.Address != s.Contact) {
-		errs = append(errs, field.Invalid(at.Child("contact"), s.Contact,
-			"must be a plain email address, such as ops@example.com"))
+	if s.Contact != "" && !isEmailAddress(s.Contact) {
+		errs = append(errs, field.Invalid(at.Child("contact"), s.Contact, invalidEmail))
 	}
 	if !s.AcceptTerms {
 		errs = append(errs, field.Required(at.Child("acceptTerms"),

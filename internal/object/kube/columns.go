@@ -48,6 +48,9 @@ var printers = map[schema.GroupKind]printer{
 	groupKind[*object.ExternalSecret]():     externalSecretPrinter,
 	groupKind[*object.SecretStore]():        secretStorePrinter,
 	groupKind[*object.ClusterSecretStore](): secretStorePrinter,
+	groupKind[*object.ManagedCertificate](): managedCertificatePrinter,
+	groupKind[*object.Issuer]():             issuerPrinter,
+	groupKind[*object.ClusterIssuer]():      issuerPrinter,
 
 	groupKind[*corev1.ServiceAccount](): accountPrinter,
 	groupKind[*corev1.PodTemplate]():    podTemplatePrinter,

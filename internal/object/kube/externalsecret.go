@@ -65,7 +65,7 @@ func defaultExternalSecret(e *object.ExternalSecret) {
 	spec.Target.DeletionPolicy = cmp.Or(spec.Target.DeletionPolicy, object.DeletionRetain)
 }
 
-// externalValidator collects the validation errors of an ExternalSecret or a store.
+// externalValidator collects the validation errors of the kinds that come from other tools.
 type externalValidator struct{ errs field.ErrorList }
 
 // newExternalValidator starts the validation of an object by checking its metadata.

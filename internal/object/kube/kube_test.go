@@ -160,6 +160,7 @@ func TestListedFieldsExist(t *testing.T) {
 		for _, f := range k.Fields {
 			// Our own types for external secrets omit the fields that are rejected.
 			isOmitted := k.Kind.Group == object.ExternalSecretsVersion.Group && !f.supported()
+			isOmitted = isOmitted || k.Kind.Group == object.CertManagerVersion.Group && !f.supported()
 			if err := checkFieldPath(reflect.TypeOf(k.Kind.New()).Elem(), f.Path); err != "" && !isOmitted {
 				t.Errorf("%s %s: %s", k.Kind.Kind, f.Path, err)
 			}

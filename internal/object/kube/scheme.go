@@ -71,6 +71,8 @@ var scheme = sync.OnceValue(func() *runtime.Scheme {
 func toInternal(obj object.Object) runtime.Object {
 	gvk := object.KindOf(obj).GroupVersionKind
 	switch gvk.Group {
+	case object.CertManagerVersion.Group:
+		return obj
 	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName, object.ExternalSecretsVersion.Group:
 		return obj
 	}

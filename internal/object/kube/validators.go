@@ -181,6 +181,9 @@ var validatorsByType = map[reflect.Type]validators{
 	reflect.TypeFor[*object.ExternalSecret]():     externalSecretValidators,
 	reflect.TypeFor[*object.SecretStore]():        secretStoreValidators,
 	reflect.TypeFor[*object.ClusterSecretStore](): secretStoreValidators,
+	reflect.TypeFor[*object.ManagedCertificate](): managedCertificateValidators,
+	reflect.TypeFor[*object.Issuer]():             issuerValidators,
+	reflect.TypeFor[*object.ClusterIssuer]():      issuerValidators,
 
 	reflect.TypeFor[*rbacv1.Role]():               roleValidators,
 	reflect.TypeFor[*rbacv1.ClusterRole]():        clusterRoleValidators,

@@ -123,7 +123,7 @@ func (f *Feed) Run(ctx context.Context) error {
 func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	f.mu.Lock()
 	wasNeeded := f.needsRouter
-	f.needsRouter = len(n.Hosts) > 0 && n.Peers[f.Node].Router
+	f.needsRouter = len(n.Hosts)+len(n.Challenges) > 0 && n.Peers[f.Node].Router
 	needed := f.needsRouter
 	f.applied = true
 	job := updateJob{Update: f.desired.sync(n, changed), done: make(chan error, 1)}

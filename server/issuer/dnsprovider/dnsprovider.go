@@ -1,0 +1,120 @@
+// Package dnsprovider creates the TXT records of DNS-01 challenges with the providers of lego. A provider gets its
+// settings and credentials only from the Issuer, never from the environment. The providers are large, so only
+// cmd/mainstay imports this package. Start at New.
+package dnsprovider
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-acme/lego/v4/challenge/dns01"
+	legolog "github.com/go-acme/lego/v4/log"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/server/issuer"
+)
+
+const (
+	recordPrefix = "_acme-challenge."
+	// propagationTimeout is how long to wait for a record. The CA may see one that this server cannot.
+	propagationTimeout = 2 * time.Minute
+	pollInterval       = 2 * time.Second
+)
+
+type providers struct {
+	resolver *net.Resolver
+	port     string // of authoritative name servers
+}
+
+// New returns the providers. They look up zones at the given name servers, or at this host's if there are none. lego's
+// settings are global, so New must be called before any record is created.
+func New(nameservers []string) issuer.DNS { return newProviders(nameservers).present }
+
+func newProviders(nameservers []string) *providers {
+	legolog.Logger = log.New(io.Discard, "", 0)
+	// lego has no other switches for these. It would follow every CNAME, and could print requests.
+	os.Setenv("LEGO_DISABLE_CNAME_SUPPORT", "true")
+	os.Unsetenv("LEGO_DEBUG_DNS_API_HTTP_CLIENT")
+	p := &providers{resolver: net.DefaultResolver, port: "53"}
+	if nameservers = dns01.ParseNameservers(nameservers); len(nameservers) > 0 {
+		_ = dns01.AddRecursiveNameservers(nameservers)(nil) // it sets a variable
+		p.resolver = resolverAt(nameservers[0], new(net.Dialer).DialContext)
+	}
+	return p
+}
+
+func resolverAt(address string, dial func(context.Context, string, string) (net.Conn, error)) *net.Resolver {
+	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return dial(ctx, network, address)
+	}}
+}
+
+func (p *providers) present(ctx context.Context, r issuer.Record) (remove func(), err error) {
+	name := recordPrefix + r.Domain + "."
+	if r.Solver.ACMEDNS != nil || r.Solver.CNAMEStrategy == "Follow" {
+		if target, err := p.resolver.LookupCNAME(ctx, name); err == nil {
+			name = target
+		}
+	}
+	if r.Solver.ACMEDNS == nil {
+		domain, ok := strings.CutPrefix(name, recordPrefix)
+		if !ok {
+			return nil, errors.New("the target of its CNAME must begin with " + recordPrefix)
+		}
+		r.Domain = strings.TrimSuffix(domain, ".")
+	}
+	provider, err := providerFor(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	err = provider.Present(r.Domain, r.Token, r.KeyAuthorization)
+	dns01.ClearFqdnCache() // one issuer's name server must not decide the zones of another
+	if err != nil {
+		return nil, err
+	}
+	p.awaitRecord(ctx, r, name)
+	return func() {
+		_ = provider.CleanUp(r.Domain, r.Token, r.KeyAuthorization) // a stale record does no harm
+		dns01.ClearFqdnCache()
+	}, nil
+}
+
+// awaitRecord waits until each authoritative name server has the record. It skips those that the issuer may not use.
+func (p *providers) awaitRecord(ctx context.Context, r issuer.Record, name string) {
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
+	defer cancel()
+	want := dns01.GetChallengeInfo(r.Domain, r.KeyAuthorization).Value
+	for _, address := range p.nameservers(ctx, name) {
+		if _, err := r.Network.Resolve(ctx, address); err != nil {
+			continue
+		}
+		for {
+			values, _ := resolverAt(address, r.Network.Dial).LookupTXT(ctx, name)
+			if slices.Contains(values, want) || !backoff.Sleep(ctx, pollInterval) {
+				break
+			}
+		}
+	}
+}
+
+// nameservers returns an address of each name server of the zone that holds a name.
+func (p *providers) nameservers(ctx context.Context, name string) (addresses []string) {
+	zone, err := dns01.FindZoneByFqdn(name)
+	if err != nil {
+		return nil
+	}
+	servers, _ := p.resolver.LookupNS(ctx, zone)
+	for _, server := range servers {
+		if ips, err := p.resolver.LookupIP(ctx, "ip4", server.Host); err == nil {
+			addresses = append(addresses, net.JoinHostPort(ips[0].String(), p.port))
+		}
+	}
+	return addresses
+}

@@ -1,0 +1,241 @@
+package issuer
+
+import (
+	"cmp"
+	"context"
+	"crypto"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/server/acme"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+const (
+	orderTimeout = 10 * time.Minute // includes the propagation of DNS records
+	maxMessage   = 500              // bytes
+)
+
+// DNS creates the TXT record of a challenge, and waits until the zone's name servers have it or ctx is done. It
+// returns the function that removes the record. Package dnsprovider implements it.
+type DNS func(ctx context.Context, r Record) (remove func(), err error)
+
+// Record is a DNS-01 challenge, and all that a provider may use for it.
+type Record struct {
+	Domain, Token, KeyAuthorization string
+
+	Solver  *object.DNS01Solver
+	Value   func(object.KeyRef) string // reads the solver's Secrets
+	Network Network
+	Client  *http.Client // connects through Network
+}
+
+// client returns the client for an issuer's CA.
+func (m *manager) client(ctx context.Context, s *signer) *acme.ACME {
+	spec := s.Spec.ACME
+	config := &tls.Config{InsecureSkipVerify: spec.SkipTLSVerify}
+	if len(spec.CABundle) > 0 {
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(spec.CABundle)
+	}
+	return &acme.ACME{Client: m.network(s).client(ctx, config), PreferredChain: spec.PreferredChain}
+}
+
+// account returns an issuer's account. Its key is the one in the repository, or else one that the cluster keeps. That
+// one derives from the cluster key if possible, so that a rebuilt cluster has the same account.
+func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAccount, error) {
+	spec := s.Spec.ACME
+	account := &object.CertificateAccount{}
+	account.Name = object.AccountName(strings.Join([]string{spec.Server, s.Namespace, s.Name}, " "))
+	account.Spec = object.CertificateAccountSpec{Directory: spec.Server, Contact: spec.Email}
+	if text := s.value(spec.AccountKey()); len(text) > 0 {
+		key, err := parseKey(text)
+		if err != nil {
+			return nil, fmt.Errorf("the value of privateKeySecretRef %w", err)
+		}
+		account.Spec.Key, err = x509.MarshalPKCS8PrivateKey(key)
+		return account, err
+	}
+	seed := []byte(rand.Text() + rand.Text())
+	if cluster := tables.Cluster(m.store.View()); cluster != nil && m.Keys.Get(cluster.Status.ClusterKey) != nil {
+		seed = m.Keys.Get(cluster.Status.ClusterKey).Derive("acme account", spec.Server, s.Namespace, s.Name)
+	}
+	key, err := generateKey(object.KeyECDSA, 256, seed)
+	if err != nil {
+		return nil, err
+	}
+	_, err = m.store.Update(ctx, func(tx *state.Txn) (err error) {
+		if stored, ok := state.Get[*object.CertificateAccount](tx, state.KeyOf(account)); ok {
+			account.Spec.Key = stored.Spec.Key
+		} else if account.Spec.Key, err = x509.MarshalPKCS8PrivateKey(key); err == nil {
+			tx.Create(account.DeepCopy())
+		}
+		return err
+	})
+	return account, err
+}
+
+// register returns the URL of an issuer's account, or the failure.
+func (m *manager) register(ctx context.Context, s *signer) (string, acme.Failure) {
+	client := m.client(ctx, s)
+	if binding := s.Spec.ACME.ExternalAccountBinding; binding != nil {
+		text := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(s.text(binding.KeySecretRef))
+		key, err := base64.RawURLEncoding.DecodeString(text)
+		if err != nil {
+			return "", acme.Failure{Message: "the value of externalAccountBinding.keySecretRef is not base64url"}
+		}
+		client.BindingID, client.BindingKey = binding.KeyID, key
+	}
+	account, err := m.account(ctx, s)
+	if err != nil {
+		return "", s.explain(err)
+	}
+	uri, err := client.Register(ctx, account)
+	if err == nil && (uri == "" || len(uri) > maxMessage) {
+		err = errors.New("the CA returned no usable URL for the account")
+	}
+	if err != nil {
+		return "", s.explain(err)
+	}
+	return uri, acme.Failure{}
+}
+
+func (s *signer) text(ref object.KeyRef) string { return strings.TrimSpace(string(s.value(ref))) }
+
+// explain describes an error without the values of the issuer's Secrets, which a response may repeat.
+func (s *signer) explain(err error) acme.Failure {
+	f := acme.Explain(err)
+	for _, ref := range s.Secrets() {
+		if value := s.text(ref.KeyRef); value != "" {
+			f.Message = strings.ReplaceAll(f.Message, value, "(hidden)")
+		}
+	}
+	f.Message = object.OneLine(strings.ToValidUTF8(f.Message[:min(len(f.Message), maxMessage)], ""))
+	f.Message = cmp.Or(f.Message, "the request failed")
+	return f
+}
+
+// order gets a certificate from an ACME CA.
+func (m *manager) order(ctx context.Context, t *task, key crypto.Signer) outcome {
+	solver := &solver{manager: m, task: t, client: m.network(t.signer).client(ctx, nil)} // cleans up after a timeout
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	chain, err := solver.order(ctx, key)
+	if err != nil {
+		return outcome{Failure: t.signer.explain(err)}
+	}
+	return outcome{chain: chain}
+}
+
+// solver implements acme.Solver for one Certificate.
+type solver struct {
+	*manager
+	task   *task
+	client *http.Client // for DNS providers
+}
+
+func (s *solver) order(ctx context.Context, key crypto.Signer) ([]*x509.Certificate, error) {
+	t := s.task
+	account, err := s.account(ctx, t.signer)
+	if err != nil {
+		return nil, err
+	}
+	account.Status.URL = t.signer.Status.ACME.URI
+	order := acme.Order{Account: account, Hosts: t.Hosts()}
+	if t.isCurrent() {
+		order.Replaces = t.secret.Data[corev1.TLSCertKey]
+	}
+	template := &x509.CertificateRequest{Subject: t.subject(), DNSNames: order.Hosts}
+	request, err := x509.CreateCertificateRequest(rand.Reader, template, key)
+	if err != nil {
+		return nil, err
+	}
+	ders, err := s.manager.client(ctx, t.signer).Issue(ctx, order, request, s)
+	if err != nil {
+		return nil, err
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(ders...))
+	public := key.Public().(interface{ Equal(crypto.PublicKey) bool })
+	if err != nil || len(chain) == 0 || !public.Equal(chain[0].PublicKey) {
+		return nil, errors.New("the CA returned an unusable certificate")
+	}
+	if slices.ContainsFunc(order.Hosts, func(host string) bool { return !slices.Contains(chain[0].DNSNames, host) }) {
+		return nil, errors.New("the CA returned a certificate for other hosts")
+	}
+	return chain, nil
+}
+
+// dnsSolver returns the solver for a host, or nil if the host uses HTTP-01.
+func (t *task) dnsSolver(host string) *object.DNS01Solver {
+	return t.signer.Spec.ACME.SolverFor(t.ManagedCertificate, host).DNS01
+}
+
+func (s *solver) TypeFor(host string) string {
+	if s.task.dnsSolver(host) != nil {
+		return acme.DNS01
+	}
+	return acme.HTTP01
+}
+
+// Solve needs two rounds for a domain and its wildcard if the provider replaces the record that they share.
+func (s *solver) Solve(ctx context.Context, challenges []acme.Challenge, validate acme.Validate) error {
+	var first, second []acme.Challenge
+	for _, c := range challenges {
+		sharesRecord := slices.ContainsFunc(challenges, func(o acme.Challenge) bool { return "*."+o.Host == c.Host })
+		if sharesRecord && s.task.dnsSolver(c.Host).RFC2136 != nil {
+			second = append(second, c)
+		} else {
+			first = append(first, c)
+		}
+	}
+	if err := s.solveRound(ctx, first, validate); err != nil {
+		return err
+	}
+	return s.solveRound(ctx, second, validate)
+}
+
+func (s *solver) solveRound(ctx context.Context, challenges []acme.Challenge, validate acme.Validate) error {
+	responses := map[string]string{}
+	for _, c := range challenges {
+		provider := s.task.dnsSolver(c.Host)
+		if provider == nil {
+			responses[c.Host+"/"+c.Token] = c.KeyAuthorization
+			continue
+		}
+		if s.DNS == nil {
+			return errors.New("this server has no DNS providers")
+		}
+		remove, err := s.DNS(ctx, Record{
+			Domain:           strings.TrimPrefix(c.Host, "*."),
+			Token:            c.Token,
+			KeyAuthorization: c.KeyAuthorization,
+			Solver:           provider,
+			Value:            s.task.signer.text,
+			Network:          s.network(s.task.signer),
+			Client:           s.client,
+		})
+		if err != nil {
+			return fmt.Errorf("%s: create the TXT record: %w", c.Host, err)
+		}
+		defer remove()
+	}
+	if len(responses) > 0 {
+		if err := s.update(ctx, s.task, func(t *task, tx *state.Txn) { t.setChallenges(tx, responses) }); err != nil {
+			return err
+		}
+		acme.AwaitRouters(ctx, s.store.View(), 0, responses)
+	}
+	return validate(challenges)
+}

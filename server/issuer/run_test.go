@@ -1,0 +1,197 @@
+package issuer
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/server/secretstore"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func parse[T any](namespace, name, spec string) *T {
+	obj := new(T)
+	text := "{metadata: {namespace: '" + namespace + "', name: " + name + "}, spec: {" + spec + "}}"
+	return must(obj, yaml.UnmarshalStrict([]byte(text), obj))
+}
+
+// newChain returns a cluster with a self-signed CA, a CA issuer, and the Certificate shop/web.
+func newChain(t *testing.T, fingerprint string) *state.Store {
+	cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level, ClusterKey: fingerprint}}
+	cluster.Name = "c"
+	store := statetest.New(t, cluster)
+	statetest.Put(t, store,
+		parse[object.ClusterIssuer]("", "self", "selfSigned: {}"),
+		parse[object.ManagedCertificate]("cert-manager", "root", `secretName: root, isCA: true, commonName: root,
+ duration: 24h, privateKey: {algorithm: ECDSA}, issuerRef: {kind: ClusterIssuer, name: self}`),
+		parse[object.ClusterIssuer]("", "ca", "ca: {secretName: root}"),
+		parse[object.ManagedCertificate]("shop", "web", `secretName: web-tls, dnsNames: [shop.example.com],
+ ipAddresses: [192.0.2.1], duration: 3h, usages: [server auth], privateKey: {algorithm: Ed25519},
+ secretTemplate: {labels: {app: web}}, issuerRef: {kind: ClusterIssuer, name: ca}`))
+	return store
+}
+
+// lead runs one leader's term.
+func lead(t *testing.T, store *state.Store, keys *clusterkey.Ring, d time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	_ = Run(ctx, store, Config{Keys: keys}, slog.New(slog.DiscardHandler))
+}
+
+var webSecret = state.Key{Namespace: "shop", Name: "web-tls"}
+
+func web(t *testing.T, store *state.Store) (*object.ManagedCertificate, *corev1.Secret) {
+	t.Helper()
+	c, _ := state.Get[*object.ManagedCertificate](store.View(), state.Key{Namespace: "shop", Name: "web"})
+	secret, ok := state.Get[*corev1.Secret](store.View(), webSecret)
+	if !ok || c.Ready().Status != "True" {
+		t.Fatalf("the certificate is not ready: %+v", c.Status)
+	}
+	return c, secret
+}
+
+func verify(secret *corev1.Secret, ca []byte) error {
+	pair, roots := must(tls.X509KeyPair(secret.Data["tls.crt"], secret.Data["tls.key"])), x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: "shop.example.com"})
+	return err
+}
+
+func TestCertificateIsRenewedAcrossLeaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newChain(t, "")
+		if why := tables.SecretPending(store.View(), webSecret); !strings.Contains(why, "Certificate shop/web") {
+			t.Errorf("Pods wait for %q", why)
+		}
+		lead(t, store, nil, time.Hour)
+		_, first := web(t, store)
+		if err := verify(first, first.Data["ca.crt"]); err != nil || first.Labels["app"] != "web" {
+			t.Fatalf("labels %v, error %v", first.Labels, err)
+		}
+		lead(t, store, nil, 59*time.Minute)
+		if c, _ := web(t, store); c.Status.Revision != 1 {
+			t.Fatalf("a new leader has issued revision %d", c.Status.Revision)
+		}
+		lead(t, store, nil, 2*time.Minute)
+		c, second := web(t, store)
+		if c.Status.Revision != 2 || bytes.Equal(first.Data["tls.key"], second.Data["tls.key"]) {
+			t.Fatalf("no new key after two thirds of the lifetime: %+v", c.Status)
+		}
+		lead(t, store, nil, 15*time.Hour) // the CA is renewed too
+		_, last := web(t, store)
+		err := verify(last, first.Data["ca.crt"])
+		if err != nil || bytes.Equal(last.Data["ca.crt"], first.Data["ca.crt"]) {
+			t.Errorf("ca.crt is unchanged, or the first one no longer works: %v", err)
+		}
+	})
+}
+
+func TestOnlyAChangedRequestIsIssuedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newChain(t, "")
+		change := func(edit func(*object.ManagedCertificateSpec)) (*object.ManagedCertificate, *corev1.Secret) {
+			c, _ := web(t, store)
+			c = c.DeepCopy()
+			edit(&c.Spec)
+			statetest.Update(t, store, func(tx *state.Txn) { tx.Update(c) })
+			lead(t, store, nil, time.Minute)
+			return web(t, store)
+		}
+		lead(t, store, nil, time.Minute)
+		c, secret := change(func(s *object.ManagedCertificateSpec) {
+			s.SecretTemplate.Labels, s.AdditionalOutputFormats = nil, []object.OutputFormat{{Type: "DER"}}
+		})
+		if c.Status.Revision != 1 || len(secret.Labels) > 0 || secret.Data["key.der"] == nil {
+			t.Errorf("revision %d, labels %v, %d keys", c.Status.Revision, secret.Labels, len(secret.Data))
+		}
+		_, secret = change(func(s *object.ManagedCertificateSpec) { s.URIs = []string{"spiffe://example.com/web"} })
+		if leaf := parseCertificates(secret.Data["tls.crt"])[0]; len(leaf.URIs) != 1 || len(leaf.IPAddresses) != 1 {
+			t.Errorf("URIs %v, addresses %v", leaf.URIs, leaf.IPAddresses)
+		}
+	})
+}
+
+func TestSelfSignedCASurvivesARebuild(t *testing.T) {
+	age, _, err := agekey.Generate()
+	text := must(clusterkey.Generate(must(age, err).Recipients()))
+	file := must(clusterkey.Read(t.Context(), filetree.Files(map[string][]byte{clusterkey.Path: text}, "")))
+	key, _ := file.Open(age)
+	synctest.Test(t, func(t *testing.T) {
+		keys, before, after := &clusterkey.Ring{}, newChain(t, file.Fingerprint), newChain(t, file.Fingerprint)
+		lead(t, before, keys, time.Minute)
+		if state.Len[*corev1.Secret](before.View()) > 0 {
+			t.Fatal("a leader that has not read the cluster key made up a CA")
+		}
+		keys.Add(key)
+		lead(t, before, keys, 2*time.Minute)
+		lead(t, after, keys, time.Minute)
+		_, old := web(t, before)
+		_, rebuilt := web(t, after)
+		if err := verify(rebuilt, old.Data["ca.crt"]); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestNetworkAllowsInternalAddressesOnlyIfListed(t *testing.T) {
+	listed := Network{Hosts: must(secretstore.ParseHosts([]string{"10.0.0.0/8"}))}
+	for _, tc := range []struct {
+		network Network
+		address string
+		want    error
+	}{
+		{Network{}, "192.0.2.1:443", nil},
+		{Network{}, "127.0.0.1:443", errInternalAddress},
+		{Network{}, "10.0.0.1:443", errInternalAddress},
+		{Network{}, "100.64.0.1:443", errInternalAddress},
+		{listed, "10.0.0.1:443", nil},
+		{listed, "192.0.2.1:443", nil},
+		{listed, "192.168.0.1:443", errInternalAddress},
+		{Network{Trusted: true}, "10.0.0.1:443", nil},
+		{Network{Trusted: true}, "[fe80::1]:80", errForbiddenAddress},
+	} { // check only compares addresses
+		if got := tc.network.check("ca.example.com", netip.MustParseAddrPort(tc.address)); got != tc.want {
+			t.Errorf("%+v, %s: got %v, want %v", tc.network, tc.address, got, tc.want)
+		}
+	}
+}
+
+func TestHTTP01IsRefusedForAnotherNamespacesHost(t *testing.T) {
+	store := newChain(t, "")
+	statetest.Put(t, store,
+		parse[object.ClusterIssuer]("", "acme", "acme: {solvers: [{http01: {}}]}"),
+		parse[networkingv1.Ingress]("shop", "web", `rules: [{host: shop.example.com, http: {paths: [
+ {path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]`))
+	for namespace, refused := range map[string]bool{"shop": false, "blog": true} {
+		c := parse[object.ManagedCertificate](namespace, "c",
+			"secretName: c, dnsNames: [Shop.example.com], issuerRef: {kind: ClusterIssuer, name: acme}")
+		statetest.Put(t, store, c)
+		if err := checkHosts(store.View(), taskOf(store.View(), c, time.Now())); (err != nil) != refused {
+			t.Errorf("%s: %v", namespace, err)
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package issuer
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// retryFirst and the doubling give five attempts in the first hour, which is Let's Encrypt's limit for one host.
+const retryFirst = 2 * time.Minute
+
+var (
+	retryBackoff = backoff.Exponential{First: retryFirst, Max: time.Hour}
+	// accountBackoff starts low, because the same commit may start the CA.
+	accountBackoff = backoff.Exponential{First: 5 * time.Second, Max: time.Hour}
+	// never is the due time of work that only a change can cause.
+	never = time.Unix(1<<40, 0)
+)
+
+// signer is an issuer with its Secrets in one snapshot.
+type signer struct {
+	*object.Issuer
+	secrets map[string]*corev1.Secret // by name, if they exist
+	version string                    // a digest of the spec and the versions of the Secrets, never of their values
+	chain   []*x509.Certificate       // of a CA issuer: tls.crt, followed by ca.crt
+}
+
+func signerOf(r state.Reader, issuer *object.Issuer) *signer {
+	s := &signer{Issuer: issuer, secrets: map[string]*corev1.Secret{}}
+	refs, versions := issuer.Secrets(), map[string]string{}
+	if acme := issuer.Spec.ACME; acme != nil {
+		refs = append(refs, object.IssuerSecret{KeyRef: acme.AccountKey()})
+	}
+	for _, ref := range refs {
+		if secret, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: s.SecretNamespace(), Name: ref.Name}); ok {
+			s.secrets[ref.Name], versions[ref.Name] = secret, secret.ResourceVersion
+		}
+	}
+	s.version = digest(issuer.Spec, versions)
+	if issuer.Spec.CA != nil {
+		if s.chain = parseCertificates(s.caValue(corev1.TLSCertKey)); len(s.chain) > 0 {
+			s.chain = append(s.chain, parseCertificates(s.caValue(object.CAKey))...)
+		}
+	}
+	return s
+}
+
+func digest(parts ...any) string {
+	text, _ := json.Marshal(parts) // the parts come from stored objects
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// value returns a key of one of the issuer's Secrets, or nil.
+func (s *signer) value(ref object.KeyRef) []byte {
+	if secret := s.secrets[ref.Name]; secret != nil {
+		return secret.Data[ref.Key]
+	}
+	return nil
+}
+
+func (s *signer) caValue(key string) []byte {
+	return s.value(object.KeyRef{Name: s.Spec.CA.SecretName, Key: key})
+}
+
+// problem returns what is wrong with the issuer's Secrets, or "".
+func (s *signer) problem(now time.Time) string {
+	for _, ref := range s.Secrets() {
+		if len(s.value(ref.KeyRef)) == 0 {
+			return fmt.Sprintf("Secret %s/%s does not exist, or has no %s", s.SecretNamespace(), ref.Name, ref.Key)
+		}
+	}
+	if s.Spec.CA == nil {
+		return ""
+	}
+	secret := "Secret " + s.SecretNamespace() + "/" + s.Spec.CA.SecretName
+	switch {
+	case len(s.chain) == 0 || !s.chain[0].IsCA:
+		return secret + " does not hold the certificate of a CA"
+	case now.After(s.chain[0].NotAfter):
+		return "the certificate in " + secret + " has expired"
+	}
+	return ""
+}
+
+// isRegistered reports whether the ACME account in the status matches the issuer.
+func (s *signer) isRegistered() bool {
+	return s.Status.ACME.LastAttemptVersion == s.version && s.Status.ACME.URI != ""
+}
+
+// whyNotReady returns why the issuer cannot sign, or "".
+func (s *signer) whyNotReady(now time.Time) string {
+	if problem := s.problem(now); problem != "" || s.Spec.ACME == nil || s.isRegistered() {
+		return problem
+	}
+	if s.Status.ACME.LastAttemptVersion == s.version && s.Status.ACME.Failures > 0 {
+		return s.Ready().Message
+	}
+	return "its ACME account is being registered"
+}
+
+// statusWith returns the issuer's status with a Ready condition. problem may be "".
+func (s *signer) statusWith(problem string, now time.Time) object.IssuerStatus {
+	status := *s.Status.DeepCopy()
+	ready := metav1.Condition{Type: object.ConditionReady, Status: metav1.ConditionTrue, Reason: "IsReady"}
+	switch {
+	case problem != "":
+		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, "ErrInitIssuer", problem
+	case s.Spec.CA != nil:
+		ready.Reason, ready.Message = "KeyPairVerified", "Signing CA verified"
+	case s.Spec.ACME != nil:
+		ready.Reason, ready.Message = "ACMEAccountRegistered", "The ACME account was registered with the ACME server"
+	}
+	setCondition(&status.Conditions, ready, s.Generation, now)
+	return status
+}
+
+func setCondition(conditions *[]metav1.Condition, c metav1.Condition, generation int64, now time.Time) {
+	c.ObservedGeneration, c.LastTransitionTime = generation, *timestamp(now)
+	apimeta.SetStatusCondition(conditions, c)
+}
+
+func timestamp(t time.Time) *metav1.Time { return new(metav1.NewTime(t.Truncate(time.Second))) }
+
+func (s *signer) mustRegister(now time.Time) bool {
+	return s.Spec.ACME != nil && !s.isRegistered() && s.problem(now) == ""
+}
+
+// dueAt returns when the issuer next needs work.
+func (s *signer) dueAt(now time.Time) time.Time {
+	switch acme := &s.Status.ACME; {
+	case s.mustRegister(now) && acme.LastAttemptVersion == s.version && acme.RetryTime != nil:
+		return acme.RetryTime.Time
+	case s.mustRegister(now), !equality.Semantic.DeepEqual(s.Status, s.statusWith(s.problem(now), now)):
+		return now
+	}
+	return never
+}
+
+// syncIssuer registers an issuer's account if necessary, and updates its status.
+func (m *manager) syncIssuer(ctx context.Context, s *signer) error {
+	status := s.statusWith(s.problem(time.Now()), time.Now())
+	if s.mustRegister(time.Now()) {
+		uri, failure := m.register(ctx, s)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		status = s.statusWith(failure.Message, time.Now())
+		status.ACME = object.ACMEStatus{URI: uri, LastRegisteredEmail: s.Spec.ACME.Email, LastAttemptVersion: s.version}
+		if failure.Message != "" {
+			status.ACME = object.ACMEStatus{LastAttemptVersion: s.version, Failures: 1}
+			if s.Status.ACME.LastAttemptVersion == s.version {
+				status.ACME.Failures += s.Status.ACME.Failures
+			}
+			delay := max(min(failure.RetryAfter, maxRetryAfter), accountBackoff.Delay(int(status.ACME.Failures)))
+			status.ACME.RetryTime = timestamp(time.Now().Add(delay))
+		}
+	}
+	_, err := m.store.Update(ctx, func(tx *state.Txn) error {
+		setIssuerStatus(tx, s.Issuer, status)
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,175 @@
+package issuer
+
+import (
+	"crypto/x509"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// minGap is the shortest time between two ACME orders for a Certificate, and between two renewals.
+const minGap = time.Minute
+
+// task is a Certificate, with everything at one moment that its issuance depends on.
+type task struct {
+	*object.ManagedCertificate
+	now      time.Time
+	secret   *corev1.Secret    // nil if it does not exist
+	leaf     *x509.Certificate // the certificate in secret, or nil
+	provided bool              // the repository provides the Secret
+	inert    string            // why nothing is issued until a commit changes that, or ""
+	signer   *signer           // nil if inert is set
+	request  string            // a digest of all that the certificate depends on
+}
+
+func secretKey(c *object.ManagedCertificate) state.Key {
+	return state.Key{Namespace: c.Namespace, Name: c.Spec.SecretName}
+}
+
+func taskOf(r state.Reader, c *object.ManagedCertificate, now time.Time) *task {
+	t := &task{ManagedCertificate: c, now: now}
+	secret, _ := state.Get[*corev1.Secret](r, secretKey(c))
+	t.setSecret(secret)
+	switch owner := tables.CertificateOf(r, secretKey(c)); {
+	case owner != nil && owner.Name == c.Name:
+		t.signer = signerOf(r, tables.IssuerOf(r, c))
+		t.request = requestDigest(c.Spec, t.signer)
+	case owner != nil:
+		t.inert = "its Secret belongs to Certificate " + owner.Name
+	case tables.IsSecretProvided(r, secretKey(c)):
+		t.inert, t.provided = "the repository provides the Secret, so nothing is issued", true
+	default:
+		t.inert = tables.WhyUnusable(r, c)
+	}
+	return t
+}
+
+func (t *task) setSecret(secret *corev1.Secret) {
+	t.secret, t.leaf = secret, nil
+	if secret == nil {
+		return
+	}
+	if chain := parseCertificates(secret.Data[corev1.TLSCertKey]); len(chain) > 0 {
+		t.leaf = chain[0]
+	}
+}
+
+// requestDigest omits the fields that can change without a new certificate.
+func requestDigest(spec object.ManagedCertificateSpec, s *signer) string {
+	spec.SecretTemplate, spec.AdditionalOutputFormats = object.SecretTemplateMetadata{}, nil
+	spec.RenewBefore, spec.RenewBeforePercentage = nil, nil
+	spec.PrivateKey.RotationPolicy, spec.PrivateKey.Encoding = "", ""
+	spec.IssuerRef = object.IssuerRef{}
+	if acme := s.Spec.ACME; acme != nil {
+		return digest(spec, acme.Server)
+	}
+	return digest(spec, s.Spec, encodeCertificates(s.chain))
+}
+
+// isCurrent reports whether the Secret holds what the Certificate requests. The certificate may have expired.
+func (t *task) isCurrent() bool {
+	return t.inert == "" && t.leaf != nil && t.secret.Annotations[object.IssuedAnnotation] == t.request
+}
+
+// renewalTime returns when to renew a current certificate. A renewal never closely follows the last one, even if this
+// host's clock is ahead of the CA's.
+func (t *task) renewalTime() time.Time {
+	lifetime := t.leaf.NotAfter.Sub(t.leaf.NotBefore)
+	before, gap := lifetime/3, minGap
+	if d := t.Spec.RenewBefore; d != nil && d.Duration < lifetime {
+		before = d.Duration
+	} else if percent := t.Spec.RenewBeforePercentage; percent != nil {
+		before = lifetime / 100 * time.Duration(*percent)
+	}
+	if t.signer.Spec.ACME != nil {
+		gap = max(gap, lifetime/10)
+	}
+	at := t.leaf.NotAfter.Add(-before)
+	if last := t.Status.LastAttemptTime; last != nil && t.Status.RetryTime == nil && at.Before(last.Add(gap)) {
+		return last.Add(gap)
+	}
+	return at
+}
+
+func (t *task) needsIssuance() bool {
+	return t.inert == "" && (!t.isCurrent() || !t.now.Before(t.renewalTime()))
+}
+
+// attemptVersion changes with anything that may make a failed attempt succeed.
+func (t *task) attemptVersion() string { return digest(t.request, t.Labels, t.signer.version) }
+
+// dueAt returns the time of the next attempt to issue.
+func (t *task) dueAt() time.Time {
+	switch s := &t.Status; {
+	case t.inert != "" || t.signer.whyNotReady(t.now) != "":
+		return never
+	case !t.needsIssuance():
+		return t.renewalTime()
+	case s.RetryTime != nil && s.LastAttemptVersion == t.attemptVersion():
+		return s.RetryTime.Time
+	case s.LastAttemptTime != nil && t.signer.Spec.ACME != nil:
+		return s.LastAttemptTime.Add(minGap)
+	}
+	return t.now
+}
+
+// ready returns the Ready condition.
+func (t *task) ready() metav1.Condition {
+	c := metav1.Condition{Type: object.ConditionReady, Status: metav1.ConditionFalse}
+	switch {
+	case t.provided:
+		c.Status, c.Reason, c.Message = metav1.ConditionTrue, object.ReasonSecretDeclared, t.inert
+	case t.inert != "":
+		c.Reason, c.Message = "NotIssued", t.inert
+	case t.leaf == nil:
+		c.Reason, c.Message = "DoesNotExist", "Issuing certificate as Secret does not exist"
+	case !t.isCurrent():
+		c.Reason, c.Message = "SecretMismatch", "Issuing certificate as the Secret does not match the spec or issuer"
+	case t.now.After(t.leaf.NotAfter):
+		c.Reason, c.Message = "Expired", "Certificate expired on "+t.leaf.NotAfter.UTC().Format(time.RFC1123)
+	default:
+		c.Status, c.Reason = metav1.ConditionTrue, "Ready"
+		c.Message = "Certificate is up to date and has not expired"
+	}
+	return c
+}
+
+// status returns the status that describes the Secret and the issuer.
+func (t *task) status() object.ManagedCertificateStatus {
+	s := *t.Status.DeepCopy()
+	setCondition(&s.Conditions, t.ready(), t.Generation, t.now)
+	s.NotBefore, s.NotAfter, s.RenewalTime = nil, nil, nil
+	if t.isCurrent() {
+		s.NotBefore, s.NotAfter = timestamp(t.leaf.NotBefore), timestamp(t.leaf.NotAfter)
+		s.RenewalTime = timestamp(t.renewalTime())
+	}
+	if !t.needsIssuance() {
+		apimeta.RemoveStatusCondition(&s.Conditions, object.ConditionIssuing)
+		s.FailedIssuanceAttempts, s.LastFailureTime, s.RetryTime = 0, nil, nil
+	} else if why := t.signer.whyNotReady(t.now); why != "" {
+		why = "waiting for its issuer " + t.signer.Name + ": " + why
+		status := metav1.ConditionTrue
+		if t.isCurrent() { // the renewal is overdue
+			status = metav1.ConditionFalse
+		}
+		t.setIssuing(&s, status, "IssuerNotReady", why)
+	}
+	return s
+}
+
+func (t *task) setIssuing(s *object.ManagedCertificateStatus, status metav1.ConditionStatus, reason, message string) {
+	c := metav1.Condition{Type: object.ConditionIssuing, Status: status, Reason: reason, Message: message}
+	setCondition(&s.Conditions, c, t.Generation, t.now)
+}
+
+// needsRefresh reports whether the status or the form of the Secret is out of date.
+func (t *task) needsRefresh() bool {
+	return !equality.Semantic.DeepEqual(t.Status, t.status()) || t.hasOutdatedForm()
+}

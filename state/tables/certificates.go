@@ -1,0 +1,93 @@
+package tables
+
+import (
+	"cmp"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// certificatesBySecret finds ManagedCertificates by the namespace/name of their Secret.
+var certificatesBySecret = state.NewIndex("secret", func(c *object.ManagedCertificate) []string {
+	return []string{c.Namespace + "/" + c.Spec.SecretName}
+})
+
+// GetIssuer returns an Issuer, or the ClusterIssuer if key has no namespace. It returns nil if there is none.
+func GetIssuer(r state.Reader, key state.Key) object.Object {
+	kind := object.KindFor[*object.Issuer]()
+	if key.Namespace == "" {
+		kind = object.KindFor[*object.ClusterIssuer]()
+	}
+	if issuer, ok := state.GetKind(r, kind, key); ok {
+		return issuer
+	}
+	return nil
+}
+
+// IssuerOf returns the issuer of a Certificate, or nil.
+func IssuerOf(r state.Reader, c *object.ManagedCertificate) *object.Issuer {
+	return object.AsIssuer(GetIssuer(r, state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}))
+}
+
+// CertificateOf returns the Certificate that creates a Secret, or nil.
+func CertificateOf(r state.Reader, secret state.Key) *object.ManagedCertificate {
+	return certificateOf(r, secret, object.MaxIssuerDepth)
+}
+
+func certificateOf(r state.Reader, secret state.Key, depth int) *object.ManagedCertificate {
+	for c := range state.ListBy(r, certificatesBySecret, secret.String()) {
+		if depth > 0 && !IsSecretProvided(r, secret) && whyUnusable(r, c, depth) == "" {
+			return c
+		}
+	}
+	return nil
+}
+
+// IsSecretProvided reports whether the repository declares a Secret, or an ExternalSecret that creates it.
+func IsSecretProvided(r state.Reader, secret state.Key) bool {
+	name := object.SourceName(object.KindFor[*corev1.Secret](), secret.Name)
+	_, declared := state.Get[*object.Source](r, state.Key{Namespace: secret.Namespace, Name: name})
+	return declared || ExternalSecretOf(r, secret) != nil
+}
+
+// WhyUnusable returns why a Certificate cannot be issued until a commit repairs it, or "". That passes the checks only
+// in a repository that declares cert-manager's CustomResourceDefinitions. Nothing waits for such a Certificate.
+func WhyUnusable(r state.Reader, c *object.ManagedCertificate) string {
+	return whyUnusable(r, c, object.MaxIssuerDepth)
+}
+
+func whyUnusable(r state.Reader, c *object.ManagedCertificate, depth int) string {
+	issuer := IssuerOf(r, c)
+	if issuer == nil {
+		return "its issuer does not exist, or is not supported"
+	}
+	if acme := issuer.Spec.ACME; acme != nil {
+		if _, why := acme.CannotIssue(c); why != "" {
+			return "its issuer " + why
+		}
+	}
+	checked := ""
+	for _, ref := range issuer.Secrets() {
+		key := state.Key{Namespace: issuer.SecretNamespace(), Name: ref.Name}
+		if ref.Name != checked && !IsSecretProvided(r, key) && certificateOf(r, key, depth-1) == nil {
+			return "its issuer needs Secret " + key.String() + ", which the repository does not provide"
+		}
+		checked = ref.Name
+	}
+	return ""
+}
+
+// certificatePending returns why the Secret of a Certificate does not exist yet, or "".
+func certificatePending(r state.Reader, secret state.Key) string {
+	if _, exists := state.Get[*corev1.Secret](r, secret); exists {
+		return ""
+	}
+	c := CertificateOf(r, secret)
+	if c == nil {
+		return ""
+	}
+	return "waiting for Certificate " + state.KeyOf(c).String() + ": " +
+		cmp.Or(c.Issuing().Message, "it is being issued")
+}
