@@ -108,6 +108,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		c.checkHookPhases(all)
 	}
 	c.checkCustom(custom.Objects, &in.unparsed)
+	c.checkTenants(withCustom, &in.unparsed)
 	plainSecrets := c.checkEncryption(all)
 	problems := slices.Concat(in.problems, skipper.problems, custom.Problems, c.problems)
 	if len(all)+len(problems)+len(custom.Notes)+len(skipped) == 0 {
