@@ -101,14 +101,14 @@ func (t *tenantRights) refuse(d decode.Located) string {
 		where = "cluster-wide"
 	}
 	held := t.rulesOf(limit.Account, namespace)
-	who := fmt.Sprintf("%s, as which %s is deployed (%s:%d),", limit.Account, d.Application.ID, limit.At.Path, limit.At.Line)
-	// Flux applies objects with a patch, whose name is known, so rules with resourceNames count.
+	who := fmt.Sprintf("%s, as which %s is deployed (%s:%d),",
+		limit.Account, d.Application.ID, limit.At.Path, limit.At.Line)
 	if !allows(held, "create", d.Kind.Group, d.Kind.Resource, d.ID.Name) {
 		const text = "%s may not create %s %s: bind a role that allows it, or move the object out of the application"
 		return fmt.Sprintf(text, who, d.Kind.Resource, where)
 	}
 	if t.escalates(d, held) {
-		const text = "grants permissions that %s does not have %s: grant fewer, or move the object out of the application"
+		const text = "grants permissions that %s does not have %s: grant fewer, or declare it elsewhere"
 		return fmt.Sprintf(text, who, where)
 	}
 	return ""
@@ -146,7 +146,8 @@ const maxPermissions = 10_000
 func covers(held, wanted []rbacv1.PolicyRule) bool {
 	for _, rule := range wanted {
 		count := 1
-		for _, list := range [][]string{rule.Verbs, rule.APIGroups, rule.Resources, rule.ResourceNames, rule.NonResourceURLs} {
+		lists := [][]string{rule.Verbs, rule.APIGroups, rule.Resources, rule.ResourceNames, rule.NonResourceURLs}
+		for _, list := range lists {
 			count = min(count*max(1, len(list)), maxPermissions+1)
 		}
 		if count > maxPermissions {

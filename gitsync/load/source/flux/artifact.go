@@ -51,9 +51,13 @@ func (a artifact) files(ctx context.Context, dir filetree.Entry) ([]filetree.Ent
 }
 
 // ignoreRules reads the .sourceignore files above and below a directory. The source's own rules take precedence.
-func (a artifact) ignoreRules(ctx context.Context, dir filetree.Entry, below []filetree.Entry) (gitignore.Matcher, error) {
+func (a artifact) ignoreRules(
+	ctx context.Context, dir filetree.Entry, below []filetree.Entry,
+) (gitignore.Matcher, error) {
 	const ignoreFile = ".sourceignore"
-	found := slices.DeleteFunc(slices.Clone(below), func(e filetree.Entry) bool { return path.Base(e.Path) != ignoreFile })
+	found := slices.DeleteFunc(slices.Clone(below), func(e filetree.Entry) bool {
+		return path.Base(e.Path) != ignoreFile
+	})
 	for above := dir.Path; above != ""; {
 		above = parent(above)
 		file, err := a.Find(ctx, path.Join(above, ignoreFile))

@@ -92,7 +92,8 @@ func (e *expansion) namedChart(ctx context.Context, r *source.Report, field stri
 		return directoryChart(e.ownInput(""), r, field+".chart", spec)
 	}
 	if spec.SourceRef.Kind != "HelmRepository" {
-		in := e.input(ctx, use{Report: r, field: refField, path: path.Join(spec.Chart, chartFile(spec))}, spec.SourceRef)
+		u := use{Report: r, field: refField, path: path.Join(spec.Chart, chartFile(spec))}
+		in := e.input(ctx, u, spec.SourceRef)
 		return directoryChart(in, r, field+".chart", spec)
 	}
 	id, ok := e.lockdown.resolve(r, refField, spec.SourceRef)
@@ -143,7 +144,8 @@ func (e *expansion) dependencyRequest(ref remote.Ref) remote.Request {
 // sourceNamespace returns the namespace of the release's source.
 func (e *expansion) sourceNamespace() string {
 	v := e.app.Object.Value
-	return cmp.Or(textAt(v, "spec.chart.spec.sourceRef.namespace"), textAt(v, "spec.chartRef.namespace"), e.app.Namespace)
+	return cmp.Or(textAt(v, "spec.chart.spec.sourceRef.namespace"), textAt(v, "spec.chartRef.namespace"),
+		e.app.Namespace)
 }
 
 func (e *expansion) archiveChart(request remote.Request, at source.Place, spec chartSpec) chart {

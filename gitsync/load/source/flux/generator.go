@@ -145,7 +145,8 @@ func (c copyStep) run(ctx context.Context, into map[string]copied) error {
 	if err != nil {
 		return err
 	}
-	if pattern == "" && top.Path != a.root && (top.Mode == filetree.ModeDir || to == "" || strings.HasSuffix(c.to, "/")) {
+	keepsName := top.Mode == filetree.ModeDir || to == "" || strings.HasSuffix(c.to, "/")
+	if pattern == "" && top.Path != a.root && keepsName {
 		to = path.Join(to, path.Base(top.Path))
 	}
 	files, err := a.files(ctx, top)
@@ -174,7 +175,8 @@ var alternatives = regexp.MustCompile(`\\\{[^{}]*\\\}`)
 func globs(patterns ...string) func(string) bool {
 	var all []*regexp.Regexp
 	for _, pattern := range patterns {
-		text := alternatives.ReplaceAllStringFunc(globToRegexp.Replace(regexp.QuoteMeta(pattern)), func(s string) string {
+		text := globToRegexp.Replace(regexp.QuoteMeta(pattern))
+		text = alternatives.ReplaceAllStringFunc(text, func(s string) string {
 			return "(?:" + strings.ReplaceAll(s[2:len(s)-2], ",", "|") + ")"
 		})
 		if re, err := regexp.Compile("^" + text + "$"); err == nil {

@@ -103,7 +103,9 @@ type decrypted struct {
 	decrypt func(*encrypted.File) encrypted.Plaintexts // see source.Scope.Decrypt
 }
 
-func (d decrypted) Render(ctx context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
+func (d decrypted) Render(
+	ctx context.Context, p *yamltree.Problems, emit func(source.Document),
+) (source.Output, error) {
 	var documents []source.Document
 	out, err := d.Unit.Render(ctx, p, func(doc source.Document) { documents = append(documents, doc) })
 	out.NeedsPlaintext = out.NeedsPlaintext || len(out.Encrypted) > 0

@@ -204,7 +204,8 @@ func (e *expansion) exists(ctx context.Context, name string) bool {
 // isOwnBranch reports whether a GitRepository follows the branch that is being loaded. The name of that branch must not
 // matter, or a pull request would render differently. So the bootstrap source tells which one it is.
 func (e *expansion) isOwnBranch(r *source.Report, spec gitSpec) bool {
-	bootstrap := e.scope.Find(source.ID{Group: sourceGroup, Kind: "GitRepository", Namespace: fluxSystem, Name: fluxSystem})
+	id := source.ID{Group: sourceGroup, Kind: "GitRepository", Namespace: fluxSystem, Name: fluxSystem}
+	bootstrap := e.scope.Find(id)
 	var url, own string
 	if bootstrap != nil {
 		url = textAt(bootstrap.Value, "spec.url")
