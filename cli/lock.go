@@ -93,6 +93,8 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock) error {
 	if err != nil {
 		return err
 	}
+	// A missing key hides no input, since the tree was expanded with placeholders.
+	problems = slices.DeleteFunc(problems, func(p object.Problem) bool { return p.Code == object.CodeMissingKey })
 	lock, files, err := relock.Result(ctx, old, problems)
 	if err != nil {
 		return err
