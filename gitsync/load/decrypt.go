@@ -134,13 +134,24 @@ func hasProblems(t check.Tree) bool {
 	return len(t.Listing.Problems) > 0 || slices.ContainsFunc(t.Manifests(), isInvalid)
 }
 
+// foreignFiles returns a problem for each file that is not encrypted for an age key.
+func foreignFiles(files []source.EncryptedFile) (problems []object.Problem) {
+	for _, f := range files {
+		if pos, message := f.Foreign(); message != "" {
+			problems = append(problems, source.NewProblem(object.CodeInvalidFile, f.Path, pos, message))
+		}
+	}
+	return problems
+}
+
 // missingKeys returns a problem for each set of recipients that key does not match. It decrypts nothing.
 func missingKeys(files []source.EncryptedFile, key *agekey.Key) (problems []object.Problem) {
+	problems = foreignFiles(files)
 	var first []source.EncryptedFile
 	paths := map[string]map[string]bool{} // by recipients
 	cause := func(f source.EncryptedFile) string { return fmt.Sprint(slices.Sorted(slices.Values(f.Recipients()))) }
 	for _, f := range files {
-		if slices.ContainsFunc(f.Recipients(), key.Has) {
+		if len(f.Recipients()) == 0 || slices.ContainsFunc(f.Recipients(), key.Has) {
 			continue
 		}
 		if paths[cause(f)] == nil {

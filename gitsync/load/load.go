@@ -152,6 +152,8 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []objec
 	}
 	if l.Server != nil {
 		t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), l.Server.Key)...)
+	} else {
+		t.Listing.Problems = append(t.Listing.Problems, foreignFiles(encryptedFiles(t))...)
 	}
 	return l.finish(ctx, t)
 }

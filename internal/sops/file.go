@@ -123,6 +123,18 @@ var errINI = &Error{Message: "INI files are not supported: " +
 // tell a binary file from a JSON file whose only key is "data". The error is ErrNotEncrypted or an *Error. The File
 // keeps a reference to text.
 func Parse(name string, text []byte) (*File, error) {
+	f, err := ParseForeign(name, text)
+	if err == nil {
+		err = f.CheckRecipients()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// ParseForeign is like Parse, but also accepts a file that no age key can decrypt.
+func ParseForeign(name string, text []byte) (*File, error) {
 	format := detect(text)
 	if format == "" {
 		return nil, ErrNotEncrypted

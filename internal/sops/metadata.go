@@ -1,6 +1,7 @@
 package sops
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -76,7 +77,10 @@ func (f *File) takeMetadata() error {
 	if err := f.readRules(); err != nil {
 		return err
 	}
-	return f.metadata.readMAC()
+	if err := f.metadata.readMAC(); err != nil {
+		return cmp.Or(f.CheckRecipients(), err)
+	}
+	return nil
 }
 
 func (f *File) readKeys() error {
@@ -106,8 +110,13 @@ func (f *File) readKeys() error {
 	}
 	slices.Sort(f.OtherKeys)
 	f.OtherKeys = slices.Compact(f.OtherKeys)
+	return nil
+}
+
+// CheckRecipients returns an error unless the file is encrypted for an age key.
+func (f *File) CheckRecipients() error {
 	if len(f.Recipients) == 0 {
-		return m.errorf("the file is not encrypted for an age key: " +
+		return f.metadata.errorf("the file is not encrypted for an age key: " +
 			"add the cluster's public key with `sops rotate -i --add-age RECIPIENT FILE`")
 	}
 	return nil

@@ -250,8 +250,14 @@ func (s *surveyor) addOmissions(rendered []Rendered) {
 	for _, o := range s.Omitted {
 		if o.Component != nil {
 			add(s.of(o.Application), o.Component, o.Component.Name)
-		} else if !source.IsToolKind(o.Group, o.Kind) {
-			add(s.of(o.Application), nil, o.Kind)
+			continue
+		}
+		switch v := s.of(o.Application); {
+		case v == nil || source.IsToolKind(o.Group, o.Kind):
+		case v.workloads+len(v.children) == 0 && decode.OperatorEffect(o.Group, o.Kind) != "":
+			v.raise(CannotRun, o.Kind+" needs an operator")
+		default:
+			add(v, nil, o.Kind)
 		}
 	}
 }

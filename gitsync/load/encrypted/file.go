@@ -38,13 +38,22 @@ type File struct {
 	whole string // the placeholder, if the role is Whole
 }
 
+// Foreign returns why no age key can decrypt the file, or "". Such a file is read anyway, so that the rest of its
+// kustomization can be checked.
+func (f *File) Foreign() (pos yamltree.Position, message string) {
+	if err := f.file.CheckRecipients(); err != nil {
+		return describe(err)
+	}
+	return pos, ""
+}
+
 // IsEncrypted reports whether text is a SOPS file.
 func IsEncrypted(text []byte) bool { return sops.IsEncrypted(text) }
 
 // Read returns the text of a SOPS file with placeholders and without its metadata. Every value stays on its line.
 // Other files are returned unchanged, with a nil File. If the file is unusable, Read reports why and returns no text.
 func Read(name string, text []byte, role Role, p *yamltree.Problems) ([]byte, *File) {
-	file, err := sops.Parse(name, text)
+	file, err := sops.ParseForeign(name, text)
 	if errors.Is(err, sops.ErrNotEncrypted) {
 		return text, nil
 	}

@@ -171,6 +171,7 @@ var components = []Component{
 		Instead: "run the database as a StatefulSet, or from a chart without an operator",
 		charts: "postgres-operator pgo mariadb-operator* redis-operator dragonfly-operator pxc-operator " +
 			"psmdb-operator eck-operator strimzi-kafka-operator",
+		urls:     "*/postgres-operator/*",
 		Operator: true,
 	}, {
 		Name:    "prometheus-operator",

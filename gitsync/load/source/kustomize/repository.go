@@ -47,6 +47,8 @@ func (s *Source) newRepository(scope *source.Scope, files *source.Repository) *r
 		layers:  make(map[string]*layer),
 		inputs:  make(map[inputKey]*inputFile),
 	}
+	// Flux reads --path itself without kustomize's restrictions.
+	r.unrestricted = len(scope.Cluster.RepositoryURLs) > 0
 	if scope.Derive == nil && scope.Decrypt == nil {
 		r.rendered = &s.rendered
 	}
