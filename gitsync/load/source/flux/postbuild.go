@@ -133,6 +133,11 @@ func (v *variables) substitute(doc source.Document) (source.Document, []object.P
 			return doc, nil
 		}
 	}
+	// The descriptions in Flux's own definitions have ${var} as an example.
+	group := yamltree.StringOf(doc.Value.Get("spec").Get("group"))
+	if yamltree.StringOf(doc.Value.Get("kind")) == "CustomResourceDefinition" && source.IsToolKind(group, "") {
+		return doc, nil
+	}
 	s := substitution{variables: v, file: doc.File}
 	doc.Value = s.value(doc.Value)
 	if v.placeholders.SizeIn(doc.Value) > 0 {
