@@ -33,7 +33,7 @@ func TestKnownKindsNeedNoDefinition(t *testing.T) {
 		loadtest.ManifestOf("monitoring.coreos.com/v1", "PrometheusRule", "name: b", ""),
 		loadtest.ManifestOf("source.toolkit.fluxcd.io/v1beta2", "HelmRepository", "name: c, namespace: flux-system",
 			"spec: {url: 'https://example.com'}"),
-	}, "Prometheus … (and 1 more)").Check(t)
+	}, "ServiceMonitor default/a: is only stored", "PrometheusRule default/b: is only stored").Check(t)
 	wantObjects(t, set,
 		"CustomResourceDefinition helmrepositories.source.toolkit.fluxcd.io",
 		"CustomResourceDefinition prometheusrules.monitoring.coreos.com",
