@@ -261,6 +261,7 @@ func (p *pass) build(ctx context.Context, app *application) error {
 		return err
 	}
 	if app.units, err = p.renderUnits(ctx, app.ID, units); err != nil {
+		app.units = nil // some have no manifest
 		return err
 	}
 	var hidden, keys string
