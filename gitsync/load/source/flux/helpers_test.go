@@ -7,10 +7,14 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 )
 
 func TestMain(m *testing.M) {
+	child.Serve(map[string]child.Job{job.Name: engine.Serve})
 	load.ServeChild()
 	os.Exit(m.Run())
 }
