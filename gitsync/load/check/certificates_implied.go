@@ -45,10 +45,13 @@ var certificateAnnotations = map[string]string{
 
 // annotatedIssuer returns the issuer that an Ingress or Gateway names. Its name is "" if there is none.
 func annotatedIssuer(d decode.Located) decode.Identity {
+	if d.ID.Kind != "Ingress" && d.ID.Kind != "Gateway" {
+		return decode.Identity{}
+	}
 	annotations := d.Object.GetAnnotations()
 	name := annotations[certManagerPrefix+"cluster-issuer"]
 	switch group := annotations[certManagerPrefix+"issuer-group"]; {
-	case d.ID.Kind != "Ingress" && d.ID.Kind != "Gateway", group != "" && group != object.CertManagerVersion.Group:
+	case group != "" && group != object.CertManagerVersion.Group:
 		return decode.Identity{}
 	case name != "" || annotations[certManagerPrefix+"issuer-kind"] == object.ClusterIssuerKind:
 		name = cmp.Or(name, annotations[certManagerPrefix+"issuer"])

@@ -193,6 +193,14 @@ func (s *surveyor) addMissingSecrets() {
 		}
 	}
 	for _, d := range s.Objects {
+		if c, ok := d.Object.(*object.ManagedCertificate); ok {
+			declared[secretOf(c)] = true
+		}
+		if issuer := annotatedIssuer(d); issuer.Name != "" && declared[issuer] {
+			for name := range tlsHosts(d.Object) {
+				declared[decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: name}] = true
+			}
+		}
 		if e, ok := d.Object.(*object.ExternalSecret); ok {
 			declared[decode.Identity{Kind: "Secret", Namespace: e.Namespace, Name: e.TargetName()}] = true
 			ref := e.Spec.SecretStoreRef
