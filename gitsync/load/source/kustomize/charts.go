@@ -32,6 +32,7 @@ func (r *repository) resolveChart(ctx context.Context, l *layer, chart library.C
 		Name:        cmp.Or(chart.ReleaseName, chart.NameTemplate, "release-name"), // Helm's default
 		Namespace:   cmp.Or(namespace, corev1.NamespaceDefault),
 		At:          l.placeOf(chart.Field),
+		MadeOf:      []string{l.displayPath},
 		SkipCRDs:    !chart.IncludeCRDs,
 		SkipHooks:   chart.SkipHooks,
 		KubeVersion: chart.KubeVersion,

@@ -198,7 +198,6 @@ type textUnit struct {
 	text     string
 	document source.Document
 	output   source.Output
-	renders  int
 }
 
 func (u *textUnit) Root() string               { return "template.yaml" }
@@ -209,7 +208,6 @@ func (u *textUnit) Read(context.Context) error { return nil }
 func (u *textUnit) Locate(pos yamltree.Position) (string, yamltree.Position) { return u.Root(), pos }
 
 func (u *textUnit) Render(_ context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
-	u.renders++
 	for _, v := range yamltree.ParseYAML([]byte(u.text), p) {
 		doc := u.document
 		doc.Value, doc.File = v, &source.File{Renderer: u}
@@ -265,15 +263,9 @@ func TestOverlayPatchesTheOutputOfAnotherUnit(t *testing.T) {
 	}
 
 	const other = "patches: [{target: {name: web}, patch: '- {op: replace, path: /spec/paused, value: true}'}]"
-	if again := patched(other); len(again.Problems) > 0 || input.renders != 1 {
-		t.Errorf("another patch: problems %v after %d renderings, want one rendering", again.Problems, input.renders)
+	if r := patched(other); len(r.Problems) > 0 {
+		t.Errorf("a null field is lost: %v", r.Problems)
 	}
-	scope.Decrypt = func(*encrypted.File) encrypted.Plaintexts { return nil }
-	if patched(other); input.renders != 2 {
-		t.Error("the output with placeholders was used for the decrypted tree")
-	}
-	runtime.KeepAlive(r)
-
 	input.text = "a: [\n"
 	if r := patched(other); len(r.Problems) != 1 || r.Problems[0].Path != "template.yaml" || r.Hidden != "h" {
 		t.Errorf("broken input: output = %+v", r.Output)

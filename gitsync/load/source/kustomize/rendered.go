@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sort"
 	"strconv"
-	"sync"
-	"weak"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -79,6 +77,19 @@ func (r *rendered) place(pos yamltree.Position) source.Place {
 	return source.Place{Path: path, Position: filePos}
 }
 
+// Template implements source.Templater.
+func (b *build) Template(pos yamltree.Position) string {
+	r := b.rendered[pos.Line>>fileShift]
+	if r == nil {
+		return ""
+	}
+	pos.Line &= 1<<fileShift - 1
+	if templater, ok := r.documentAt(pos).renderer.(source.Templater); ok {
+		return templater.Template(r.positions[pos.Line-1])
+	}
+	return ""
+}
+
 // visitPositions calls visit for each value and key, in the order of the text.
 func visitPositions(v *yamltree.Value, visit func(*yamltree.Position)) {
 	visit(&v.Position)
@@ -125,36 +136,7 @@ func appendYAML(b []byte, v *yamltree.Value) []byte {
 	return append(b, brackets[1])
 }
 
-// renderedCache finds the outputs that cached builds still refer to, so a new patch does not render a chart again.
-type renderedCache struct {
-	mu    sync.Mutex
-	known map[string]weak.Pointer[rendered] // by the unit's cache key; guarded by mu
-}
-
-// get returns nil on a miss. A nil cache is always empty.
-func (c *renderedCache) get(key string) *rendered {
-	if c == nil {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.known[key].Value()
-}
-
-func (c *renderedCache) put(key string, r *rendered) {
-	if c == nil || key == "" || len(r.output.Problems) > 0 {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.known == nil {
-		c.known = map[string]weak.Pointer[rendered]{}
-	}
-	maps.DeleteFunc(c.known, func(_ string, known weak.Pointer[rendered]) bool { return known.Value() == nil })
-	c.known[key] = weak.Make(r)
-}
-
-// renderInputs renders the units that a build uses, unless they are cached. It returns their combined output.
+// renderInputs renders the units that a build uses. It returns their combined output.
 func (r *repository) renderInputs(ctx context.Context, b *build) (all source.Output, err error) {
 	all.Inputs = map[string]int{}
 	for i, use := range b.files {
@@ -162,11 +144,8 @@ func (r *repository) renderInputs(ctx context.Context, b *build) (all source.Out
 		if unit == nil || input == nil {
 			continue
 		}
-		if input.rendered == nil {
-			if input.rendered, err = render(ctx, unit); err != nil {
-				return all, err
-			}
-			r.rendered.put(unit.CacheKey(), input.rendered)
+		if input.rendered, err = render(ctx, unit); err != nil {
+			return all, err
 		}
 		b.rendered[i], b.texts[input.name] = input.rendered, input.rendered.text
 		for _, doc := range input.rendered.documents {

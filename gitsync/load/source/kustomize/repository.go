@@ -19,10 +19,9 @@ import (
 // repository resolves the references of kustomizations. It can read the whole repository, not just the loaded tree.
 // It is not safe for concurrent use until all layers are resolved.
 type repository struct {
-	scope    *source.Scope
-	helm     *helm.Source
-	parsed   *kustomizationCache
-	rendered *renderedCache // nil while the tree is being decrypted, since the outputs then hold secrets
+	scope  *source.Scope
+	helm   *helm.Source
+	parsed *kustomizationCache
 
 	fetches      bool // remote references and charts are resolved; otherwise their layers are incomplete
 	unrestricted bool // a kustomization may use files outside its directory
@@ -38,7 +37,7 @@ type repository struct {
 
 // newRepository returns a repository with the given files at its root.
 func (s *Source) newRepository(scope *source.Scope, files *source.Repository) *repository {
-	r := &repository{
+	return &repository{
 		scope:   scope,
 		helm:    &s.Helm,
 		parsed:  &s.cache,
@@ -46,13 +45,10 @@ func (s *Source) newRepository(scope *source.Scope, files *source.Repository) *r
 		virtual: make(map[string]virtualFile),
 		layers:  make(map[string]*layer),
 		inputs:  make(map[inputKey]*inputFile),
+
+		// Flux reads --path itself without kustomize's restrictions.
+		unrestricted: len(scope.Cluster.RepositoryURLs) > 0,
 	}
-	// Flux reads --path itself without kustomize's restrictions.
-	r.unrestricted = len(scope.Cluster.RepositoryURLs) > 0
-	if scope.Derive == nil && scope.Decrypt == nil {
-		r.rendered = &s.rendered
-	}
-	return r
 }
 
 // splitError returns the message of a *source.PathError as problem, and any other error as it is.

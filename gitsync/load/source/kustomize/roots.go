@@ -220,9 +220,7 @@ func (r *repository) input(ctx context.Context, use resolvedUse) (*inputFile, er
 	case virtual.content != nil:
 		input.text, err = virtual.content.Bytes(ctx)
 	case virtual.unit != nil:
-		if input.rendered = r.rendered.get(virtual.id); input.rendered == nil {
-			err = virtual.unit.Read(ctx)
-		}
+		err = virtual.unit.Read(ctx)
 	}
 	if err == nil {
 		r.inputs[key] = input

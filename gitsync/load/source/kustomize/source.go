@@ -15,8 +15,7 @@ import (
 type Source struct {
 	Helm helm.Source // renders helmCharts; the other sources share it
 
-	cache    kustomizationCache
-	rendered renderedCache
+	cache kustomizationCache
 }
 
 // Units returns the kustomizations to build. It moves the files that they use from listing.Files to listing.Inputs, and
