@@ -43,7 +43,8 @@ func TestGeneratedValuesNeverChange(t *testing.T) {
 }
 
 func TestPasswordsSurviveAnUpgrade(t *testing.T) {
-	const entries = "  long: {{ randAlphaNum 16 }}\n  short: x{{ randAlphaNum 3 }}\n  upper: {{ randAlpha 9 | upper }}\n"
+	const entries = "  long: {{ randAlphaNum 16 }}\n  short: x{{ randAlphaNum 3 }}\n" +
+		"  upper: {{ randAlpha 9 | upper }}\n"
 	old := withTemplate(secret+entries, "").withKey("k").render(t)
 	upgraded := map[string]string{
 		"app/templates/moved.yaml": secret + "  added: {{ randAlphaNum 16 }}{{ randAlpha 9 | lower }}\n" + entries,

@@ -118,7 +118,8 @@ func TestProblemsNameValueAndTemplate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			for _, p := range newFixture(map[string]string{tc.file: tc.text}, "a: 1\nauth:\n  word: hunter2").try(t).Problems {
+			f := newFixture(map[string]string{tc.file: tc.text}, "a: 1\nauth:\n  word: hunter2")
+			for _, p := range f.try(t).Problems {
 				got = append(got, fmt.Sprintf("%s:%d %s", p.Path, p.Line, p.Message))
 			}
 			if diff := cmp.Diff([]string{tc.want}, got); diff != "" {

@@ -31,7 +31,8 @@ func parseIgnore(text string) (rules []ignoreRule, line int, err error) {
 	return rules, 0, nil
 }
 
-// isIgnored reports whether a path in a chart is ignored. As in Helm, a negated rule ignores all that it does not match.
+// isIgnored reports whether a path in a chart is ignored. As in Helm, a negated rule ignores
+// all that it does not match.
 func isIgnored(rules []ignoreRule, name string, isDir bool) bool {
 	for _, rule := range rules {
 		subject := name

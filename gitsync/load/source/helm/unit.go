@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
@@ -90,17 +91,21 @@ func writePlaces(w io.Writer, f source.Fragment, v *yamltree.Value, pos yamltree
 	}
 }
 
-// madeOf returns the files of the loaded repository that the release uses.
+// madeOf returns the files of the loaded repository that all objects of the release depend on. Revisions store them for
+// each object, so the files of dependencies are omitted.
 func (u *unit) madeOf() []string {
-	names := append([]string{}, u.release.MadeOf...)
-	files := append(slices.Clone(u.files), *cmp.Or(u.archive, &input{}))
+	names := []string{u.release.At.Path}
+	files := slices.DeleteFunc(slices.Clone(u.files), func(file input) bool {
+		return file.name != "Chart.yaml" && file.name != "values.yaml" && !strings.HasPrefix(file.name, "templates/_")
+	})
+	files = append(files, *cmp.Or(u.archive, &input{}))
 	for _, l := range u.layers {
 		names = append(names, l.fragment.MadeOf...)
 		files = append(files, *cmp.Or(l.file, &input{}))
 	}
 	for _, file := range files {
 		if u.isOwn(file.repository) {
-			names = append(names, file.entry.Path)
+			names = append(names, file.displayPath())
 		}
 	}
 	slices.Sort(names)
@@ -239,9 +244,13 @@ func (u *unit) run(ctx context.Context) (keyless, response *job.Response, err er
 
 // emitDocuments emits the rendered documents, and returns their size.
 func (u *unit) emitDocuments(p *yamltree.Problems, emit func(source.Document)) (size int) {
-	madeOf := u.madeOf()
+	shared := u.madeOf()
 	for i, document := range u.response.Documents {
 		size += len(document.JSON)
+		madeOf := shared
+		if u.templates[i] != "" {
+			madeOf = append(slices.Clone(shared), u.templates[i])
+		}
 		file := &source.File{Text: document.JSON, Parse: u.parser(i), Renderer: u.rendering}
 		for _, v := range file.Parse(file.Text, p) {
 			emit(source.Document{

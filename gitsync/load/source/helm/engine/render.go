@@ -79,7 +79,7 @@ func (r *release) appendDocument(documents []document, name, text string) ([]doc
 	if text = strings.TrimLeft(text, " \t\r\n"); text == "" {
 		return documents, nil
 	}
-	data, err := yaml.YAMLToJSON([]byte(text))
+	data, err := yaml.YAMLToJSON([]byte(text + "\n")) // Helm adds the line break, and a last `|` block gets it
 	if err != nil || string(data) == "null" {
 		return documents, err
 	}
