@@ -92,3 +92,23 @@ func TestGatewayChangeUpdatesItsHosts(t *testing.T) {
 		check(nil, nil)
 	}, activeCluster("s1"), gw, one, two)
 }
+
+func TestMiddlewareChangeUpdatesHostsThatUseIt(t *testing.T) {
+	const head = "apiVersion: traefik.io/v1alpha1\nmetadata: {namespace: a, name: x}\n"
+	route := plantest.Desired(t, "a.yaml",
+		head+"kind: IngressRoute\nspec: {routes: [{match: 'Host(`a.org`)', middlewares: [{name: x}]}]}").Object
+	guard := plantest.Desired(t, "a.yaml", head+"kind: Middleware\nspec: {basicAuth: {secret: users}}").Object
+	cluster := &object.Cluster{}
+	cluster.Name, cluster.Status.Level = "c", object.Level
+	runNetworkTest(t, func(n networkTest) {
+		statetest.Update(n, n.store, func(tx *state.Txn) { tx.Create(route) })
+		synctest.Wait()
+		first := n.mustPoll("", 0)
+		statetest.Update(n, n.store, func(tx *state.Txn) { tx.Create(guard) })
+		synctest.Wait()
+		hosts := n.mustPoll(first.Store, first.Version).Hosts
+		if len(hosts) != 1 || hosts[0].Rules[0].Middlewares[0].Login == nil {
+			n.Errorf("the agent got %+v, want a.org with a login", hosts)
+		}
+	}, cluster)
+}

@@ -23,6 +23,7 @@ var (
 	// routeKinds define the hosts.
 	routeKinds = []string{
 		"Ingress", "IngressClass", "Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "ReferenceGrant",
+		"IngressRoute", "Middleware", "TLSOption", "TLSStore",
 		kindServer, // for the web UI's host
 	}
 	// otherKinds are read by the checks of other subjects.

@@ -48,7 +48,7 @@ func routesOf(view state.Reader) map[Ref]*route {
 			if routes[subject] == nil {
 				routes[subject] = &route{}
 			}
-			routes[subject].add(host, rule.Backends)
+			routes[subject].add(host, slices.Concat(rule.Backends, rule.AuthBackends()))
 		}
 	}
 	return routes

@@ -41,7 +41,23 @@ var (
 
 // Readable returns the kinds that can be listed and watched.
 func Readable(s *state.Store) []object.Kind {
-	return slices.Concat(WithSchema(s), absentKinds(), state.CustomKinds(s.View()))
+	view := s.View()
+	custom := state.CustomKinds(view)
+	builtIn := slices.DeleteFunc(WithSchema(s), func(k object.Kind) bool { return isLeftToTraefik(view, k, custom) })
+	return slices.Concat(builtIn, absentKinds(), custom)
+}
+
+// isLeftToTraefik reports whether a built-in kind gives way to the custom kind of the same name. If a repository runs
+// Traefik itself, its objects are custom resources, and Traefik must be able to read them.
+func isLeftToTraefik(view state.Reader, k object.Kind, custom []object.Kind) bool {
+	isSame := func(c object.Kind) bool { return c.GroupVersionKind == k.GroupVersionKind }
+	if k.Group != object.TraefikVersion.Group || !slices.ContainsFunc(custom, isSame) {
+		return false
+	}
+	for range state.ListKind(view, k, "") {
+		return false
+	}
+	return true
 }
 
 // WithSchema returns the built-in kinds that have an OpenAPI schema: the stored kinds and the derived kinds.
@@ -57,10 +73,11 @@ func storedKinds(s *state.Store) []object.Kind {
 
 // ByName is like object.ByName, but also knows custom kinds.
 func ByName(view state.Reader, name string) (object.Kind, bool) {
-	if kind, ok := object.ByName(name); ok {
+	custom := state.CustomKinds(view)
+	if kind, ok := object.ByName(name); ok && !isLeftToTraefik(view, kind, custom) {
 		return kind, true
 	}
-	return object.FindKind(state.CustomKinds(view), name)
+	return object.FindKind(custom, name)
 }
 
 // GroupVersions returns the groups and versions of kinds, without duplicates and in the same order.

@@ -29,6 +29,7 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*corev1.Service](),
 		object.KindFor[*corev1.PersistentVolumeClaim](),
 		object.KindFor[*networkingv1.Ingress](),
+		object.KindFor[*object.IngressRoute](),
 		object.KindFor[*gatewayv1.HTTPRoute](),
 		object.KindFor[*gatewayv1.GRPCRoute](),
 		object.KindFor[*object.ExternalSecret](),

@@ -35,6 +35,10 @@ func hostKind() networkKind {
 				feedOf(state.Changes[*gatewayv1.ReferenceGrant](store, from.Version), hostsOfGrant(store)),
 				feedOf(state.Changes[*corev1.Namespace](store, from.Version), hostsOfNamespace(store)),
 				feedOf(state.Changes[*object.Server](store, from.Version), hostsOfServer(store)),
+				feedOf(state.Changes[*object.IngressRoute](store, from.Version), hostsOfIngressRoute(store)),
+				feedOf(state.Changes[*object.Middleware](store, from.Version), allHosts[*object.Middleware](store)),
+				feedOf(state.Changes[*object.TLSOption](store, from.Version), allHosts[*object.TLSOption](store)),
+				feedOf(state.Changes[*object.TLSStore](store, from.Version), allHosts[*object.TLSStore](store)),
 			)
 		},
 		refs: func(r state.Reader) iter.Seq[nodeproto.NetworkRef] {
@@ -77,7 +81,7 @@ func hostsOfIngress(c state.Change[*networkingv1.Ingress]) (refs []nodeproto.Net
 	return refs
 }
 
-// hostsOfClass maps a change of an IngressClass to the hosts of all Ingresses, since any of them may now have a
+// hostsOfClass maps a change of an IngressClass to all hosts, since any Ingress or IngressRoute may now have a
 // different controller. Such changes are rare.
 func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressClass]) []nodeproto.NetworkRef {
 	return func(state.Change[*networkingv1.IngressClass]) (refs []nodeproto.NetworkRef) {
@@ -86,7 +90,10 @@ func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressCla
 				refs = append(refs, hostRef(key))
 			}
 		}
-		return refs
+		for route := range state.List[*object.IngressRoute](store.View(), "") {
+			refs = append(refs, hostRefs(slices.Values(rules.RouteKeys(route)))...)
+		}
+		return append(refs, hostRefs(hosts.GatewayKeys(store.View()))...) // they may have rules of IngressRoutes
 	}
 }
 

@@ -53,10 +53,13 @@ func (h *Handler) routersForClassChange(c state.Change[*networkingv1.Ingress]) [
 	return h.routerNodes()
 }
 
-// routersForSecret returns all nodes with a router if an Ingress, a Gateway or the web UI uses the changed Secret.
+// routersForSecret returns all nodes with a router if routers may need the changed Secret.
 func (h *Handler) routersForSecret(c state.Change[*corev1.Secret]) []string {
 	secret := cmp.Or(c.New, c.Old)
 	if ui, ok := hosts.UISecret(h.Store.View()); ok && ui == state.KeyOf(secret) {
+		return h.routerNodes()
+	}
+	if slices.Contains(hosts.TraefikSecrets(h.Store.View()), state.KeyOf(secret)) {
 		return h.routerNodes()
 	}
 	key := state.KeyOf(secret).String()

@@ -105,6 +105,11 @@ func (v *Viewer) hosts(app string) (all []Host) {
 			all = append(all, v.hostsOfIngress(ing)...)
 		}
 	}
+	for route := range list[*object.IngressRoute](v, app) {
+		if hosts.ServesIngressRoute(v.View, route) {
+			all = append(all, v.hostsOfIngressRoute(route)...)
+		}
+	}
 	for route := range list[*gatewayv1.HTTPRoute](v, app) {
 		all = append(all, v.hostsOfRoute(route)...)
 	}
@@ -141,9 +146,20 @@ func (v *Viewer) hostsOfIngress(ing *networkingv1.Ingress) (all []Host) {
 	return all
 }
 
+func (v *Viewer) hostsOfIngressRoute(route *object.IngressRoute) (all []Host) {
+	at := endpoint{port: rules.HTTPPort}
+	if rules.RouteUsesTLS(route) {
+		at = endpoint{tls: true, port: rules.HTTPSPort}
+	}
+	for _, name := range rules.RouteHosts(route) {
+		all = append(all, v.hostOf(route, name, at, rules.RouteRules(route, name)))
+	}
+	return all
+}
+
 func hasCertificate(ing *networkingv1.Ingress, host string) bool {
 	covers := func(name string) bool { return rules.Covers(name, host) }
-	return slices.ContainsFunc(ing.Spec.TLS, func(tls networkingv1.IngressTLS) bool {
+	return slices.ContainsFunc(rules.TLS(ing), func(tls networkingv1.IngressTLS) bool {
 		return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, covers)
 	})
 }

@@ -39,6 +39,8 @@ func Controller() engine.Controller {
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.FixedKey[*networkingv1.Ingress](singletonKey)),
 			engine.Each(engine.FixedKey[*networkingv1.IngressClass](singletonKey)),
+			engine.Each(engine.FixedKey[*object.IngressRoute](singletonKey)),
+			engine.Each(engine.FixedKey[*object.TLSStore](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.GatewayClass](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.Gateway](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.HTTPRoute](singletonKey)),

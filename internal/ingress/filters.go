@@ -113,6 +113,8 @@ type BasicAuth struct {
 	// name to a password hash. If the Secret is missing, every request is denied.
 	Users Secret `json:"users"`
 	Map   bool   `json:"map,omitempty"`
+	// AnyKey reads the Secret as Traefik does: an htpasswd file under its only key, or a username and a password.
+	AnyKey bool `json:"anyKey,omitempty"`
 }
 
 // Timeouts limit how long a request may take, in nanoseconds. 0 selects the router's default, and a negative value

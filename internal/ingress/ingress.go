@@ -49,8 +49,8 @@ type Origin struct {
 	Name      string `json:"name"`
 }
 
-// Rule describes how matching requests are handled: they are checked against Limits, modified by Filters, and forwarded
-// to one of the Backends.
+// Rule describes how matching requests are handled: they are checked against Limits, pass the Middlewares, are modified
+// by Filters, and are forwarded to one of the Backends.
 type Rule struct {
 	Origin   Origin    `json:"origin"`
 	Match    Match     `json:"match"`
@@ -58,6 +58,9 @@ type Rule struct {
 	Filters  Filters   `json:"filters,omitzero"`
 	Backends []Backend `json:"backends,omitempty"` // if empty, requests get 503 or a redirect from Filters
 	Timeouts Timeouts  `json:"timeouts,omitzero"`
+
+	Middlewares []Middleware `json:"middlewares,omitempty"`
+	Priority    int64        `json:"priority,omitempty"` // higher ones are tried first; 0 for none; see Sort
 }
 
 // Backend is a port of a Service that gets a share of the requests. If Service is empty, those requests get a 500
@@ -71,6 +74,8 @@ type Backend struct {
 	Protocol string  `json:"protocol,omitempty"`
 	Weight   int32   `json:"weight"`           // relative share of the requests; 0 gets none
 	Filters  Filters `json:"filters,omitzero"` // for this backend only; applied after the rule's filters
+	// EndpointHost sends the Pod's address as the Host header, instead of the name that the client requested.
+	EndpointHost bool `json:"endpointHost,omitempty"`
 }
 
 // Protocols of a Backend.
@@ -101,6 +106,11 @@ func (h *Host) Secrets() []Secret {
 	for i := range h.Rules {
 		if auth := h.Rules[i].Limits.BasicAuth; auth != nil {
 			all = append(all, auth.Users)
+		}
+		for _, m := range h.Rules[i].Middlewares {
+			if m.Login != nil {
+				all = append(all, m.Login.Users)
+			}
 		}
 	}
 	slices.SortFunc(all, func(a, b Secret) int {

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"net/url"
 	"regexp"
 	"slices"
@@ -68,5 +69,55 @@ func precedence(r *Rule) []int {
 		boolToInt(m.Method != ""),
 		len(m.Headers),
 		len(m.Query),
+	}
+}
+
+// Precedes reports whether a is tried before b on a host. Rules with a Priority are compared as in Traefik.
+func Precedes(a, b *Rule, host string) bool {
+	if a.Priority == 0 && b.Priority == 0 {
+		return Compare(a, b) < 0
+	}
+	return a.priorityOn(host) > b.priorityOn(host)
+}
+
+// priorityOn returns the rule's Priority or, if it has none, the one that Traefik would give to its host and path.
+func (r *Rule) priorityOn(host string) int64 {
+	if r.Priority != 0 {
+		return r.Priority
+	}
+	length := len("PathPrefix(``)") + len(r.Match.Path.Value)
+	if host != AnyHost {
+		length += len("Host(``) && ") + len(host)
+	}
+	return int64(length)
+}
+
+// Sort orders the rules of a host by precedence. Rules that tie keep their order.
+func Sort(rules []Rule, host string) {
+	type ranked struct {
+		Rule
+		priority int64
+	}
+	slices.SortStableFunc(rules, func(a, b Rule) int {
+		if a.Priority != 0 || b.Priority != 0 {
+			return cmp.Compare(b.Priority, a.Priority)
+		}
+		return Compare(&a, &b)
+	})
+	if !slices.ContainsFunc(rules, func(r Rule) bool { return r.Priority != 0 }) {
+		return
+	}
+	all := make([]ranked, len(rules))
+	floor := int64(0) // the rules without a Priority keep their order, so none ranks below a later one
+	for i, r := range slices.Backward(rules) {
+		all[i] = ranked{r, r.priorityOn(host)}
+		if r.Priority == 0 {
+			floor = max(floor, all[i].priority)
+			all[i].priority = floor
+		}
+	}
+	slices.SortStableFunc(all, func(a, b ranked) int { return cmp.Compare(b.priority, a.priority) })
+	for i := range all {
+		rules[i] = all[i].Rule
 	}
 }

@@ -167,6 +167,7 @@ var kinds = []Kind{
 		Declarable:       true,
 		New:              newObject[networkingv1.Ingress],
 		Since:            ingressLevel,
+		RequiredLevel:    ingressRequiredLevel,
 	},
 	{
 		GroupVersionKind: gateway("GatewayClass"),
@@ -195,6 +196,7 @@ var kinds = []Kind{
 		Declarable:       true,
 		New:              newObject[gatewayv1.HTTPRoute],
 		Since:            ingressLevel,
+		RequiredLevel:    httpRouteRequiredLevel,
 	},
 	{
 		GroupVersionKind: gateway("GRPCRoute"),
@@ -215,6 +217,10 @@ var kinds = []Kind{
 		New:              newObject[gatewayv1.ReferenceGrant],
 		Since:            ingressLevel,
 	},
+	ingressRouteKind,
+	middlewareKind,
+	tlsOptionKind,
+	tlsStoreKind,
 	{
 		GroupVersionKind: policyv1.SchemeGroupVersion.WithKind("PodDisruptionBudget"),
 		Resource:         "poddisruptionbudgets",

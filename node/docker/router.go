@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -91,6 +92,9 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int) error {
 	if err := os.MkdirAll(rm.RouterDir(), 0o700); err != nil {
 		return err
 	}
+	if err := copySystemCAs(rm.RouterDir()); err != nil {
+		return fmt.Errorf("copy the system's CA certificates: %w", err)
+	}
 	image, err := rm.pause.ensure(ctx)
 	if err != nil {
 		return err
@@ -104,6 +108,24 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int) error {
 	return rm.engine.startContainerByID(ctx, id)
 }
 
+// routerCAFile holds the CAs by which a router verifies authentication services. Its image has none.
+const routerCAFile = "ca-certificates.crt"
+
+// copySystemCAs copies the node's CA certificates to routerCAFile in dir, if the node has any.
+func copySystemCAs(dir string) error {
+	for _, path := range []string{
+		os.Getenv("SSL_CERT_FILE"),
+		"/etc/ssl/certs/ca-certificates.crt", // Debian, Alpine, Arch
+		"/etc/pki/tls/certs/ca-bundle.crt",   // Fedora, RHEL
+		"/etc/ssl/ca-bundle.pem",             // SUSE
+	} {
+		if bundle, err := os.ReadFile(path); err == nil {
+			return atomicfile.ReplaceFile(filepath.Join(dir, routerCAFile), bundle)
+		}
+	}
+	return nil
+}
+
 // routerConfig describes the container of a router: this binary in the host's network, with no capability except
 // binding to privileged ports.
 func (rm *routerManager) routerConfig(number int, program string) (*container.Config, *container.HostConfig) {
@@ -113,6 +135,7 @@ func (rm *routerManager) routerConfig(number int, program string) (*container.Co
 	config := &container.Config{
 		User:       "0:0", // owns the shared directory
 		Entrypoint: []string{binaryPath, "router", "--dir", sharedDir, "--number", text, "--program", hash},
+		Env:        []string{"SSL_CERT_FILE=" + sharedDir + "/" + routerCAFile},
 		Labels: map[string]string{
 			labelCluster:       rm.engine.cluster,
 			labelRouter:        text,

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha1"
 	"crypto/sha256"
+	"encoding/base64"
 	"net/http"
 	"runtime"
 	"strconv"
@@ -47,6 +49,9 @@ func newBasicAuthUsers(auth *ingress.BasicAuth, data map[string][]byte) *basicAu
 			lines = append(lines, name+":"+strings.TrimSpace(string(hash))+"\n"...)
 		}
 	}
+	if auth.AnyKey {
+		lines = htpasswdOfTraefik(data)
+	}
 	u := &basicAuthUsers{key: make([]byte, sha256.Size), verified: map[[sha256.Size]byte]bool{}}
 	_, _ = rand.Read(u.key) // never fails
 	// Malformed lines are skipped silently, because the error messages would quote them.
@@ -54,6 +59,20 @@ func newBasicAuthUsers(auth *ingress.BasicAuth, data map[string][]byte) *basicAu
 		u.file = file
 	}
 	return u
+}
+
+// htpasswdOfTraefik returns the users in a Secret with ingress.BasicAuth.AnyKey, or none if it has another form.
+func htpasswdOfTraefik(data map[string][]byte) []byte {
+	if name, password := data["username"], data["password"]; len(name) > 0 && len(password) > 0 {
+		sum := sha1.Sum(password) // only to fit the format: the plain password is in memory, too
+		return []byte(string(name) + ":{SHA}" + base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	for _, lines := range data {
+		if len(data) == 1 {
+			return lines
+		}
+	}
+	return nil
 }
 
 // authenticate reports whether a request carries a valid name and password.

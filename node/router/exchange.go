@@ -7,8 +7,11 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 const (
@@ -38,6 +41,12 @@ type exchange struct {
 	backend  *backend     // nil until a backend is chosen
 	endpoint *endpoint    // the last endpoint that was tried
 	throttle *throttle    // nil: the response is sent as fast as possible
+
+	// What middlewares have done to the request, and will do to the response.
+	editedPath    string      // raw
+	requestEdits  http.Header // see setRequestHeader
+	responseEdits []func(h http.Header, status int)
+	compress      *ingress.Compress
 
 	isForBackend bool // the request was neither rejected nor redirected
 
@@ -93,10 +102,10 @@ func (x *exchange) serve(t *routingTable) {
 		return
 	}
 	hosts := t.hostsFor(x.hostname, x.port)
-	x.vhost, x.route = hosts.findRoute(x.in, x.path)
+	x.vhost, x.route = hosts.findRoute(x, x.path)
 	if secure := x.httpsHostsBehindProxy(t); secure.vhost != nil {
 		hosts = secure
-		x.vhost, x.route = hosts.findRoute(x.in, x.path)
+		x.vhost, x.route = hosts.findRoute(x, x.path)
 	}
 	if x.route == nil {
 		x.respond(http.StatusNotFound)
@@ -135,6 +144,12 @@ func (x *exchange) serve(t *routingTable) {
 func (x *exchange) httpsHostsBehindProxy(t *routingTable) hostMatch {
 	if x.in.TLS != nil || x.scheme() != "https" {
 		return hostMatch{}
+	}
+	if x.route != nil && x.route.hasRedirectToHTTPS() { // the guards are usually only on the route for HTTPS
+		secure := t.hostsFor(x.hostname, httpsPort)
+		if _, r := secure.findRoute(x, x.path); r != nil {
+			return secure
+		}
 	}
 	return t.hostsAfterRedirect(x.route, x.hostname)
 }
@@ -199,6 +214,9 @@ func (x *exchange) WriteHeader(code int) {
 		x.code = code
 		if x.route != nil && x.route.Filters.NginxCORS != nil { // also for the router's own responses
 			setNginxCORS(x.Header(), x.in, x.route.Filters.NginxCORS)
+		}
+		for _, edit := range slices.Backward(x.responseEdits) {
+			edit(x.Header(), code)
 		}
 	}
 	x.ResponseWriter.WriteHeader(code)

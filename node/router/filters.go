@@ -42,18 +42,22 @@ func (x *exchange) redirect(to *ingress.Redirect) {
 	if port == 0 && scheme == x.scheme() {
 		port = x.clientPort()
 	}
-	host := cmp.Or(to.Host, x.hostname)
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
-	}
-	if port != 0 && port != defaultPort(scheme) {
-		host += ":" + strconv.Itoa(int(port))
-	}
-	location := scheme + "://" + host + path
+	location := scheme + "://" + joinHostPort(cmp.Or(to.Host, x.hostname), port, scheme) + path
 	if query := x.in.URL.RawQuery; query != "" || x.in.URL.ForceQuery {
 		location += "?" + query
 	}
 	x.Header().Set("Location", location)
 	x.applyResponseFilters(x.Header())
 	x.respond(cmp.Or(to.Status, http.StatusFound))
+}
+
+// joinHostPort returns a host and a port as in a URL. It omits port 0 and the scheme's default.
+func joinHostPort(host string, port int32, scheme string) string {
+	if strings.Contains(host, ":") {
+		host = "[" + host + "]"
+	}
+	if port != 0 && port != defaultPort(scheme) {
+		host += ":" + strconv.Itoa(int(port))
+	}
+	return host
 }

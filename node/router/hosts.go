@@ -2,7 +2,6 @@ package router
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -80,7 +79,8 @@ func takesPrecedence(ingressHost, other *virtualHost) bool {
 // ingressRoutesOnly returns a virtual host with only the routes that come from Ingresses, or nil if no Ingress names
 // the host.
 func (v *virtualHost) ingressRoutesOnly() *virtualHost {
-	if v.FallbackLimit == "" { // no Gateway contributes to it
+	fromTraefik := func(r route) bool { return r.Origin.Kind == "IngressRoute" }
+	if v.FallbackLimit == "" && !slices.ContainsFunc(v.routes, fromTraefik) { // only Ingresses contribute to it
 		return v
 	}
 	filtered := &virtualHost{Host: v.Host}
@@ -117,32 +117,33 @@ func (m hostMatch) mayBeGuarded() bool {
 
 // findRoute returns the virtual host for a request with this decoded path, and the rule that matches it. Either may be
 // nil.
-func (m hostMatch) findRoute(in *http.Request, path string) (*virtualHost, *route) {
+func (m hostMatch) findRoute(x *exchange, path string) (*virtualHost, *route) {
 	if m.vhost == nil {
 		return nil, nil
 	}
 	if m.ingressRules == nil {
-		return m.vhost, m.findRouteOnPort(in, path)
+		return m.vhost, m.findRouteOnPort(x, path)
 	}
-	ingressRoute := m.ingressRules.findRoute(in, path)
-	if m.ingressRules.Name == m.vhost.Name && ingressRoute != nil { // Gateway routes serve the same host
-		if other := m.vhost.findRoute(in, path); other != nil && ingress.Compare(other.Rule, ingressRoute.Rule) < 0 {
+	ingressRoute := m.ingressRules.findRoute(x, path)
+	if m.ingressRules.Name == m.vhost.Name && ingressRoute != nil { // other routes serve the same host
+		other := m.vhost.findRoute(x, path)
+		if other != nil && ingress.Precedes(other.Rule, ingressRoute.Rule, m.vhost.Name) {
 			return m.vhost, other
 		}
 	}
 	if ingressRoute != nil || m.ingressRules.Name != m.vhost.Name && m.ingressRules.FallbackLimit == "" {
 		return m.ingressRules, ingressRoute
 	}
-	return m.vhost, m.findRouteOnPort(in, path)
+	return m.vhost, m.findRouteOnPort(x, path)
 }
 
 // findRouteOnPort returns the first rule of the port's own virtual hosts that matches.
-func (m hostMatch) findRouteOnPort(in *http.Request, path string) *route {
-	if found := m.vhost.findRoute(in, path); found != nil {
+func (m hostMatch) findRouteOnPort(x *exchange, path string) *route {
+	if found := m.vhost.findRoute(x, path); found != nil {
 		return found
 	}
 	for broader := range m.fallbacks {
-		if found := broader.findRoute(in, path); found != nil {
+		if found := broader.findRoute(x, path); found != nil {
 			return found
 		}
 	}

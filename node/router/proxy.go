@@ -34,6 +34,9 @@ func (b *bufferPool) Put(p []byte) { b.pool.Put((*[32 << 10]byte)(p)) }
 // forward proxies the request to the backend, and streams the response to the client.
 func (x *exchange) forward() {
 	path, ok := x.rewritePath(x.pathChange())
+	if ok {
+		path, ok = x.route.editPath(path)
+	}
 	if !ok {
 		x.respond(http.StatusBadRequest)
 		return
@@ -57,6 +60,7 @@ func (x *exchange) modifyResponse(response *http.Response) error {
 	if response.Header["Content-Type"] == nil {
 		x.Header()["Content-Type"] = nil // otherwise net/http guesses one
 	}
+	x.compressResponse(response)
 	return nil
 }
 
@@ -82,6 +86,10 @@ func (x *exchange) rewriteRequest(r *httputil.ProxyRequest, path string) {
 		out.Header.Del("Connection")
 	}
 	x.setForwardedHeaders(out)
+	x.applyRequestEdits(out.Header)
+	if x.backend.EndpointHost {
+		out.Host = "" // net/http takes it from the URL
+	}
 	for _, filters := range []*ingress.Filters{&x.route.Filters, &x.backend.Filters} {
 		modifyHeaders(out.Header, &filters.Request)
 		if to := filters.Rewrite; to != nil && to.Host != "" {

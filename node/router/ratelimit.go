@@ -61,13 +61,7 @@ func (l *rateLimiter) acquire(key clientKey, limits *ingress.Rate, now time.Time
 
 // allow counts a request, unless it exceeds a rate. The caller holds mu.
 func (l *rateLimiter) allow(key clientKey, limits *ingress.Rate, now time.Duration) bool {
-	due, known := l.recent[key]
-	if !known {
-		due = l.older[key]
-		if len(l.recent) >= maxClients {
-			l.older, l.recent = l.recent, map[clientKey]nextArrival{}
-		}
-	}
+	due := l.due(key)
 	minute, minuteOK := advance(due.minute, now, time.Minute, limits.PerMinute, limits.Burst)
 	second, secondOK := advance(due.second, now, time.Second, limits.PerSecond, limits.Burst)
 	if minuteOK && secondOK {
@@ -75,6 +69,31 @@ func (l *rateLimiter) allow(key clientKey, limits *ingress.Rate, now time.Durati
 	}
 	l.recent[key] = due
 	return minuteOK && secondOK
+}
+
+// take counts a request, unless it exceeds the rate of a middleware. It reports whether it did.
+func (l *rateLimiter) take(key clientKey, q *ingress.Quota, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	due := l.due(key)
+	next, ok := advance(due.second, now.Sub(l.epoch), q.Interval, 1, q.Burst-1)
+	if ok {
+		due.second = next
+	}
+	l.recent[key] = due
+	return ok
+}
+
+// due returns the state of a client, and makes room for it in recent. The caller holds mu.
+func (l *rateLimiter) due(key clientKey) nextArrival {
+	due, known := l.recent[key]
+	if !known {
+		due = l.older[key]
+		if len(l.recent) >= maxClients {
+			l.older, l.recent = l.recent, map[clientKey]nextArrival{}
+		}
+	}
+	return due
 }
 
 // advance returns when the next request is due, if limit requests are allowed per period. ok is false if the current

@@ -50,6 +50,7 @@ type Router struct {
 	accessLog          *accessLog
 	mirrors            *mirrorSender
 	rateLimiter        *rateLimiter
+	authTransports     *authTransports
 	defaultCertificate func() (*tls.Certificate, error)
 	dirty              chan struct{} // capacity 1: there are changes to save
 
@@ -83,6 +84,7 @@ func New(cfg Config) *Router {
 		accessLog:          newAccessLog(cfg.AccessLog),
 		mirrors:            newMirrorSender(),
 		rateLimiter:        newRateLimiter(),
+		authTransports:     newAuthTransports(),
 		defaultCertificate: newDefaultCertificate(),
 		dirty:              make(chan struct{}, 1),
 		drainTimeout:       drainTimeout,

@@ -18,7 +18,7 @@ var (
 
 // limitBody wraps a request's body to enforce the limits on its size and on pauses.
 func (x *exchange) limitBody(body io.ReadCloser) io.ReadCloser {
-	if limit := x.route.Limits.Body; limit > 0 {
+	if limit := x.route.maxBody; limit > 0 {
 		body = http.MaxBytesReader(x.ResponseWriter, body, limit)
 	}
 	if x.in.ProtoMajor != 1 {

@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"net/http"
 	"net/textproto"
@@ -35,6 +36,9 @@ type route struct {
 	totalWeight   int32 // sum of the backends' weights
 	mirrors       []backend
 	users         *basicAuthUsers // nil unless the rule requires basic authentication
+	condition     condition       // nil if the rule has none
+	middlewares   []middleware
+	maxBody       int64 // the lowest limit of the rule and its middlewares; 0 for none
 }
 
 // valueMatcher is the condition that a header or query parameter must meet.
@@ -110,6 +114,19 @@ func (c hostCompiler) compileRoute(rule *ingress.Rule) (r route, err error) {
 	if rule.Limits.BasicAuth != nil {
 		r.users = c.users(rule.Limits.BasicAuth)
 	}
+	r.maxBody = rule.Limits.Body
+	for i := range rule.Middlewares {
+		r.middlewares = append(r.middlewares, c.compileMiddleware(&rule.Middlewares[i]))
+		if limit := rule.Middlewares[i].MaxBody; limit > 0 && (r.maxBody == 0 || limit < r.maxBody) {
+			r.maxBody = limit
+		}
+	}
+	if rule.Match.Condition != nil {
+		if r.condition, err = compileCondition(rule.Match.Condition); err != nil {
+			r.condition = nil // skipping the rule could send its requests to one without guards
+			r.middlewares = []middleware{{Middleware: &ingress.Middleware{}}}
+		}
+	}
 	return r, nil
 }
 
@@ -162,13 +179,14 @@ func (v *valueMatcher) matches(actual string, present bool) bool {
 }
 
 // findRoute returns the first route that matches a request, or nil. path is the request's decoded path.
-func (v *virtualHost) findRoute(in *http.Request, path string) *route {
+func (v *virtualHost) findRoute(x *exchange, path string) *route {
+	in := x.in
 	for i := range v.routes {
 		r := &v.routes[i]
 		if !r.matchesPath(path) || r.Match.Method != "" && r.Match.Method != in.Method || !r.matchesHeaders(in) {
 			continue
 		}
-		if r.matchesQuery(in.URL.RawQuery) {
+		if r.matchesQuery(in.URL.RawQuery) && (r.condition == nil || r.condition(x, path)) {
 			return r
 		}
 	}
@@ -182,6 +200,8 @@ func (r *route) matchesPath(path string) bool {
 		return path == want
 	case ingress.Prefix:
 		return want == "/" || strings.HasPrefix(path, want) && (len(path) == len(want) || path[len(want)] == '/')
+	case ingress.Begins:
+		return strings.HasPrefix(path, want)
 	case ingress.Regex:
 		return r.path.MatchString(path)
 	}
@@ -202,16 +222,25 @@ func (r *route) matchesQuery(query string) bool {
 	return !slices.ContainsFunc(r.query, func(v valueMatcher) bool { return !v.matches(queryParameter(query, v.name)) })
 }
 
-// queryParameter returns the first value of a query parameter. url.ParseQuery would skip a parameter with a semicolon
-// or an invalid escape, but the backend still receives it.
+// queryParameter returns the first value of a query parameter.
 func queryParameter(query, name string) (value string, present bool) {
-	decode := func(text string) string { return unescape(strings.ReplaceAll(text, "+", " ")) }
-	for pair := range strings.SplitSeq(query, "&") {
-		if key, value, _ := strings.Cut(pair, "="); decode(key) == name {
-			return decode(value), true
-		}
+	for value := range queryValues(query, name) {
+		return value, true
 	}
 	return "", false
+}
+
+// queryValues yields the values of a query parameter. url.ParseQuery would skip a parameter with a semicolon or an
+// invalid escape, but the backend still receives it.
+func queryValues(query, name string) iter.Seq[string] {
+	decode := func(text string) string { return unescape(strings.ReplaceAll(text, "+", " ")) }
+	return func(yield func(string) bool) {
+		for pair := range strings.SplitSeq(query, "&") {
+			if key, value, _ := strings.Cut(pair, "="); decode(key) == name && !yield(decode(value)) {
+				return
+			}
+		}
+	}
 }
 
 // pickBackend picks a backend at random by weight. It returns nil if all weights are 0.

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,7 @@ func CertificatePending(r state.Reader, secret state.Key) bool {
 			return false // the Secret holds passwords; while it is missing, all requests must be denied
 		}
 	}
-	return true
+	return !slices.Contains(passwordSecrets(r), secret)
 }
 
 // IssuanceProblem returns why the CA has not issued the certificate for a Secret, or "" if none is requested.

@@ -63,6 +63,11 @@ func DNSNames(r state.Reader, now time.Time) []ingress.Name {
 			applyDNSAnnotations(all[recordName(ingress.NameOf(key))], route.GetAnnotations())
 		}
 	}
+	for route := range IngressRoutes(r) {
+		for _, host := range rules.RouteHosts(route) {
+			applyDNSAnnotations(all[host], route.Annotations)
+		}
+	}
 	for svc := range state.List[*corev1.Service](r, "") {
 		if svc.Spec.Type == corev1.ServiceTypeLoadBalancer {
 			all.addService(svc)

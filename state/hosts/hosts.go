@@ -36,10 +36,10 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 	}
 	parts = append(parts, gatewayParts(r, name)...)
 	parts = slices.DeleteFunc(parts, func(part ingress.Host) bool { return part.Key() != key })
-	if len(parts) == 0 {
+	if parts = withIngressRoutes(r, key, parts); len(parts) == 0 {
 		return nil, false
 	}
-	return rules.Join(parts...), true
+	return complete(r, rules.Join(parts...)), true
 }
 
 // Keys yields the key of every Host once. It may also yield keys for which Get finds no Host.
@@ -64,7 +64,11 @@ func Keys(r state.Reader) iter.Seq[string] {
 				seen[key] = true
 			}
 		}
-		for key := range GatewayKeys(r) {
+		keys := slices.Collect(GatewayKeys(r))
+		for route := range IngressRoutes(r) {
+			keys = append(keys, rules.RouteKeys(route)...)
+		}
+		for _, key := range keys {
 			if !seen[key] && !yield(key) {
 				return
 			}
@@ -188,7 +192,7 @@ func RouterSecrets(r state.Reader, node string) (keys []state.Key) {
 			keys = append(keys, state.Key{Namespace: ing.Namespace, Name: name})
 		}
 	}
-	keys = append(keys, gatewaySecrets(r)...)
+	keys = slices.Concat(keys, gatewaySecrets(r), TraefikSecrets(r))
 	if secret, ok := UISecret(r); ok {
 		keys = append(keys, secret)
 	}

@@ -71,6 +71,7 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule(object.CertManagerVersion.Group, "certificates issuers"),
 		readRule("discovery.k8s.io", "endpointslices"),
 		readRule("events.k8s.io", "events"),
+		readRule(object.TraefikVersion.Group, "ingressroutes middlewares tlsoptions tlsstores"),
 		readRule(object.ExternalSecretsVersion.Group, "externalsecrets secretstores"),
 		readRule("gateway.networking.k8s.io",
 			withSubresources("status", "gateways grpcroutes httproutes")+" referencegrants"),

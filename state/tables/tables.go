@@ -86,6 +86,8 @@ var (
 		}
 		return secrets
 	})
+	// IngressRoutesByHost finds IngressRoutes by rules.RouteHosts.
+	IngressRoutesByHost = state.NewIndex("host", rules.RouteHosts)
 	// GatewaysBySecret finds Gateways by the namespace/name of each Secret that they name.
 	GatewaysBySecret = state.NewIndex("secret", gateway.Secrets)
 	// HTTPRoutesByHost and GRPCRoutesByHost find routes by the names of the Hosts that they would contribute to if
@@ -181,6 +183,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, ResizingClaims)
 	state.AddIndex(s, IngressesByHost)
 	state.AddIndex(s, IngressesBySecret)
+	state.AddIndex(s, IngressRoutesByHost)
 	state.AddIndex(s, GatewaysBySecret)
 	state.AddIndex(s, HTTPRoutesByHost)
 	state.AddIndex(s, GRPCRoutesByHost)

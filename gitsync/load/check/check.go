@@ -104,6 +104,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	c.apps = t.applicationsOf(all)
 	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
+	middlewares := c.checkMiddlewares(all, &in.unparsed)
 	if t.Policies.Recorded == nil { // recorded declarations do not name their releases
 		c.checkHookPhases(all)
 	}
@@ -120,6 +121,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		custom.Notes,
 		external,
 		certificates,
+		middlewares,
 		skipped,
 		withoutRepeats(append(findingNotes(t.Rendered), skipper.componentNotes()...)),
 		skipper.ruleNotes(t.Partial),

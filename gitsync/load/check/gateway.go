@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -131,14 +130,10 @@ func (c *checker) checkListenerProtocols(all []decode.Located) {
 	uses := map[int32]use{}
 	classes := (&checker{}).ingressClasses(all)
 	for _, d := range all { // Ingresses first, since their ports cannot be changed
-		ing, ok := d.Object.(*networkingv1.Ingress)
-		if !ok {
-			continue
-		}
-		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) == object.IngressRouter {
-			uses[rules.HTTPPort] = use{gatewayv1.HTTPProtocolType, d}
-			if len(ing.Spec.TLS) > 0 {
-				uses[rules.HTTPSPort] = use{gatewayv1.HTTPSProtocolType, d}
+		for _, port := range routerPorts(d.Object, classes) {
+			uses[port] = use{gatewayv1.HTTPProtocolType, d}
+			if port == rules.HTTPSPort {
+				uses[port] = use{gatewayv1.HTTPSProtocolType, d}
 			}
 		}
 	}

@@ -22,6 +22,9 @@ type hostPath struct {
 	// escaped is the path as written, if it is percent-encoded. Two encodings of the same path do not conflict; the
 	// first wins.
 	escaped string
+	// plainOnly is set for an Ingress that is limited to plain HTTP. It may have a twin for HTTPS.
+	plainOnly bool
+	priority  int64
 }
 
 // routeOwner is the Ingress or route that serves a host and path.
@@ -50,7 +53,8 @@ func (c *checker) checkIngresses(all []decode.Located, unparsed *decode.Unparsed
 		for _, host := range rules.Hosts(ing) {
 			for _, route := range rules.Routes(ing, host) {
 				c.checkBackends(d, &route, unparsed)
-				key := hostPath{host: host, path: route.Rule.Match.Path}
+				key := hostPath{host: host, path: route.Rule.Match.Path, priority: route.Rule.Priority}
+				key.plainOnly = route.Rule.Match.Condition != nil
 				if strings.Contains(route.Path, "%") {
 					key.escaped = route.Path
 				}

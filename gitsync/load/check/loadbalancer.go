@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
@@ -64,13 +63,8 @@ func nodePortUsers(all []decode.Located) (services []decode.Located, others map[
 	classes := (&checker{}).ingressClasses(all)
 	for _, d := range all {
 		ports := d.Facts.Ports
-		if ing, ok := d.Object.(*networkingv1.Ingress); ok {
-			if class, _ := object.IngressClass(ing); object.IngressController(class, classes) == object.IngressRouter {
-				ports = []decode.HostPort{{Port: "80/TCP"}}
-				if len(ing.Spec.TLS) > 0 {
-					ports = append(ports, decode.HostPort{Port: "443/TCP"})
-				}
-			}
+		for _, port := range routerPorts(d.Object, classes) {
+			ports = append(ports, decode.HostPort{Port: fmt.Sprintf("%d/TCP", port)})
 		}
 		if gw, ok := d.Object.(*gatewayv1.Gateway); ok {
 			for _, l := range gw.Spec.Listeners {

@@ -2,11 +2,13 @@ package check
 
 import (
 	"fmt"
+	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -35,6 +37,10 @@ func fieldsNamingHost(obj object.Object, host string) (fields []string) {
 	case *networkingv1.Ingress:
 		for i, rule := range o.Spec.Rules {
 			add(rule.Host, "spec.rules[%d].host", i)
+		}
+	case *object.IngressRoute:
+		if slices.Contains(rules.RouteHosts(o), host) {
+			fields = append(fields, "spec.routes")
 		}
 	case *gatewayv1.Gateway:
 		for i, listener := range o.Spec.Listeners {

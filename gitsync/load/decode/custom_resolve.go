@@ -70,6 +70,7 @@ func (r *CustomResolver) Resolve(ctx context.Context, all []Located) ([]Located,
 		r.Notes = append(r.Notes, webhookNotes(d)...)
 		r.Notes = append(r.Notes, definitionNotes(d)...)
 	}
+	r.leaveToTraefik(all)
 	others := slices.DeleteFunc(all, func(d Located) bool {
 		if d.candidate != nil {
 			r.resolveObject(ctx, d)
@@ -162,7 +163,7 @@ func (r *CustomResolver) reportUndefined(d Located) {
 	for _, p := range d.candidate.problemsIfUndefined {
 		path, pos := d.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
 		p.Path, p.Line, p.Column = path, pos.Line, pos.Column
-		if isExternalKind(d.candidate.gvk) {
+		if isExternalKind(d.candidate.gvk) || isTraefikKind(d.candidate.gvk) {
 			r.Problems = append(r.Problems, p)
 			continue
 		}

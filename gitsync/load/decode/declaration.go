@@ -40,6 +40,7 @@ type Declaration struct {
 
 	valid     bool           // the object has passed decoding and validation
 	candidate *candidate     // set while the object's kind is unknown
+	asCustom  *Declaration   // set for an object of Traefik, which may turn out to be a custom resource
 	stored    *storedForm    // set for a custom object
 	rules     *compiledRules // set for a CustomResourceDefinition
 	Hook      *UnusedHook    // set for a skipped hook; only Pos and File are set along with it

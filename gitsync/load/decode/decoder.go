@@ -126,7 +126,7 @@ func (d *Decoder) decodeObject(v *yamltree.Value) {
 // declareObject decodes, completes, defaults and validates an object, and rejects what Mainstay does not support.
 func (d *Decoder) declareObject(v *yamltree.Value) {
 	d.remarks = nil
-	if !d.decodeExternal(v) && !d.decodeCustom(v) {
+	if !d.decodeExternal(v) && !d.decodeTraefik(v) && !d.decodeCustom(v) {
 		d.declareBuiltIn(v)
 	}
 }
@@ -147,7 +147,8 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	}
 	// ignored fields have no effect, so they are dropped
 	rejected, ignored := kube.Review(kind, v.Raw().(map[string]any))
-	obj, invalidFields := d.decodeFields(kind, withoutOtherFields(kind, v, rejected, ignored), ignored)
+	known := withoutTraefikFields(kind, withoutOtherFields(kind, v, rejected, ignored), rejected, ignored)
+	obj, invalidFields := d.decodeFields(kind, known, ignored)
 	for _, err := range dropConsequentErrors(rejected, invalidFields) {
 		d.reportFieldError(kind, v, err)
 		invalidFields = append(invalidFields, err.Field)

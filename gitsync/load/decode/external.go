@@ -113,9 +113,9 @@ func isExternalKind(gvk schema.GroupVersionKind) bool {
 	return builtIn
 }
 
-// inertNotes says why Mainstay does not act on an ExternalSecret or a store that stays a custom resource.
+// inertNotes says why Mainstay does not act on an object of a built-in kind that stays a custom resource.
 func inertNotes(d Located) (notes []object.Problem) {
-	if !isExternalKind(d.candidate.gvk) {
+	if !isExternalKind(d.candidate.gvk) && !isTraefikKind(d.candidate.gvk) {
 		return nil
 	}
 	for _, p := range d.candidate.problemsIfUndefined {

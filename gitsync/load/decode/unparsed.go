@@ -22,7 +22,7 @@ type Unparsed struct {
 var referableKinds = []string{
 	"Namespace", "ConfigMap", "Secret",
 	"PersistentVolumeClaim", "PersistentVolume", "StorageClass", "StatefulSet",
-	"Service", "IngressClass", "Gateway", "ReferenceGrant",
+	"Service", "IngressClass", "Gateway", "ReferenceGrant", "Middleware", "TLSOption",
 	"Job", "Deployment", "DaemonSet", "ReplicaSet", "ReplicationController",
 	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
 	"Role", "ClusterRole",

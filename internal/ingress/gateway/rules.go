@@ -32,6 +32,12 @@ func Rules(objects Objects, route *object.Route) (rules []ingress.Rule) {
 			Filters:  convertFilters(objects, route, specRule.Filters),
 			Timeouts: convertTimeouts(specRule.Timeouts),
 		}
+		for _, f := range specRule.Filters {
+			if f.ExtensionRef != nil { // an unresolved middleware
+				name := route.GetNamespace() + "/" + string(f.ExtensionRef.Name)
+				rule.Middlewares = append(rule.Middlewares, ingress.Middleware{Name: name})
+			}
+		}
 		if rule.Filters.Redirect == nil {
 			rule.Backends = convertBackends(objects, route, specRule.BackendRefs)
 		}

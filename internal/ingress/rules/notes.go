@@ -28,7 +28,7 @@ func legacyProblem(ing *networkingv1.Ingress, name string) string {
 		}
 	}
 	switch {
-	case annotationReaders[name] == nil:
+	case readerOf(name) == nil:
 		return unsupported
 	case accessControlAnnotation.MatchString(name):
 		return "has an obsolete prefix and would not protect the site: rename it to " + nginxPrefix + name
@@ -62,6 +62,9 @@ func (s *settings) annotationNote(ing *networkingv1.Ingress, key string) string 
 		case strings.TrimSpace(current) != strings.TrimSpace(ing.Annotations[key]):
 			return "has no effect: " + nginxPrefix + name + " takes precedence, and has a different value"
 		}
+	}
+	if name, nginx := strings.CutPrefix(key, nginxPrefix); nginx && slices.Contains(authTuning, name) {
+		return "has no effect: routers ask the authentication service about every request"
 	}
 	_, hasEnableCORS := ing.Annotations[nginxPrefix+"enable-cors"]
 	if strings.HasPrefix(key, nginxPrefix+"cors-") && !hasEnableCORS {

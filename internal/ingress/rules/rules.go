@@ -1,5 +1,5 @@
-// Package rules translates Ingresses into the Hosts that routers serve. It is pure and does not use the store. Start at
-// Parts.
+// Package rules translates Ingresses and IngressRoutes into the Hosts that routers serve. It is pure and does not use
+// the store. Start at Parts and RoutePart.
 package rules
 
 import (
@@ -48,7 +48,7 @@ func Keys(ing *networkingv1.Ingress) (keys []string) {
 // namespace.
 func Secrets(ing *networkingv1.Ingress) (names []string) {
 	hosts := Hosts(ing)
-	for _, tls := range ing.Spec.TLS {
+	for _, tls := range TLS(ing) {
 		if slices.ContainsFunc(hosts, func(host string) bool { return tlsCoversHost(tls, host) }) {
 			names = append(names, tls.SecretName)
 		}
@@ -79,6 +79,7 @@ func Parts(host string, ingresses ...*networkingv1.Ingress) []ingress.Host {
 			secure.TLS.Certificates = append(secure.TLS.Certificates, tls.Certificates...)
 		}
 	}
+	var redirects []ingress.Rule // for Ingresses that are only for HTTPS; they lose a tie
 	for _, ing := range ingresses {
 		s, _ := settingsOf(ing)
 		var rules []ingress.Rule
@@ -86,11 +87,16 @@ func Parts(host string, ingresses ...*networkingv1.Ingress) []ingress.Host {
 			rules = append(rules, route.Rule)
 		}
 		secure.Rules = append(secure.Rules, rules...)
+		if allowsPlain, _ := s.traefik.ports(); !allowsPlain {
+			redirects = append(redirects, toHTTPS(rules)...)
+			continue
+		}
 		if covered && s.redirectsToHTTPS(ing) || s.forceRedirect && secure.TLS != nil {
 			rules = toHTTPS(rules)
 		}
 		plain.Rules = append(plain.Rules, rules...)
 	}
+	plain.Rules = append(plain.Rules, redirects...)
 	if secure.TLS == nil {
 		return []ingress.Host{plain}
 	}
@@ -101,7 +107,7 @@ func Parts(host string, ingresses ...*networkingv1.Ingress) []ingress.Host {
 func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 	redirects := make([]ingress.Rule, len(rules))
 	for i, r := range rules {
-		redirects[i] = ingress.Rule{Origin: r.Origin, Match: r.Match}
+		redirects[i] = ingress.Rule{Origin: r.Origin, Match: r.Match, Priority: r.Priority}
 		redirects[i].Filters.Redirect = &ingress.Redirect{Status: http.StatusPermanentRedirect, Scheme: "https"}
 	}
 	return redirects
@@ -110,7 +116,7 @@ func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 // tlsOf returns an Ingress's TLS settings for a host, or nil if it has none. covered is false if the host is a wildcard
 // and the certificates cover only some of the names that it matches.
 func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered bool) {
-	for _, tls := range ing.Spec.TLS {
+	for _, tls := range TLS(ing) {
 		names := tls.Hosts
 		if len(names) == 0 {
 			names = []string{host} // all hosts of the Ingress
@@ -158,7 +164,7 @@ func Join(parts ...ingress.Host) *ingress.Host {
 			host.FallbackLimit = part.FallbackLimit
 		}
 	}
-	slices.SortStableFunc(host.Rules, func(a, b ingress.Rule) int { return ingress.Compare(&a, &b) })
+	ingress.Sort(host.Rules, host.Name)
 	return &host
 }
 
@@ -195,6 +201,7 @@ func Routes(ing *networkingv1.Ingress, host string) []Route {
 
 func (s *settings) routes(ing *networkingv1.Ingress, host string) (routes []Route) {
 	base := s.rule(ing)
+	base.Middlewares = s.middlewares(ing, host)
 	add := func(field string, rule ingress.Rule) { routes = append(routes, Route{Rule: rule, Field: field}) }
 	hasHost := len(ing.Spec.Rules) == 0 && host == ingress.AnyHost
 	for i := range ing.Spec.Rules {

@@ -259,8 +259,8 @@ func TestUnsupportedAnnotationsAreReported(t *testing.T) {
 		t.Errorf("%v, want one problem with the path", problems)
 	}
 	ing.Annotations = map[string]string{
-		"traefik.ingress.kubernetes.io/router.tls": "true",
-		"cert-manager.io/issuer":                   "x", // has no effect on routes
+		"traefik.ingress.kubernetes.io/router.pathmatcher": "Path",
+		"cert-manager.io/issuer":                           "x", // has no effect on routes
 	}
 	if problems := Problems(ing); len(problems) != 1 || !strings.Contains(problems[0].Field, "traefik") {
 		t.Errorf("%v, want one problem with the annotation of Traefik", problems)

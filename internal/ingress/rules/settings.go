@@ -44,6 +44,9 @@ type settings struct {
 	authSecret string
 	authRealm  string
 	authMap    bool
+
+	auth    authSettings
+	traefik traefikSettings
 }
 
 // annotationReader parses the value of an annotation into s. It returns a message if the value is invalid, and ""
@@ -74,6 +77,9 @@ var annotationReaders = map[string]annotationReader{
 	"auth-secret":      func(s *settings, value string) string { s.authSecret = value; return "" },
 	"auth-realm":       func(s *settings, value string) string { s.authRealm = value; return "" },
 	"auth-secret-type": readSecretType,
+
+	"satisfy":            oneOf(nil, "all"),
+	"enable-global-auth": oneOf(nil, "false"),
 
 	"enable-cors":            func(s *settings, value string) string { return readBool(&s.enableCORS, value) },
 	"cors-allow-credentials": func(s *settings, value string) string { return readBool(&s.cors.Credentials, value) },
@@ -137,9 +143,16 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(ing.Annotations)) {
 		name, nginx := strings.CutPrefix(key, nginxPrefix)
-		read := annotationReaders[name]
-		switch {
-		case nginx && read != nil:
+		read := readerOf(name)
+		if name, traefik := strings.CutPrefix(key, traefikPrefix); traefik {
+			read = traefikReaders[name]
+		} else if !nginx {
+			read = nil
+		}
+		switch _, hasURL := ing.Annotations[object.AuthURLAnnotation]; {
+		case nginx && authReaders[name] != nil && !hasURL:
+			add(key, "does not protect the site without "+object.AuthURLAnnotation+": set that, too")
+		case read != nil:
 			if problem := read(s, strings.TrimSpace(ing.Annotations[key])); problem != "" {
 				add(key, problem)
 			}
@@ -153,6 +166,9 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 	}
 	if _, limited := ing.Annotations[nginxPrefix+"limit-rate"]; s.buffering == "on" && !limited {
 		add(nginxPrefix+"proxy-buffering", "routers do not buffer responses: remove the annotation")
+	}
+	if problem := s.authProblem(ing); problem != "" {
+		add(object.AuthURLAnnotation, problem)
 	}
 	s.authSecret = strings.TrimPrefix(s.authSecret, ing.Namespace+"/")
 	switch {
@@ -219,6 +235,10 @@ func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 		Origin:   ingress.Origin{Kind: "Ingress", Namespace: ing.Namespace, Name: ing.Name},
 		Limits:   s.limits,
 		Timeouts: s.timeouts,
+		Priority: s.traefik.priority,
+	}
+	if s.traefik.isPlainOnly() {
+		rule.Match.Condition = &ingress.Condition{Type: ingress.Not, Of: []ingress.Condition{{Type: ingress.UsesTLS}}}
 	}
 	rule.Limits.Rate = s.rateLimits()
 	if s.enableCORS {

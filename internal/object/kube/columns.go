@@ -82,6 +82,11 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Parameters", "The object that configures the controller."),
 		ageColumn),
 
+	groupKind[*object.IngressRoute](): ingressRoutePrinter,
+	groupKind[*object.Middleware]():   middlewarePrinter,
+	groupKind[*object.TLSOption]():    newPrinter(nameAndAgeCells[*object.TLSOption], nameColumn, ageColumn),
+	groupKind[*object.TLSStore]():     newPrinter(nameAndAgeCells[*object.TLSStore], nameColumn, ageColumn),
+
 	groupKind[*networkingv1.Ingress](): newPrinter(ingressCells,
 		nameColumn,
 		stringColumn("Class", "Its IngressClass."),

@@ -24,6 +24,7 @@ func partsOf(f *gatewayv1.HTTPRouteFilter) []filterPart {
 		{gatewayv1.HTTPRouteFilterURLRewrite, "urlRewrite", f.URLRewrite != nil},
 		{gatewayv1.HTTPRouteFilterRequestMirror, "requestMirror", f.RequestMirror != nil},
 		{gatewayv1.HTTPRouteFilterCORS, "cors", f.CORS != nil},
+		{gatewayv1.HTTPRouteFilterExtensionRef, "extensionRef", f.ExtensionRef != nil},
 	}
 }
 
@@ -44,7 +45,7 @@ func (c *gatewayValidator) checkFilters(
 				c.add(field.Required(at.Child(part.field), "must be set when type is "+string(f.Type)))
 			}
 		}
-		if seen[f.Type] && f.Type != gatewayv1.HTTPRouteFilterRequestMirror {
+		if seen[f.Type] && f.RequestMirror == nil && f.ExtensionRef == nil {
 			c.add(field.Forbidden(at, "duplicate filter of type "+string(f.Type)+": merge the two"))
 		}
 		seen[f.Type] = true
@@ -79,6 +80,11 @@ func (c *gatewayValidator) checkFilter(at *field.Path, rule *gatewayv1.HTTPRoute
 	}
 	if m := f.RequestMirror; m != nil {
 		c.checkMirror(at.Child("requestMirror"), m)
+	}
+	if ref := f.ExtensionRef; ref != nil {
+		c.checkPattern(at.Child("extensionRef", "group"), string(ref.Group), nonEmpty, "")
+		c.checkPattern(at.Child("extensionRef", "kind"), string(ref.Kind), nonEmpty, "")
+		c.checkPattern(at.Child("extensionRef", "name"), string(ref.Name), nonEmpty, "")
 	}
 	if f.CORS != nil {
 		for i, origin := range f.CORS.AllowOrigins {

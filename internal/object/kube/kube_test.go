@@ -161,6 +161,8 @@ func TestListedFieldsExist(t *testing.T) {
 			// Our own types for external secrets omit the fields that are rejected.
 			isOmitted := k.Kind.Group == object.ExternalSecretsVersion.Group && !f.supported()
 			isOmitted = isOmitted || k.Kind.Group == object.CertManagerVersion.Group && !f.supported()
+			// Those for Traefik also omit the fields that have no effect.
+			isOmitted = isOmitted || k.Kind.Group == object.TraefikVersion.Group && !f.supported()
 			if err := checkFieldPath(reflect.TypeOf(k.Kind.New()).Elem(), f.Path); err != "" && !isOmitted {
 				t.Errorf("%s %s: %s", k.Kind.Kind, f.Path, err)
 			}

@@ -75,6 +75,8 @@ func toInternal(obj object.Object) runtime.Object {
 		return obj
 	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName, object.ExternalSecretsVersion.Group:
 		return obj
+	case object.TraefikVersion.Group:
+		return obj
 	}
 	gvk.Version = runtime.APIVersionInternal
 	out, err := scheme().New(gvk)

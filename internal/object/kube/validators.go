@@ -185,6 +185,11 @@ var validatorsByType = map[reflect.Type]validators{
 	reflect.TypeFor[*object.Issuer]():             issuerValidators,
 	reflect.TypeFor[*object.ClusterIssuer]():      issuerValidators,
 
+	reflect.TypeFor[*object.IngressRoute](): {create: onCreate(validateIngressRoute)},
+	reflect.TypeFor[*object.Middleware]():   {create: onCreate(validateMiddleware)},
+	reflect.TypeFor[*object.TLSOption]():    {create: onCreate(validateTLSOption)},
+	reflect.TypeFor[*object.TLSStore]():     {create: onCreate(validateTLSStore)},
+
 	reflect.TypeFor[*rbacv1.Role]():               roleValidators,
 	reflect.TypeFor[*rbacv1.ClusterRole]():        clusterRoleValidators,
 	reflect.TypeFor[*rbacv1.RoleBinding]():        roleBindingValidators,

@@ -26,6 +26,9 @@ func addBackendServices(host *ingress.Host, to map[router.ServiceName]bool) {
 				add(&rule.Backends[j].Filters.Mirrors[k].Backend)
 			}
 		}
+		for _, b := range rule.AuthBackends() {
+			add(&b)
+		}
 		for j := range rule.Filters.Mirrors {
 			add(&rule.Filters.Mirrors[j].Backend)
 		}

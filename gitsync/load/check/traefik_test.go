@@ -1,0 +1,90 @@
+package check_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+func traefikObject(kind, name, spec string) string {
+	return fmt.Sprintf("apiVersion: traefik.containo.us/v1alpha1\nkind: %s\nmetadata: {name: %s}\nspec: %s\n---\n",
+		kind, name, spec)
+}
+
+// guardedRoute returns a Service, and an IngressRoute to it with a middleware.
+func guardedRoute(middleware string) string {
+	return traefikObject("IngressRoute", "web", "{routes: [{kind: Rule, match: 'Host(`a.test`)', "+
+		"middlewares: [{name: "+middleware+"}], services: [{name: web, port: 80}]}]}") +
+		"apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {ports: [{port: 80}]}\n---\n"
+}
+
+func TestGuardThatCannotWorkRejectsCommit(t *testing.T) {
+	with := func(spec string) string { return traefikObject("Middleware", "m", spec) + guardedRoute("m") }
+	annotated := func(annotation string) string {
+		return "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: i, annotations: {" + annotation +
+			"}}\nspec: {defaultBackend: {service: {name: web, port: {number: 80}}}}\n---\n" + with("{compress: {}}")
+	}
+	for _, tc := range []struct{ manifests, want string }{
+		{with("{forwardAuth: {address: 'http://web.default.svc.cluster.local/verify'}}"), ""},
+		{annotated("traefik.ingress.kubernetes.io/router.middlewares: default-m@kubernetescrd"), ""},
+		{with("{headers: {addVaryHeader: true, hostsProxyHeaders: [X-Forwarded-Host]}}"), ""},
+		{with("{plugin: {crowdsec: {}}}"), "spec.plugin: routers cannot run Traefik's plugins"},
+		{with("{forwardAuht: {address: 'http://web'}}"), `did you mean "forwardAuth"`},
+		{with("{}"), "must have exactly one type"},
+		{with("{ipAllowList: {sourceRange: [lan]}}"), "sourceRange[0]: must be an IP address"},
+		{with("{basicAuth: {secret: users}}"), "Secret default/users is not declared"},
+		{with("{forwardAuth: {address: 'http://web:9091'}}"), "spec.forwardAuth.address: Service default/web"},
+		{with("{chain: {middlewares: [{name: m}]}}"), "a chain contains itself"},
+		{guardedRoute("absent"), "Middleware default/absent is not declared"},
+		{guardedRoute("auth@file"), "refers to Traefik's own configuration"},
+		{traefikObject("TLSOption", "default", "{clientAuth: {secretNames: [ca]}}"), "the site would be open"},
+		{annotated("traefik.ingress.kubernetes.io/router.middlewares: a-b@kubernetescrd"), "is not declared"},
+		{annotated("traefik.ingress.kubernetes.io/router.entrypoints: lan"), "only the entry points web"},
+		{annotated("nginx.ingress.kubernetes.io/auth-url: 'https://$host/auth'"), "no variable before its path"},
+		{annotated("nginx.ingress.kubernetes.io/auth-signin: 'https://a.test'"), "does not protect the site"},
+	} {
+		_, problems := loadtest.Load(t, map[string]string{"a.yaml": tc.manifests})
+		got := strings.Join(problems, "\n")
+		if len(problems) != min(1, len(tc.want)) || !strings.Contains(got, tc.want) {
+			t.Errorf("got %q, want %q for\n%s", got, tc.want, tc.manifests)
+		}
+	}
+}
+
+func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
+	var definitions string
+	for _, kind := range []string{"IngressRoute", "Middleware", "TLSOption"} {
+		definitions += fmt.Sprintf("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n"+
+			"metadata: {name: %[2]ss.traefik.containo.us}\nspec: {group: traefik.containo.us, scope: Namespaced, "+
+			"names: {kind: %[1]s, plural: %[2]ss}, versions: [{name: v1alpha1, served: true, storage: true, "+
+			"schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}\n---\n",
+			kind, strings.ToLower(kind))
+	}
+	const ownTraefik = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: edge}\n" +
+		"spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, " +
+		"spec: {containers: [{name: a, image: 'traefik:v2.11'}]}}}\n"
+	usable := traefikObject("Middleware", "m", "{compress: {}}")
+	for _, tc := range []struct {
+		manifests, note string
+		served          bool
+	}{
+		{usable, "", true},
+		{usable + ownTraefik, "because of Deployment default/edge", false},
+		{usable + traefikObject("TLSOption", "default", "{clientAuth: {secretNames: [a]}}"), "the default", false},
+		{traefikObject("Middleware", "m", "{plugin: {a: {}}}"), "routers reject the affected requests", true},
+	} {
+		set, problems := loadtest.Load(t, map[string]string{"a.yaml": definitions + guardedRoute("m") + tc.manifests})
+		served := false
+		for _, o := range set.Objects {
+			_, builtIn := o.Object.(*object.IngressRoute)
+			served = served || builtIn
+		}
+		notes := fmt.Sprint(set.Notes)
+		if len(problems) > 0 || served != tc.served || !strings.Contains(notes, tc.note) {
+			t.Errorf("served: %t, problems: %v, notes: %s, for\n%s", served, problems, notes, tc.manifests)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package decode
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Four of Traefik's kinds are built in, but a repository may also declare their CustomResourceDefinitions. An object is
+// then a custom resource if routers cannot serve it, or if the repository runs Traefik itself.
+
+// isTraefikKind reports whether a kind is one of Traefik's that are built in.
+func isTraefikKind(gvk schema.GroupVersionKind) bool {
+	if gvk.Group == object.OldTraefikGroup {
+		gvk.Group = object.TraefikVersion.Group
+	}
+	_, builtIn := object.ByGVK(gvk)
+	return builtIn && gvk.Group == object.TraefikVersion.Group
+}
+
+// decodeTraefik reads v and returns true if isTraefikKind holds for it.
+func (d *Decoder) decodeTraefik(v *yamltree.Value) bool {
+	version, kind := yamltree.StringOf(v.Get("apiVersion")), yamltree.StringOf(v.Get("kind"))
+	if !isTraefikKind(schema.FromAPIVersionAndKind(version, kind)) {
+		return false
+	}
+	current := yamltree.CloneOf(v)
+	current.Set("apiVersion", yamltree.NewString(object.TraefikVersion.String(), v.Get("apiVersion").Position))
+	if d.isDecrypting || d.placeholders.SizeIn(v) > 0 { // it must get the same kind with and without the key
+		d.declareBuiltIn(current)
+		return true
+	}
+	trial := *d
+	trial.Problems, trial.declarations, trial.unparsed = yamltree.Problems{}, nil, Unparsed{}
+	trial.declareBuiltIn(current)
+	d.decodeCustom(v)
+	last := &d.declarations[len(d.declarations)-1]
+	last.candidate.problemsIfUndefined = trial.Problems.List
+	last.candidate.unparsed.Add(kind, yamltree.StringOf(v.Get("metadata").Get("name")))
+	if len(trial.Problems.List) == 0 {
+		custom := *last
+		*last = trial.declarations[0]
+		last.asCustom = &custom
+	}
+	return true
+}
+
+// withoutTraefikFields removes the fields of Traefik's kinds that are ignored, or rejected with a reason. Mainstay's
+// types lack them, so they would be reported as misspelled.
+func withoutTraefikFields(
+	kind object.Kind, v *yamltree.Value, rejected field.ErrorList, ignored map[string]bool,
+) *yamltree.Value {
+	if kind.Group != object.TraefikVersion.Group {
+		return v
+	}
+	paths := maps.Clone(ignored)
+	for _, err := range rejected {
+		name := err.Field[strings.LastIndexByte(err.Field, '.')+1:]
+		paths[err.Field] = slices.Contains(otherTraefikFields, name)
+	}
+	return v.Without(paths, "")
+}
+
+// otherTraefikFields are the fields of Traefik that may be rejected.
+var otherTraefikFields = strings.Fields(`accessControlAllowOriginListRegex allowedHosts caOptional caSecret certSecret
+	circuitBreaker clientAuth contentType defaultGeneratedCert digestAuth errors forwardBody grpcWeb healthCheck
+	ipv6Subnet isDevelopment maxResponseBodyBytes maxVersion nodePortLB parentRefs passTLSClientCert plugin publicKey
+	redis serversTransport sslForceHost sslHost sticky strategy`)
+
+// leaveToTraefik turns the objects of Traefik's kinds back into candidates if routers must not serve them.
+func (r *CustomResolver) leaveToTraefik(all []Located) {
+	isDefined := func(d Located) bool {
+		return d.asCustom != nil && r.definitions[d.asCustom.candidate.gvk.GroupKind()] != nil
+	}
+	first := slices.IndexFunc(all, isDefined)
+	if first < 0 {
+		return
+	}
+	cause := slices.IndexFunc(all, func(d Located) bool { return runsTraefik(d) || isUnusableDefaultOption(d) })
+	if cause < 0 {
+		return
+	}
+	const text = "is only stored, as are the other objects of Traefik, because of %s (%s): " +
+		"remove that to have Mainstay's own routers serve them"
+	title := all[cause].Title()
+	if all[cause].candidate != nil {
+		title = "the default TLSOption"
+	}
+	r.Notes = append(r.Notes,
+		all[first].ProblemAt(object.CodeNoEffect, all[first].Pos, "", text, title, all[cause].Location()))
+	for i := range all {
+		if isDefined(all[i]) {
+			all[i].Declaration = all[i].asCustom
+		}
+	}
+}
+
+// runsTraefik reports whether an object is a workload with Traefik's image.
+func runsTraefik(d Located) bool {
+	if d.Kind.Workload == nil {
+		return false
+	}
+	template := d.Kind.Workload.Template(d.Object)
+	return template != nil && slices.ContainsFunc(template.Spec.Containers, func(c corev1.Container) bool {
+		name, _, _ := strings.Cut(path.Base(c.Image), ":")
+		return strings.HasSuffix(strings.TrimSuffix(name, "@sha256"), "traefik")
+	})
+}
+
+// isUnusableDefaultOption reports whether an object is the TLSOption for all hosts, and routers cannot meet it.
+func isUnusableDefaultOption(d Located) bool {
+	return d.candidate != nil && isTraefikKind(d.candidate.gvk) && d.candidate.gvk.Kind == "TLSOption" &&
+		d.Object.GetName() == object.TraefikDefault
+}

@@ -1,0 +1,131 @@
+package hosts
+
+import (
+	"iter"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// IngressRoutes yields the IngressRoutes that routers serve.
+func IngressRoutes(r state.Reader) iter.Seq[*object.IngressRoute] {
+	return func(yield func(*object.IngressRoute) bool) {
+		for route := range state.List[*object.IngressRoute](r, "") {
+			if ServesIngressRoute(r, route) && !yield(route) {
+				return
+			}
+		}
+	}
+}
+
+// ServesIngressRoute reports whether routers serve an IngressRoute. They do unless its class belongs to another
+// controller.
+func ServesIngressRoute(r state.Reader, route *object.IngressRoute) bool {
+	class, _ := route.Class()
+	classes := slices.Collect(state.List[*networkingv1.IngressClass](r, ""))
+	return object.IngressController(class, classes) == object.IngressRouter
+}
+
+// withIngressRoutes adds what IngressRoutes contribute to the other parts of the Host with a key. As in Traefik, a rule
+// that names no host competes with the rules of every host.
+func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingress.Host {
+	name := ingress.NameOf(key)
+	port := map[string]int32{
+		ingress.Key(name, rules.HTTPPort):  rules.HTTPPort,
+		ingress.Key(name, rules.HTTPSPort): rules.HTTPSPort,
+	}[key]
+	if port == 0 || state.Len[*object.IngressRoute](r) == 0 {
+		return parts
+	}
+	routes := slices.Collect(state.ListBy(r, tables.IngressRoutesByHost, name))
+	routes = slices.AppendSeq(routes, state.ListBy(r, tables.IngressRoutesByHost, ingress.AnyHost))
+	slices.SortFunc(routes, func(a, b *object.IngressRoute) int { return state.KeyOf(a).Compare(state.KeyOf(b)) })
+	exists := len(parts) > 0
+	for _, route := range slices.Compact(routes) {
+		part, needed := rules.RoutePart(route, name, port)
+		if len(part.Rules) == 0 || !ServesIngressRoute(r, route) {
+			continue
+		}
+		if !hasTLSOptions(r, route) {
+			for i := range part.Rules { // the options may have asked for client certificates
+				part.Rules[i].Backends = nil
+			}
+		}
+		parts = append(parts, part)
+		exists = exists || needed
+	}
+	if !exists {
+		return nil
+	}
+	return parts
+}
+
+// hasTLSOptions reports whether the TLS options that an IngressRoute names exist.
+func hasTLSOptions(r state.Reader, route *object.IngressRoute) bool {
+	options := rules.RouteOptions(route)
+	return options == "" || slices.ContainsFunc(traefik.Candidates(options), func(ref config.Ref) bool {
+		return get[*object.TLSOption](r, ref.Namespace, ref.Name) != nil
+	})
+}
+
+// complete resolves the middlewares of a new Host, and gives it the default certificates if it has no others.
+func complete(r state.Reader, host *ingress.Host) *ingress.Host {
+	find := func(ref config.Ref) *config.Middleware {
+		if m := get[*object.Middleware](r, ref.Namespace, ref.Name); m != nil {
+			return &m.Spec
+		}
+		return nil
+	}
+	for i := range host.Rules {
+		// Routers reject the requests for a middleware that stays unresolved. lint says why it does.
+		host.Rules[i].Middlewares, _ = traefik.Resolve(host.Rules[i].Middlewares, find)
+	}
+	if host.TLS != nil && len(host.TLS.Certificates) == 0 {
+		host.TLS = &ingress.TLS{Certificates: defaultCertificates(r)}
+	}
+	return host
+}
+
+// defaultCertificates returns the Secrets of the TLSStore.
+func defaultCertificates(r state.Reader) (secrets []ingress.Secret) {
+	for store := range state.List[*object.TLSStore](r, "") {
+		for _, c := range append([]object.TLSStoreSecret{store.Spec.DefaultCertificate}, store.Spec.Certificates...) {
+			if c.SecretName != "" {
+				secrets = append(secrets, ingress.Secret{Namespace: store.Namespace, Name: c.SecretName})
+			}
+		}
+	}
+	return secrets
+}
+
+// TraefikSecrets returns the Secrets that routers need for Traefik's kinds. They may repeat.
+func TraefikSecrets(r state.Reader) (keys []state.Key) {
+	secrets := defaultCertificates(r)
+	for route := range IngressRoutes(r) {
+		if secret, ok := rules.RouteCertificate(route); ok {
+			secrets = append(secrets, secret)
+		}
+	}
+	for _, secret := range secrets {
+		keys = append(keys, state.Key{Namespace: secret.Namespace, Name: secret.Name})
+	}
+	return append(keys, passwordSecrets(r)...)
+}
+
+// passwordSecrets returns the Secrets of the Middlewares for basic authentication.
+func passwordSecrets(r state.Reader) (keys []state.Key) {
+	for m := range state.List[*object.Middleware](r, "") {
+		if auth := m.Spec.BasicAuth; auth != nil {
+			keys = append(keys, state.Key{Namespace: m.Namespace, Name: auth.Secret})
+		}
+	}
+	return keys
+}
