@@ -131,7 +131,7 @@ func printCauses(w io.Writer, problems []object.Problem) {
 	var groups []problemGroup
 	index := map[string]int{}
 	for _, p := range problems {
-		cause := listIndex.ReplaceAllString(p.Field, "[]") + " " + p.Message
+		cause := listIndex.ReplaceAllString(p.Field, "[]") + " " + withoutTemplate(p.Message)
 		if p.Subject != "" {
 			cause = string(p.Code) + " " + p.Subject
 		}

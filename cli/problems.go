@@ -16,12 +16,17 @@ type problemGroup []object.Problem
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 
+var templateSuffix = regexp.MustCompile(` \(in \S+/templates/\S+\)$`)
+
+// withoutTemplate removes the name of a chart's template from a message, because one cause may occur in many templates.
+func withoutTemplate(message string) string { return templateSuffix.ReplaceAllString(message, "") }
+
 // groupProblems groups problems with the same message about the same field, in order of first occurrence.
 func groupProblems(problems []object.Problem) []problemGroup {
 	var all []problemGroup
 	known := map[[2]string]int{}
 	for _, p := range problems {
-		key := [2]string{listIndex.ReplaceAllString(p.Field, "[]"), p.Message}
+		key := [2]string{listIndex.ReplaceAllString(p.Field, "[]"), withoutTemplate(p.Message)}
 		i, ok := known[key]
 		if !ok {
 			i = len(all)
@@ -137,7 +142,7 @@ func terminalProblemLines(width int, problems []object.Problem) (lines []string)
 			lines = append(lines, wrapIndented(group.line(), width, indent))
 			continue
 		}
-		head := problemLine(object.Problem{Field: group.field(), Message: group[0].Message})
+		head := problemLine(object.Problem{Field: group.field(), Message: withoutTemplate(group[0].Message)})
 		lines = append(lines, wrap(fmt.Sprintf("%d × %s", len(group), head), width)...)
 		for _, p := range group {
 			location := problemLine(object.Problem{
