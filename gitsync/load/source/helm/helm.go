@@ -29,6 +29,7 @@ type Source struct {
 type Release struct {
 	Name, Namespace string
 	At              source.Place // where the release is declared
+	MadeOf          []string     // the files that declare it; see source.Document.MadeOf
 	Chart           Chart
 	// ValuesFiles are files of the chart that replace its values.yaml, as in Flux. Later files take precedence.
 	ValuesFiles        []string

@@ -94,7 +94,7 @@ func writePlaces(w io.Writer, f source.Fragment, v *yamltree.Value, pos yamltree
 // madeOf returns the files of the loaded repository that all objects of the release depend on. Revisions store them for
 // each object, so the files of dependencies are omitted.
 func (u *unit) madeOf() []string {
-	names := []string{u.release.At.Path}
+	names := append([]string{u.release.At.Path}, u.release.MadeOf...)
 	files := slices.DeleteFunc(slices.Clone(u.files), func(file input) bool {
 		return file.name != "Chart.yaml" && file.name != "values.yaml" && !strings.HasPrefix(file.name, "templates/_")
 	})
