@@ -95,7 +95,8 @@ func KeepUnrendered(desired []Desired, rules Rules, r state.Reader) []Desired {
 // isOnlyReal reports whether an object has fields that its chart rendered only with the hidden values.
 func isOnlyReal(source *object.Source) bool {
 	absent := object.RenderedDigest(nil)
-	return slices.ContainsFunc(EncryptedFields(source), func(f object.EncryptedField) bool { return f.Digest == absent })
+	isAbsent := func(f object.EncryptedField) bool { return f.Digest == absent }
+	return slices.ContainsFunc(EncryptedFields(source), isAbsent)
 }
 
 func sourceKeys(desired []Desired) map[state.Key]bool {

@@ -93,6 +93,7 @@ func newFixture(t testing.TB, files map[string]string) *fixture {
 func (s *fixture) commit(t testing.TB, files map[string]string) {
 	t.Helper()
 	for name, content := range files {
+		must(t, os.MkdirAll(filepath.Join(s.repo, filepath.Dir(name)), 0o755))
 		if err := os.WriteFile(filepath.Join(s.repo, name), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -42,6 +42,7 @@ func (s *fixture) runPlan(t *testing.T, files map[string]string, flags ...string
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
+		must(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o755))
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
 	var out bytes.Buffer

@@ -34,7 +34,7 @@ type decryption struct {
 	clusterKey        *clusterkey.Key // nil unless a chart needs it
 	previous, current *plaintextCache
 	first             map[unitID]renderedUnit                // the units of the first pass
-	unsealed          encrypted.Plaintexts                   // the values of all SealedSecrets, if applications may use them
+	unsealed          encrypted.Plaintexts                   // the values of all SealedSecrets, or nil
 	secrets           map[*decode.Sealed]*decode.Declaration // the results of secretOf
 }
 

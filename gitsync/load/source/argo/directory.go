@@ -36,9 +36,10 @@ func (b *builder) manifests(
 		return nil, err
 	}
 	include, exclude := compileGlob(cmp.Or(spec.Include, "*"), anyText), compileGlob(spec.Exclude, anyText)
+	settings := path.Join(repository.Subdir(), source.ClusterFile)
 	for _, file := range files {
 		relative := strings.TrimPrefix(strings.TrimPrefix(file.Path, dir.Path), "/")
-		isSettings := repository == b.scope.Repository && file.Path == path.Join(repository.Subdir(), source.ClusterFile)
+		isSettings := repository == b.scope.Repository && file.Path == settings
 		switch {
 		case !include.MatchString(relative) || exclude.MatchString(relative) || isSettings:
 		case source.Extension(file.Path) == ".jsonnet":

@@ -83,8 +83,9 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 	b.addInlineValues(&release, spec, field)
 	for i, p := range spec.Parameters {
 		at := b.fragmentAt(fmt.Sprintf("%s.parameters[%d].value", field, i))
+		text := escapeCommas(b.substitute(src, p.Value))
 		release.Values = append(release.Values,
-			helm.Values{Fragment: at, Set: p.Name, Text: escapeCommas(b.substitute(src, p.Value)), AsString: p.ForceString})
+			helm.Values{Fragment: at, Set: p.Name, Text: text, AsString: p.ForceString})
 	}
 	for i, p := range spec.FileParameters {
 		at := fmt.Sprintf("%s.fileParameters[%d].path", field, i)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -105,7 +106,8 @@ func boolAt(value bool, pos yamltree.Position) *yamltree.Value {
 func withNumericCounts(replicas *yamltree.Value) *yamltree.Value {
 	replicas = mapStrings(replicas, func(text string) string { return text })
 	for _, item := range cmp.Or(replicas, &yamltree.Value{}).Items {
-		if count := item.Get("count"); count != nil && count.Text != "" && strings.Trim(count.Text, "0123456789") == "" {
+		count := item.Get("count")
+		if _, err := strconv.Atoi(yamltree.StringOf(count)); err == nil {
 			count.Type = yamltree.Number
 		}
 	}

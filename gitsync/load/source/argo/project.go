@@ -143,7 +143,8 @@ func permitsRepository(patterns []string, url string) bool {
 // refuse implements source.Limit.Refuse.
 func (p projectSpec) refuse(project string, id source.ID) string {
 	matches := func(r resource) bool {
-		return matchesGlob(r.Group, id.Group) && matchesGlob(r.Kind, id.Kind) && matchesGlob(cmp.Or(r.Name, "*"), id.Name)
+		return matchesGlob(r.Group, id.Group) && matchesGlob(r.Kind, id.Kind) &&
+			matchesGlob(cmp.Or(r.Name, "*"), id.Name)
 	}
 	list := ""
 	switch {
@@ -169,7 +170,7 @@ func (p projectSpec) refuse(project string, id source.ID) string {
 // namespaces returns the patterns of the project's destinations in this cluster.
 func (p projectSpec) namespaces() (patterns []string) {
 	for _, d := range p.Destinations {
-		if d.Server != "" && permits([]string{d.Server}, ownServer) || d.Name != "" && permits([]string{d.Name}, ownCluster) {
+		if permits([]string{d.Server}, ownServer) || permits([]string{d.Name}, ownCluster) {
 			patterns = append(patterns, d.Namespace)
 		}
 	}

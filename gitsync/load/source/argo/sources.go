@@ -148,7 +148,8 @@ func (b *builder) directoryUnits(
 	has := func(matches func(name string) bool) bool {
 		return slices.ContainsFunc(entries, func(e filetree.Entry) bool { return matches(path.Base(e.Path)) })
 	}
-	isChart, isKustomized := has(func(name string) bool { return name == source.ChartFile }), has(source.IsKustomization)
+	isChart := has(func(name string) bool { return name == source.ChartFile })
+	isKustomized := has(source.IsKustomization)
 	switch {
 	case has(func(name string) bool { return name == ".argocd-source.yaml" || name == b.overridesFile() }):
 		return nil, &source.PathError{Message: "has an .argocd-source file, which is not read: " +
