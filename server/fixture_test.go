@@ -20,6 +20,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -34,6 +37,7 @@ const hangTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	load.ServeChild()
+	child.Serve(map[string]child.Job{job.Name: engine.Serve})
 	// Servers tune the garbage collector for a small footprint unless $GOGC is set. Here, CPU time matters more.
 	if os.Getenv("GOGC") == "" {
 		os.Setenv("GOGC", "200")
@@ -93,7 +97,9 @@ func newFixture(t testing.TB, files map[string]string) *fixture {
 func (s *fixture) commit(t testing.TB, files map[string]string) {
 	t.Helper()
 	for name, content := range files {
-		must(t, os.MkdirAll(filepath.Join(s.repo, filepath.Dir(name)), 0o755))
+		if err := os.MkdirAll(filepath.Join(s.repo, filepath.Dir(name)), 0o755); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.WriteFile(filepath.Join(s.repo, name), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}

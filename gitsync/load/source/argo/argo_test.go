@@ -15,13 +15,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate/render"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 )
 
 func TestMain(m *testing.M) {
 	load.ServeChild()
-	child.Serve(map[string]child.Job{gotemplate.Job: render.Serve, helm.Job: engine.Serve})
+	child.Serve(map[string]child.Job{gotemplate.Job: render.Serve, job.Name: engine.Serve})
 	os.Exit(m.Run())
 }
 
