@@ -32,6 +32,9 @@ func MaskEncrypted(desired []Desired, rules Rules, r state.Reader) {
 		d := &desired[i]
 		recorded, fields := recordedDeclaration(d, source, r)
 		d.hasPlaceholders = len(d.Encrypted) > 0
+		if d.Hidden.Digest != "" { // the hidden values decide what is generated
+			d.Generated = recordOf(source, generatedRecord)
+		}
 		d.isIncomparable = hasFormerSecrets(d, fields, r)
 		if d.NotCompared || recorded == nil || len(fields)+len(d.Encrypted) == 0 {
 			continue

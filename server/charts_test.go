@@ -95,6 +95,9 @@ func TestGeneratedPasswordChangesOnlyIfConfirmed(t *testing.T) {
 	if c.push(t); len(c.password()) != 20 {
 		t.Errorf("the confirmed commit has the password %q", c.password())
 	}
+	if strings.Contains(c.shown, "plain-text") {
+		t.Errorf("a generated password counts as plain text:\n%s", c.shown)
+	}
 	if strings.Contains(c.shown, first) || strings.Contains(c.shown, c.password()) {
 		t.Errorf("P11: a password is shown:\n%s", c.shown)
 	}

@@ -335,7 +335,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 
 // newLoader returns a Loader with this server's settings and an empty cache.
 func (c Config) newLoader() *load.Loader {
-	settings := &load.Server{Key: c.Key, UIHost: hosts.UIName(c.UIURL)}
+	settings := &load.Server{Key: c.Key, UIHost: hosts.UIName(c.UIURL), Repository: c.Git.Repo}
 	return &load.Loader{Program: c.Program, Minimum: c.minimum, Server: settings}
 }
 

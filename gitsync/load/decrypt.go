@@ -34,7 +34,7 @@ func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 	}
 	defer func() { set.Inputs = first.scope.Remotes.Inputs() }()
 	t := first.tree()
-	if err := checkKeyExists(ctx, tree, t); err != nil {
+	if err := first.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
@@ -80,8 +80,9 @@ func hasSealed(m *decode.Manifest) bool {
 	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), func(d decode.Located) bool { return d.Sealed != nil })
 }
 
-// checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key.
-func checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
+// checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key. Otherwise
+// the key becomes an input of t.
+func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
 	var needy []check.Rendered
 	for _, m := range t.Rendered {
 		if m.NeedsKey != nil {
@@ -92,9 +93,15 @@ func checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
 		return nil
 	}
 	file, err := clusterkey.Read(ctx, tree)
-	if err == nil && file.Fingerprint == "" {
-		t.Listing.Problems = append(t.Listing.Problems, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+	if err != nil {
+		return err
 	}
+	if file.Fingerprint == "" {
+		t.Listing.Problems = append(t.Listing.Problems, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+		return nil
+	}
+	entry, err := p.scope.Repository.Find(ctx, path.Join(p.scope.Repository.Subdir(), clusterkey.Path))
+	t.Listing.Inputs = append(t.Listing.Inputs, entry)
 	return err
 }
 

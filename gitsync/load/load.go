@@ -82,8 +82,10 @@ type Loader struct {
 
 // Server holds the settings of a server that a commit cannot change.
 type Server struct {
-	Key    *agekey.Key // nil if the server has no key
-	UIHost string      // the host name under which routers serve the web UI, or ""
+	Key *agekey.Key // nil if the server has no key
+	// Repository is the address of the repository that the server follows. It counts like spec.repositoryURLs.
+	Repository string
+	UIHost     string // the host name under which routers serve the web UI, or ""
 }
 
 // Stats counts what a Loader has done since it was created.
@@ -147,7 +149,7 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []objec
 	}
 	defer func() { set.Inputs = p.scope.Remotes.Inputs() }()
 	t := p.tree()
-	if err := checkKeyExists(ctx, tree, t); err != nil {
+	if err := p.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	if l.Server != nil {

@@ -88,6 +88,9 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 		return nil, err
 	}
 	p.scope.OwnURLs = p.scope.Cluster.RepositoryURLs
+	if l.Server != nil && l.Server.Repository != "" {
+		p.scope.OwnURLs = append(slices.Clip(p.scope.OwnURLs), l.Server.Repository)
+	}
 	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
 	p.scope.Index = newLookups(&index{}, p.credentials)
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {

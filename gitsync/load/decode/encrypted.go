@@ -250,3 +250,18 @@ func plainValueOf(secret *yamltree.Value) yamltree.Position {
 	}
 	return yamltree.Position{}
 }
+
+// plainValueOfChart is plainValueOf for a Secret that a chart has rendered. Only the values that a user has written
+// count, and not what the chart generates or brings along.
+func plainValueOfChart(secret *yamltree.Value, doc source.Document) yamltree.Position {
+	locate := doc.File.Renderer.Locate
+	ownPath, ownPos := locate(doc.Value.Position)
+	for _, value := range yamltree.ListField(secret, "data") {
+		path, pos := locate(value.Position)
+		isChart := strings.Contains("/"+path, "/templates/") || path == ownPath && pos.Line == ownPos.Line
+		if value.Encrypted == nil && value.Text != "" && !isChart {
+			return value.Position
+		}
+	}
+	return yamltree.Position{}
+}
