@@ -64,6 +64,7 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 		Name:        cmp.Or(spec.ReleaseName, b.object.Name),
 		Namespace:   cmp.Or(spec.Namespace, b.spec.Destination.Namespace, "default"),
 		At:          b.object.Place(src.field),
+		MadeOf:      b.object.MadeOf,
 		Chart:       chart,
 		SkipCRDs:    spec.SkipCRDs,
 		SkipSchema:  spec.SkipSchemaValidation,
