@@ -105,7 +105,6 @@ const everyVersion = "brings every version of its group: add the one version to 
 // down its start and every test.
 var heavy = map[string]string{
 	"golang.org/x/net/trace":                         "runs templates, so that the linker keeps every exported method",
-	"k8s.io/client-go/kubernetes":                    "is a client for every kind of Kubernetes",
 	"k8s.io/kubernetes/pkg/printers/internalversion": "brings every version of every group",
 	"k8s.io/kubernetes/pkg/apis/apps/install":        everyVersion,
 	"k8s.io/kubernetes/pkg/apis/core/install":        everyVersion,
