@@ -238,9 +238,9 @@ type renderingKey struct{ first, second, clusterKey string }
 // decryptUnit returns the real manifest of a unit.
 func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*decode.Manifest, error) {
 	d := p.decryption
-	first, known := d.first[id]
+	first, isKnown := d.first[id]
 	switch {
-	case !known:
+	case !isKnown:
 		return failedManifest([]object.Problem{secretName(startOf(unit))}), nil
 	case first.key == unit.CacheKey() && !isRenderedAgain(first.Manifest) && (first.key != "" || id.app == source.ID{}):
 		return d.decrypt(first.Manifest), nil
@@ -249,7 +249,26 @@ func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*d
 	if m, ok := cached[*decode.Manifest](&d.current.manifests, &d.previous.manifests, key); ok {
 		return m, nil
 	}
-	comparison := decode.Compare(first.Manifest)
+	if m, ok := p.rendered.Load(key); ok {
+		return m.(*decode.Manifest), nil
+	}
+	m, err := p.renderDecrypted(ctx, unit, first.Manifest)
+	if err != nil || key.first == "" || key.second == "" {
+		return m, err
+	}
+	known := &d.current.manifests
+	if len(m.Problems) > 0 { // only for this pass: the expansion ends only if a unit keeps its manifest
+		known = &p.rendered
+	}
+	stored, _ := known.LoadOrStore(key, m)
+	return stored.(*decode.Manifest), nil
+}
+
+// renderDecrypted renders a unit with the real values, and marks the fields that differ from its public manifest.
+func (p *pass) renderDecrypted(
+	ctx context.Context, unit source.Unit, public *decode.Manifest,
+) (*decode.Manifest, error) {
+	d, comparison := p.decryption, decode.Compare(public)
 	m, err := p.render(ctx, unit, comparison.HideChecksums)
 	switch {
 	case err != nil || len(m.Problems) > 0:
@@ -262,9 +281,6 @@ func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*d
 	}
 	if at, ok := comparison.Mark(m); !ok {
 		return failedManifest([]object.Problem{secretName(at)}), nil
-	}
-	if key.first != "" && key.second != "" {
-		d.current.manifests.Store(key, m)
 	}
 	return m, nil
 }

@@ -24,14 +24,30 @@ type Comparison struct {
 // Compare returns a Comparison with a unit's public output.
 func Compare(public *Manifest) Comparison {
 	c := Comparison{public: map[source.ID]*Declaration{}, hidden: public.Hidden}
-	for i := range public.Declarations {
-		c.public[public.Declarations[i].SourceID()] = &public.Declarations[i]
+	for _, d := range public.deployable() {
+		c.public[d.SourceID()] = d
 	}
 	return c
 }
 
+// deployable returns the objects of a rendered manifest, and the skipped hooks that are deployed if others need them.
+func (m *Manifest) deployable() (all []*Declaration) {
+	for _, d := range m.Hooks {
+		if d.Hook.Usable != nil {
+			all = append(all, d.Hook.Usable)
+		}
+	}
+	for i := range m.Declarations {
+		all = append(all, &m.Declarations[i])
+	}
+	return all
+}
+
 // checksum matches the digests that charts put into annotations, so that Pods restart when a Secret changes.
 var checksum = regexp.MustCompile(`^[0-9a-f]{32,128}$`)
+
+// checksumKey matches the names of these annotations.
+var checksumKey = regexp.MustCompile(`(?i)checksum|hash|sha\d`)
 
 // HideChecksums returns a real document with public checksums. A real one would let its readers test guesses of a
 // password. A public one changes with the ciphertext.
@@ -67,6 +83,10 @@ func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations b
 	fields, _ := public.(map[string]any)
 	v = yamltree.CloneOf(v)
 	for i, key := range v.Keys {
+		text, _ := fields[key.Name].(string)
+		if inAnnotations && !checksum.MatchString(text) && !checksumKey.MatchString(key.Name) {
+			continue // a hidden value, such as the ID of an account, may look like a checksum
+		}
 		v.Items[i] = c.hideChecksums(v.Items[i], fields[key.Name], inAnnotations || key.Name == "annotations")
 	}
 	return v
@@ -75,8 +95,7 @@ func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations b
 // Mark sets the Encrypted fields of all objects in a real manifest. If an object is not in the public output although
 // it must be, Mark returns its place and false.
 func (c Comparison) Mark(real *Manifest) (source.Place, bool) {
-	for i := range real.Declarations {
-		d := &real.Declarations[i]
+	for _, d := range real.deployable() {
 		public := c.public[d.SourceID()]
 		if public == nil && c.hidden == "" {
 			path, pos := Located{Declaration: d}.Locate(d.Pos)

@@ -193,12 +193,14 @@ func fitPlaceholder(v *yamltree.Value, t reflect.Type) {
 }
 
 // Decrypted returns a copy of m with the real values in place of all placeholders. m must have no problems. The
-// messages of the copy's problems may repeat decrypted values.
+// messages of the copy's problems may repeat decrypted values. An object keeps its placeholders if a value is missing.
 func (m *Manifest) Decrypted(values encrypted.Plaintexts) *Manifest {
 	out := *m
 	out.Declarations = slices.Clone(m.Declarations)
 	for i := range out.Declarations {
-		out.Problems = append(out.Problems, out.Declarations[i].decrypt(values)...)
+		if d := &out.Declarations[i]; d.canDecrypt(values) {
+			out.Problems = append(out.Problems, d.decrypt(values)...)
+		}
 	}
 	out.Hooks = slices.Clone(m.Hooks)
 	for i, d := range out.Hooks {
@@ -207,12 +209,16 @@ func (m *Manifest) Decrypted(values encrypted.Plaintexts) *Manifest {
 		}
 		hook, usable := *d.Hook, *d.Hook.Usable
 		hook.Usable = &usable
-		if len(usable.decrypt(values)) > 0 {
+		if usable.canDecrypt(values) && len(usable.decrypt(values)) > 0 {
 			hook.Usable = nil
 		}
 		out.Hooks[i].Hook = &hook
 	}
 	return &out
+}
+
+func (d *Declaration) canDecrypt(values encrypted.Plaintexts) bool {
+	return d.undecrypted != nil && d.undecrypted.placeholders.CanFill(d.undecrypted.value, values)
 }
 
 // decrypt replaces a declaration that has placeholders, and returns the problems of the real values. It never panics.

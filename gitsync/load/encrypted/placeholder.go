@@ -117,6 +117,18 @@ func (p Placeholders) Fill(v *yamltree.Value, values Plaintexts, problems *yamlt
 	})
 }
 
+// CanFill reports whether values has a value for each placeholder in v.
+func (p Placeholders) CanFill(v *yamltree.Value, values Plaintexts) bool {
+	complete := true
+	p.replace(v.Text, func(placeholder string) string {
+		_, ok := values[placeholder]
+		complete = complete && ok
+		return placeholder
+	})
+	isIncomplete := func(item *yamltree.Value) bool { return !p.CanFill(item, values) }
+	return complete && !slices.ContainsFunc(v.Items, isIncomplete)
+}
+
 // mapText returns a deep copy of v, and calls change on each string of the copy.
 func mapText(v *yamltree.Value, change func(text *yamltree.Value)) *yamltree.Value {
 	c := *v
