@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
@@ -67,11 +68,11 @@ func (p *pass) expandAll(ctx context.Context) error {
 	for round := 0; ; round++ {
 		x := p.newIndex()
 		next, stale := p.sortOut(x)
-		if len(stale) == 0 && maps.Equal(next, p.expansions) {
-			break
-		}
 		if problem, exceeded := p.checkLimits(round, next, stale); exceeded {
 			p.problems = append(p.problems, problem)
+			break
+		}
+		if len(stale) == 0 && maps.Equal(next, p.expansions) {
 			break
 		}
 		results := make([]*expansion, len(stale))
@@ -111,7 +112,7 @@ func depthOf(o *source.Object) (depth int) {
 func (p *pass) claimed() map[string]bool {
 	paths := map[string]bool{}
 	for _, e := range p.expansions {
-		if e.object.Owner.IsRestricted() {
+		if !e.object.Owner.Trusts(e.object.ID) {
 			continue
 		}
 		for _, file := range e.used {
@@ -215,9 +216,14 @@ func (p *pass) expanderOf(id source.ID) source.Expander {
 
 // checkLimits returns a problem if the expansion does not end, or yields too much.
 func (p *pass) checkLimits(round int, next map[source.ID]*expansion, stale []indexed) (object.Problem, bool) {
-	count := len(stale)
+	count := 0
 	for _, e := range next {
 		count += len(e.applications)
+	}
+	for _, d := range stale {
+		if next[d.SourceID()] == nil {
+			count++
+		}
 	}
 	at := source.Place{Path: path.Join(".", p.prefix)}
 	if len(stale) > 0 {
@@ -264,13 +270,14 @@ func (p *pass) build(ctx context.Context, app *application) error {
 		app.units = nil // some have no manifest
 		return err
 	}
-	var hidden, keys string
+	var hidden, keys strings.Builder
 	for _, unit := range app.units {
 		app.Releases = append(app.Releases, unit.Releases...)
-		hidden, keys = hidden+unit.Hidden, keys+unit.key
+		hidden.WriteString(unit.Hidden)
+		keys.WriteString(unit.key)
 	}
-	if hidden != "" {
-		app.Digest = encrypted.Digest(hidden) + ":" + encrypted.Digest(keys)
+	if hidden.Len() > 0 {
+		app.Digest = encrypted.Digest(hidden.String()) + ":" + encrypted.Digest(keys.String())
 	}
 	return nil
 }

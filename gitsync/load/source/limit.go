@@ -6,6 +6,8 @@ type Limit struct {
 	// Account is a service account that must be allowed to create the objects, by the RBAC objects of the same tree.
 	// Its Name is "" if there is none.
 	Account ID
+	// Project is the AppProject that Refuse stands for. Its Name is "" if there is none.
+	Project ID
 	// Refuse returns the message for an object that is not allowed, and otherwise "". The Namespace of a cluster-scoped
 	// object is "". Refuse may be nil.
 	Refuse func(ID) string
@@ -20,6 +22,17 @@ func (a *Application) EffectiveLimit() *Limit {
 		}
 	}
 	return nil
+}
+
+// Trusts reports whether an object that the application declares may do anything: either the application is not
+// restricted, or its project lets it declare that object in Argo CD's own namespace. a may be nil.
+func (a *Application) Trusts(id ID) bool {
+	if !a.IsRestricted() {
+		return true
+	}
+	limit := a.EffectiveLimit()
+	isArgo := limit.Project.Name != "" && id.Group == limit.Project.Group && id.Namespace == limit.Project.Namespace
+	return isArgo && limit.Refuse(id) == ""
 }
 
 // IsRestricted reports whether the application belongs to a tenant: it may not declare every object. a may be nil.

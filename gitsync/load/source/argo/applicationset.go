@@ -31,6 +31,8 @@ type generation struct {
 	scope  *source.Scope
 	object *source.Object
 	spec   setSpec
+	// unmatched is about a selector that does not match this cluster. It counts only if the set yields nothing.
+	unmatched source.Problems
 }
 
 // generate returns the Applications of an ApplicationSet. Their fields have the positions of its template.
@@ -43,6 +45,9 @@ func (s Source) generate(
 	r.NoEffect("all applications are updated at once; order them with sync waves", "spec.strategy.rollingSync")
 	if g.spec.Template == nil {
 		r.Addf(object.CodeMissingField, "spec.template", "is required")
+	}
+	if patch := g.spec.TemplatePatch; patch != nil && patch.Type != yamltree.String {
+		r.Addf(object.CodeInvalidValue, "spec.templatePatch", "must be text: write `templatePatch: |`")
 	}
 	if err := r.Err(); err != nil {
 		return nil, nil, err
@@ -65,6 +70,9 @@ func (s Source) generate(
 			names[id.Name] = true
 			apps = append(apps, &source.Object{ID: id, Fragment: o.With(v), Owner: o.Owner})
 		}
+	}
+	if len(apps) == 0 && g.unmatched != nil {
+		return nil, nil, g.unmatched
 	}
 	return apps, r.Notes, nil
 }

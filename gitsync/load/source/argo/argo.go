@@ -78,10 +78,34 @@ type destination struct {
 	Namespace string `json:"namespace"`
 }
 
-func (d destination) isOwnCluster() bool {
-	server := strings.TrimSuffix(strings.TrimSuffix(d.Server, "/"), ":443")
-	isOwnServer := slices.Contains([]string{"", ownServer, ownServer + ".cluster.local"}, server)
-	return isOwnServer && (d.Name == "" || d.Name == ownCluster)
+func isOwnServer(server string) bool {
+	server = strings.TrimSuffix(strings.TrimSuffix(server, "/"), ":443")
+	return server == ownServer || server == ownServer+".cluster.local"
+}
+
+// clusterSecret returns the Secret that gives this cluster its name and labels, or nil.
+func clusterSecret(scope *source.Scope, o *source.Object) *source.Object {
+	for _, secret := range scope.All("", "Secret") {
+		if secretType(secret) == "cluster" && secret.Namespace == homeOf(o) && isOwnServer(secret.Data["server"]) {
+			return secret
+		}
+	}
+	return nil
+}
+
+func secretType(secret *source.Object) string {
+	return yamltree.StringOf(secret.Value.Get("metadata").Get("labels").Get("argocd.argoproj.io/secret-type"))
+}
+
+// deploysHere reports whether the application's destination is this cluster.
+func (b *builder) deploysHere() bool {
+	d := b.spec.Destination
+	if d.Name != "" && d.Name != ownCluster {
+		if secret := clusterSecret(b.scope, b.object); secret == nil || secret.Data["name"] != d.Name {
+			return false
+		}
+	}
+	return d.Server == "" || isOwnServer(d.Server)
 }
 
 // application returns the application of o. declared is o, or the ApplicationSet that has generated it. Problems are
@@ -99,7 +123,9 @@ func (s Source) application(scope *source.Scope, o, declared *source.Object) *so
 		Limit:           b.limit(),
 	}
 	for _, src := range b.sources {
-		app.Origins = append(app.Origins, b.originOf(src))
+		if !src.hasOnlyValues() {
+			app.Origins = append(app.Origins, b.originOf(src))
+		}
 	}
 	app.Build = func(ctx context.Context) ([]source.Unit, error) {
 		units, err := b.build(ctx)
@@ -123,11 +149,11 @@ type builder struct {
 func (b *builder) listSources() {
 	for i, src := range b.spec.Sources {
 		src.field = fmt.Sprintf("spec.sources[%d]", i)
-		b.sources = append(b.sources, src)
+		b.sources = append(b.sources, src.normalized())
 	}
 	if src := b.spec.Source; src != nil && len(b.sources) == 0 {
 		src.field = "spec.source"
-		b.sources = append(b.sources, *src)
+		b.sources = append(b.sources, src.normalized())
 	}
 }
 
@@ -138,7 +164,7 @@ func (b *builder) checkSpec() {
 	if len(b.sources) == 0 && len(r.Problems) == 0 {
 		r.Addf(object.CodeMissingField, "spec.source", "is required")
 	}
-	if !b.spec.Destination.isOwnCluster() {
+	if !b.deploysHere() {
 		r.Addf(object.CodeUnsupportedValue, "spec.destination", "names another cluster, and Mainstay deploys only to "+
 			"its own: use name: "+ownCluster+", or list the application in spec.skip of "+source.ClusterFile)
 	}

@@ -1,12 +1,14 @@
 package argo
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -166,7 +168,7 @@ func (g *generation) parseElements(text []byte) (sets []parameters, ok bool) {
 
 func (g *generation) list(r *source.Report, elements []*yamltree.Value, text string) []parameters {
 	sets, ok := g.elementsOf(&yamltree.Value{Type: yamltree.List, Items: elements})
-	if ok && text != "" {
+	if text = strings.TrimSpace(text); ok && text != "" && text != "null" {
 		var more []parameters
 		more, ok = g.parseElements([]byte(text))
 		sets = append(sets, more...)
@@ -180,20 +182,16 @@ func (g *generation) list(r *source.Report, elements []*yamltree.Value, text str
 // clusters yields this cluster if the selector matches it. As in Argo CD, a cluster Secret can give it labels.
 func (g *generation) clusters(r *source.Report, declared *yamltree.Value) []parameters {
 	name, meta := ownCluster, parameters{"labels": parameters{}, "annotations": parameters{}}
-	for _, secret := range g.scope.All("", "Secret") {
-		own := secret.Value.Get("metadata")
-		isCluster := yamltree.StringOf(own.Get("labels").Get("argocd.argoproj.io/secret-type")) == "cluster"
-		if isCluster && secret.Namespace == homeOf(g.object) && secret.Data["server"] == ownServer {
-			maps.Copy(meta, own.Raw().(map[string]any))
-			if secret.Data["name"] != "" {
-				name = secret.Data["name"]
-			}
-		}
+	if secret := clusterSecret(g.scope, g.object); secret != nil {
+		maps.Copy(meta, secret.Value.Get("metadata").Raw().(map[string]any))
+		name = cmp.Or(secret.Data["name"], name)
 	}
 	own, _ := meta["labels"].(parameters)
 	if !selectorOf(r, "generator.clusters.selector", declared).Matches(flatten(own)) {
-		r.Addf(object.CodeInvalidReference, "generator.clusters.selector", "does not match this cluster: declare "+
-			"a cluster Secret with these labels for "+ownServer+", or list the set in spec.skip of "+source.ClusterFile)
+		const text = "does not match this cluster: declare a cluster Secret with these labels for " + ownServer +
+			", or list the set in spec.skip of " + source.ClusterFile
+		problem := r.Object.Problem(object.CodeInvalidReference, "generator.clusters.selector", text)
+		g.unmatched = source.Problems{problem}
 		return nil
 	}
 	set := parameters{"name": name, "nameNormalized": gotemplate.Normalize(name), "server": ownServer, "project": ""}

@@ -71,7 +71,9 @@ func matcher(patterns []pathPattern, star string) func(name string) bool {
 }
 
 // filesFor returns the files of a repository that patterns may match, or that may lie in a directory that they match.
-func filesFor(ctx context.Context, repository *source.Repository, patterns []pathPattern) ([]filetree.Entry, error) {
+func filesFor(
+	ctx context.Context, repository *source.Repository, patterns []pathPattern, withHidden bool,
+) ([]filetree.Entry, error) {
 	return repository.Walk(ctx, filetree.Entry{Mode: filetree.ModeDir}, func(e filetree.Entry) bool {
 		mayMatch := func(p pathPattern) bool {
 			fixed := path.Clean(p.Path)
@@ -79,14 +81,17 @@ func filesFor(ctx context.Context, repository *source.Repository, patterns []pat
 			return strings.HasPrefix(e.Path, fixed) || strings.HasPrefix(fixed, e.Path+"/")
 		}
 		isHidden := e.Mode == filetree.ModeDir && strings.HasPrefix(path.Base(e.Path), ".")
-		return isHidden || !slices.ContainsFunc(patterns, mayMatch)
+		return isHidden && !withHidden || !slices.ContainsFunc(patterns, mayMatch)
 	})
 }
 
 func (g *generation) directories(
 	ctx context.Context, repository *source.Repository, spec *gitSpec,
 ) (sets []parameters, err error) {
-	files, err := filesFor(ctx, repository, spec.Directories)
+	files, err := filesFor(ctx, repository, spec.Directories, false)
+	for i, p := range spec.Directories { // Argo CD uses path.Match, in which ** stays within one directory
+		spec.Directories[i].Path = strings.ReplaceAll(p.Path, "**", "*")
+	}
 	matches, seen := matcher(spec.Directories, anySegment), map[string]bool{".": true}
 	for _, file := range files {
 		for dir := path.Dir(file.Path); !seen[dir]; dir = path.Dir(dir) {
@@ -101,7 +106,7 @@ func (g *generation) directories(
 func (g *generation) files(
 	ctx context.Context, repository *source.Repository, spec *gitSpec,
 ) (sets []parameters, err error) {
-	files, err := filesFor(ctx, repository, spec.Files)
+	files, err := filesFor(ctx, repository, spec.Files, true)
 	matches := matcher(spec.Files, anyText) // Argo CD's default is Git's pathspec, in which * also matches /
 	for _, file := range files {
 		if !matches(file.Path) {

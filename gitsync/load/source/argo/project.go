@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
@@ -40,11 +41,15 @@ type resource struct {
 	Name  string `json:"name"`
 }
 
-// homeOf returns the namespace of Argo CD itself: that of the topmost object of Argo CD that leads to o.
+// homeOf returns the namespace of Argo CD itself: that of the project under which o is declared, or else that of the
+// topmost object of Argo CD that leads to o and names one.
 func homeOf(o *source.Object) string {
+	if limit := o.Owner.EffectiveLimit(); limit != nil && limit.Project.Name != "" {
+		return limit.Project.Namespace
+	}
 	home := o.Namespace
 	for ; o.Owner != nil; o = o.Owner.Object {
-		if o.Owner.Group == group {
+		if o.Owner.Group == group && o.Owner.Object.Namespace != "default" {
 			home = o.Owner.Object.Namespace
 		}
 	}
@@ -53,12 +58,19 @@ func homeOf(o *source.Object) string {
 
 // findProject returns the application's project, or nil. A tenant cannot bring its own.
 func (b *builder) findProject(name string) *source.Object {
+	// Package check refuses a project in Argo CD's namespace unless its application may declare it.
+	counts := func(project *source.Object) bool {
+		return !project.Owner.IsRestricted() || project.Owner.EffectiveLimit().Project.Namespace == project.Namespace
+	}
 	project := b.scope.Find(source.ID{Group: group, Kind: "AppProject", Namespace: homeOf(b.object), Name: name})
-	if project != nil || b.object.Owner.IsRestricted() {
+	if project != nil && counts(project) {
 		return project
 	}
+	if b.object.Owner.IsRestricted() {
+		return nil
+	}
 	for _, other := range b.scope.All(group, "AppProject") {
-		if other.Name == name && !other.Owner.IsRestricted() {
+		if other.Name == name && counts(other) {
 			return other
 		}
 	}
@@ -76,7 +88,8 @@ func (b *builder) limit() *source.Limit {
 	var spec projectSpec
 	if project != nil {
 		spec = b.readProject(project)
-		limit.Refuse = func(id source.ID) string { return spec.refuse(name, id) }
+		cluster := cmp.Or(b.spec.Destination.Name, ownCluster)
+		limit.Project, limit.Refuse = project.ID, func(id source.ID) string { return spec.refuse(name, cluster, id) }
 		isTrusted = isTrusted || inherited.Account.Name == "" && permits(spec.SourceNamespaces, b.object.Namespace)
 	} else if name != defaultProject {
 		id := source.ID{Kind: "AppProject", Namespace: homeOf(b.object), Name: object.Shorten(name)}
@@ -98,10 +111,16 @@ func (b *builder) readProject(project *source.Object) (spec projectSpec) {
 	r.Unsupported("verify commits with --signers, and remove it", "spec.signatureKeys", "spec.sourceIntegrity")
 	r.Unsupported("every commit is deployed at once; merge at the right time, and remove it", "spec.syncWindows")
 	r.Unsupported("limit the project by its lists of resources, and remove it", "spec.destinationServiceAccounts")
+	lists := fmt.Sprint(spec.SourceRepos, spec.SourceNamespaces, spec.Destinations, spec.ClusterResourceWhitelist,
+		spec.ClusterResourceBlacklist, spec.NamespaceResourceWhitelist, spec.NamespaceResourceBlacklist)
+	if encrypted.HasPlaceholder(lists) {
+		r.Addf(object.CodeInvalidValue, "spec", "has encrypted limits, which no plan could check: decrypt them")
+	}
 	r.NoEffect("grant access to the API with Roles and RoleBindings", "spec.roles")
 	b.report.Problems, b.report.Notes = append(b.report.Problems, r.Problems...), append(b.report.Notes, r.Notes...)
 	for _, src := range b.sources {
-		if src.RepoURL != "" && !permitsRepository(spec.SourceRepos, src.RepoURL) {
+		isImplicit := src.RepoURL == "" && !b.object.Owner.IsRestricted()
+		if !isImplicit && !permitsRepository(spec.SourceRepos, src.RepoURL) {
 			b.report.Addf(object.CodeAdmissionDenied, src.field+".repoURL",
 				"is not among the sourceRepos of the project %s", object.Shorten(project.Name))
 		}
@@ -141,7 +160,7 @@ func permitsRepository(patterns []string, url string) bool {
 }
 
 // refuse implements source.Limit.Refuse.
-func (p projectSpec) refuse(project string, id source.ID) string {
+func (p projectSpec) refuse(project, cluster string, id source.ID) string {
 	matches := func(r resource) bool {
 		return matchesGlob(r.Group, id.Group) && matchesGlob(r.Kind, id.Kind) &&
 			matchesGlob(cmp.Or(r.Name, "*"), id.Name)
@@ -158,7 +177,7 @@ func (p projectSpec) refuse(project string, id source.ID) string {
 		list = "not in the namespaceResourceWhitelist"
 	case slices.ContainsFunc(p.NamespaceResourceBlacklist, matches):
 		list = "in the namespaceResourceBlacklist"
-	case permits(p.namespaces(), id.Namespace):
+	case permits(p.namespaces(cluster, id.Namespace), id.Namespace):
 		return ""
 	default:
 		const text = "the namespace %s is not among the destinations of the project %s"
@@ -167,11 +186,16 @@ func (p projectSpec) refuse(project string, id source.ID) string {
 	return fmt.Sprintf("the kind %s is %s of the project %s", object.Shorten(id.Kind), list, object.Shorten(project))
 }
 
-// namespaces returns the patterns of the project's destinations in this cluster.
-func (p projectSpec) namespaces() (patterns []string) {
+// namespaces returns the patterns of the project's destinations in this cluster. It returns none if a destination
+// denies this cluster for a namespace.
+func (p projectSpec) namespaces(cluster, namespace string) (patterns []string) {
 	for _, d := range p.Destinations {
-		if permits([]string{d.Server}, ownServer) || permits([]string{d.Name}, ownCluster) {
+		denies := strings.HasPrefix(d.Server, "!") || strings.HasPrefix(d.Name, "!")
+		switch {
+		case permits([]string{d.Server}, ownServer), permits([]string{d.Name}, cluster):
 			patterns = append(patterns, d.Namespace)
+		case denies && matchesGlob(d.Namespace, namespace):
+			return nil
 		}
 	}
 	return patterns

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"path"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/skip"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
@@ -39,10 +41,27 @@ func (s sourceSpec) revision() string {
 	return s.TargetRevision.Text
 }
 
+// hasOnlyValues reports whether the source only provides values files to other sources.
+func (s sourceSpec) hasOnlyValues() bool { return s.Ref != "" && s.Path == "" && s.Chart == "" }
+
+// normalized returns the source without the tools that have no settings. As in Argo CD, they do not choose the tool.
+func (s sourceSpec) normalized() sourceSpec {
+	if s.Helm != nil && reflect.ValueOf(*s.Helm).IsZero() {
+		s.Helm = nil
+	}
+	if s.Kustomize != nil && reflect.ValueOf(*s.Kustomize).IsZero() {
+		s.Kustomize = nil
+	}
+	if d := s.Directory; d != nil && !d.Recurse && d.Include+d.Exclude == "" {
+		s.Directory = nil
+	}
+	return s
+}
+
 var (
 	// pinnedRevision matches commits, tags and ranges of tags. Anything else is taken for a branch.
 	pinnedRevision = regexp.MustCompile(`^([0-9a-f]{7,64}|refs/tags/.*|v?\d+(\.\d+)+.*)$|[*^~<>=]`)
-	versionRange   = regexp.MustCompile(`[*^~<>=]|\.x\b`)
+	versionRange   = regexp.MustCompile(`[*^~<>=]|^v?\d+(\.\d+)?\.x\b`)
 )
 
 // isOwn reports whether a repository and a revision mean the commit that is being loaded.
@@ -66,7 +85,7 @@ func withCredentials(scope *source.Scope, o *source.Object, ref remote.Ref) remo
 	for _, secret := range scope.All("", "Secret") {
 		prefix := strings.TrimPrefix(secret.Data["url"], "oci://")
 		length := len(prefix)
-		switch yamltree.StringOf(secret.Value.Get("metadata").Get("labels").Get("argocd.argoproj.io/secret-type")) {
+		switch secretType(secret) {
 		case "repository":
 			if length = len(url) + 1; prefix != url && !remote.SameRepository(prefix, url) {
 				continue
@@ -112,11 +131,15 @@ func (b *builder) repositoryOf(ctx context.Context, src sourceSpec) (*source.Rep
 
 // unitsOf returns the units of one source.
 func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, error) {
+	if src.hasOnlyValues() {
+		return nil, nil
+	}
+	if note := skip.Origin(b.originOf(src), b.object.Place(src.field), b.scope.Cluster); note != nil {
+		b.report.Notes = append(b.report.Notes, source.Finding{Note: *note, Cause: note.Message})
+		return nil, nil
+	}
 	if src.Chart != "" {
 		return b.remoteChart(ctx, src)
-	}
-	if src.Ref != "" && src.Path == "" { // it only provides values files
-		return nil, nil
 	}
 	repository, err := b.repositoryOf(ctx, src)
 	if err != nil {
@@ -162,7 +185,7 @@ func (b *builder) directoryUnits(
 		b.report.Addf(object.CodeUnsupportedField, src.field+".plugin",
 			"is not supported, because Mainstay runs no programs from Git: commit the plugin's output")
 		return nil, nil
-	case src.Helm != nil, isChart && src.Kustomize == nil && src.Directory == nil:
+	case src.Helm != nil, isChart && !isKustomized && src.Kustomize == nil && src.Directory == nil:
 		return b.release(ctx, src, helm.Chart{Repository: repository, Path: name})
 	case src.Kustomize != nil, isKustomized && src.Directory == nil:
 		return b.kustomization(ctx, src, repository, name)
