@@ -273,6 +273,7 @@ func (p *pass) build(ctx context.Context, app *application) error {
 	var hidden, keys strings.Builder
 	for _, unit := range app.units {
 		app.Releases = append(app.Releases, unit.Releases...)
+		app.NeedsKey = app.NeedsKey || unit.NeedsKey != nil
 		hidden.WriteString(unit.Hidden)
 		keys.WriteString(unit.key)
 	}

@@ -79,9 +79,7 @@ func TestChartKeepsPasswordAndDataThroughUpgradeAndRebuild(t *testing.T) {
 	c.awaitReadyPods(t, 2)
 	before := c.containers(t)
 	c.kill(t)
-	if err := os.RemoveAll(c.data); err != nil {
-		t.Fatal(err)
-	}
+	c.loseAllButVolumes(t)
 	clone := c.repo + "-clone"
 	c.git(t, "clone", "--quiet", ".", clone)
 	c.repo = clone
@@ -97,6 +95,22 @@ func TestChartKeepsPasswordAndDataThroughUpgradeAndRebuild(t *testing.T) {
 	restarted["db.yaml"] += "  values: {image: {repository: database}}\n"
 	c.converge(t, c.commit(t, "restart the database", restarted))
 	c.expectQuery(t, "TABLE orders", "paid")
+}
+
+// loseAllButVolumes deletes everything else in the data directory.
+func (c *cluster) loseAllButVolumes(t *testing.T) {
+	t.Helper()
+	node := filepath.Join(c.data, "node")
+	ofServer, _ := filepath.Glob(filepath.Join(c.data, "*")) // fails only for a bad pattern
+	ofNode, _ := filepath.Glob(filepath.Join(node, "*"))
+	for _, name := range append(ofServer, ofNode...) {
+		if name == node || name == filepath.Join(node, "volumes") || name == filepath.Join(node, "pods") {
+			continue // running containers have these mounted
+		}
+		if err := os.RemoveAll(name); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // expectQuery waits until psql in the Pod db-0 prints a result.

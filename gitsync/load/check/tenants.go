@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/component-helpers/auth/rbac/validation"
@@ -28,6 +29,7 @@ func (c *checker) checkTenants(all []decode.Located, unparsed *decode.Unparsed) 
 	if pending == nil {
 		return
 	}
+	pending = append(pending, generatedSecrets(pending)...)
 	for _, d := range all {
 		if !d.Application.IsRestricted() {
 			granted.add(d)
@@ -56,6 +58,26 @@ func (c *checker) checkTenants(all []decode.Located, unparsed *decode.Unparsed) 
 			c.add(d.ProblemAt(object.CodeAdmissionDenied, d.Pos, "", "%s", message))
 		}
 	}
+}
+
+// generatedSecrets returns a Secret for each release that generates values. They derive from the release's namespace, so
+// a tenant that may not create Secrets there could otherwise compute those of another release.
+func generatedSecrets(objects []decode.Located) (secrets []decode.Located) {
+	seen := map[*source.Application]bool{}
+	for _, d := range objects {
+		if seen[d.Application] || !d.Application.NeedsKey {
+			continue
+		}
+		seen[d.Application] = true
+		for _, release := range d.Application.Releases {
+			secret := d
+			secret.Declaration = new(*d.Declaration)
+			secret.Kind = object.KindFor[*corev1.Secret]()
+			secret.ID = decode.Identity{Kind: "Secret", Namespace: release.Namespace, Name: release.Name}
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
 }
 
 // tenantRights holds the roles and bindings that count for the service accounts of tenants.

@@ -21,6 +21,14 @@ type transformed struct {
 	change func(Document) (Document, []object.Problem)
 }
 
+// Template implements Templater.
+func (t transformed) Template(pos yamltree.Position) string {
+	if templater, ok := t.Unit.(Templater); ok {
+		return templater.Template(pos)
+	}
+	return ""
+}
+
 func (t transformed) CacheKey() string {
 	if inner := t.Unit.CacheKey(); inner != "" {
 		return inner + " " + t.key

@@ -21,6 +21,10 @@ func TestTenantIsLimitedByItsAccount(t *testing.T) {
 		return manifest("rbac.authorization.k8s.io/v1", "Role", "shop/r",
 			"rules: [{apiGroups: [''], resources: ["+resource+"], verbs: [get]}]")
 	}
+	withChart := tree("edit", manifest("helm.toolkit.fluxcd.io/v2", "HelmRelease", "shop/db",
+		"spec: {targetNamespace: default, chart: {spec: {chart: ./chart}}}"))
+	withChart["chart/Chart.yaml"] = "{apiVersion: v2, name: db, version: 1.0.0}"
+	withChart["chart/templates/a.yaml"] = manifest("v1", "Secret", "shop/db", "stringData: {a: x{{ randAlpha 9 }}}")
 	run(t, map[string]scenario{
 		"own namespace":   {tree("edit", configMap("shop/a", "")), 0, []string{"shop/a"}},
 		"read-only role":  {tree("view", configMap("shop/a", "")), 1, []string{"may not create configmaps"}},
@@ -36,6 +40,7 @@ func TestTenantIsLimitedByItsAccount(t *testing.T) {
 		"escalates": {
 			tree("admin", role("nodes")+binding("shop/x", "cluster-admin", "team")), 2, []string{"grants permissions"},
 		},
+		"another namespace's password": {withChart, 2, []string{"may not create secrets in namespace default"}},
 		"nested application": {
 			tree("edit", kustomization("shop/nested", bootstrap+", path: nested")), 1, []string{"nested/b.yaml:1:1"},
 		},
