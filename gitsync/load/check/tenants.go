@@ -60,8 +60,8 @@ func (c *checker) checkTenants(all []decode.Located, unparsed *decode.Unparsed) 
 	}
 }
 
-// generatedSecrets returns a Secret for each release that generates values. They derive from the release's namespace, so
-// a tenant that may not create Secrets there could otherwise compute those of another release.
+// generatedSecrets returns a Secret for each release that generates values. They derive from the release's namespace,
+// so a tenant that may not create Secrets there could otherwise compute those of another release.
 func generatedSecrets(objects []decode.Located) (secrets []decode.Located) {
 	seen := map[*source.Application]bool{}
 	for _, d := range objects {
