@@ -124,8 +124,8 @@ func (in *initializer) missingSecrets() (secrets []string) {
 		}
 	}
 	for _, app := range in.set.Survey.Applications {
-		for _, reason := range app.Reasons {
-			if app.Status == check.NeedsSecret && strings.Contains(reason, "/") {
+		for _, reason := range app.Secrets {
+			if (app.Status == check.NeedsSecret || app.Status == check.BuiltIn) && strings.Contains(reason, "/") {
 				secrets = append(secrets, strings.Fields(reason)[0])
 			}
 		}

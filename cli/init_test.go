@@ -118,12 +118,13 @@ func TestInitKeepsSettingsAndLeavesGuardsToTheUser(t *testing.T) {
 		"mainstay.yaml": "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: home}\n" +
 			"spec:\n  # Ada's choice\n  namespaces: [own]\n",
 		"a.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: shop}}\n---\n" +
-			"{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: deny}}\n",
+			"{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: deny}}\n---\n" +
+			"{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: add-auth}}\n",
 	})
-	wantParts(t, run(t, "init").out, "CiliumNetworkPolicy is not enforced")
+	wantParts(t, run(t, "init").out, "CiliumNetworkPolicy is not enforced", "ClusterPolicy is not", "auth-url")
 	settings := textOfFile(t, "mainstay.yaml")
 	wantParts(t, settings, "name: home", "# Ada's choice", "[own, shop]")
-	if strings.Contains(settings, "Cilium") {
+	if strings.Contains(settings, "Policy") {
 		t.Errorf("a policy is skipped:\n%s", settings)
 	}
 }

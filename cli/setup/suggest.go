@@ -160,11 +160,16 @@ func (s *suggester) suggestSkips(survey *check.Survey, problems []object.Problem
 	}
 	for _, d := range survey.Objects {
 		h := d.Header()
-		if !d.IsCandidate() || !kinds[h.Kind] || h.Kind == "" || s.isDefined(survey, h) {
+		if !d.IsCandidate() || h.Kind == "" {
 			continue
 		}
+		isUnsupported := kinds[h.Kind] && !s.isDefined(survey, h)
 		rule := fmt.Sprintf("{group: %s, kind: %s}", h.Group, h.Kind)
 		switch effect := decode.OperatorEffect(h.Group, h.Kind); {
+		case skip.MayGuard(h.Group, h.Kind) && effect != "": // a definition does not make it work
+			s.decide("%s is not enforced, and may guard something: %s. Then remove it, or add %s to spec.skip.",
+				h.Kind, effect, rule)
+		case !isUnsupported:
 		case skip.MayGuard(h.Group, h.Kind):
 			s.decide("%s is not enforced, and may guard something. Replace it, or add %s to spec.skip.", h.Kind, rule)
 		case effect != "":

@@ -48,16 +48,24 @@ type Verdict struct {
 	*source.Application
 	Status  Status
 	Reasons []string // distinct causes of Status
+	Secrets []string // the Secrets that it lacks, whatever its Status
 	Objects int
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.
 	IsGroup bool
 
 	workloads int
 	children  []*Verdict
+	main      *skip.Component // the skipped component that it is meant to install, or nil
 }
 
 func (v *Verdict) raise(status Status, reason string) {
-	if v == nil || status.Compare(v.Status) < 0 {
+	if v == nil {
+		return
+	}
+	if status == NeedsSecret && reason != "" && !slices.Contains(v.Secrets, reason) {
+		v.Secrets = append(v.Secrets, reason)
+	}
+	if status.Compare(v.Status) < 0 {
 		return
 	}
 	if status != v.Status {
@@ -127,6 +135,7 @@ func (t Tree) judge(survey *Survey, rejected []rejectedObject, problems []object
 	}
 	s.addProblems(t.Rendered, problems)
 	s.addMissingSecrets()
+	s.markBuiltIn(t.Rendered)
 	s.addOmissions(t.Rendered)
 	s.foldGroups()
 }
@@ -227,6 +236,37 @@ func (s *surveyor) addMissingSecrets() {
 	}
 }
 
+// markBuiltIn finds the applications that are meant to install a built-in component. Among several components, the one
+// with the application's name counts, or else the first.
+func (s *surveyor) markBuiltIn(rendered []Rendered) {
+	installs := func(v *Verdict, c *skip.Component) {
+		if v != nil && c != nil && v.workloads+len(v.children) == 0 && (v.main == nil || c.Name == v.Name) {
+			v.main = c
+		}
+	}
+	for _, r := range rendered {
+		for _, f := range r.Findings {
+			installs(s.of(r.Application), skip.ByName(f.Note.Subject))
+		}
+	}
+	for _, o := range s.Omitted {
+		if o.Declaration != nil && o.Declaration.Kind.Workload != nil {
+			installs(s.of(o.Application), o.Component)
+		}
+	}
+	for _, v := range s.Applications {
+		if v.isBuiltIn() && (v.Status == Runs || v.Status == NeedsSecret) {
+			v.raise(BuiltIn, v.main.Name)
+			for _, name := range v.Secrets {
+				v.raise(BuiltIn, "needs "+name)
+			}
+		}
+	}
+}
+
+// isBuiltIn reports whether the application is meant to install a built-in component.
+func (v *Verdict) isBuiltIn() bool { return v.main != nil && !v.main.Operator }
+
 // addOmissions accounts for what is skipped. If nothing of an application runs, that decides its status.
 func (s *surveyor) addOmissions(rendered []Rendered) {
 	add := func(v *Verdict, c *skip.Component, what string) {
@@ -234,6 +274,10 @@ func (s *surveyor) addOmissions(rendered []Rendered) {
 		case v == nil:
 		case v.workloads > 0 || len(v.children) > 0:
 			v.raise(Runs, "without "+what)
+		case v.isBuiltIn() && (c == nil || c.Operator):
+			if v.Status == BuiltIn {
+				v.raise(BuiltIn, "without "+what)
+			}
 		case c == nil && v.Skipped != nil:
 			v.raise(Skipped, "")
 		case c == nil && v.Objects > 0:
@@ -262,6 +306,8 @@ func (s *surveyor) addOmissions(rendered []Rendered) {
 		}
 		switch v := s.of(o.Application); {
 		case v == nil || source.IsToolKind(o.Group, o.Kind):
+		case v.isBuiltIn() || o.Kind == "GrafanaDashboard" && v.Objects > 0:
+			add(v, nil, o.Kind)
 		case v.workloads+len(v.children) == 0 && decode.OperatorEffect(o.Group, o.Kind) != "":
 			v.raise(CannotRun, o.Kind+" needs an operator")
 		default:

@@ -91,7 +91,7 @@ var toolFeatures = []toolFeature{
 		keys: "kustomize.toolkit.fluxcd.io/reconcile helm.toolkit.fluxcd.io/driftDetection " +
 			"kustomize.toolkit.fluxcd.io/ssa fluxcd.io/ignore flux.weave.works/ignore " +
 			"config.kubernetes.io/local-config",
-		effect: "the object is applied with every commit, like any other; to skip it, list its file in .mainstayignore",
+		effect: "the object is applied with every commit, like any other; to skip it, use spec.skip in mainstay.yaml",
 		applies: func(m metadataEntry) bool {
 			return slices.Contains([]string{"disabled", "ignore", "ifnotpresent", "true"}, strings.ToLower(m.value))
 		},

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
@@ -48,6 +49,9 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 		v = yamltree.CloneOf(v)
 		v.Remove("status")
 	}
+	if source.IsToolKind(groupOf(version), kind) {
+		v = defined.dropGeneration(v)
+	}
 	defined.decodeMetadata(obj, v)
 	defined.checkNumbers(v)
 	obj.Fields = v.Without(map[string]bool{"apiVersion": true, "kind": true, "metadata": true}, "").AppendJSON(nil)
@@ -73,6 +77,21 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 		},
 	})
 	return true
+}
+
+// dropGeneration returns v without metadata.generation, and adds a remark if it had one.
+func (d *Decoder) dropGeneration(v *yamltree.Value) *yamltree.Value {
+	key, generation := v.Get("metadata").Find("generation")
+	if generation == nil {
+		return v
+	}
+	const text = "has no effect: the cluster sets it"
+	d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: "metadata.generation", Message: text})
+	meta := yamltree.CloneOf(v.Get("metadata"))
+	meta.Remove("generation")
+	v = yamltree.CloneOf(v)
+	v.Set("metadata", meta)
+	return v
 }
 
 // decodeMetadata decodes the metadata of a custom object. The rules are the same as for built-in kinds.

@@ -163,6 +163,9 @@ func (r *CustomResolver) reportUndefined(d Located) {
 	for _, p := range d.candidate.problemsIfUndefined {
 		path, pos := d.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
 		p.Path, p.Line, p.Column = path, pos.Line, pos.Column
+		if d.File.Renderer != nil {
+			p.Message = withSkipAdvice(p.Message)
+		}
 		if isExternalKind(d.candidate.gvk) || isTraefikKind(d.candidate.gvk) {
 			r.Problems = append(r.Problems, p)
 			continue

@@ -85,7 +85,7 @@ func locateProblems(renderer source.Renderer, problems []object.Problem) {
 		p := &problems[i]
 		rendered := yamltree.Position{Line: p.Line, Column: p.Column}
 		path, pos := renderer.Locate(rendered)
-		p.Message += source.RenderedBy(renderer, rendered)
+		p.Message = withSkipAdvice(p.Message) + source.RenderedBy(renderer, rendered)
 		p.Path, p.Line = path, pos.Line
 	}
 }

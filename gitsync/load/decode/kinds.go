@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -87,12 +88,19 @@ func kindProblem(version, name string, suggestion object.Kind) (code object.Prob
 		const text = "kind %s (%s) is not supported, even with its CustomResourceDefinition: %s"
 		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version, OperatorEffect(groupOf(version), name))
 	case mayBeCustom(version, name) && !strings.Contains(version, ".k8s.io/"):
-		const text = "kind %s (%s) is not supported: " +
-			"add its CustomResourceDefinition, remove the object, or list its file in .mainstayignore"
+		const text = "kind %s (%s) is not supported: add its CustomResourceDefinition, remove the object, or " +
+			ignoreAdvice
 		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version)
 	}
 	return object.CodeUnsupportedKind,
-		fmt.Sprintf("kind %s (%s) is not supported: remove it, or list its file in .mainstayignore", name, version)
+		fmt.Sprintf("kind %s (%s) is not supported: remove it, or %s", name, version, ignoreAdvice)
+}
+
+const ignoreAdvice = "list its file in " + source.IgnoreFile
+
+// withSkipAdvice adapts a message to an object of an application or a kustomization, whose file cannot be ignored.
+func withSkipAdvice(message string) string {
+	return strings.Replace(message, ignoreAdvice, "add it to spec.skip in "+source.ClusterFile, 1)
 }
 
 // missingTypeMessage returns the message for an object that lacks apiVersion, kind or both.
@@ -158,6 +166,8 @@ func supportedKinds() (names []string) {
 }
 
 var (
-	kindPattern       = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
-	apiVersionPattern = regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$`)
+	kindPattern = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
+	// A group with a dot may name its versions freely, as in v1api20230131.
+	apiVersionPattern = regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$|` +
+		`^[a-z0-9-]{1,63}\.[a-z0-9.-]{1,189}/v[0-9][a-z0-9-]{0,61}$`)
 )

@@ -122,12 +122,13 @@ func cpuMetrics(percent *yamltree.Value, pos yamltree.Position) *yamltree.Value 
 	return &yamltree.Value{Type: yamltree.List, Position: pos, Items: []*yamltree.Value{metric}}
 }
 
-// nameHookJob names an Argo CD hook Job that has a generateName but no name. The name is derived from generateName and
-// never changes. Argo CD needs a new name for each run, whereas Mainstay replaces the Job.
+// nameHookJob names a hook Job that has a generateName but no name. The name is derived from generateName and never
+// changes. Argo CD and Helm need a new name for each run, whereas Mainstay replaces the Job.
 func nameHookJob(kind object.Kind, v *yamltree.Value) *yamltree.Value {
 	meta := v.Get("metadata")
 	prefix := meta.Get("generateName")
-	isHook := kind.Kind == "Job" && meta.Get("annotations").Get(object.ArgoHook) != nil
+	annotations := meta.Get("annotations")
+	isHook := kind.Kind == "Job" && (annotations.Get(object.ArgoHook) != nil || annotations.Get(object.HelmHook) != nil)
 	if !isHook || yamltree.StringOf(prefix) == "" || meta.Get("name") != nil {
 		return v
 	}

@@ -55,7 +55,8 @@ var operators = []operator{
 	{"istio.io linkerd.io", "", "there is no service mesh; use the Gateway API and NetworkPolicies"},
 	{"cilium.io projectcalico.org", "", "it does not configure the network, and its policies are not enforced; " +
 		"use NetworkPolicies"},
-	{"kyverno.io gatekeeper.sh", "", "no policy is enforced; run policy checks on pull requests"},
+	{"kyverno.io gatekeeper.sh", "", "no policy is enforced, and no object is changed; write what it adds, " +
+		"such as an Ingress's auth-url, into the manifests, and use ValidatingAdmissionPolicies"},
 }
 
 // OperatorEffect returns what does not happen for objects of a kind, or "" if its operator is not a well-known one.

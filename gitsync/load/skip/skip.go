@@ -127,7 +127,7 @@ func byOrigin(o source.Origin, cluster object.ClusterSpec) *Component {
 	if o.URL == "" {
 		return nil
 	}
-	chart, url := path.Base(o.Chart), strings.ToLower(o.URL+"/"+o.Path)
+	chart, url := path.Base(o.Chart), strings.ToLower(strings.TrimSuffix(o.URL, ".git")+"/"+o.Path)
 	if o.Chart == "" && strings.HasPrefix(url, "oci://") {
 		chart, _, _ = strings.Cut(path.Base(o.URL), ":")
 	}
