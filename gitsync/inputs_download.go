@@ -28,7 +28,7 @@ type downloader struct {
 	mu        sync.Mutex
 	commit    plumbing.Hash        // guarded by mu, like the fields below
 	client    *fetch.Client        // for this commit
-	downloads map[string]*download // by input and Secrets
+	downloads map[string]*download // by input, Secrets and pin
 }
 
 // download is one attempt to fetch an input. Its result is valid once done is closed.
@@ -62,6 +62,9 @@ func (d *downloader) start(ctx context.Context, request remote.Request, wake cha
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	key := fmt.Sprint(request.Key(), request.Input().Secrets)
+	if request.Pin != nil { // during a rebuild, a node may report it after a download has begun
+		key += request.Pin.Digest
+	}
 	next := &download{done: make(chan struct{}), attempt: 1}
 	if old := d.downloads[key]; old != nil {
 		if !old.isDue() {

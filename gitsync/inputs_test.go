@@ -24,8 +24,9 @@ import (
 // fileHost serves /VALUE.yaml, a ConfigMap with that value and the suffix.
 type fileHost struct {
 	*httptest.Server
-	isDown atomic.Bool
-	suffix atomic.Value
+	isDown  atomic.Bool
+	suffix  atomic.Value
+	padding atomic.Int32 // the size of a comment before the ConfigMap
 }
 
 func newFileHost(t *testing.T) *fileHost {
@@ -38,6 +39,7 @@ func newFileHost(t *testing.T) *fileHost {
 		case name == "hangs":
 			<-r.Context().Done()
 		default:
+			io.WriteString(w, "#"+strings.Repeat("x", int(h.padding.Load()))+"\n")
 			io.WriteString(w, configMap("fetched", name+h.suffix.Load().(string)))
 		}
 	}))
@@ -172,5 +174,51 @@ func TestP11ProposalGetsCredentialsOnlyForActiveInput(t *testing.T) {
 	}
 	if n := requests.Load(); n != 3 {
 		t.Errorf("%d requests, want 3", n)
+	}
+}
+
+func TestPinThatArrivesWhileCommitWaitsIsFetched(t *testing.T) {
+	t.Parallel()
+	host, other, r := newFileHost(t), newFileHost(t), newRepo(t)
+	r.write("app/kustomization.yaml", "resources: ['"+host.URL+"/one.yaml', more]\n")
+	r.write("app/more/kustomization.yaml", "namePrefix: more-\nresources: ['"+other.URL+"/two.yaml']\n")
+	commit := r.commit("use two hosts")
+	snap := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit)
+	old, _ := state.Get[*object.RemotePins](snap, state.Key{Name: object.RemotePinsName})
+	adopted := &object.RemotePins{Spec: old.Spec}
+	adopted.Name = old.Name
+
+	host.suffix.Store("newer")
+	other.isDown.Store(true)
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	c.await("the second host", func(r state.Reader) bool {
+		return status(r).Waiting != nil && status(r).Waiting.Host == remote.HostOf(other.URL)
+	})
+	host.suffix.Store("") // stands for a host that serves the version that a pin asks for
+	statetest.Put(t, c.store, adopted)
+	other.isDown.Store(false)
+	if got := value(c.awaitActive(commit), "fetched"); got != "one" {
+		t.Errorf("value %q", got)
+	}
+}
+
+func TestLargeInputOfLastGoodCommitSurvivesChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	host.padding.Store(1 << 20)
+	good := r.use(host, "one")
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	c.awaitActive(good)
+	c.finishRollout(good, object.RevisionConverged)
+	host.padding.Store(0)
+	c.awaitActive(r.use(host, "two"))
+	if parts := state.Len[*object.RemotePart](c.awaitActive(r.use(host, "three"))); parts != 3 {
+		t.Errorf("%d parts, want two for the last good commit and one for the active one", parts)
+	}
+	host.isDown.Store(true)
+	c.stop()
+	c = follow(t, c.store, gitsync.Config{Repo: r.dir})
+	if got := value(c.awaitActive(r.use(host, "one")), "fetched"); got != "one" {
+		t.Errorf("value %q", got)
 	}
 }
