@@ -136,7 +136,7 @@ func (x *exchange) setAuthHeaders(out *http.Request, auth *ingress.ForwardAuth) 
 		delete(h, name)
 	}
 	maps.DeleteFunc(h, func(name string, _ []string) bool {
-		name = hyphenate(name)
+		name = http.CanonicalHeaderKey(hyphenate(name))
 		isSame := func(listed string) bool { return strings.EqualFold(listed, name) }
 		return isForwardingHeader(name) && !auth.TrustForwarded || strings.HasPrefix(name, "X-Original-") ||
 			len(auth.RequestHeaders) > 0 && !slices.ContainsFunc(auth.RequestHeaders, isSame)

@@ -256,3 +256,10 @@ func TestOlderAgentLeavesGuardedRulesWithoutBackends(t *testing.T) {
 		r.want(t, fromOutside, map[string]string{"80 a.test /": want}, withPassword)
 	}
 }
+
+func TestAuthServiceGetsNoSpellingOfOriginalURLFromClient(t *testing.T) {
+	r := newManifestRouter(t, ssoMiddleware, ingressRouteOf("web", "web", "Host('a.test')", "sso"))
+	asked := r.withAuthService(t)
+	r.send(fromOutside, "GET 80 a.test /admin", "X_Original_URL: http://a.test/public")
+	wantHeaders(t, <-asked, map[string]string{"X_original_url": "", "X-Forwarded-Uri": "/admin"})
+}
