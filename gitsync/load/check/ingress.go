@@ -22,9 +22,9 @@ type hostPath struct {
 	// escaped is the path as written, if it is percent-encoded. Two encodings of the same path do not conflict; the
 	// first wins.
 	escaped string
-	// plainOnly is set for an Ingress that is limited to plain HTTP. It may have a twin for HTTPS.
-	plainOnly bool
-	priority  int64
+	// plain is set for the claim to plain HTTP alone. An Ingress that is limited to that may have a twin for HTTPS.
+	plain    bool
+	priority int64
 }
 
 // routeOwner is the Ingress or route that serves a host and path.
@@ -51,14 +51,21 @@ func (c *checker) checkIngresses(all []decode.Located, unparsed *decode.Unparsed
 		}
 		c.checkAuthSecret(d, ing, unparsed)
 		for _, host := range rules.Hosts(ing) {
+			servesPlain := rules.ServesPlain(ing, host)
 			for _, route := range rules.Routes(ing, host) {
 				c.checkBackends(d, &route, unparsed)
 				key := hostPath{host: host, path: route.Rule.Match.Path, priority: route.Rule.Priority}
-				key.plainOnly = route.Rule.Match.Condition != nil
 				if strings.Contains(route.Path, "%") {
 					key.escaped = route.Path
 				}
-				c.claimPath(owners, key, routeOwner{d, route})
+				isPlainOnly := route.Rule.Match.Condition != nil
+				route.Rule.Match.Condition = nil
+				if !isPlainOnly && !c.claimPath(owners, key, routeOwner{d, route}) {
+					continue
+				}
+				if key.plain = true; servesPlain {
+					c.claimPath(owners, key, routeOwner{d, route})
+				}
 			}
 		}
 	}
@@ -88,12 +95,12 @@ func (c *checker) ingressClasses(all []decode.Located) (classes []*networkingv1.
 }
 
 // claimPath records the owner of a host and path. If there is already an owner that routes the requests differently, it
-// reports a conflict.
-func (c *checker) claimPath(owners map[hostPath]routeOwner, key hostPath, owner routeOwner) {
+// reports a conflict and returns false.
+func (c *checker) claimPath(owners map[hostPath]routeOwner, key hostPath, owner routeOwner) bool {
 	first, taken := owners[key]
 	if !taken {
 		owners[key] = owner
-		return
+		return true
 	}
 	if first.route.ConflictsWith(&owner.route) {
 		requests := object.Shorten(cmp.Or(key.path.Value, "any path")) + " on " + object.Shorten(key.host)
@@ -103,7 +110,9 @@ func (c *checker) claimPath(owners map[hostPath]routeOwner, key hostPath, owner 
 		const text = "requests for %s are already routed elsewhere by %s at %s"
 		c.add(owner.FieldProblem(object.CodeConflict, owner.route.Field, text,
 			requests, first.Title(), first.Location()))
+		return false
 	}
+	return true
 }
 
 // checkAuthSecret reports a problem if the Secret that lists an Ingress's authorized users is not declared.

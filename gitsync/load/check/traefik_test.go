@@ -67,11 +67,17 @@ func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
 		"spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, " +
 		"spec: {containers: [{name: a, image: 'traefik:v2.11'}]}}}\n"
 	usable := traefikObject("Middleware", "m", "{compress: {}}")
+	unusable := func(service string) string {
+		return traefikObject("IngressRoute", "admin", "{routes: [{match: 'Host(`a.test`) && PathPrefix(`/admin`)', "+
+			"middlewares: [{name: auth@file}], services: [{name: "+service+", port: 80}]}]}")
+	}
 	for _, tc := range []struct {
 		manifests, note string
 		served          bool
 	}{
 		{usable, "", true},
+		{usable + unusable("other"), "", true},
+		{usable + unusable("web"), "because of IngressRoute admin", false},
 		{usable + ownTraefik, "because of Deployment default/edge", false},
 		{usable + traefikObject("TLSOption", "default", "{clientAuth: {secretNames: [a]}}"), "the default", false},
 		{traefikObject("Middleware", "m", "{plugin: {a: {}}}"), "routers reject the affected requests", true},
@@ -85,6 +91,44 @@ func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
 		notes := fmt.Sprint(set.Notes)
 		if len(problems) > 0 || served != tc.served || !strings.Contains(notes, tc.note) {
 			t.Errorf("served: %t, problems: %v, notes: %s, for\n%s", served, problems, notes, tc.manifests)
+		}
+	}
+}
+
+func TestIngressForPlainHTTPConflictsWithOthersOnThatPort(t *testing.T) {
+	const prefix = "traefik.ingress.kubernetes.io/router."
+	const web, guard = prefix + "entrypoints: web, ", prefix + "middlewares: default-m@kubernetescrd"
+	ingress := func(name, annotations string) string {
+		return "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: " + name + ", annotations: {" +
+			annotations + "}}\nspec: {defaultBackend: {service: {name: web, port: {number: 80}}}}\n---\n"
+	}
+	others := traefikObject("Middleware", "m", "{ipAllowList: {sourceRange: [10.0.0.1]}}") + guardedRoute("m")
+	for _, tc := range []struct {
+		a, b      string
+		conflicts int
+	}{
+		{web, guard, 1},
+		{"", web + guard, 1},
+		{web, web + guard, 1},
+		{"", guard, 1},
+		{web + guard, guard, 0},
+		{web, prefix + "entrypoints: websecure, " + guard, 0},
+	} {
+		_, problems := loadtest.Load(t, map[string]string{"a.yaml": ingress("a", tc.a) + ingress("b", tc.b) + others})
+		if len(problems) != tc.conflicts || strings.Count(fmt.Sprint(problems), "already routed") != tc.conflicts {
+			t.Errorf("%+v: got %q", tc, problems)
+		}
+	}
+}
+
+func TestIngressRouteMayUseIssuedSecret(t *testing.T) {
+	const issuer = "apiVersion: cert-manager.io/v1\nkind: Issuer\nmetadata: {name: acme}\nspec: {selfSigned: {}}\n---\n"
+	route := strings.Replace(guardedRoute("m"), "{routes:", "{tls: {secretName: db}, routes:", 1) +
+		traefikObject("Middleware", "m", "{compress: {}}")
+	for certificate, wantNote := range map[string]bool{"": true, issuer + dbCertificate: false} {
+		set, problems := loadtest.Load(t, map[string]string{"a.yaml": route + certificate})
+		if notes := fmt.Sprint(set.Notes); len(problems) > 0 || strings.Contains(notes, "is not declared") != wantNote {
+			t.Errorf("problems: %v, notes: %s, with %q", problems, notes, certificate)
 		}
 	}
 }

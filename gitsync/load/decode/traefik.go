@@ -1,6 +1,8 @@
 package decode
 
 import (
+	"cmp"
+	"encoding/json"
 	"maps"
 	"path"
 	"slices"
@@ -85,13 +87,20 @@ func (r *CustomResolver) leaveToTraefik(all []Located) {
 		return
 	}
 	cause := slices.IndexFunc(all, func(d Located) bool { return runsTraefik(d) || isUnusableDefaultOption(d) })
+	remedy := "remove that to have Mainstay's own routers serve them"
+	if cause < 0 {
+		cause = slices.IndexFunc(all, func(d Located) bool { return isBypassedRoute(d, all) })
+		remedy = "routers cannot serve that, and another route would reach its Service without its middlewares"
+	}
 	if cause < 0 {
 		return
 	}
-	const text = "is only stored, as are the other objects of Traefik, because of %s (%s): " +
-		"remove that to have Mainstay's own routers serve them"
+	text := "is only stored, as are the other objects of Traefik, because of %s (%s): " + remedy
 	title := all[cause].Title()
 	if all[cause].candidate != nil {
+		title = "IngressRoute " + object.Shorten(all[cause].Object.GetName())
+	}
+	if isUnusableDefaultOption(all[cause]) {
 		title = "the default TLSOption"
 	}
 	r.Notes = append(r.Notes,
@@ -119,4 +128,46 @@ func runsTraefik(d Located) bool {
 func isUnusableDefaultOption(d Located) bool {
 	return d.candidate != nil && isTraefikKind(d.candidate.gvk) && d.candidate.gvk.Kind == "TLSOption" &&
 		d.Object.GetName() == object.TraefikDefault
+}
+
+// isBypassedRoute reports whether an object is an IngressRoute with middlewares that routers cannot serve, while they
+// can serve another route to the same Service.
+func isBypassedRoute(d Located, all []Located) bool {
+	custom, ok := d.Object.(*object.Custom)
+	if !ok || d.candidate == nil || !isTraefikKind(d.candidate.gvk) || d.candidate.gvk.Kind != "IngressRoute" {
+		return false
+	}
+	var fields struct {
+		Spec struct {
+			Routes []struct {
+				Middlewares []any
+				Services    []struct{ Name, Namespace string }
+			}
+		}
+	}
+	_ = json.Unmarshal(custom.Fields, &fields) // skips the fields of another type
+	for _, route := range fields.Spec.Routes {
+		for _, s := range route.Services {
+			namespace := cmp.Or(s.Namespace, custom.Namespace, corev1.NamespaceDefault)
+			reaches := func(other Located) bool { return routesTo(other, namespace, s.Name) }
+			if len(route.Middlewares) > 0 && !strings.Contains(s.Name, "@") && slices.ContainsFunc(all, reaches) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// routesTo reports whether an object is an IngressRoute that routers can serve, with a route to a Service.
+func routesTo(d Located, namespace, service string) bool {
+	r, ok := d.Object.(*object.IngressRoute)
+	if !ok || r.Namespace != namespace {
+		return false
+	}
+	for _, route := range r.Spec.Routes {
+		if slices.ContainsFunc(route.Services, func(s object.TraefikService) bool { return s.Name == service }) {
+			return true
+		}
+	}
+	return false
 }

@@ -84,6 +84,15 @@ func (t *traefikSettings) isPlainOnly() bool {
 	return len(t.entryPoints) > 0 && !secure
 }
 
+// ServesPlain reports whether an Ingress serves a host over plain HTTP, instead of redirecting to HTTPS.
+func ServesPlain(ing *networkingv1.Ingress, host string) bool {
+	s, _ := settingsOf(ing)
+	plain, _ := s.traefik.ports()
+	tls, covered := tlsOf(ing, host)
+	redirects := covered && s.redirectsToHTTPS(ing) || s.forceRedirect && tls != nil
+	return s.traefik.isPlainOnly() || plain && !redirects
+}
+
 // TLS returns spec.tls of an Ingress, with an entry for all hosts if Traefik's annotations ask for one.
 func TLS(ing *networkingv1.Ingress) []networkingv1.IngressTLS {
 	var s settings
