@@ -100,6 +100,7 @@ func TestMiddlewareChangeUpdatesHostsThatUseIt(t *testing.T) {
 	guard := plantest.Desired(t, "a.yaml", head+"kind: Middleware\nspec: {basicAuth: {secret: users}}").Object
 	cluster := &object.Cluster{}
 	cluster.Name, cluster.Status.Level = "c", object.Level
+	cluster.Status.Revision = "a"
 	runNetworkTest(t, func(n networkTest) {
 		statetest.Update(n, n.store, func(tx *state.Txn) { tx.Create(route) })
 		synctest.Wait()

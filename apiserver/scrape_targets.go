@@ -19,9 +19,6 @@ import (
 // serveScrapeTargets serves the targets of ServiceMonitors and PodMonitors to Prometheus' HTTP discovery. It omits
 // whatever the caller may not list.
 func (a *API) serveScrapeTargets(w http.ResponseWriter, r *http.Request) error {
-	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		return respond.MethodNotAllowed(r.URL.Path + " supports only GET")
-	}
 	query := r.URL.Query()
 	selector, err := labels.Parse(query.Get("labelSelector"))
 	if err != nil {
@@ -34,6 +31,9 @@ func (a *API) serveScrapeTargets(w http.ResponseWriter, r *http.Request) error {
 	finder := targetFinder{view: view, authz: auth.AuthzOf(r)}
 	if !finder.mayListMonitors(query.Get("namespace")) { // an empty list would hide the mistake
 		return respond.Forbidden(auth.CallerOf(r).Name + " may list neither servicemonitors nor podmonitors")
+	}
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return respond.MethodNotAllowed(r.URL.Path + " supports only GET")
 	}
 	all := []scrape.Target{}
 	for _, m := range finder.monitors(query.Get("namespace"), selector) {

@@ -76,6 +76,14 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	return h
 }
 
+// Trailers returns each trailer of Confirm.
+func (h *Hold) Trailers() []string {
+	if deletions, passwords, ok := strings.Cut(h.Confirm, "\n"+ChangePassword); ok {
+		return []string{deletions, ChangePassword + passwords}
+	}
+	return []string{h.Confirm}
+}
+
 // onlyPasswords reports whether the commit's deletions need no confirmation.
 func (h *Hold) onlyPasswords() bool { return strings.HasPrefix(h.Confirm, ChangePassword) }
 

@@ -23,6 +23,7 @@ rules:
   - {verbs: [list], apiGroups: [mainstay.dev], resources: [clusters, revisions, servers]}
   - {verbs: [list], apiGroups: [monitoring.coreos.com], resources: [podmonitors, servicemonitors]}
   - {verbs: [list], apiGroups: [networking.k8s.io], resources: [ingresses]}
+  - {verbs: [list], apiGroups: [traefik.io], resources: [ingressroutes]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -76,7 +76,7 @@ func (r *Review) writeHold(b *commentBuilder) {
 		return
 	}
 	items := []string{"- " + truncatedCodeSpan(maxMessageLen, h.Reason())}
-	for line := range strings.SplitSeq(h.Confirm, "\n") {
+	for _, line := range h.Trailers() {
 		items = append(items, "- to confirm, add this line to the merge commit message: "+codeSpan(line))
 	}
 	b.list("Held until confirmed", items)

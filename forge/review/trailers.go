@@ -2,7 +2,6 @@ package review
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
@@ -24,7 +23,7 @@ func commitMessage(objects storer.EncodedObjectStorer, hash plumbing.Hash) strin
 // Trailers the lines that affect the result, because most forges write a different message for the merge.
 func (r *Review) applyTrailers(message string) {
 	if held := r.Report.Held; held != nil && held.ConfirmedBy(message) {
-		r.Trailers = append(r.Trailers, strings.Split(held.Confirm, "\n")...)
+		r.Trailers = append(r.Trailers, held.Trailers()...)
 		r.Report.Held = nil
 	}
 	if n := r.Report.Stopped; n > 0 && len(r.Trailers) == 0 {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/forge/review"
@@ -89,7 +88,7 @@ func (t *pendingPush) printDeletions(ctx context.Context, v gitsync.DryRunResult
 	}
 	t.out.printf("To confirm, add this line to the commit message with `git commit --amend`, and push again:")
 	t.out.printf("")
-	for line := range strings.SplitSeq(v.Hold.Confirm, "\n") {
+	for _, line := range v.Hold.Trailers() {
 		t.out.printf("%s", line)
 	}
 	t.out.printf("")
