@@ -64,7 +64,7 @@ func (c *chartCluster) push(t *testing.T) {
 
 func (c *chartCluster) expectPlan(t *testing.T, says string) {
 	t.Helper()
-	_, out := c.runPlan(t, c.files)
+	_, out := c.planDirectory(t, c.repo)
 	if c.shown += out; !strings.Contains(out, says) {
 		t.Errorf("the plan lacks %q:\n%s", says, out)
 	}
@@ -82,8 +82,8 @@ func TestGeneratedPasswordChangesOnlyIfConfirmed(t *testing.T) {
 	c.expectPlan(t, "No changes")
 
 	maps.Copy(c.files, loadtest.PostgresChart("15.1.0"))
-	c.expectPlan(t, "1 replaced")
 	c.commit(t, c.files)
+	c.expectPlan(t, "1 replaced")
 	if c.push(t); len(first) != 16 || c.password() != first {
 		t.Errorf("the upgrade has changed the password %q to %q", first, c.password())
 	}

@@ -42,9 +42,14 @@ func (s *fixture) runPlan(t *testing.T, files map[string]string, flags ...string
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
-		must(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o755))
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
+	return s.planDirectory(t, dir, flags...)
+}
+
+// planDirectory runs `mainstay plan`, and returns its exit code and output.
+func (s *fixture) planDirectory(t *testing.T, dir string, flags ...string) (int, string) {
+	t.Helper()
 	var out bytes.Buffer
 	root := &cobra.Command{Use: "mainstay"}
 	root.AddGroup(cli.Groups()...)
