@@ -20,7 +20,7 @@ func TestHostsCheck(t *testing.T) {
 		{"", "a.example.com", "[fe80::1%eth0]:80", false},
 		{"", "a.example.com", "0.0.0.0:80", false},
 		{"", "a.example.com", "[::]:80", false},
-		{"", "a.example.com", netip.AddrPortFrom(metadataAddresses[0], 80).String(), false},
+		{"", "a.example.com", "100.100.100.200:80", false},
 		{"a.example.com 169.254.0.0/16", "a.example.com", "169.254.0.1:80", false},
 		{"vault.example.com", "Vault.Example.com.", "192.0.2.1:443", true},
 		{"vault.example.com", "myvault.example.com", "192.0.2.1:443", false},

@@ -112,7 +112,11 @@ func (g *generation) runTemplates(ctx context.Context, v *yamltree.Value, sets [
 	for i, set := range sets {
 		requests[i] = gotemplate.Request{Templates: templates, Data: set, MissingKey: g.missingKey()}
 	}
-	outputs, err := g.Templates.render(ctx, g.scope.Program, requests)
+	cache := g.Templates
+	if g.scope.Decrypt != nil { // loads without the key share that cache, so it must hold no plaintext
+		cache = new(Templates)
+	}
+	outputs, err := cache.render(ctx, g.scope.Program, requests)
 	if failure, ok := errors.AsType[*gotemplate.Error](err); ok {
 		at := g.object.Locate(cmp.Or(findText(v, failure.Name), v).Position)
 		return nil, source.Problems{at.Problem(object.CodeInvalidValue, "the template fails: %s", failure.Message)}
