@@ -47,7 +47,10 @@ func servePostgresCharts(w http.ResponseWriter, r *http.Request) {
 // PostgreSQL checks the password of its first start. So each query proves that the generated one has not changed.
 func TestChartKeepsPasswordAndDataThroughUpgradeAndRebuild(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, map[string]string{"pod.yaml": barePod("lone", "hello:1.0")})
+	c := newCluster(t, map[string]string{
+		"pod.yaml":      barePod("lone", "hello:1.0"),
+		"mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: shop}}",
+	})
 	c.host.PostgresImage(t, "postgres:15.0.0", "postgres:15.1.0", "database:15.1.0")
 	charts := c.serveOnLoopback(t, servePostgresCharts)
 	release := func(version string) map[string]string {
