@@ -5,7 +5,7 @@ package dnsprovider
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -66,7 +66,7 @@ func (p *providers) present(ctx context.Context, r issuer.Record) (remove func()
 	if r.Solver.ACMEDNS == nil {
 		domain, ok := strings.CutPrefix(name, recordPrefix)
 		if !ok {
-			return nil, errors.New("the target of its CNAME must begin with " + recordPrefix)
+			return nil, fmt.Errorf("the target of its CNAME must begin with %q", recordPrefix)
 		}
 		r.Domain = strings.TrimSuffix(domain, ".")
 	}
