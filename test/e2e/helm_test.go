@@ -94,6 +94,15 @@ func TestChartKeepsPasswordAndDataThroughUpgradeAndRebuild(t *testing.T) {
 	}
 	c.git(t, "config", "user.name", "Ada")
 	c.git(t, "config", "user.email", "ada@example.com")
+	c.commit(t, "use a version that is not locked", release("15.0.0"))
+	c.eventually(t, "P3: the commit waits for the host", func() error {
+		status, _ := c.try("status") // exits with 1 while the commit waits
+		if !strings.Contains(status, "is waiting for "+charts.Listener.Addr().String()) {
+			return fmt.Errorf("the status is:\n%s", status)
+		}
+		return nil
+	})
+	c.expectQuery(t, "TABLE orders", "paid")
 	restarted := release("15.1.0") // only a new container reads the rebuilt cluster's Secret
 	restarted["db.yaml"] += "  values: {image: {repository: database}}\n"
 	c.converge(t, c.commit(t, "restart the database", restarted))
