@@ -191,7 +191,8 @@ func (l *Log) Err() error { return l.failure.err() }
 // Leader returns the current leader as far as this server knows. Both values are "" if there is none.
 func (l *Log) Leader() (id, address string) {
 	addr, server := l.raft.LeaderWithID()
-	if server == l.member && !l.isLeader() {
+	// A candidate in a leadership transfer may get a last heartbeat. raft names its sender until an election ends.
+	if l.raft.State() == raft.Candidate || server == l.member && !l.isLeader() {
 		return "", ""
 	}
 	return serverOf(server), string(addr)
