@@ -50,7 +50,7 @@ func (s *Scope) IsOwn(url string) bool {
 	return false
 }
 
-// Fetch returns a remote input. If that fails for good, the error is Problems with a problem at the given place.
+// Fetch returns a remote input. If that fails permanently, the error is Problems, at the given place.
 func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*remote.Content, error) {
 	if s.NoFetch != "" {
 		return nil, Problems{at.Problem(object.CodeAdmissionDenied, "%s", s.NoFetch)}

@@ -157,7 +157,7 @@ func (b *builder) listSources() {
 	}
 }
 
-// checkSpec reports the fields outside the sources that are not carried out.
+// checkSpec reports the fields outside the sources that are not supported.
 func (b *builder) checkSpec() {
 	r, policy := b.report, b.spec.SyncPolicy
 	r.Unsupported("move its drySource to spec.source", "spec.sourceHydrator")

@@ -82,7 +82,7 @@ func (e *expansion) read(o *source.Object, spec any) *source.Report {
 	return r
 }
 
-// unused is the type of a field that is not carried out, so its content does not matter.
+// unused is the type of a field that has no effect, so its content does not matter.
 type unused = *yamltree.Value
 
 // reference names another object of Flux.
