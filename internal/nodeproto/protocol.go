@@ -82,6 +82,7 @@ type PodsRequest struct {
 	Pull  []string             `json:"pull,omitempty"`  // Pull in the last response
 	Erase []string             `json:"erase,omitempty"` // Erase in the last response
 	Wait  metav1.Duration      `json:"wait"`
+	Tasks []TaskRef            `json:"tasks,omitempty"` // Tasks in the last response
 	// Records is nil if the agent cannot store records.
 	Records *StoredRecords `json:"records,omitempty"`
 }
@@ -101,6 +102,9 @@ type PodsResponse struct {
 	Erase []string `json:"erase,omitempty"`
 	// Grow lists the volumes that the node must expand. It maps a volume's name to its desired capacity.
 	Grow map[string]resource.Quantity `json:"grow,omitempty"`
+	// Tasks lists all VolumeTasks in which the node takes part, sorted by UID. It is sent only to nodes that declare
+	// object.FeatureVolumeTasks.
+	Tasks []TaskRef `json:"tasks,omitempty"`
 	// Records is nil if the node's records are up to date.
 	Records *RecordChanges `json:"records,omitempty"`
 	// Servers is the same as in RegisterResponse.

@@ -60,6 +60,8 @@ type ClusterSpec struct {
 	Secrets *SecretsSpec `json:"secrets,omitempty"`
 	// Alerts says who is told when something fails.
 	Alerts *AlertsSpec `json:"alerts,omitempty"`
+	// Backups says where and when volumes are backed up. If it is nil, they are not.
+	Backups *BackupsSpec `json:"backups,omitempty"`
 
 	// RepositoryURLs are the addresses under which objects of Flux and Argo CD refer to this repository.
 	RepositoryURLs []string `json:"repositoryURLs,omitempty"`
@@ -141,6 +143,9 @@ func clusterRequiredLevel(obj Object) int {
 		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
 	if usesLoadFields && c.Status.Level < loadFieldsLevel {
 		return loadFieldsLevel
+	}
+	if c.Spec.Backups != nil && c.Status.Level < BackupsLevel {
+		return BackupsLevel
 	}
 	if c.Spec.Alerts != nil && c.Status.Level < HealthLevel {
 		return HealthLevel

@@ -444,6 +444,8 @@ var kinds = []Kind{
 	},
 	{GroupVersionKind: GroupVersion.WithKind("Server"), Resource: "servers", New: newObject[Server]},
 	inventoryKind,
+	backupKind,
+	volumeTaskKind,
 }
 
 // internalKinds are stored but not served by the API. They do not appear in repositories, plans or commands.

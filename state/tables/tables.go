@@ -181,6 +181,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, VolumesByFormerClaim)
 	state.AddIndex(s, VolumesToErase)
 	state.AddIndex(s, ResizingClaims)
+	state.AddIndex(s, TasksByNode)
 	state.AddIndex(s, IngressesByHost)
 	state.AddIndex(s, IngressesBySecret)
 	state.AddIndex(s, IngressRoutesByHost)

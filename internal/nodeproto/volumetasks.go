@@ -1,0 +1,93 @@
+package nodeproto
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Paths of the endpoints for VolumeTasks. Only the leader serves them.
+const (
+	PathVolumeTask       = "/mainstay/v1/node/volume-task"
+	PathVolumeTaskReport = "/mainstay/v1/node/volume-task-report"
+)
+
+// PathTransfers is the path prefix on an agent from which another agent copies a volume: PathTransfers{task UID}.
+const PathTransfers = "/mainstay/v1/transfers/"
+
+// TaskRef identifies a VolumeTask in one of its steps.
+type TaskRef struct {
+	Namespace string          `json:"namespace"`
+	Name      string          `json:"name"`
+	UID       types.UID       `json:"uid"`
+	Step      object.TaskStep `json:"step"`
+}
+
+// VolumeTaskRequest asks for the details of a task. The node must be the task's Node or SourceNode.
+type VolumeTaskRequest struct {
+	Node string  `json:"node"`
+	Task TaskRef `json:"task"`
+}
+
+// VolumeTaskResponse is what a node needs for a task.
+type VolumeTaskResponse struct {
+	Task    object.VolumeTask        `json:"task"`             // in its current step
+	Volume  *corev1.PersistentVolume `json:"volume,omitempty"` // the one in the task's spec.volume
+	Cluster string                   `json:"cluster"`
+	Store   string                   `json:"store"` // tells two clusters of the same name apart
+
+	SourceAddress string `json:"sourceAddress,omitempty"` // host:port of the agent of the task's spec.sourceNode
+
+	Repository *Repository            `json:"repository,omitempty"` // nil for a Move or a Clone
+	Keep       object.BackupRetention `json:"keep,omitzero"`
+	// Pods are the Pods on the node that use the claim of a Backup.
+	Pods  []PodRef    `json:"pods,omitempty"`
+	Hooks BackupHooks `json:"hooks,omitzero"`
+}
+
+// Repository is one restic repository. The agent never stores or logs it.
+type Repository struct {
+	Target   string `json:"target"` // as in object.BackupsSpec.Repository
+	Path     string `json:"path"`   // below Target
+	Password string `json:"password"`
+	// Credentials is the data of the Secret that object.BackupsSpec names.
+	Credentials map[string][]byte `json:"credentials,omitempty"`
+}
+
+// BackupHooks are the commands of a backup.
+type BackupHooks struct {
+	Before []BackupCommand `json:"before,omitempty"`
+	After  []BackupCommand `json:"after,omitempty"`
+	Dump   *BackupCommand  `json:"dump,omitempty"`
+}
+
+// BackupCommand runs in a container of a Pod on the node.
+type BackupCommand struct {
+	Pod         PodRef          `json:"pod"`
+	Container   string          `json:"container"`
+	Command     []string        `json:"command"`
+	Timeout     metav1.Duration `json:"timeout"`
+	IgnoreError bool            `json:"ignoreError,omitempty"`
+}
+
+// VolumeTaskReport replaces the status of a task. It is ignored if the task is gone, or the node is not its Node.
+type VolumeTaskReport struct {
+	Node   string                  `json:"node"`
+	Task   TaskRef                 `json:"task"`
+	Status object.VolumeTaskStatus `json:"status"`
+}
+
+// VolumeTask returns the details of a task. The error is apierrors.IsNotFound if the task is gone.
+func (c *Client) VolumeTask(ctx context.Context, r VolumeTaskRequest) (VolumeTaskResponse, error) {
+	return call[VolumeTaskResponse](ctx, c, PathVolumeTask, r, requestTimeout)
+}
+
+// ReportVolumeTask returns when the report is stored durably.
+func (c *Client) ReportVolumeTask(ctx context.Context, r VolumeTaskReport) error {
+	_, err := call[struct{}](ctx, c, PathVolumeTaskReport, r, requestTimeout)
+	return err
+}

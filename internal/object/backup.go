@@ -1,0 +1,148 @@
+package object
+
+import (
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// BackupsLevel added Backups, VolumeTasks, and spec.backups of the Cluster.
+const BackupsLevel = 6
+
+var backupKind = Kind{
+	GroupVersionKind: GroupVersion.WithKind("Backup"),
+	Resource:         "backups",
+	Namespaced:       true,
+	New:              newObject[Backup],
+	Since:            BackupsLevel,
+}
+
+// BackupsSpec says where and when volumes are backed up.
+// +k8s:deepcopy-gen=true
+type BackupsSpec struct {
+	// Repository is a location in restic's syntax. Each claim has a restic repository of its own below it.
+	Repository string `json:"repository"`
+	// SecretRef names the Secret with the credentials for Repository.
+	SecretRef *corev1.SecretReference `json:"secretRef,omitempty"`
+	Schedule  string                  `json:"schedule,omitempty"` // cron; the default is DefaultBackupSchedule
+	// VerifySchedule says when the newest backup is read back. The default is DefaultVerifySchedule.
+	VerifySchedule string `json:"verifySchedule,omitempty"`
+	TimeZone       string `json:"timeZone,omitempty"` // of all schedules; the default is UTC
+	// Keep says which backups are not pruned. Read it with Retention.
+	Keep *BackupRetention `json:"keep,omitempty"`
+}
+
+// The default schedules.
+const (
+	DefaultBackupSchedule = "0 3 * * *"
+	DefaultVerifySchedule = "0 5 * * 0"
+)
+
+// BackupRetention has the meaning of the --keep flags of restic forget.
+// +k8s:deepcopy-gen=true
+type BackupRetention struct {
+	Last    int `json:"last,omitempty"`
+	Hourly  int `json:"hourly,omitempty"`
+	Daily   int `json:"daily,omitempty"`
+	Weekly  int `json:"weekly,omitempty"`
+	Monthly int `json:"monthly,omitempty"`
+	Yearly  int `json:"yearly,omitempty"`
+}
+
+// Retention returns Keep, or its default.
+func (s *BackupsSpec) Retention() BackupRetention {
+	if s.Keep != nil {
+		return *s.Keep
+	}
+	return BackupRetention{Last: 3, Daily: 7, Weekly: 4, Monthly: 6}
+}
+
+// Annotations of a PersistentVolumeClaim, or of a template for one.
+const (
+	BackupAnnotation          = "mainstay.dev/backup"           // "false" opts the claim out
+	BackupScheduleAnnotation  = "mainstay.dev/backup-schedule"  // cron
+	BackupBeforeAnnotation    = "mainstay.dev/backup-before"    // a command that runs before each backup
+	BackupAfterAnnotation     = "mainstay.dev/backup-after"     // a command that runs after it, even if it failed
+	BackupDumpAnnotation      = "mainstay.dev/backup-dump"      // a command whose output is stored beside the files
+	BackupContainerAnnotation = "mainstay.dev/backup-container" // where the commands run
+	BackupStopAnnotation      = "mainstay.dev/backup-stop"      // "true" stops the claim's Pods during a backup
+	MoveAnnotation            = "mainstay.dev/move"             // "false" keeps the claim's volume on its node
+)
+
+// The Backup that describes the snapshots of the cluster itself.
+const (
+	ClusterBackupNamespace = metav1.NamespaceSystem
+	ClusterBackupName      = "cluster.mainstay.dev"
+)
+
+// BackupPurpose is the purpose for which the passwords of repositories are derived from the cluster key. The
+// destination is RepositoryPath.
+const BackupPurpose = "backup"
+
+// RepositoryPath returns the path of a claim's restic repository below BackupsSpec.Repository. It must never change.
+func RepositoryPath(cluster, namespace, claim string) string {
+	return strings.Join([]string{cluster, namespace, claim}, "/")
+}
+
+// Backup describes the backups of one claim. It has the claim's namespace and name, and outlives the claim.
+// +k8s:deepcopy-gen=true
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+type Backup struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+
+	Status BackupStatus `json:"status"`
+}
+
+// BackupStatus is what the cluster knows about a claim's restic repository.
+// +k8s:deepcopy-gen=true
+type BackupStatus struct {
+	Repository string `json:"repository,omitempty"` // the claim's own, without credentials
+	History    string `json:"history,omitempty"`    // the HistoryOf the volume that Backup, Prune and Verify refer to
+	Skipped    string `json:"skipped,omitempty"`    // why the claim is not backed up, although nothing has failed
+	// Discarded means that the claim's data was deleted on purpose. A new claim of this name starts empty.
+	Discarded bool `json:"discarded,omitempty"`
+	// Snapshots are the newest backups in the repository, newest first. There are at most MaxListedSnapshots.
+	Snapshots []BackupSnapshot `json:"snapshots,omitempty"`
+
+	Backup BackupRuns `json:"backup,omitzero"`
+	Prune  BackupRuns `json:"prune,omitzero"`
+	Verify BackupRuns `json:"verify,omitzero"`
+}
+
+// MaxListedSnapshots bounds the size of a Backup.
+const MaxListedSnapshots = 100
+
+// BackupRuns records the results of one recurring operation.
+// +k8s:deepcopy-gen=true
+type BackupRuns struct {
+	Next        *metav1.Time    `json:"next,omitempty"` // when the next run is due; in the past while it runs or waits
+	LastSuccess *metav1.Time    `json:"lastSuccess,omitempty"`
+	Snapshot    *BackupSnapshot `json:"snapshot,omitempty"` // the last one that was created or verified
+	Failures    int             `json:"failures,omitempty"` // since LastSuccess
+	Error       string          `json:"error,omitempty"`    // why the last run failed, or why none can start
+	ErrorSince  *metav1.Time    `json:"errorSince,omitempty"`
+}
+
+// BackupSnapshot is one backup of a claim.
+// +k8s:deepcopy-gen=true
+type BackupSnapshot struct {
+	ID          string      `json:"id"` // restic's short ID
+	Time        metav1.Time `json:"time"`
+	Bytes       int64       `json:"bytes,omitempty"` // the size of the files
+	Consistency Consistency `json:"consistency,omitempty"`
+	Dump        string      `json:"dump,omitempty"`    // the ID of the restic snapshot with the dump, if there is one
+	History     string      `json:"history,omitempty"` // see HistoryOf
+}
+
+// Consistency says how files were kept from changing while they were copied.
+type Consistency string
+
+// The values of Consistency.
+const (
+	ConsistencyStopped     Consistency = "Stopped"     // no Pod used the volume
+	ConsistencyHooks       Consistency = "Hooks"       // commands ran before and after
+	ConsistencyPointInTime Consistency = "PointInTime" // as after a power failure
+	ConsistencyLive        Consistency = "Live"        // files may have changed during the copy
+)

@@ -1,0 +1,175 @@
+package object
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+var volumeTaskKind = Kind{
+	GroupVersionKind: GroupVersion.WithKind("VolumeTask"),
+	Resource:         "volumetasks",
+	Namespaced:       true,
+	New:              newObject[VolumeTask],
+	Since:            BackupsLevel,
+}
+
+// Entries of a Node's status.declaredFeatures.
+const (
+	FeatureVolumeTasks = "VolumeTasks" // the agent runs VolumeTasks
+	FeatureRestic      = "Restic"      // restic is installed
+)
+
+// HasFeature reports whether a node declares a feature.
+func HasFeature(node *corev1.Node, feature string) bool {
+	return slices.Contains(node.Status.DeclaredFeatures, feature)
+}
+
+// Annotations of a PersistentVolume that has replaced another, or may have been replaced. Nodes store them with the
+// data, so they survive a rebuild.
+const (
+	// GenerationAnnotation orders the volumes of one claim. The highest number has the newest data.
+	GenerationAnnotation = "mainstay.dev/generation"
+	// HistoryAnnotation holds HistoryOf.
+	HistoryAnnotation = "mainstay.dev/history"
+	// RestoredFromAnnotation is the history of the backup that the volume's data was restored from.
+	RestoredFromAnnotation = "mainstay.dev/restored-from"
+	// RestoredByAnnotation is the last commit whose Restore-Volume trailer was applied to the volume's claim.
+	RestoredByAnnotation = "mainstay.dev/restored-by"
+	// ReplacesAnnotation lists, separated by commas and oldest first, the volumes that this one has replaced.
+	ReplacesAnnotation = "mainstay.dev/replaces"
+	// ReplacedByAnnotation seals a volume. It names, as NODE/VOLUME, the copy that may have replaced it.
+	ReplacedByAnnotation = "mainstay.dev/replaced-by"
+)
+
+// VolumeGeneration returns a volume's GenerationAnnotation, or 0.
+func VolumeGeneration(volume *corev1.PersistentVolume) int64 {
+	generation, _ := strconv.ParseInt(volume.Annotations[GenerationAnnotation], 10, 64)
+	return generation
+}
+
+// HistoryOf identifies a volume's data in backups. A volume keeps its history when it moves. A new, cloned or restored
+// volume begins a new one, which is named after that volume.
+func HistoryOf(volume *corev1.PersistentVolume) string {
+	return cmp.Or(volume.Annotations[HistoryAnnotation], volume.Name)
+}
+
+// VolumeTask is work on the data of one claim. Controllers write its spec, and its node writes its status. Deleting it
+// cancels the work. It has the claim's namespace, and VolumeTaskName returns its name.
+// +k8s:deepcopy-gen=true
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+type VolumeTask struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+
+	Spec   VolumeTaskSpec   `json:"spec"`
+	Status VolumeTaskStatus `json:"status,omitzero"`
+}
+
+// TaskType is what a VolumeTask does.
+type TaskType string
+
+// These tasks work on a claim's restic repository.
+const (
+	TaskBackup TaskType = "Backup"
+	TaskPrune  TaskType = "Prune"
+	TaskVerify TaskType = "Verify"
+)
+
+// These tasks are transfers: they give a claim another volume.
+const (
+	TaskMove    TaskType = "Move"    // a copy of its volume, on another node
+	TaskClone   TaskType = "Clone"   // a copy of another claim's volume
+	TaskRestore TaskType = "Restore" // a backup
+	TaskRebind  TaskType = "Rebind"  // a volume that exists; no node takes part
+)
+
+// IsTransfer reports whether the task gives its claim another volume.
+func (t TaskType) IsTransfer() bool { return t != TaskBackup && t != TaskPrune && t != TaskVerify }
+
+// VolumeTaskName returns the name of a claim's task. So a claim has at most one transfer, and at most one other task.
+func VolumeTaskName(taskType TaskType, claim string) string {
+	if taskType.IsTransfer() {
+		return "transfer." + claim
+	}
+	return "backup." + claim
+}
+
+// TaskStep is how far a VolumeTask has come. Steps never go back.
+type TaskStep string
+
+// The steps, in order. Nodes work in StepCopy and StepFinish.
+const (
+	StepPending TaskStep = "Pending" // a transfer has no node yet
+	StepCopy    TaskStep = "Copy"    // the work that is possible while Pods run
+	StepWait    TaskStep = "Wait"    // for disruption budgets, images, and the Pods' other claims
+	StepStop    TaskStep = "Stop"    // the claim's Pods are stopping, and no other may start
+	StepFinish  TaskStep = "Finish"  // the work that needs the Pods to be stopped
+	StepDone    TaskStep = "Done"    // a task other than a transfer has its result
+)
+
+// VolumeTaskSpec describes a task.
+// +k8s:deepcopy-gen=true
+type VolumeTaskSpec struct {
+	Type   TaskType `json:"type"`
+	Claim  string   `json:"claim"`
+	Reason string   `json:"reason,omitempty"` // for users, such as "node n1 is drained"
+	Commit string   `json:"commit,omitempty"` // the commit whose message requests the task
+
+	Step      TaskStep    `json:"step"`
+	StepSince metav1.Time `json:"stepSince,omitzero"`
+	Waiting   string      `json:"waiting,omitempty"` // what the step waits for, if not for the node
+
+	Node string `json:"node,omitempty"` // does the work, and gets the new volume of a transfer
+	// Volume is the volume that is backed up, moved, cloned or rebound. It is "" for a Restore.
+	Volume     string `json:"volume,omitempty"`
+	SourceNode string `json:"sourceNode,omitempty"` // has Volume, in a Move or a Clone; it may be Node in a Clone
+	// NewVolume is the volume that a Move, a Clone or a Restore creates. It is set together with Node.
+	NewVolume *corev1.PersistentVolume `json:"newVolume,omitempty"`
+	// Pod is the Pod for which the scheduler keeps room on Node during a transfer. It has no status.
+	Pod *corev1.PodTemplateSpec `json:"pod,omitempty"`
+
+	Restore *RestoreSource `json:"restore,omitempty"`
+	// StopPods makes a Backup stop the claim's Pods. Without it, the task is done after StepCopy.
+	StopPods bool `json:"stopPods,omitempty"`
+}
+
+// RestoreSource selects the backup that a task restores.
+// +k8s:deepcopy-gen=true
+type RestoreSource struct {
+	Namespace string `json:"namespace"`
+	Claim     string `json:"claim"`
+	// At selects the newest backup that is not later. ID selects one by a prefix of its ID. Without either, the newest
+	// backup is restored.
+	At *metav1.Time `json:"at,omitempty"`
+	ID string       `json:"id,omitempty"`
+	// AllowEmpty gives an empty volume if it is certain that the claim has no backup.
+	AllowEmpty bool `json:"allowEmpty,omitempty"`
+}
+
+// VolumeTaskStatus is the last report of a task's node.
+// +k8s:deepcopy-gen=true
+type VolumeTaskStatus struct {
+	Completed  TaskStep `json:"completed,omitempty"` // the last step that the node has completed
+	DoneBytes  int64    `json:"doneBytes,omitempty"`
+	TotalBytes int64    `json:"totalBytes,omitempty"` // 0 if unknown
+	// Error says why the last attempt failed. The node retries until the task is done or deleted.
+	Error      string       `json:"error,omitempty"`
+	ErrorSince *metav1.Time `json:"errorSince,omitempty"`
+	// NotFound means that Error is certain: the repository responds, but does not have the backup to restore.
+	NotFound bool `json:"notFound,omitempty"`
+
+	// Snapshot is the backup that was created, verified or restored. It is nil if a Restore gave an empty volume.
+	Snapshot *BackupSnapshot `json:"snapshot,omitempty"`
+	// Snapshots is as in BackupStatus, if Listed is set.
+	Snapshots   []BackupSnapshot `json:"snapshots,omitempty"`
+	Listed      bool             `json:"listed,omitempty"`
+	Skipped     string           `json:"skipped,omitempty"`     // why a Backup has created no snapshot
+	Consistency Consistency      `json:"consistency,omitempty"` // of a Clone
+}
+
+// HoldsClaim reports whether no Pod may start with the task's claim.
+func (t *VolumeTask) HoldsClaim() bool { return t.Spec.Step == StepStop || t.Spec.Step == StepFinish }

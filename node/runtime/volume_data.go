@@ -1,0 +1,43 @@
+package runtime
+
+import (
+	"context"
+	"errors"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// VolumeData gives the agent access to the files of volumes, for backups, restores and moves.
+//
+// A new volume is first staged. A staged volume survives a restart, but is not listed and cannot be mounted by a Pod.
+type VolumeData interface {
+	// OpenVolume returns the directory with the files of a volume. It never creates a volume. The directory stays
+	// available until release is called, even if the volume's Pods stop.
+	OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, release func(), err error)
+	// SnapshotVolume is like OpenVolume, but returns a point-in-time copy, which release deletes. The error is
+	// ErrNoSnapshots if the file system cannot make one.
+	SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, release func(), err error)
+	// VolumeInUse reports whether a Pod on this node has containers that use a volume.
+	VolumeInUse(ctx context.Context, name string) (bool, error)
+	// SealVolume durably sets a volume's object.ReplacedByAnnotation, and its generation to that of pv. From then on,
+	// a Pod can mount the volume only if a server sends it with a higher generation. That removes the seal. The error
+	// is ErrVolumeInUse if a Pod uses the volume, and ErrSealOutdated if it already has a higher generation than pv.
+	SealVolume(ctx context.Context, pv *corev1.PersistentVolume, replacedBy string) error
+
+	// StageVolume returns the directory of a staged volume, which it creates if necessary.
+	StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, err error)
+	// PublishVolume writes a staged volume to disk, and atomically makes it an ordinary volume. It does nothing if the
+	// volume is already published.
+	PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error
+	// DiscardStaged deletes all staged volumes, except for those in keep.
+	DiscardStaged(ctx context.Context, keep []string) error
+}
+
+var (
+	// ErrNoSnapshots is returned by SnapshotVolume.
+	ErrNoSnapshots = errors.New("the volume's file system cannot make point-in-time copies")
+	// ErrSealOutdated is returned by SealVolume.
+	ErrSealOutdated = errors.New("the volume has been given to a Pod again")
+	// ErrNoData is returned by OpenVolume for a volume that no Pod has mounted yet, or whose data is gone.
+	ErrNoData = errors.New("the volume has no data on this node")
+)
