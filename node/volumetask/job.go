@@ -1,0 +1,64 @@
+// Package volumetask does a node's part of VolumeTasks: it backs up, restores, clones and moves the data of volumes.
+// Servers decide which tasks exist and when they advance. Start at Runner.Run, which calls Job.perform.
+package volumetask
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+// Runtime is what tasks need of the node.
+type Runtime interface {
+	runtime.Runtime
+	runtime.VolumeData
+}
+
+// DialPeer opens a TLS connection to the agent at address, and checks that it is the agent of node.
+type DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
+
+// Job is one task on this node. It lasts until the task is gone or the agent stops. One goroutine uses it.
+type Job struct {
+	nodeproto.VolumeTaskResponse // fetched again before each attempt
+
+	Runtime  Runtime
+	Dir      string // for state and caches; shared by all jobs, and may not exist yet
+	Log      *slog.Logger
+	DialPeer DialPeer
+	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
+	Progress func(done, total int64)
+}
+
+// perform makes one attempt at the task's step, which is Copy or Finish. In Wait and Stop, it is called repeatedly for
+// a Move, and copies what has changed. ctx ends when the task is gone or has advanced.
+//
+// The status is reported even with an error. The Runner sets its Completed, Error and ErrorSince.
+func (j *Job) perform(ctx context.Context) (object.VolumeTaskStatus, error) {
+	if j.Task.Spec.Type == object.TaskMove || j.Task.Spec.Type == object.TaskClone {
+		return j.copyVolume(ctx)
+	}
+	return j.useRepository(ctx)
+}
+
+// copyVolume performs a task that copies a volume directly.
+func (j *Job) copyVolume(ctx context.Context) (object.VolumeTaskStatus, error) {
+	switch j.Task.Spec.Type {
+	}
+	return object.VolumeTaskStatus{}, j.unsupported()
+}
+
+func (j *Job) unsupported() error {
+	return fmt.Errorf("this agent does not support tasks of type %s: upgrade it", j.Task.Spec.Type)
+}
+
+// useRepository performs a task that works on a restic repository.
+func (j *Job) useRepository(ctx context.Context) (object.VolumeTaskStatus, error) {
+	switch j.Task.Spec.Type {
+	}
+	return object.VolumeTaskStatus{}, j.unsupported()
+}

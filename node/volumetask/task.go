@@ -1,0 +1,109 @@
+package volumetask
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+var (
+	errTaskGone     = errors.New("the task was cancelled")
+	errTaskAdvanced = errors.New("the task is in another step")
+)
+
+// task is what the Runner and a worker share.
+type task struct {
+	cancel context.CancelCauseFunc
+	gone   <-chan struct{} // closed by cancel
+
+	mu        sync.Mutex
+	ref       nodeproto.TaskRef       // guarded by mu
+	interrupt context.CancelCauseFunc // ends the work on the current step; may be nil; guarded by mu
+	fetched   bool                    // newVolume is known; guarded by mu
+	newVolume string                  // the volume that the task stages on this node, or ""; guarded by mu
+}
+
+// phaseOf maps Stop to Wait. A node does the same in both, so the change between them interrupts nothing.
+func phaseOf(step object.TaskStep) object.TaskStep {
+	if step == object.StepStop {
+		return object.StepWait
+	}
+	return step
+}
+
+func (t *task) currentRef() nodeproto.TaskRef {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.ref
+}
+
+func (t *task) setStep(step object.TaskStep) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if phaseOf(step) != phaseOf(t.ref.Step) && t.interrupt != nil {
+		t.interrupt(errTaskAdvanced)
+	}
+	t.ref.Step = step
+}
+
+// beginPhase returns the current phase, and a context that ends with it.
+func (t *task) beginPhase(ctx context.Context) (context.Context, object.TaskStep) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ctx, t.interrupt = context.WithCancelCause(ctx)
+	return ctx, phaseOf(t.ref.Step)
+}
+
+func (t *task) stagedVolume() (name string, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.newVolume, t.fetched
+}
+
+func (t *task) setStagedVolume(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.newVolume, t.fetched = name, true
+}
+
+// claimLocks lets one job at a time work on a claim. The zero value is ready to use.
+type claimLocks struct {
+	mu   sync.Mutex
+	held map[string]chan struct{} // by namespace/name; closed at unlock; guarded by mu
+}
+
+// lock waits until a claim is free, or ctx is done.
+func (l *claimLocks) lock(ctx context.Context, claim string) (unlock func(), err error) {
+	for {
+		released, acquired := l.tryLock(claim)
+		if acquired {
+			return func() {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				delete(l.held, claim)
+				close(released)
+			}, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-released:
+		}
+	}
+}
+
+func (l *claimLocks) tryLock(claim string) (released chan struct{}, acquired bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if released, held := l.held[claim]; held {
+		return released, false
+	}
+	if l.held == nil {
+		l.held = map[string]chan struct{}{}
+	}
+	l.held[claim] = make(chan struct{})
+	return l.held[claim], true
+}

@@ -1,0 +1,251 @@
+package volumetask
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const (
+	// progressInterval limits progress reports. Each one is a write to the cluster's log.
+	progressInterval = 2 * time.Second
+	// confirmAfter is when a worker checks that the leader still has the result of a step that has not advanced. A
+	// delayed progress report may have replaced it.
+	confirmAfter = 30 * time.Second
+
+	firstRetry = 250 * time.Millisecond
+	// maxUrgentRetry applies to requests to servers, and to steps for which Pods are stopped.
+	maxUrgentRetry = 5 * time.Second
+	maxRetry       = time.Minute
+
+	// A Move that waits pauses between passes for passPauseFactor times as long as the last one took, within limits.
+	passPauseFactor = 3
+	minPassPause    = 5 * time.Second
+	maxPassPause    = time.Minute
+)
+
+// worker drives one task through its steps.
+type worker struct {
+	runner        *Runner
+	task          *task
+	job           *Job
+	reportVolumes func(context.Context) error
+
+	status     object.VolumeTaskStatus // of the last attempt
+	errorSince *metav1.Time            // the first of the failures since the last success
+	// progressSent is set if a progress report may have replaced the status that was last fetched.
+	progressSent bool
+}
+
+// run returns when ctx is done.
+func (w *worker) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		ctx, phase := w.task.beginPhase(ctx)
+		w.runPhase(ctx, phase)
+		<-ctx.Done()
+	}
+}
+
+// runPhase returns when the node has nothing more to do in a phase.
+func (w *worker) runPhase(ctx context.Context, phase object.TaskStep) {
+	retry := firstRetry
+	for w.refresh(ctx, phase) && w.hasWork(phase) {
+		start := time.Now()
+		if w.status.Completed != phase && !w.attempt(ctx, phase) {
+			return
+		}
+		pause := confirmAfter
+		switch {
+		case w.status.Error != "" && phase == object.StepFinish:
+			pause, retry = retry, min(2*retry, maxUrgentRetry)
+		case w.status.Error != "":
+			pause, retry = retry, min(2*retry, maxRetry)
+		case phase == object.StepWait:
+			pause = min(max(passPauseFactor*time.Since(start), minPassPause), maxPassPause)
+		}
+		w.reportResult(ctx)
+		backoff.Sleep(ctx, pause)
+	}
+}
+
+// hasWork reports whether the task, as last fetched, needs something from this node.
+func (w *worker) hasWork(phase object.TaskStep) bool {
+	t := &w.job.Task
+	switch {
+	case t.Spec.Node != w.runner.cfg.Node:
+		return false
+	case phase == object.StepWait:
+		return t.Spec.Type == object.TaskMove
+	}
+	return (phase == object.StepCopy || phase == object.StepFinish) && t.Status.Completed != phase
+}
+
+// refresh fetches the task until the leader has it in the given phase. It returns false if ctx ends first, as it does
+// when the next poll shows that the task has advanced or is gone.
+func (w *worker) refresh(ctx context.Context, phase object.TaskStep) bool {
+	return w.untilAccepted(ctx, func() error {
+		details, err := w.runner.fetch(ctx, w.task)
+		if err != nil {
+			return fmt.Errorf("fetch the task: %w", err)
+		}
+		spec := &details.Task.Spec
+		if details.Task.UID != w.task.currentRef().UID || phaseOf(spec.Step) != phase {
+			return errTaskAdvanced
+		}
+		if _, known := w.task.stagedVolume(); !known {
+			w.status, w.errorSince = details.Task.Status, details.Task.Status.ErrorSince
+		}
+		volume := ""
+		if spec.NewVolume != nil && spec.Node == w.runner.cfg.Node {
+			volume = spec.NewVolume.Name
+		}
+		w.task.setStagedVolume(volume)
+		w.runner.notify()
+		w.job.VolumeTaskResponse = details
+		return nil
+	})
+}
+
+// untilAccepted repeats a request to a server until it succeeds. It returns false if ctx ends first.
+func (w *worker) untilAccepted(ctx context.Context, request func() error) bool {
+	for delay := firstRetry; ctx.Err() == nil; delay = min(2*delay, maxUrgentRetry) {
+		err := request()
+		if err == nil {
+			return true
+		}
+		w.job.Log.Debug("a request about a volume task has failed", "err", err)
+		backoff.Sleep(ctx, delay)
+	}
+	return false
+}
+
+// attempt performs the task's step once, and records the outcome. It returns false if ctx has ended.
+func (w *worker) attempt(ctx context.Context, phase object.TaskStep) bool {
+	release, err := w.acquire(ctx, phase)
+	if err != nil {
+		return false
+	}
+	defer release()
+	if !w.refresh(ctx, phase) { // the claim's Pods may have changed during the wait
+		return false
+	}
+	start := time.Now()
+	stopProgress := w.startProgress(ctx, phase)
+	status, err := w.runner.perform(w.job, ctx)
+	stopProgress()
+	if ctx.Err() != nil {
+		return false
+	}
+	w.recordOutcome(phase, status, err)
+	if err == nil && phase != object.StepWait {
+		w.job.Log.Info("volume task step completed", "type", w.job.Task.Spec.Type, "step", phase,
+			"took", time.Since(start).Round(time.Millisecond))
+	}
+	return true
+}
+
+// acquire waits until the job may work. A backup for which Pods are stopped does not wait for other backups.
+func (w *worker) acquire(ctx context.Context, phase object.TaskStep) (release func(), err error) {
+	t := &w.job.Task
+	freeSlot := func() {}
+	if !t.Spec.Type.IsTransfer() && phase == object.StepCopy {
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case w.runner.backupSlots <- struct{}{}:
+			freeSlot = func() { <-w.runner.backupSlots }
+		}
+	}
+	unlock, err := w.runner.claims.lock(ctx, t.Namespace+"/"+t.Spec.Claim)
+	if err != nil {
+		freeSlot()
+		return nil, err
+	}
+	return func() { unlock(); freeSlot() }, nil
+}
+
+// recordOutcome sets w.status after an attempt.
+func (w *worker) recordOutcome(phase object.TaskStep, status object.VolumeTaskStatus, err error) {
+	status.Completed = w.status.Completed
+	switch {
+	case err != nil:
+		if w.errorSince == nil {
+			w.errorSince = &metav1.Time{Time: time.Now().Truncate(time.Second)}
+		}
+		status.Error, status.ErrorSince = err.Error(), w.errorSince
+		if status.Error != w.status.Error {
+			w.job.Log.Warn("volume task step failed, and will be retried", "step", phase, "err", err)
+		}
+	case phase == object.StepWait: // keep the sizes of the whole copy
+		status = w.status
+		status.Error, status.ErrorSince = "", nil
+		w.errorSince = nil
+	default:
+		status.Completed = phase
+		w.errorSince = nil
+	}
+	w.status = status
+}
+
+// reportResult reports w.status, unless the leader already has the same outcome.
+func (w *worker) reportResult(ctx context.Context) {
+	stored := w.job.Task.Status
+	if w.status.Completed == stored.Completed && w.status.Error == stored.Error && !w.progressSent {
+		return
+	}
+	w.progressSent = false
+	if w.status.Completed == object.StepFinish && w.job.Task.Spec.NewVolume != nil {
+		w.untilAccepted(ctx, func() error { return w.reportVolumes(ctx) })
+	}
+	w.untilAccepted(ctx, func() error { return w.report(ctx, w.status) })
+}
+
+func (w *worker) report(ctx context.Context, status object.VolumeTaskStatus) error {
+	ref := w.task.currentRef()
+	ref.Step = w.job.Task.Spec.Step
+	report := nodeproto.VolumeTaskReport{Node: w.runner.cfg.Node, Task: ref, Status: status}
+	return w.runner.cfg.Servers.ReportVolumeTask(ctx, report)
+}
+
+// startProgress reports the job's progress until stop is called. stop waits for a report that is under way.
+func (w *worker) startProgress(ctx context.Context, phase object.TaskStep) (stop func()) {
+	var mu sync.Mutex
+	var latest [2]int64 // done and total; guarded by mu
+	w.job.Progress = func(done, total int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		latest = [2]int64{done, total}
+	}
+	if phase == object.StepWait {
+		return func() {}
+	}
+	ticking, cancel := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for sent := [2]int64{}; backoff.Sleep(ticking, progressInterval); {
+			mu.Lock()
+			now := latest
+			mu.Unlock()
+			if now == sent {
+				continue
+			}
+			status := w.status
+			status.DoneBytes, status.TotalBytes = now[0], now[1]
+			if status.DoneBytes > 0 { // the last error no longer holds the task up
+				status.Error, status.ErrorSince, status.NotFound = "", nil, false
+			}
+			w.progressSent = true
+			if w.report(ctx, status) == nil {
+				sent = now
+			}
+		}
+	})
+	return func() { cancel(); reporter.Wait() }
+}
