@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
@@ -24,8 +25,8 @@ func claimController() engine.Controller {
 		engine.EachMany(func(r state.Reader, volume *corev1.PersistentVolume, add func(state.Key)) {
 			if ref := volume.Spec.ClaimRef; ref != nil {
 				add(state.Key{Namespace: ref.Namespace, Name: ref.Name})
-				for _, name := range object.FormerClaims(volume) {
-					add(state.Key{Namespace: ref.Namespace, Name: name})
+				for _, former := range tables.FormerClaims(volume) {
+					add(former)
 				}
 				return
 			}
@@ -85,6 +86,11 @@ func addWithSuccessors(r state.Reader, key state.Key, add func(state.Key)) {
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, key.Namespace) {
 		if claim.Status.Phase != corev1.ClaimBound {
 			add(state.KeyOf(claim))
+		}
+	}
+	for volume := range state.ListBy(r, tables.VolumesByClaim, key.String()) {
+		for _, former := range tables.FormerClaims(volume) { // it may be in another namespace
+			add(former)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package tables
 
 import (
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -54,8 +55,8 @@ var (
 	// VolumesByFormerClaim finds PersistentVolumes by the namespace/name of the claims that were bound to them before a
 	// rename.
 	VolumesByFormerClaim = state.NewIndex("former-claim", func(v *corev1.PersistentVolume) (claims []string) {
-		for _, name := range object.FormerClaims(v) {
-			if claim := v.Spec.ClaimRef.Namespace + "/" + name; !slices.Contains(claims, claim) {
+		for _, key := range FormerClaims(v) {
+			if claim := key.String(); !slices.Contains(claims, claim) {
 				claims = append(claims, claim)
 			}
 		}
@@ -102,6 +103,18 @@ var (
 		return []string{string(e.InvolvedObject.UID)}
 	})
 )
+
+// FormerClaims returns the keys of object.FormerClaims. A claim of another namespace is written as namespace/name.
+func FormerClaims(volume *corev1.PersistentVolume) (keys []state.Key) {
+	for _, name := range object.FormerClaims(volume) {
+		key := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: name}
+		if namespace, name, ok := strings.Cut(name, "/"); ok {
+			key = state.Key{Namespace: namespace, Name: name}
+		}
+		keys = append(keys, key)
+	}
+	return keys
+}
 
 // routeKeys returns a function that applies keys to routes of one kind.
 func routeKeys[T object.Object](keys func(*object.Route) []string) func(T) []string {

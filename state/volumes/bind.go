@@ -17,8 +17,11 @@ import (
 // Bind binds a volume to a claim. Both must be the current objects in tx.
 func Bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
 	owned := volume.DeepCopy()
+	if IsSealed(volume) {
+		promote(tx, owned, now)
+	}
 	if volume.Spec.ClaimRef != nil && !refersTo(volume, claim) {
-		recordRename(owned, claim.Name)
+		recordRename(owned, state.KeyOf(claim))
 		owned.Status.Phase = corev1.VolumeReleased // so that the phase transition time is updated
 	}
 	owned.Spec.ClaimRef = claimRefTo(claim)
@@ -41,6 +44,9 @@ func Provision(tx *state.Txn, claim *corev1.PersistentVolumeClaim, node string, 
 	}
 	volume := newVolume(claim, class, node)
 	volume.Spec.StorageClassName = name
+	if slices.ContainsFunc(siblings(tx, volume), hasGeneration) {
+		promote(tx, volume, now)
+	}
 	volume.Status = statusOf(volume, corev1.VolumeBound, now)
 	tx.Create(volume)
 	bindClaim(tx, claim, volume)

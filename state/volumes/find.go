@@ -47,24 +47,24 @@ func refersTo(volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeCla
 // names a volume, only that one qualifies. Otherwise the result is the volume of an earlier claim with the same name,
 // or a declared volume reserved for the claim. This is how data outlives its claim.
 func ReservedVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
-	if volume := reservedFor(r, claim); volume != nil && !isHeldByOther(r, volume, claim) {
+	if volume := reservedFor(r, claim); volume != nil && !isBlocked(r, volume, claim) {
 		return volume
 	}
 	return nil
 }
 
-// reservedFor is like ReservedVolume, but also returns a volume that another claim still holds.
+// reservedFor is like ReservedVolume, but also returns a volume that the claim must wait for.
 func reservedFor(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
-	if name := claim.Spec.VolumeName; name != "" {
-		volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
-		if !ok || !mayBind(claim, volume) {
+	if claim.Spec.VolumeName != "" {
+		volume := followVolumeName(r, claim)
+		if volume == nil || !mayBind(claim, volume) {
 			return nil
 		}
 		return volume
 	}
 	var last *corev1.PersistentVolume
 	for volume := range state.ListBy(r, tables.VolumesByClaim, state.KeyOf(claim).String()) {
-		if !isMarkedForDeletion(volume) && matchesClassAndMode(claim, volume) &&
+		if !isMarkedForDeletion(volume) && matchesClassAndMode(claim, volume) && Replacement(r, volume) == nil &&
 			mayInherit(r, claim, volume) && usedMoreRecently(volume, last) {
 			last = volume
 		}
@@ -84,6 +84,9 @@ func isBound(volume *corev1.PersistentVolume) bool { return volume.Status.Phase 
 func usedMoreRecently(a, b *corev1.PersistentVolume) bool {
 	if b == nil {
 		return true
+	}
+	if genA, genB := object.VolumeGeneration(a), object.VolumeGeneration(b); genA != genB && min(genA, genB) > 0 {
+		return genA > genB
 	}
 	if isBound(a) != isBound(b) {
 		return isBound(a)
@@ -105,8 +108,8 @@ func mayInherit(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *cor
 	return volume.Spec.ClaimRef.UID == "" && len(PodsUsing(r, state.KeyOf(claim))) > 0
 }
 
-// mayBind reports whether a claim may bind to the volume in its volumeName. The volume must be free, or belong to a
-// claim in the same namespace.
+// mayBind reports whether a claim may bind to the volume in its volumeName. The volume must be free, belong to a
+// claim in the same namespace, or have belonged to this claim.
 func mayBind(claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
 	if isMarkedForDeletion(volume) || !matchesClassAndMode(claim, volume) {
 		return false
@@ -114,7 +117,8 @@ func mayBind(claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolum
 	if volume.Spec.ClaimRef == nil {
 		return satisfies(claim, volume)
 	}
-	return volume.Spec.ClaimRef.Namespace == claim.Namespace
+	return volume.Spec.ClaimRef.Namespace == claim.Namespace ||
+		slices.Contains(tables.FormerClaims(volume), state.KeyOf(claim))
 }
 
 // isMarkedForDeletion reports whether a volume is being deleted, or will be once no Pod uses it.

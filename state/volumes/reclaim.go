@@ -54,6 +54,13 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	found := false
 	for _, volume := range slices.Collect(state.ListBy(tx, tables.VolumesByClaim, key.String())) {
 		found = Expire(tx, volume, object.DeletionRequested, now) || found
+		for _, name := range replaced(volume) { // a copy from before a rename
+			old, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
+			if ok && IsSealed(old) && !isClaimed(tx, old) && object.HistoryOf(old) == object.HistoryOf(volume) &&
+				old.Spec.ClaimRef != nil && claimKey(old) != key {
+				Expire(tx, old, object.DeletionRequested, now)
+			}
+		}
 	}
 	return found
 }
@@ -148,7 +155,7 @@ func MarkErased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 }
 
 // AwaitedNodes returns the nodes of a rebuilt cluster that have not rejoined yet. They may hold the data of any claim,
-// so no claim may get a new or free volume until they rejoin or are removed.
+// so no claim may get a new or free volume until they rejoin, are removed, or are declared out of service.
 func AwaitedNodes(r state.Reader) (nodes []string) {
 	cluster := tables.Cluster(r)
 	if cluster == nil {
@@ -160,7 +167,7 @@ func AwaitedNodes(r state.Reader) (nodes []string) {
 		}
 		for node := range state.List[*corev1.Node](r, "") {
 			addedLater := c.Status == metav1.ConditionFalse && node.CreationTimestamp.After(c.LastTransitionTime.Time)
-			if !object.NodeJoined(node) && !addedLater {
+			if !object.NodeJoined(node) && !addedLater && !IsOutOfService(node) {
 				nodes = append(nodes, node.Name)
 			}
 		}

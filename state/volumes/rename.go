@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,9 +16,18 @@ const maxFormerClaims = 32
 
 // recordRename adds the volume's claim to its former claims, because the volume is about to be bound to a claim with a
 // different name.
-func recordRename(volume *corev1.PersistentVolume, newName string) {
-	names := slices.DeleteFunc(object.FormerClaims(volume), func(name string) bool { return name == newName })
-	SetFormerClaims(volume, append(names, volume.Spec.ClaimRef.Name))
+func recordRename(volume *corev1.PersistentVolume, renamed state.Key) {
+	var names []string
+	for _, former := range append(tables.FormerClaims(volume), claimKey(volume)) {
+		switch {
+		case former == renamed:
+		case former.Namespace == renamed.Namespace:
+			names = append(names, former.Name)
+		default:
+			names = append(names, former.String())
+		}
+	}
+	SetFormerClaims(volume, names)
 }
 
 // SetFormerClaims sets the names that object.FormerClaims returns.
@@ -38,7 +46,7 @@ func renamedFrom(r state.Reader, claim *corev1.PersistentVolumeClaim) (last *cor
 		return nil
 	}
 	for volume := range state.ListBy(r, tables.VolumesByFormerClaim, state.KeyOf(claim).String()) {
-		if !isMarkedForDeletion(volume) && matchesClassAndMode(claim, volume) &&
+		if !isMarkedForDeletion(volume) && matchesClassAndMode(claim, volume) && Replacement(r, volume) == nil &&
 			!hasClaimant(r, volume) && usedMoreRecently(volume, last) {
 			last = volume
 		}
@@ -73,10 +81,15 @@ func isHeldByOther(r state.Reader, volume *corev1.PersistentVolume, claim *corev
 	return isClaimed(r, volume) || ClaimOf(r, volume) == nil && len(PodsUsing(r, claimKey(volume))) > 0
 }
 
-// BlockedVolume returns the volume that is reserved for an unbound claim but still held by another claim, or nil. The
-// unbound claim must wait for that volume instead of getting an empty volume.
+// isBlocked reports whether a claim must wait for the volume that is reserved for it.
+func isBlocked(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) bool {
+	return isHeldByOther(r, volume, claim) || whyInDoubt(r, volume) != ""
+}
+
+// BlockedVolume returns the volume that is reserved for an unbound claim but still held by another claim, or that may
+// be outdated (see AwaitedVolume). Otherwise it returns nil. The claim must wait instead of getting an empty volume.
 func BlockedVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
-	if volume := reservedFor(r, claim); volume != nil && isHeldByOther(r, volume, claim) {
+	if volume := reservedFor(r, claim); volume != nil && isBlocked(r, volume, claim) {
 		return volume
 	}
 	return nil
@@ -84,8 +97,7 @@ func BlockedVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.
 
 // ReturnsToFormerClaim reports whether a volume is reserved for an unbound claim that has one of its former names.
 func ReturnsToFormerClaim(r state.Reader, volume *corev1.PersistentVolume) bool {
-	for _, name := range object.FormerClaims(volume) {
-		key := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: name}
+	for _, key := range tables.FormerClaims(volume) {
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
 		if !ok || claim.Spec.VolumeName != "" {
 			continue

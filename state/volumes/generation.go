@@ -1,0 +1,254 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// maxReplaced bounds the size of object.ReplacesAnnotation. The oldest and the newest names are kept.
+const maxReplaced = 64
+
+// lineageAnnotations say how a volume relates to the other volumes of its claim. Nodes store them.
+var lineageAnnotations = []string{
+	object.GenerationAnnotation, object.HistoryAnnotation, object.RestoredFromAnnotation,
+	object.RestoredByAnnotation, object.ReplacesAnnotation, object.ReplacedByAnnotation,
+}
+
+// CopyLineage gives a volume the generation, the history and the seal that a node reports for it.
+func CopyLineage(volume, reported *corev1.PersistentVolume) {
+	for _, key := range lineageAnnotations {
+		annotate(volume, key, reported.Annotations[key])
+	}
+}
+
+// annotate sets an annotation, or removes it if value is "".
+func annotate(volume *corev1.PersistentVolume, key, value string) {
+	if value == "" {
+		delete(volume.Annotations, key)
+		return
+	}
+	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, key, value)
+}
+
+func hasGeneration(volume *corev1.PersistentVolume) bool { return object.VolumeGeneration(volume) > 0 }
+
+func setGeneration(volume *corev1.PersistentVolume, generation int64) {
+	annotate(volume, object.GenerationAnnotation, strconv.FormatInt(generation, 10))
+}
+
+// nextGeneration returns a generation above that of a volume, of the other volumes of its claim, and of a copy that has
+// sealed one of them. The time orders volumes that no store has seen together.
+func nextGeneration(r state.Reader, volume *corev1.PersistentVolume, now time.Time) int64 {
+	next := now.Unix()
+	for _, v := range append(siblings(r, volume), volume) {
+		next = max(next, object.VolumeGeneration(v)+1)
+		if IsSealed(v) {
+			next = max(next, object.VolumeGeneration(v)+2)
+		}
+	}
+	return next
+}
+
+// Replaces reports whether a volume has replaced the volume of this name, directly or not.
+func Replaces(volume *corev1.PersistentVolume, name string) bool {
+	return slices.Contains(replaced(volume), name)
+}
+
+func replaced(volume *corev1.PersistentVolume) []string {
+	return strings.FieldsFunc(volume.Annotations[object.ReplacesAnnotation], func(r rune) bool { return r == ',' })
+}
+
+// addReplaced records that a volume replaces the volumes of these names.
+func addReplaced(volume *corev1.PersistentVolume, names ...string) {
+	all := replaced(volume)
+	for _, name := range names {
+		if name != "" && name != volume.Name && !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+	}
+	if extra := len(all) - maxReplaced; extra > 0 {
+		all = slices.Delete(all, maxReplaced/2, maxReplaced/2+extra)
+	}
+	annotate(volume, object.ReplacesAnnotation, strings.Join(all, ","))
+}
+
+// volumesOfClaim returns the volumes that belong to a claim, or did so before a rename.
+func volumesOfClaim(r state.Reader, claim state.Key) []*corev1.PersistentVolume {
+	own := slices.Collect(state.ListBy(r, tables.VolumesByClaim, claim.String()))
+	return slices.AppendSeq(own, state.ListBy(r, tables.VolumesByFormerClaim, claim.String()))
+}
+
+// siblings returns the volumes of a volume's claim.
+func siblings(r state.Reader, volume *corev1.PersistentVolume) []*corev1.PersistentVolume {
+	if volume.Spec.ClaimRef == nil {
+		return nil
+	}
+	return volumesOfClaim(r, claimKey(volume))
+}
+
+// supersedes reports whether volume a has newer data than volume b, which it has replaced.
+func supersedes(a, b *corev1.PersistentVolume) bool {
+	return object.VolumeGeneration(a) > object.VolumeGeneration(b) && Replaces(a, b.Name) && !isMarkedForDeletion(a)
+}
+
+// Replacement returns the newest volume that has replaced a volume, or nil.
+func Replacement(r state.Reader, volume *corev1.PersistentVolume) (newest *corev1.PersistentVolume) {
+	for _, other := range siblings(r, volume) {
+		if supersedes(other, volume) && usedMoreRecently(other, newest) {
+			newest = other
+		}
+	}
+	return newest
+}
+
+// NewestCopy returns the volume to which a volume's data has moved, or else the volume itself.
+func NewestCopy(r state.Reader, volume *corev1.PersistentVolume) *corev1.PersistentVolume {
+	newest := volume
+	for _, other := range siblings(r, volume) {
+		if supersedes(other, volume) && object.HistoryOf(other) == object.HistoryOf(volume) &&
+			object.VolumeGeneration(other) > object.VolumeGeneration(newest) {
+			newest = other
+		}
+	}
+	return newest
+}
+
+// followVolumeName returns the volume that a claim's volumeName stands for, or nil. Git keeps the name when the data
+// moves, and when the claim is restored.
+func followVolumeName(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	newest, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: claim.Spec.VolumeName})
+	if ok {
+		newest = NewestCopy(r, newest)
+	}
+	for _, own := range volumesOfClaim(r, state.KeyOf(claim)) {
+		if Replaces(own, claim.Spec.VolumeName) && !isMarkedForDeletion(own) &&
+			(newest == nil || object.VolumeGeneration(own) > object.VolumeGeneration(newest)) {
+			newest = own
+		}
+	}
+	return newest
+}
+
+// IsSealed reports whether a volume may have been replaced by a copy. No Pod can mount it.
+func IsSealed(volume *corev1.PersistentVolume) bool {
+	return volume.Annotations[object.ReplacedByAnnotation] != ""
+}
+
+// SealedAt returns when a sealed volume was sealed.
+func SealedAt(volume *corev1.PersistentVolume) time.Time {
+	return time.Unix(object.VolumeGeneration(volume), 0)
+}
+
+// sealedBy returns the copy that may have replaced a sealed volume, and its node.
+func sealedBy(volume *corev1.PersistentVolume) (node, name string) {
+	node, name, _ = strings.Cut(volume.Annotations[object.ReplacedByAnnotation], "/")
+	return node, name
+}
+
+// promote makes a volume the newest of its claim, and removes its seal. It changes the given object only.
+func promote(r state.Reader, volume *corev1.PersistentVolume, now time.Time) {
+	setGeneration(volume, nextGeneration(r, volume, now))
+	_, unused := sealedBy(volume)
+	addReplaced(volume, unused)
+	annotate(volume, object.ReplacedByAnnotation, "")
+}
+
+// AwaitedVolume says why an unbound claim cannot have the volume that is reserved for it yet: another copy may have
+// newer data. It returns "" if the claim does not wait for that reason.
+func AwaitedVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
+	if BoundVolume(r, claim) != nil {
+		return ""
+	}
+	if volume := reservedFor(r, claim); volume != nil {
+		return whyInDoubt(r, volume)
+	}
+	return ""
+}
+
+// whyInDoubt says why a volume may not have the newest data of its claim, or returns "".
+func whyInDoubt(r state.Reader, volume *corev1.PersistentVolume) string {
+	claim := ""
+	if ref := volume.Spec.ClaimRef; ref != nil {
+		claim = ref.Name
+	}
+	if node := awaitedNode(r, volume); node != "" {
+		const text = "claim %s is waiting for node %s, which may have a newer copy of volume %s; " +
+			"if the node is permanently gone, declare it in Git with the taint %s=:NoExecute"
+		return fmt.Sprintf(text, claim, node, volume.Name, corev1.TaintNodeOutOfService)
+	}
+	if node, name := sealedBy(volume); name != "" && !exists(r, name) {
+		const text = "claim %s is looking for a backup, because its volume %s is not on node %s"
+		return fmt.Sprintf(text, claim, name, node)
+	}
+	return ""
+}
+
+func exists(r state.Reader, volume string) bool {
+	_, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: volume})
+	return ok
+}
+
+// awaitedNode returns a node that has not joined and may have a newer copy of a volume, or "".
+func awaitedNode(r state.Reader, volume *corev1.PersistentVolume) string {
+	if name, copyName := sealedBy(volume); name != "" && !exists(r, copyName) {
+		node, ok := state.Get[*corev1.Node](r, state.Key{Name: name})
+		if !ok || !object.NodeJoined(node) && !IsOutOfService(node) {
+			return name
+		}
+	}
+	// The copy of a cancelled transfer has no seal. Unless a Pod uses it, only its sibling can tell what it is.
+	if !IsSealed(volume) && (len(replaced(volume)) == 0 || volume.Spec.ClaimRef == nil ||
+		volume.Spec.ClaimRef.UID != "" || len(PodsOnVolume(r, claimKey(volume), volume)) > 0) {
+		return ""
+	}
+	if nodes := AwaitedNodes(r); len(nodes) > 0 {
+		return nodes[0]
+	}
+	return ""
+}
+
+// LastCopy returns the sealed volume that is reserved for an unbound claim, if it is certain that no node has the copy
+// that was to replace it. Otherwise it returns nil.
+func LastCopy(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	if BoundVolume(r, claim) != nil {
+		return nil
+	}
+	volume := reservedFor(r, claim)
+	if volume == nil || isHeldByOther(r, volume, claim) || awaitedNode(r, volume) != "" || whyInDoubt(r, volume) == "" {
+		return nil
+	}
+	return volume
+}
+
+// PodsOnVolume returns the Pods that may be using a claim on the node of a volume. A Pod's nodeName can put it on
+// another node, where it only waits.
+func PodsOnVolume(r state.Reader, claim state.Key, volume *corev1.PersistentVolume) []*corev1.Pod {
+	node := object.VolumeNode(volume)
+	return slices.DeleteFunc(PodsUsing(r, claim), func(pod *corev1.Pod) bool {
+		return node != "" && pod.Spec.NodeName != node
+	})
+}
+
+// UpdateLineage stores what a node reports about a known volume, if the store is behind. That is so after a snapshot
+// was restored. If the volume has been sealed since, its claim must look for its volume again.
+func UpdateLineage(tx *state.Txn, stored, reported *corev1.PersistentVolume) {
+	if object.VolumeGeneration(reported) <= object.VolumeGeneration(stored) {
+		return
+	}
+	updated := stored.DeepCopy()
+	CopyLineage(updated, reported)
+	if IsSealed(updated) && updated.Spec.ClaimRef != nil {
+		updated.Spec.ClaimRef.UID = ""
+	}
+	tx.Update(updated)
+}

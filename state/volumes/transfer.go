@@ -1,0 +1,169 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// NewVolume returns the volume that a Move, a Clone or a Restore creates on a node. It stores nothing. The error says
+// why the claim cannot have such a volume.
+func NewVolume(
+	r state.Reader, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, node string, now time.Time,
+) (*corev1.PersistentVolume, error) {
+	volume, err := emptyVolumeFor(r, claim, node)
+	if err != nil {
+		return nil, err
+	}
+	volume.Name = "pvc-" + string(task.UID)
+	volume.Spec.CSI.VolumeHandle = volume.Name
+	annotate(volume, object.ProvisionedAnnotation, "true")
+	if old := BoundVolume(r, claim); old != nil {
+		if task.Spec.Type == object.TaskMove || old.Spec.Capacity.Storage().Cmp(*volume.Spec.Capacity.Storage()) > 0 {
+			volume.Spec.Capacity = old.Spec.Capacity
+		}
+		if task.Spec.Type == object.TaskMove {
+			annotate(volume, object.HistoryAnnotation, object.HistoryOf(old))
+			annotate(volume, object.RestoredFromAnnotation, old.Annotations[object.RestoredFromAnnotation])
+		}
+		SetFormerClaims(volume, object.FormerClaims(old))
+	}
+	succeed(r, task, claim, volume, now)
+	return volume, nil
+}
+
+// emptyVolumeFor returns a local volume like the one that a claim has, or else one of its class.
+func emptyVolumeFor(
+	r state.Reader, claim *corev1.PersistentVolumeClaim, node string,
+) (*corev1.PersistentVolume, error) {
+	if old := BoundVolume(r, claim); old != nil && IsLocal(old) { // its class may be gone
+		volume := &corev1.PersistentVolume{Spec: *old.Spec.DeepCopy()}
+		volume.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}
+		volume.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+		return volume, nil
+	}
+	class, name, ok := ClassOf(r, claim)
+	if !ok || object.Provisioner(class.Provisioner) != object.LocalVolumes {
+		return nil, fmt.Errorf("class %q is not a StorageClass with the provisioner %s", name, object.LocalVolumes)
+	}
+	volume := newVolume(claim, class, node)
+	volume.Spec.StorageClassName = name
+	return volume, nil
+}
+
+// succeed makes a volume the successor of all that a claim has had. It changes the given object only.
+func succeed(
+	r state.Reader, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim,
+	volume *corev1.PersistentVolume, now time.Time,
+) {
+	restoredBy := task.Spec.Commit
+	if old := cmp.Or(BoundVolume(r, claim), reservedFor(r, claim)); old != nil {
+		addReplaced(volume, append(replaced(old), old.Name)...)
+		restoredBy = cmp.Or(restoredBy, old.Annotations[object.RestoredByAnnotation])
+	}
+	addReplaced(volume, claim.Spec.VolumeName)
+	annotate(volume, object.RestoredByAnnotation, cmp.Or(restoredBy, volume.Annotations[object.RestoredByAnnotation]))
+	promote(r, volume, now)
+}
+
+// BeginFinish prepares a transfer for object.StepFinish, in which its node publishes the new volume. It changes the
+// given task, and seals the stored source of a Move. The source's generation then says when it was sealed.
+func BeginFinish(tx *state.Txn, task *object.VolumeTask, now time.Time) {
+	volume := task.Spec.NewVolume
+	if volume == nil {
+		return
+	}
+	generation := nextGeneration(tx, volume, now)
+	source, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: task.Spec.Volume})
+	if ok && task.Spec.Type == object.TaskMove {
+		sealed := source.DeepCopy()
+		setGeneration(sealed, generation)
+		annotate(sealed, object.ReplacedByAnnotation, task.Spec.Node+"/"+volume.Name)
+		tx.Update(sealed)
+		generation++
+	}
+	setGeneration(volume, generation)
+	if snapshot := task.Status.Snapshot; snapshot != nil && task.Spec.Type == object.TaskRestore {
+		annotate(volume, object.RestoredFromAnnotation, snapshot.History)
+	}
+}
+
+// RebindTarget returns the volume that a Rebind gives to a claim, and why it cannot yet. The volume may be nil then.
+func RebindTarget(
+	r state.Reader, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim,
+) (volume *corev1.PersistentVolume, waiting string) {
+	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: task.Spec.Volume})
+	switch {
+	case !ok || isMarkedForDeletion(volume):
+		return nil, fmt.Sprintf("volume %s has been deleted", task.Spec.Volume)
+	case !matchesClassAndMode(claim, volume):
+		const text = "volume %s has another class or volume mode than the claim: request its class %q"
+		return volume, fmt.Sprintf(text, volume.Name, object.VolumeClass(volume))
+	case isHeldByOther(r, volume, claim):
+		return volume, fmt.Sprintf("volume %s is still in use by claim %s", volume.Name, claimKey(volume))
+	case IsMissing(volume):
+		return volume, fmt.Sprintf("the data of volume %s is missing", volume.Name)
+	case IsLocal(volume) && !IsReachable(r, volume):
+		return volume, fmt.Sprintf("node %s, which has volume %s, is not ready", object.VolumeNode(volume), volume.Name)
+	}
+	return volume, ""
+}
+
+// CompleteTransfer binds a claim to the volume of its transfer, releases its old volume, and deletes its tasks. It
+// returns the volume. No Pod may be using the claim, and the target of a Rebind must be free.
+func CompleteTransfer(
+	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, now time.Time,
+) *corev1.PersistentVolume {
+	old := BoundVolume(tx, claim)
+	volume := storeSuccessor(tx, task, claim, now)
+	Bind(tx, claim, volume, now)
+	if old != nil && old.Name != volume.Name {
+		SetPhase(tx, old, corev1.VolumeReleased, now)
+	}
+	if bound, _ := state.Get[*corev1.PersistentVolumeClaim](tx, state.KeyOf(claim)); len(bound.Status.Conditions) > 0 {
+		resized := *bound
+		resized.Status.Conditions = nil // they are about resizing the old volume
+		tx.SetStatus(&resized)
+	}
+	tx.Delete(task)
+	if backup := tables.BackupTask(tx, state.KeyOf(claim)); backup != nil && backup.Spec.Step != object.StepDone {
+		tx.Delete(backup)
+	}
+	return volume
+}
+
+// storeSuccessor stores the volume that a transfer gives to its claim, and returns it.
+func storeSuccessor(
+	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, now time.Time,
+) *corev1.PersistentVolume {
+	if task.Spec.NewVolume != nil {
+		volume := task.Spec.NewVolume.DeepCopy()
+		promote(tx, volume, now)
+		tx.Create(volume)
+		return volume
+	}
+	stored, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: task.Spec.Volume})
+	volume := stored.DeepCopy()
+	succeed(tx, task, claim, volume, now)
+	for _, own := range volumesOfClaim(tx, state.KeyOf(claim)) { // it may come from another claim
+		setGeneration(volume, max(object.VolumeGeneration(volume), nextGeneration(tx, own, now)))
+	}
+	tx.Update(volume)
+	return volume
+}
+
+// IsNewVolume reports whether a transfer is about to give a volume to its claim.
+func IsNewVolume(r state.Reader, node, volume string) bool {
+	for task := range state.ListBy(r, tables.TasksByNode, node) {
+		if task.Spec.NewVolume != nil && task.Spec.NewVolume.Name == volume {
+			return true
+		}
+	}
+	return false
+}
