@@ -150,7 +150,7 @@ func (c *planner) merged(declared object.Object, change *Change) object.Object {
 		dropAllocations(service)
 	}
 	dropAggregatedRules(merged, declared)
-	preserveClaimBinding(merged, change.Before)
+	preserveClaimBinding(c.reader, merged, change.Before)
 	c.rules.Default(merged)
 	if pod, ok := merged.(*corev1.Pod); ok {
 		delete(pod.Annotations, object.ReplaceAnnotation) // Apply sets it again if the Pod must still be replaced

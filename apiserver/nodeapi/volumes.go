@@ -27,7 +27,7 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		if !ok {
 			return
 		}
-		if volume := volumes.NamedVolume(view, claim); volume != nil {
+		if volume := volumes.MountableVolume(view, claim); volume != nil {
 			found[name] = *volume
 		}
 	}
@@ -55,12 +55,15 @@ func adoptVolumes(tx *state.Txn, node string, reported []corev1.PersistentVolume
 		stored, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: volume.Name})
 		switch {
 		case !object.IsProvisionedVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
+		case volumes.IsNewVolume(tx, node, volume.Name): // its transfer stores it
 		case !ok:
 			tx.Create(adoptedVolume(volume, node))
 		case nodeWasRenamed(tx, stored, node):
 			updated := stored.DeepCopy()
 			updated.Spec.NodeAffinity = object.VolumeAffinityFor(node)
 			tx.Update(updated)
+		case object.VolumeNode(stored) == node:
+			volumes.UpdateLineage(tx, stored, volume)
 		default:
 			volumes.RecordNodeUse(tx, volume.Name, node)
 		}
@@ -88,6 +91,7 @@ func adoptedVolume(reported *corev1.PersistentVolume, node string) *corev1.Persi
 		volume.Annotations = map[string]string{object.NodesAnnotation: node}
 		volume.Spec.CSI.VolumeAttributes, volume.Spec.MountOptions = nil, nil // volumes.Bind sets them again
 	}
+	volumes.CopyLineage(volume, reported)
 	volumes.SetFormerClaims(volume, object.FormerClaims(reported))
 	volume.Status.Phase = corev1.VolumeReleased
 	volume.Status.LastPhaseTransitionTime = reported.Status.LastPhaseTransitionTime // when it was bound to its claim

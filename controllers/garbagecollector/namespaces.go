@@ -76,6 +76,8 @@ func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 				podcontrol.Delete(tx, o, now)
 			case *corev1.PersistentVolumeClaim:
 				volumes.RemoveClaim(tx, o, now)
+			case *object.VolumeTask:
+				volumes.CancelTask(tx, o, now)
 			default:
 				tx.Delete(o)
 			}

@@ -51,6 +51,8 @@ func (l *lifecycle) taintEvictionController() engine.Controller {
 			engine.Each(engine.FixedKey[*corev1.Node](evictionsKey)),
 			engine.Each(engine.FixedKey[*object.Cluster](evictionsKey)),
 			engine.Each(engine.FixedKey[*policyv1.PodDisruptionBudget](evictionsKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*object.VolumeTask](evictionsKey)),
+			engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](evictionsKey)),
 			engine.EachMany(addIfNodeTainted),
 		},
 		Reconcile: l.evict,
@@ -225,6 +227,9 @@ func (p *evictionPass) evictForTaint(
 ) (budget string) {
 	if pod.DeletionTimestamp != nil || p.deferUntil(deadline) {
 		return ""
+	}
+	if !object.NodeUnreachable(node) && podcontrol.IsMoving(p.tx, pod) {
+		return "" // Package volumetask evicts it once its volumes are copied.
 	}
 	if budget := p.budgets.TryEvict(pod); budget != "" {
 		return budget

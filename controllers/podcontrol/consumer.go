@@ -76,6 +76,14 @@ func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 	return c
 }
 
+// IsPinned reports whether a Pod got its node from a nodeName, and not from the scheduler.
+func IsPinned(r state.Reader, pod *corev1.Pod) bool {
+	if owner, _ := tables.Owners(r, pod); owner != nil {
+		return tables.TemplateOf(r, owner, pod).Spec.NodeName != ""
+	}
+	return declaredNodeName(r, pod) != ""
+}
+
 // isOutdated reports whether a rollout will replace a Pod, even if the workload's controller has not noticed yet.
 func isOutdated(r state.Reader, top, owner object.Object, pod *corev1.Pod) bool {
 	workload := object.KindOf(top).Workload

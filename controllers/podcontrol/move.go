@@ -37,7 +37,8 @@ func DrainTime(pod *corev1.Pod, node *corev1.Node) (due time.Time, evicted bool)
 	return due, evicted
 }
 
-func isDrained(node *corev1.Node) bool {
+// IsDrained reports whether a node has a drain taint.
+func IsDrained(node *corev1.Node) bool {
 	return slices.ContainsFunc(node.Spec.Taints, func(taint corev1.Taint) bool { return IsDrainTaint(&taint) })
 }
 
@@ -61,11 +62,11 @@ func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 		return Move{}
 	}
 	consumers := podConsumers(r, state.KeyOf(claim))
-	if task := tables.Transfer(r, state.KeyOf(claim)); len(consumers) == 0 && (task != nil || isDrained(node)) {
+	if task := tables.Transfer(r, state.KeyOf(claim)); len(consumers) == 0 && (task != nil || IsDrained(node)) {
 		consumers = workloadConsumers(r, state.KeyOf(claim))
 	}
 	var move Move
-	if len(consumers) == 0 && isDrained(node) {
+	if len(consumers) == 0 && IsDrained(node) {
 		move.Reason = "node " + node.Name + " is drained"
 	}
 	for _, c := range consumers {

@@ -216,7 +216,7 @@ func bumpGeneration(tx *state.Txn, obj object.Object) {
 // StatefulSet's earlier templates cannot: they exist only in the store.
 func isDerived(obj object.Object) bool {
 	switch obj.(type) {
-	case *corev1.Pod, *discoveryv1.EndpointSlice, *object.Server:
+	case *corev1.Pod, *discoveryv1.EndpointSlice, *object.Server, *object.VolumeTask:
 		return true
 	case *corev1.PersistentVolumeClaim, *appsv1.ControllerRevision:
 		return false

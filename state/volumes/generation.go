@@ -230,6 +230,19 @@ func LastCopy(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persi
 	return volume
 }
 
+// MountableVolume returns the volume that a node may mount for a claim, or nil. There is none while a task holds the
+// claim, or while another copy may have newer data.
+func MountableVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	volume := NamedVolume(r, claim)
+	if volume == nil || IsSealed(volume) || tables.HoldingTask(r, state.KeyOf(claim)) != nil {
+		return nil
+	}
+	if volume.Spec.ClaimRef.UID != claim.UID && followVolumeName(r, claim) != volume {
+		return nil
+	}
+	return volume
+}
+
 // PodsOnVolume returns the Pods that may be using a claim on the node of a volume. A Pod's nodeName can put it on
 // another node, where it only waits.
 func PodsOnVolume(r state.Reader, claim state.Key, volume *corev1.PersistentVolume) []*corev1.Pod {

@@ -1,0 +1,115 @@
+package volumetask
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/event"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// reasonEvicted is the reason of the Event and of the condition of a Pod that a task stops.
+const reasonEvicted = "EvictionByVolumeTask"
+
+// users returns the Pods that may have the present volume of a task's claim mounted.
+func (p *pass) users(task *object.VolumeTask) []*corev1.Pod {
+	claim := p.claim(task)
+	if claim == nil {
+		return nil
+	}
+	volume := volumes.BoundVolume(p.tx, claim)
+	if volume == nil || task.Spec.Type == object.TaskRebind && volume.Name == task.Spec.Volume {
+		return nil
+	}
+	pods := volumes.PodsOnVolume(p.tx, state.KeyOf(claim), volume)
+	if !task.HoldsClaim() {
+		return pods
+	}
+	// A nodeName puts a new Pod on the node without the scheduler. It waits there, because it is sent no volume.
+	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
+		return pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodPending && podcontrol.IsPinned(p.tx, pod)
+	})
+}
+
+// evictAll evicts the Pods of all tasks. If a budget forbids that, it evicts none, and says so.
+func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
+	budgets := podcontrol.NewBudgets(p.tx)
+	var counted []*corev1.Pod
+	for _, task := range tasks {
+		for _, pod := range p.users(task) {
+			if slices.Contains(counted, pod) || volumes.IsLost(p.tx, volumes.BoundVolume(p.tx, p.claim(task))) {
+				continue
+			}
+			if budget := budgets.TryEvict(pod); budget != "" {
+				const text = "Pod %s cannot be evicted without violating PodDisruptionBudget %s"
+				return fmt.Sprintf(text, pod.Name, budget)
+			}
+			counted = append(counted, pod)
+		}
+	}
+	for _, task := range tasks {
+		for _, pod := range p.users(task) {
+			p.evict(pod, task)
+		}
+	}
+	budgets.Require(p.tx)
+	return ""
+}
+
+// stopStragglers evicts Pods that were scheduled just as their claim was held. It says which Pod the task waits for, or
+// returns "".
+func (p *pass) stopStragglers(task *object.VolumeTask) string {
+	for _, pod := range p.users(task) {
+		p.evict(pod, task)
+	}
+	users := p.users(task)
+	if len(users) == 0 {
+		return ""
+	}
+	if node := p.node(users[0].Spec.NodeName); node != nil && object.NodeUnreachable(node) {
+		const text = "Pod %s may still be running on node %s, which is unreachable; " +
+			"if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
+		return fmt.Sprintf(text, users[0].Name, node.Name, corev1.TaintNodeOutOfService)
+	}
+	return fmt.Sprintf("Pod %s is terminating", users[0].Name)
+}
+
+func (p *pass) evict(pod *corev1.Pod, task *object.VolumeTask) {
+	if !podcontrol.Active(pod) {
+		return
+	}
+	why := fmt.Sprintf("the %s of claim %s needs the Pod to stop", strings.ToLower(string(task.Spec.Type)),
+		task.Spec.Claim)
+	if task.Spec.Reason != "" {
+		why += " (" + task.Spec.Reason + ")"
+	}
+	event.Emit(p.tx, event.Event{
+		About:   pod,
+		From:    component,
+		Type:    corev1.EventTypeNormal,
+		Reason:  reasonEvicted,
+		Message: "Marking for deletion Pod " + state.KeyOf(pod).String() + ": " + why,
+	}, p.now)
+	podcontrol.Delete(p.tx, pod, p.now)
+	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))
+	if !ok {
+		return
+	}
+	terminating = terminating.DeepCopy()
+	terminating.Status.Conditions = append(terminating.Status.Conditions, corev1.PodCondition{
+		Type:               corev1.DisruptionTarget,
+		Status:             corev1.ConditionTrue,
+		Reason:             reasonEvicted,
+		Message:            why,
+		LastTransitionTime: metav1.NewTime(p.now.Truncate(time.Second)),
+	})
+	p.tx.SetStatus(terminating)
+}

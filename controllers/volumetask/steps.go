@@ -1,0 +1,164 @@
+package volumetask
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// advance moves the transfers of a group to their next steps, as far as they are ready.
+func (p *pass) advance(g *group) {
+	for _, task := range g.in(object.StepCopy) {
+		if task.Status.Completed == object.StepCopy {
+			p.enter(task, object.StepWait)
+		} else {
+			p.wait(p.nodeProblem(task), task)
+		}
+	}
+	if waiting := g.in(object.StepWait); len(waiting) > 0 {
+		if reason := p.whyWait(g, waiting); reason != "" {
+			p.wait(reason, waiting...)
+		} else {
+			p.hold(waiting)
+		}
+	}
+	for _, task := range g.in(object.StepStop, object.StepFinish) {
+		running := p.stopStragglers(task)
+		if running == "" && task.Spec.Step == object.StepStop && task.Spec.Type != object.TaskRebind {
+			p.enter(task, object.StepFinish)
+		} else {
+			p.wait(cmp.Or(running, p.nodeProblem(task)), task)
+		}
+	}
+}
+
+// nodeProblem says why the nodes of a transfer cannot work on it, or returns "".
+func (p *pass) nodeProblem(task *object.VolumeTask) string {
+	if task.Spec.Type == object.TaskRebind {
+		_, waiting := volumes.RebindTarget(p.tx, task, p.claim(task))
+		return waiting
+	}
+	for _, name := range []string{task.Spec.SourceNode, task.Spec.Node} {
+		if name != "" && !p.isReady(name) {
+			return "node " + name + " is not ready"
+		}
+	}
+	return ""
+}
+
+// whyWait says why the Pods of a group cannot be stopped yet, apart from their budgets, or returns "".
+func (p *pass) whyWait(g *group, waiting []*object.VolumeTask) string {
+	if behind := g.in(object.StepPending, object.StepCopy); len(behind) > 0 {
+		return fmt.Sprintf("claim %s of the same Pod is not ready to switch", behind[0].Spec.Claim)
+	}
+	for _, task := range waiting {
+		if problem := cmp.Or(p.nodeProblem(task), p.missingImages(task)); problem != "" {
+			return problem
+		}
+		for _, pod := range p.users(task) {
+			if reason := p.whyKeep(g, pod); reason != "" {
+				return reason
+			}
+		}
+	}
+	return ""
+}
+
+// missingImages describes the images that must be on a task's node before a healthy Pod stops (P6), or returns "".
+func (p *pass) missingImages(task *object.VolumeTask) string {
+	if task.Spec.Pod == nil || !slices.ContainsFunc(p.users(task), podcontrol.Healthy) {
+		return ""
+	}
+	return podcontrol.MissingImages(p.tx, map[string]bool{task.Spec.Node: true}, object.PodImages(&task.Spec.Pod.Spec))
+}
+
+// whyKeep says why a Move must not evict a Pod, or returns "". A Move evicts what a drain would. It leaves other Pods
+// to their rollout, unless that waits for a new Pod, which waits for the volume.
+func (p *pass) whyKeep(g *group, pod *corev1.Pod) string {
+	node := p.node(pod.Spec.NodeName)
+	if !g.isMove() || !podcontrol.Active(pod) || node == nil {
+		return ""
+	}
+	due, drained := podcontrol.DrainTime(pod, node)
+	outdated := slices.ContainsFunc(g.consumers, func(c podcontrol.Consumer) bool { return c.Pod == pod && c.Outdated })
+	surged := slices.ContainsFunc(g.consumers, func(c podcontrol.Consumer) bool {
+		return c.Pod != nil && c.Pod.Spec.NodeName != node.Name && !c.Outdated
+	})
+	switch {
+	case drained && !due.After(p.now), outdated && surged:
+		return ""
+	case drained:
+		return fmt.Sprintf("Pod %s tolerates the drain until %s", pod.Name, due.UTC().Format(time.RFC3339))
+	}
+	return fmt.Sprintf("the rollout has not replaced Pod %s yet", pod.Name)
+}
+
+// hold evicts all Pods of the tasks and keeps others from starting, or does neither if a budget forbids it.
+func (p *pass) hold(tasks []*object.VolumeTask) {
+	if reason := p.evictAll(tasks); reason != "" {
+		p.wait(reason, tasks...)
+		return
+	}
+	for _, task := range tasks {
+		backup := tables.BackupTask(p.tx, volumes.ClaimOfTask(task))
+		if task.Spec.Type.IsTransfer() && backup != nil && backup.Spec.Step != object.StepDone {
+			volumes.CancelTask(p.tx, backup, p.now)
+		}
+		p.enter(task, object.StepStop)
+	}
+}
+
+// complete gives the held claims of a group their new volumes, if all of them are ready.
+func (p *pass) complete(g *group) {
+	held := g.in(object.StepStop, object.StepFinish)
+	if slices.ContainsFunc(held, func(task *object.VolumeTask) bool { return !p.isFinished(task) }) {
+		return
+	}
+	for _, task := range held {
+		if !p.isFinished(task) { // two Rebinds name one volume
+			continue
+		}
+		claim := p.claim(task)
+		old := volumes.BoundVolume(p.tx, claim)
+		volume := volumes.CompleteTransfer(p.tx, task, claim, p.now)
+		p.emit(claim, corev1.EventTypeNormal, reasonTransferred, describeResult(task, old, volume))
+	}
+}
+
+func (p *pass) isFinished(task *object.VolumeTask) bool {
+	if task.Spec.Type == object.TaskRebind {
+		return p.nodeProblem(task) == "" && len(p.users(task)) == 0
+	}
+	return task.Spec.Step == object.StepFinish && task.Status.Completed == object.StepFinish &&
+		p.isReady(task.Spec.Node) && len(p.users(task)) == 0
+}
+
+func describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolume) string {
+	var content string
+	switch snapshot := task.Status.Snapshot; {
+	case task.Spec.Type == object.TaskRebind:
+	case task.Spec.Type != object.TaskRestore:
+		content = ", a copy of " + task.Spec.Volume
+	case snapshot == nil:
+		content = ", which is empty because there is no backup"
+	default:
+		content = fmt.Sprintf(", restored from backup %s of %s", snapshot.ID, snapshot.Time.UTC().Format(time.RFC3339))
+	}
+	message := "Bound to volume " + volume.Name
+	if node := object.VolumeNode(volume); node != "" {
+		message += " on node " + node
+	}
+	message += content
+	if old != nil && old.Name != volume.Name {
+		message += ". Volume " + old.Name + " is released"
+	}
+	return message
+}
