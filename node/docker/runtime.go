@@ -57,6 +57,7 @@ type Runtime struct {
 	*podNetwork
 	*routerManager
 	*recordStore
+	runtime.VolumeData
 
 	engine        *engine
 	pause         *sandboxImage
@@ -129,6 +130,7 @@ func (r *Runtime) addVolumes(config Config) {
 		Tokens:  r.tokens,
 		Log:     config.Log,
 	})
+	r.VolumeData = r.volumes.Data()
 }
 
 // addPodManagers creates the parts that list and run Pods.

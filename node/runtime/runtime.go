@@ -106,6 +106,7 @@ type Runtime interface {
 	Events(ctx context.Context) iter.Seq2[Event, error]
 
 	Volumes
+	VolumeData
 	Records
 	Cleaner
 	Meter

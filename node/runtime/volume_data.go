@@ -24,12 +24,14 @@ type VolumeData interface {
 	// is ErrVolumeInUse if a Pod uses the volume, and ErrSealOutdated if it already has a higher generation than pv.
 	SealVolume(ctx context.Context, pv *corev1.PersistentVolume, replacedBy string) error
 
-	// StageVolume returns the directory of a staged volume, which it creates if necessary.
+	// StageVolume returns the directory of a staged volume, which it creates if necessary. The error is
+	// ErrPublished if the volume is already published.
 	StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, err error)
-	// PublishVolume writes a staged volume to disk, and atomically makes it an ordinary volume. It does nothing if the
-	// volume is already published.
+	// PublishVolume writes a staged volume to disk, and atomically makes it an ordinary volume. It stores pv with the
+	// data. It does nothing if the volume is already published.
 	PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error
-	// DiscardStaged deletes all staged volumes, except for those in keep.
+	// DiscardStaged deletes all staged volumes, except for those in keep. It also removes the snapshots and mounts that
+	// a killed agent has left behind.
 	DiscardStaged(ctx context.Context, keep []string) error
 }
 
@@ -38,6 +40,10 @@ var (
 	ErrNoSnapshots = errors.New("the volume's file system cannot make point-in-time copies")
 	// ErrSealOutdated is returned by SealVolume.
 	ErrSealOutdated = errors.New("the volume has been given to a Pod again")
-	// ErrNoData is returned by OpenVolume for a volume that no Pod has mounted yet, or whose data is gone.
+	// ErrSealed is wrapped in the MountError for a sealed volume.
+	ErrSealed = errors.New("it has been copied to another node")
+	// ErrPublished is returned by StageVolume.
+	ErrPublished = errors.New("the volume is already published")
+	// ErrNoData is returned for a volume that no Pod has mounted yet, or whose data is gone.
 	ErrNoData = errors.New("the volume has no data on this node")
 )

@@ -74,7 +74,9 @@ func runE2fsprogs(ctx context.Context, program string, args ...string) error {
 }
 
 // mountImage mounts a volume's image, unless it is already mounted.
-func mountImage(dir string) error {
+func mountImage(dir string) error { return mountImageWith(dir, 0, mountOptions) }
+
+func mountImageWith(dir string, flags uintptr, options string) error {
 	image, point := filepath.Join(dir, imageFile), filepath.Join(dir, mountDir)
 	if host.IsMountPoint(point) {
 		return nil
@@ -87,7 +89,7 @@ func mountImage(dir string) error {
 		return fmt.Errorf("attach %s to a loop device: %w", image, err)
 	}
 	defer device.Close()
-	if err := unix.Mount(device.Name(), point, "ext4", 0, mountOptions); err != nil {
+	if err := unix.Mount(device.Name(), point, "ext4", flags, options); err != nil {
 		return fmt.Errorf("mount %s: %w", image, err)
 	}
 	return nil

@@ -5,7 +5,6 @@ package storage
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -30,10 +29,12 @@ const (
 	mountDir    = "mount"       // where the image is mounted
 )
 
-// Name prefixes of directories that are being created or erased. No volume's name starts with a dot.
+// Name prefixes of directories that are not volumes. No volume's name starts with a dot.
 const (
-	newPrefix    = ".new-"
-	erasedPrefix = ".erased-"
+	stagedPrefix   = ".staged-"
+	snapshotPrefix = ".snapshot-"
+	newPrefix      = ".new-"
+	erasedPrefix   = ".erased-"
 )
 
 const (
@@ -49,6 +50,7 @@ var ErrInUse = errors.New("the volume is still in use by a container")
 type Store struct {
 	dir         string
 	locks       sync.Map           // a *sync.Mutex for each volume's name
+	snapshots   sync.Map           // has the directory of each snapshot that is in use as a key
 	checkQuotas func(string) error // checkProjectQuotas, except in tests that simulate a disk without quotas
 }
 
@@ -84,6 +86,8 @@ func (s *Store) Mount(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	}
 	defer s.lock(pv.Name)()
 	switch _, err = os.Stat(dir); {
+	case errors.Is(err, fs.ErrNotExist) && exists(s.stagedDir(pv.Name)):
+		err = fmt.Errorf("volume %s is still being filled", pv.Name)
 	case errors.Is(err, fs.ErrNotExist):
 		err = s.create(ctx, pv, dir)
 	case err == nil:
@@ -93,7 +97,30 @@ func (s *Store) Mount(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	if err != nil {
 		return "", err
 	}
-	if err := s.enforceSize(ctx, dir, capacity(pv)); err != nil {
+	return s.mountData(ctx, dir, capacity(pv))
+}
+
+// Open is like Mount for a volume that exists, and leaves its record unchanged.
+func (s *Store) Open(ctx context.Context, name string) (string, error) {
+	dir, err := s.volumeDir(name)
+	if err != nil {
+		return "", err
+	}
+	defer s.lock(name)()
+	return s.open(ctx, dir)
+}
+
+func (s *Store) open(ctx context.Context, dir string) (string, error) {
+	pv, err := readRecord(dir)
+	if err != nil {
+		return "", err
+	}
+	return s.mountData(ctx, dir, capacity(pv))
+}
+
+// mountData enforces a volume's size, mounts its image if it has one, and returns the directory with the data.
+func (s *Store) mountData(ctx context.Context, dir string, size int64) (string, error) {
+	if err := s.enforceSize(ctx, dir, size); err != nil {
 		return "", fmt.Errorf("cannot enforce the volume's size: %w", err)
 	}
 	if !exists(filepath.Join(dir, imageFile)) {
@@ -124,7 +151,7 @@ func (s *Store) Reopen(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return s.Mount(ctx, pv)
+	return s.Open(ctx, name)
 }
 
 // existingPath returns a path if it exists. A missing directory is never recreated, because that would hide the loss of
@@ -160,27 +187,6 @@ func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir str
 		return errors.Join(err, s.removeDir(next))
 	}
 	return atomicfile.SyncDir(s.dir)
-}
-
-// writeRecord saves the PersistentVolume beside its data. It writes only if something has changed.
-func writeRecord(dir string, pv *corev1.PersistentVolume) error {
-	raw, err := json.Marshal(pv)
-	if err != nil {
-		return fmt.Errorf("encode volume %s: %w", pv.Name, err)
-	}
-	return atomicfile.ReplaceFile(filepath.Join(dir, recordFile), raw)
-}
-
-func readRecord(dir string) (*corev1.PersistentVolume, error) {
-	raw, err := os.ReadFile(filepath.Join(dir, recordFile))
-	pv := &corev1.PersistentVolume{}
-	if err == nil {
-		err = json.Unmarshal(raw, pv)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read volume %s: %w", filepath.Base(dir), err)
-	}
-	return pv, nil
 }
 
 // Has reports whether there is a volume of that name.
@@ -245,6 +251,11 @@ func (s *Store) Erase(ctx context.Context, name string) error {
 		return err
 	}
 	defer s.lock(name)()
+	return s.eraseDir(ctx, name, dir)
+}
+
+// eraseDir renames a volume's directory and then deletes it, so that a crash never leaves a partial volume.
+func (s *Store) eraseDir(ctx context.Context, name, dir string) error {
 	erased := filepath.Join(s.dir, erasedPrefix+name)
 	if err := s.removeDir(erased); err != nil { // left by a crash
 		return err

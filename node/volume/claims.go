@@ -68,6 +68,9 @@ func (m *Manager) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 		return "", fmt.Errorf("error processing PVC %s/%s: PVC is not bound", cfg.Pod.Namespace, claim)
 	}
 	defer m.locks.Lock(record.Volume.Name)()
+	if _, err := m.recordForMount(&record.Volume); err != nil { // a Pod that is refused must not count as a user
+		return "", err
+	}
 	if err := errors.Join(writeClaimRecord(file, record), m.bindings.save(&record.Volume)); err != nil {
 		return "", err
 	}
@@ -83,10 +86,23 @@ func (m *Manager) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 	return source, writeClaimRecord(file, record)
 }
 
+// recordForMount applies runtime.RecordForMount to a local volume. A record that cannot be parsed is replaced, so that
+// the volume stays usable.
+func (m *Manager) recordForMount(pv *corev1.PersistentVolume) (*corev1.PersistentVolume, error) {
+	if !isLocal(pv) {
+		return pv, nil
+	}
+	recorded, err := m.local.Record(pv.Name)
+	if unreadable := new(fs.PathError); errors.As(err, &unreadable) && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return runtime.RecordForMount(recorded, pv)
+}
+
 // growIfIdle completes a resize that the kernel refused while containers used the volume. That lets a database that
 // crashes on a full volume recover at its next start. The caller holds the volume's lock.
 func (m *Manager) growIfIdle(ctx context.Context, name string) {
-	if !m.local.IsGrowing(name) {
+	if !m.local.IsGrowing(name) || m.readers.has(name) {
 		return
 	}
 	if pods, err := m.countUsers(name); err != nil || pods > 1 { // another Pod may be about to start a container
@@ -137,12 +153,16 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 		return "", fmt.Errorf("volume %s has volumeMode Block, which is not supported: use Filesystem", pv.Name)
 	}
 	switch source := &pv.Spec; {
-	case source.CSI != nil && source.CSI.Driver == object.LocalVolumes:
+	case isLocal(pv):
 		if (!create || pv.Annotations[object.ProvisionedAnnotation] == "true") && !m.local.Has(pv.Name) {
 			return "", fmt.Errorf("the data of volume %s is no longer on this node: restore %s, "+
 				"or delete the volume with a Delete-Volume line in a commit message", pv.Name, m.localDir)
 		}
-		return m.local.Mount(ctx, pv)
+		record, err := m.recordForMount(pv)
+		if err != nil {
+			return "", err
+		}
+		return m.local.Mount(ctx, record)
 	case source.HostPath != nil:
 		return hostPath(source.HostPath)
 	case source.Local != nil:
@@ -179,11 +199,11 @@ func (m *Manager) Grow(ctx context.Context, name string, size resource.Quantity)
 	return m.local.Grow(ctx, name, size)
 }
 
-// Erase deletes a volume and its data. The error is runtime.ErrVolumeInUse if a Pod uses it.
+// Erase deletes a volume and its data. The error is runtime.ErrVolumeInUse if a Pod uses it, or it is open.
 func (m *Manager) Erase(ctx context.Context, name string) error {
 	defer m.locks.Lock(name)()
 	used, err := m.isInUse(name)
-	if err == nil && used {
+	if err == nil && (used || m.readers.has(name)) {
 		err = runtime.ErrVolumeInUse
 	}
 	if err == nil {
@@ -256,7 +276,7 @@ func (m *Manager) ReleaseClaims(podDir string) error {
 func (m *Manager) unmountIfUnused(name string) {
 	defer m.locks.Lock(name)()
 	used, err := m.isInUse(name)
-	if err == nil && !used && m.local.Has(name) {
+	if err == nil && !used && !m.readers.has(name) && m.local.Has(name) {
 		err = m.local.Unmount(name)
 	}
 	if err != nil {
@@ -276,9 +296,12 @@ func (m *Manager) RemountClaim(ctx context.Context, podDir, claim string) (strin
 		return "", err
 	}
 	defer m.locks.Lock(record.Volume.Name)()
-	local := record.Volume.Spec.CSI != nil && record.Volume.Spec.CSI.Driver == object.LocalVolumes
+	local := isLocal(&record.Volume)
 	if record.Volume.Name == "" || local && !m.local.Has(record.Volume.Name) {
 		return "", ErrClaimGone
+	}
+	if local && m.readers.has(record.Volume.Name) {
+		return m.local.Open(ctx, record.Volume.Name)
 	}
 	if local { // the volume may have been enlarged since the container started
 		return m.local.Reopen(ctx, record.Volume.Name)

@@ -60,6 +60,8 @@ type Manager struct {
 	tokens    *Tokens
 	log       *slog.Logger
 	locks     keyedmutex.Map // by volume name, so that no volume is mounted and deleted at the same time
+	readers   readerCounts   // volumes that must stay mounted and must not be erased
+	pins      sync.Map       // has each directory in pinsDir that is in use as a key
 	measuring sync.Map       // has the name of each volume that is being measured as a key
 }
 
@@ -111,8 +113,11 @@ func (m *Manager) RemovePod(uid types.UID) error {
 	return errors.Join(os.RemoveAll(m.tokens.Dir(uid)), host.UnmountAndRemove(dir))
 }
 
-// UnmountAll unmounts all local volumes and keeps their data.
-func (m *Manager) UnmountAll(ctx context.Context) error { return m.local.Release(ctx) }
+// UnmountAll unmounts all local volumes and keeps their data. It deletes staged volumes and snapshots, which are only
+// copies.
+func (m *Manager) UnmountAll(ctx context.Context) error {
+	return errors.Join(m.Data().DiscardStaged(ctx, nil), m.local.Release(ctx))
+}
 
 // PodDir returns the directory that holds all of a Pod's state outside the engine.
 func (m *Manager) PodDir(uid string) (string, error) {

@@ -71,6 +71,7 @@ func (f *Fake) EndSandbox(ctx context.Context, uid types.UID) error {
 	if pod := f.pods[uid]; pod != nil && pod.sandbox.Held {
 		delete(f.usedIPs, pod.sandbox.IP)
 		pod.stopSandbox()
+		pod.claims = nil
 		f.emitChange(uid)
 	}
 	return nil

@@ -43,7 +43,7 @@ type Call struct {
 	UID       types.UID // the Pod's UID, if the call is about a Pod or its container
 	Container string    // the container's name, if the call is about one
 	Image     string    // for EnsureImage and RemoveUnusedImage
-	Volume    string    // for GrowVolume and EraseVolume
+	Volume    string    // the volume's name, if the call is about one
 }
 
 // Fake is an in-memory runtime.Runtime. It is safe for concurrent use.
@@ -68,6 +68,7 @@ type Fake struct {
 	intercept func(context.Context, Call) error
 	usedIPs   map[netip.Addr]bool
 
+	data          fakeData
 	volumeUsage   map[string]usage.Volume
 	offlineResize bool // see RefuseOnlineResize
 }
@@ -107,6 +108,7 @@ func NewFake(images ...string) *Fake {
 		private:   map[string]string{},
 		listeners: map[*listener]bool{},
 		usedIPs:   map[netip.Addr]bool{},
+		data:      fakeData{staged: map[string]bool{}, readers: map[string]int{}},
 		behave:    interpret,
 		onExec:    interpretExec,
 	}

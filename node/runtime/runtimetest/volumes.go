@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -22,7 +23,9 @@ func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 		claim := cfg.Pod.Spec.Volumes[i].PersistentVolumeClaim.ClaimName
 		given, known := cfg.Volumes[claim]
 		if known {
-			f.volumes[given.Name] = given
+			if err := f.recordMount(&given); err != nil {
+				return &runtime.MountError{Volume: m.Name, Err: err}
+			}
 			if pod.claims == nil {
 				pod.claims = map[string]string{}
 			}
@@ -33,6 +36,30 @@ func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 		}
 	}
 	return nil
+}
+
+// recordMount creates or updates a volume that a container mounts. The caller holds mu.
+func (f *Fake) recordMount(given *corev1.PersistentVolume) error {
+	var recorded *corev1.PersistentVolume
+	if v, exists := f.volumes[given.Name]; exists {
+		recorded = &v
+	}
+	record, err := runtime.RecordForMount(recorded, given)
+	switch {
+	case err != nil:
+		return err
+	case f.data.staged[given.Name]:
+		return fmt.Errorf("volume %s is still being filled", given.Name)
+	case f.data.root == "":
+	case recorded == nil && given.Annotations[object.ProvisionedAnnotation] == "true":
+		return fmt.Errorf("the data of volume %s is no longer on this node", given.Name)
+	default:
+		err = f.data.create(given.Name)
+	}
+	if err == nil {
+		f.volumes[given.Name] = *record
+	}
+	return err
 }
 
 // Volumes implements runtime.Runtime.
@@ -81,11 +108,14 @@ func (f *Fake) EraseVolume(ctx context.Context, name string) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.isInUse(name) {
+	if f.isInUse(name) || f.data.readers[name] > 0 {
 		return fmt.Errorf("erase volume %s: %w", name, runtime.ErrVolumeInUse)
 	}
+	if _, exists := f.volumes[name]; !exists {
+		return nil
+	}
 	delete(f.volumes, name)
-	return nil
+	return f.data.remove(name)
 }
 
 // isInUse reports whether a Pod uses a volume. The caller holds mu.

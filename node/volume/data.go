@@ -1,0 +1,191 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/storage"
+)
+
+// Data implements runtime.VolumeData for the volumes of a Manager.
+type Data struct{ m *Manager }
+
+// Data returns the access to the files of volumes.
+func (m *Manager) Data() Data { return Data{m} }
+
+func isLocal(pv *corev1.PersistentVolume) bool {
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == object.LocalVolumes
+}
+
+// OpenVolume implements runtime.VolumeData.
+func (d Data) OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
+	defer d.m.locks.Lock(pv.Name)()
+	dir, unmount, err := d.open(ctx, pv)
+	if err != nil {
+		return "", nil, fmt.Errorf("open volume %s: %w", pv.Name, err)
+	}
+	d.m.readers.add(pv.Name, 1)
+	return dir, sync.OnceFunc(func() {
+		if err := unmount(); err != nil {
+			d.m.log.Warn("cannot unmount a volume after reading it", "volume", pv.Name, "err", err)
+		}
+		d.m.readers.add(pv.Name, -1)
+		d.m.unmountIfUnused(pv.Name)
+	}), nil
+}
+
+// open returns a volume's directory, and the function that removes the mount that only this caller uses, if any.
+func (d Data) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string, unmount func() error, err error) {
+	switch source := &pv.Spec; {
+	case isLocal(pv) && !d.m.local.Has(pv.Name):
+		err = runtime.ErrNoData
+	case isLocal(pv):
+		dir, err = d.m.local.Open(ctx, pv.Name)
+	case source.HostPath != nil:
+		dir, err = existingDir(source.HostPath.Path)
+	case source.Local != nil:
+		dir, err = existingDir(source.Local.Path)
+	case source.CSI != nil && source.CSI.Driver == object.DockerVolumes, source.NFS != nil:
+		return d.m.pinEngineMount(ctx, pv)
+	default:
+		err = errors.New("its type is not supported by this version of the agent")
+	}
+	return dir, func() error { return nil }, err
+}
+
+// existingDir returns the directory that a declared path leads to.
+func existingDir(path string) (string, error) {
+	if !filepath.IsAbs(path) {
+		return "", fmt.Errorf("%q is not an absolute path on the node", path)
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("%w: %s does not exist", runtime.ErrNoData, path)
+	case err != nil:
+		return "", err
+	case !info.IsDir():
+		return "", fmt.Errorf("%s is not a directory", path)
+	}
+	return filepath.EvalSymlinks(path)
+}
+
+// SnapshotVolume implements runtime.VolumeData.
+func (d Data) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
+	if !isLocal(pv) {
+		return "", nil, runtime.ErrNoSnapshots
+	}
+	_, release, err := d.OpenVolume(ctx, pv)
+	if err != nil {
+		return "", nil, err
+	}
+	defer release()
+	dir, remove, err := d.m.local.Snapshot(ctx, pv.Name)
+	if errors.Is(err, storage.ErrNoSnapshots) {
+		err = runtime.ErrNoSnapshots
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("snapshot volume %s: %w", pv.Name, err)
+	}
+	return dir, sync.OnceFunc(func() {
+		if err := remove(); err != nil {
+			d.m.log.Warn("cannot delete a point-in-time copy", "volume", pv.Name, "err", err)
+		}
+	}), nil
+}
+
+// VolumeInUse implements runtime.VolumeData.
+func (d Data) VolumeInUse(_ context.Context, name string) (bool, error) {
+	defer d.m.locks.Lock(name)()
+	return d.m.isInUse(name)
+}
+
+// SealVolume implements runtime.VolumeData.
+func (d Data) SealVolume(_ context.Context, pv *corev1.PersistentVolume, replacedBy string) error {
+	defer d.m.locks.Lock(pv.Name)()
+	if err := d.seal(pv, replacedBy); err != nil {
+		return fmt.Errorf("seal volume %s: %w", pv.Name, err)
+	}
+	return nil
+}
+
+func (d Data) seal(pv *corev1.PersistentVolume, replacedBy string) error {
+	if !d.m.local.Has(pv.Name) {
+		return runtime.ErrNoData
+	}
+	recorded, err := d.m.local.Record(pv.Name)
+	if err != nil {
+		return err
+	}
+	sealed, err := runtime.SealedRecord(recorded, pv, replacedBy)
+	if err != nil {
+		return err
+	}
+	switch used, err := d.m.isInUse(pv.Name); {
+	case err != nil:
+		return err
+	case used:
+		return runtime.ErrVolumeInUse
+	}
+	return d.m.local.SetRecord(sealed)
+}
+
+// StageVolume implements runtime.VolumeData.
+func (d Data) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
+	if !isLocal(pv) {
+		return "", fmt.Errorf("stage volume %s: only volumes of %s can be staged", pv.Name, object.LocalVolumes)
+	}
+	dir, err := d.m.local.Stage(ctx, pv)
+	if errors.Is(err, storage.ErrPublished) {
+		err = runtime.ErrPublished
+	}
+	if err != nil {
+		return "", fmt.Errorf("stage volume %s: %w", pv.Name, err)
+	}
+	return dir, nil
+}
+
+// PublishVolume implements runtime.VolumeData.
+func (d Data) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
+	if err := d.m.local.Publish(ctx, pv); err != nil {
+		return fmt.Errorf("publish volume %s: %w", pv.Name, err)
+	}
+	return nil
+}
+
+// DiscardStaged implements runtime.VolumeData.
+func (d Data) DiscardStaged(ctx context.Context, keep []string) error {
+	return errors.Join(d.m.local.DiscardStaged(ctx, keep), d.m.removeStalePins())
+}
+
+// readerCounts counts the callers of OpenVolume that have not released a volume. The zero value is ready to use.
+type readerCounts struct {
+	mu     sync.Mutex
+	counts map[string]int // by volume; guarded by mu
+}
+
+func (r *readerCounts) add(name string, n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.counts == nil {
+		r.counts = map[string]int{}
+	}
+	if r.counts[name] += n; r.counts[name] == 0 {
+		delete(r.counts, name)
+	}
+}
+
+func (r *readerCounts) has(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.counts[name] > 0
+}
