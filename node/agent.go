@@ -29,6 +29,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
+	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
 const (
@@ -61,6 +62,8 @@ type Config struct {
 	// Sessions is run by the agent, and served at Address by the caller. If nil, exec, attach and port-forward are
 	// unavailable.
 	Sessions *session.Manager
+	// Tasks is run by the agent, and served at Address by the caller. If nil, the node gets no VolumeTasks.
+	Tasks *volumetask.Runner
 	// DeletedLogs is filled and pruned by the agent, and served by the caller. If nil, no logs are kept.
 	DeletedLogs *logarchive.Archive
 	// Eviction says when Pods are evicted and the disk is cleaned. The zero value disables both.
@@ -149,6 +152,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.deps.recorder.run,
 		a.prePuller.run,
 		a.volumes.run,
+		a.runVolumeTasks,
 		a.deps.files.Tokens.Run,
 		a.jobRecords.run,
 		a.pollPods,

@@ -80,7 +80,7 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 			Architecture:            state.Info.Architecture,
 		},
 	}
-	s.DeclaredFeatures = []string{object.InPlaceImages}
+	s.DeclaredFeatures = declaredFeatures(cfg)
 	for _, name := range state.Info.Runtimes {
 		s.RuntimeHandlers = append(s.RuntimeHandlers, corev1.NodeRuntimeHandler{Name: name})
 	}

@@ -12,13 +12,14 @@ import (
 
 // inbox holds a worker's unprocessed input: the newest Pod, probe results and container exits.
 type inbox struct {
-	pod          *corev1.Pod // nil: no change
-	gone         bool        // the server no longer knows the Pod
-	probeResults []probeResult
-	exits        []containerExit
-	evicted      evictionRequest
-	shutdown     bool // the node is shutting down
-	filesChanged bool // the content of volumes may have changed
+	pod           *corev1.Pod // nil: no change
+	gone          bool        // the server no longer knows the Pod
+	probeResults  []probeResult
+	exits         []containerExit
+	evicted       evictionRequest
+	shutdown      bool // the node is shutting down
+	filesChanged  bool // the content of volumes may have changed
+	claimsChanged bool // a server may now send a volume that it has withheld
 }
 
 // containerExit records that a container has exited. Relists numbered below firstRelist may still list the container as
@@ -101,6 +102,9 @@ func (w *podWorker) processUpdates(now time.Time) {
 	}
 	if in.filesChanged {
 		w.handleFilesChanged()
+	}
+	if in.claimsChanged {
+		w.retryMounts()
 	}
 	if in.shutdown {
 		w.handleShutdown()

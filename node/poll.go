@@ -95,6 +95,7 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 		Have:    have,
 		Pull:    a.prePuller.requested(),
 		Erase:   a.volumes.pendingErase(),
+		Tasks:   a.knownTasks(),
 		Wait:    wait,
 		Records: a.jobRecords.storedUIDs(),
 	})
@@ -114,6 +115,7 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 	a.jobRecords.applyChanges(resp.Records)
 	a.dispatchPodUpdates(ctx, resp)
 	a.prePuller.setWanted(resp.Pull)
+	a.setTasks(resp.Tasks) // first, so that a cancelled task cannot publish a volume after it has been erased
 	a.volumes.setRequests(resp.Erase, resp.Grow)
 	a.releaseWorkers()
 	return resp.Version, nil

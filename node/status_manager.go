@@ -48,6 +48,7 @@ type statusManager struct {
 	volumes       map[string]nodeproto.VolumeReport // newest unsent; guarded by mu
 	volumeNames   *[]string                         // the names of all volumes, newest unsent; guarded by mu
 	nodeStatus    *corev1.NodeStatus                // newest unsent; guarded by mu
+	flushes       []chan struct{}                   // closed when the next report has been delivered; guarded by mu
 	urgency       urgency                           // highest among the unsent updates; guarded by mu
 	wake          chan struct{}                     // capacity 1: a token, not a queue
 }
@@ -100,6 +101,35 @@ func (m *statusManager) setNodeStatus(s *corev1.NodeStatus, u urgency) {
 	m.enqueue(u, func() { m.nodeStatus = s })
 }
 
+// flush returns when a server has everything that was queued before the call.
+func (m *statusManager) flush(ctx context.Context) error {
+	delivered := make(chan struct{})
+	m.enqueue(urgent, func() { m.flushes = append(m.flushes, delivered) })
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-delivered:
+		return nil
+	}
+}
+
+// countFlushes returns how many calls of flush the next report completes.
+func (m *statusManager) countFlushes() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.flushes)
+}
+
+// completeFlushes completes the n oldest calls of flush.
+func (m *statusManager) completeFlushes(n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, delivered := range m.flushes[:n] {
+		close(delivered)
+	}
+	m.flushes = m.flushes[n:]
+}
+
 // forget drops all unsent updates about a Pod.
 func (m *statusManager) forget(uid types.UID) {
 	m.mu.Lock()
@@ -126,6 +156,7 @@ func (m *statusManager) run(ctx context.Context) error {
 		if !m.waitUntilDue(ctx, last, delay) {
 			return nil
 		}
+		flushes := m.countFlushes()
 		report := m.takeReport()
 		last = time.Now()
 		err := m.client.Report(ctx, report)
@@ -140,6 +171,7 @@ func (m *statusManager) run(ctx context.Context) error {
 			continue
 		}
 		delay = 0
+		m.completeFlushes(flushes)
 		for _, ref := range report.Removed {
 			m.acknowledge(ref)
 		}
@@ -176,7 +208,8 @@ func (m *statusManager) waitUntilDue(ctx context.Context, last time.Time, delay 
 func (m *statusManager) pending() (bool, urgency) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.statuses)+len(m.removed)+len(m.volumes) > 0 || m.nodeStatus != nil || m.volumeNames != nil, m.urgency
+	queued := len(m.statuses) + len(m.removed) + len(m.volumes) + len(m.flushes)
+	return queued > 0 || m.nodeStatus != nil || m.volumeNames != nil, m.urgency
 }
 
 // takeReport moves the unsent updates into a report. Removals stay until they are acknowledged.

@@ -100,6 +100,11 @@ func firstFileVolume(pod *corev1.Pod) string {
 // retries immediately.
 func (w *podWorker) handleFilesChanged() {
 	w.filesStale = true
+	w.retryMounts()
+}
+
+// retryMounts ends the back-off of containers whose volumes could not be mounted.
+func (w *podWorker) retryMounts() {
 	for _, state := range w.observed.Containers {
 		if state.Failure.Reason == defaultWaitingReason(w.desired.Pod) {
 			state.Failure = syncFailure{}

@@ -35,10 +35,11 @@ type volumeManager struct {
 	mu      sync.Mutex
 	toErase []string                     // volumes to erase, from the last poll; guarded by mu
 	toGrow  map[string]resource.Quantity // target capacity by volume, from the last poll; guarded by mu
+	present []string                     // the volumes last passed to reportAll, sorted; initially nil; guarded by mu
+	relists int                          // how often relist has begun; guarded by mu
 	wake    chan struct{}                // capacity 1: a request arrived, or a container mounted a volume
 
 	failing  bool                    // the last check has failed; belongs to run
-	present  []string                // the volumes last passed to reportAll, sorted; initially nil; belongs to run
 	reported map[string]reportedSize // by volume; belongs to run
 	tried    map[string]growAttempt  // the last attempt for each volume, successful or not; belongs to run
 }
@@ -167,10 +168,11 @@ func (m *volumeManager) growVolume(ctx context.Context, name string, size resour
 // checkVolumes protects the node's volumes and reports what has changed. It returns false if there is nothing to check
 // later.
 func (m *volumeManager) checkVolumes(ctx context.Context) (recheck bool) {
+	relists := m.countRelists(0)
 	volumes, err := m.rt.Volumes(ctx)
 	m.reportSizes(volumes)
 	if err == nil { // an incomplete list must not make a volume seem lost
-		m.reportNames(volumes)
+		m.reportNames(relists, volumes)
 	}
 	if len(volumes) > 0 {
 		err = errors.Join(err, m.rt.ProtectVolumes(ctx))
@@ -182,14 +184,34 @@ func (m *volumeManager) checkVolumes(ctx context.Context) (recheck bool) {
 	return len(m.reported) > 0 || m.failing
 }
 
+// relist reports the volumes after one was published. No list that was read before the call is reported after it.
+func (m *volumeManager) relist(ctx context.Context) {
+	relists := m.countRelists(1)
+	if volumes, err := m.rt.Volumes(ctx); err == nil { // checkVolumes logs errors
+		m.reportNames(relists, volumes)
+	}
+	notify(m.wake)
+}
+
+// countRelists adds n to the number of relists, and returns the result.
+func (m *volumeManager) countRelists(n int) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.relists += n
+	return m.relists
+}
+
 // reportNames reports which volumes exist, if the list has changed. Servers detect lost volumes from this list.
-func (m *volumeManager) reportNames(volumes []corev1.PersistentVolume) {
+// relists is the number of relists when the list was read.
+func (m *volumeManager) reportNames(relists int, volumes []corev1.PersistentVolume) {
 	names := make([]string, 0, len(volumes))
 	for i := range volumes {
 		names = append(names, volumes[i].Name)
 	}
 	slices.Sort(names)
-	if m.present == nil || !slices.Equal(names, m.present) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if relists == m.relists && (m.present == nil || !slices.Equal(names, m.present)) {
 		m.present = names
 		m.reportAll(names)
 	}

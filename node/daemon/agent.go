@@ -26,7 +26,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/session"
+	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
+
+// tasksDir, in the node's directory, holds the state and caches of VolumeTasks.
+const tasksDir = "tasks"
 
 // Config configures a node. Only Servers, DataDir and Log are required.
 type Config struct {
@@ -133,6 +137,14 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	config := n.nodeConfig(host, client, listener.Addr().String())
 	config.Sessions = session.New(host.Runtime, dir, n.Log)
+	config.Tasks = volumetask.New(volumetask.Config{
+		Node:      n.Name,
+		Servers:   client,
+		Runtime:   host.Runtime,
+		Dir:       filepath.Join(dir, tasksDir),
+		HasRestic: host.HasRestic,
+		Log:       n.Log,
+	})
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
 	g.Go(func() error {
 		return n.serve(ctx, listener, newHandler(&config, n.metricsHandler(host, client)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
@@ -41,6 +42,7 @@ type Host struct {
 	PortUsers func(at netip.Addr, ports map[string]bool) (map[string]string, error)
 	Networks  func() []string                       // as in node.Config
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
+	HasRestic func() bool                           // as in volumetask.Config
 }
 
 // OpenHost opens the runtime and the network for a cluster's Pods on a host. State that must survive a restart is
@@ -74,6 +76,7 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 	pingFunc, closePing := n.openPinger()
 	host.Ping = pingFunc
 	host.Runtime = rt
+	host.HasRestic = restic.Available
 	host.PortUsers = sockets.PortOwners
 	host.Networks = announce.Networks
 	host.Close = func() { closePing(); rt.Close(); unlock() }

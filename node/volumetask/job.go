@@ -13,12 +13,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Runtime is what tasks need of the node.
-type Runtime interface {
-	runtime.Runtime
-	runtime.VolumeData
-}
-
 // DialPeer opens a TLS connection to the agent at address, and checks that it is the agent of node.
 type DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
 
@@ -26,7 +20,7 @@ type DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
 type Job struct {
 	nodeproto.VolumeTaskResponse // fetched again before each attempt
 
-	Runtime  Runtime
+	Runtime  runtime.Runtime
 	Dir      string // for state and caches; shared by all jobs, and may not exist yet
 	Log      *slog.Logger
 	DialPeer DialPeer

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 const (
@@ -33,7 +34,7 @@ type Servers interface {
 type Config struct {
 	Node     string
 	Servers  Servers
-	Runtime  Runtime
+	Runtime  runtime.Runtime
 	Dir      string // see Job
 	DialPeer DialPeer
 	// HasRestic reports whether restic is installed. It is called every few seconds. nil means that it is not.

@@ -1,6 +1,7 @@
 package volumetask
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -174,6 +175,10 @@ func (w *worker) acquire(ctx context.Context, phase object.TaskStep) (release fu
 // recordOutcome sets w.status after an attempt.
 func (w *worker) recordOutcome(phase object.TaskStep, status object.VolumeTaskStatus, err error) {
 	status.Completed = w.status.Completed
+	if phase != object.StepCopy && w.job.Task.Spec.Type.IsTransfer() { // keep what the copy was made from
+		status.Snapshot = cmp.Or(status.Snapshot, w.status.Snapshot)
+		status.Consistency = cmp.Or(status.Consistency, w.status.Consistency)
+	}
 	switch {
 	case err != nil:
 		if w.errorSince == nil {
