@@ -1,6 +1,6 @@
-// Package prepull asks nodes to pull images before their Pods are replaced. That applies to rollouts, and to standalone
-// Pods whose spec has changed in Git. That way no healthy Pod has to stop before its successor can start. The package
-// stops no Pods itself. Start at Controller.
+// Package prepull asks nodes to pull images before their Pods are replaced. That applies to rollouts, to standalone
+// Pods whose spec has changed in Git, and to Pods whose volumes are transferred. That way no healthy Pod has to stop
+// before its successor can start. The package stops no Pods itself. Start at Controller.
 package prepull
 
 import (
@@ -23,6 +23,7 @@ func Controller() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.Self[*corev1.Node]),
 		engine.Each(nodeOfOutdatedPod),
+		engine.Each(destinationOf),
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.EachKind(kind, nodesForRollout))
@@ -63,6 +64,11 @@ func nodeOfOutdatedPod(pod *corev1.Pod) (state.Key, bool) {
 	return state.Key{Name: pod.Spec.NodeName}, replaced && pod.Spec.NodeName != ""
 }
 
+// destinationOf returns the node on which the Pod of a transfer will run.
+func destinationOf(task *object.VolumeTask) (state.Key, bool) {
+	return state.Key{Name: task.Spec.Node}, task.Spec.Node != "" && task.Spec.Pod != nil
+}
+
 func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 	node, ok := state.Get[*corev1.Node](tx, key)
 	if !ok || !podcontrol.CanPrePull(node) {
@@ -77,6 +83,13 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duratio
 		}
 		for _, image := range podcontrol.ImagesToPull(tx, node, successorImages(tx, pod)) {
 			wanted[image] = true
+		}
+	}
+	for task := range state.ListBy(tx, tables.TasksByNode, node.Name) {
+		if destination, ok := destinationOf(task); ok && destination == key {
+			for _, image := range podcontrol.ImagesToPull(tx, node, object.PodImages(&task.Spec.Pod.Spec)) {
+				wanted[image] = true
+			}
 		}
 	}
 	updated := node.DeepCopy()
