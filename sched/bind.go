@@ -1,6 +1,6 @@
 // Package sched chooses a node for each unbound Pod. Bind filters and scores the nodes for all Pods of a transaction,
 // preempts other Pods where necessary, and writes the results. Run watches the store and binds new Pods in batches.
-// Nothing here talks to nodes. Start at Bind.
+// FindNodes chooses nodes for volumes that are transferred. Nothing here talks to nodes. Start at Bind.
 package sched
 
 import (
@@ -42,6 +42,7 @@ type Unschedulable struct {
 
 	nominatedNode string // the node that the Pod is nominated for; "" if there is none
 	retryOn       clusterEvents
+	awaitsData    bool // the Pod waits for work on a claim's data, which is no failure
 }
 
 // Bind places every Pod of tx that has no node: the highest priority first, then the oldest. For each Pod, it writes
@@ -112,6 +113,10 @@ func bindPods(tx *state.Txn, v *clusterView, pods []*corev1.Pod, now time.Time) 
 
 func (b *binder) schedulePod(p *corev1.Pod) {
 	in := b.preFilter(p)
+	if in.volumes != nil && in.volumes.awaitsData {
+		b.waitForData(in)
+		return
+	}
 	i, reasons := b.findNode(in)
 	if i < 0 {
 		b.postFilter(in, reasons)
@@ -189,6 +194,9 @@ func markUnschedulable(tx *state.Txn, u Unschedulable, now time.Time) {
 		Message: message,
 	}, now)
 	tx.SetStatus(&marked)
+	if u.awaitsData {
+		return // The claim's Events record the work.
+	}
 	event.Emit(tx, event.Event{
 		About:   p,
 		From:    eventSource,

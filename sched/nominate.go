@@ -17,8 +17,11 @@ import (
 // Preempted is a Pod that was evicted to make room for another.
 type Preempted struct{ Victim, By *corev1.Pod }
 
-// addNominatedPod reserves room on node i for a Pod that is waiting for its victims to terminate.
+// addNominatedPod reserves room on node i for a Pod that is waiting for its victims to terminate, or for its data.
 func (v *clusterView) addNominatedPod(p *corev1.Pod, i int32) {
+	if v.hasReservation(p) {
+		return
+	}
 	pi := newPodInfo(p, v.cache.get(p), i)
 	pi.nominated = true
 	v.registerPod(pi)

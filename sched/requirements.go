@@ -124,6 +124,17 @@ func (c *requirementsCache) get(p *corev1.Pod) *podRequirements {
 // preFilter prepares the view for placing p. The result is valid until the next call.
 func (v *clusterView) preFilter(p *corev1.Pod) *incomingPod {
 	v.applyNominations(p)
+	v.applyReservations(p)
+	in := v.newIncomingPod(p)
+	if in.volumes = v.volumesOf(p); in.volumes != nil {
+		in.class = v.restrict(in.class, in.volumes.filter)
+	}
+	in.interPod = v.interPodRulesOf(in)
+	return in
+}
+
+// newIncomingPod returns p without the restrictions that its volumes and other Pods impose.
+func (v *clusterView) newIncomingPod(p *corev1.Pod) *incomingPod {
 	nodeName, rest := splitRequiredNode(p)
 	in := &incomingPod{
 		podRequirements: v.cache.get(p),
@@ -134,10 +145,6 @@ func (v *clusterView) preFilter(p *corev1.Pod) *incomingPod {
 		owner:           ownerOf(p),
 	}
 	in.defaultSpread = !in.binPacking && len(p.Spec.TopologySpreadConstraints) == 0
-	if in.volumes = v.volumesOf(p); in.volumes != nil {
-		in.class = v.restrictByVolumes(in.class, in.volumes)
-	}
-	in.interPod = v.interPodRulesOf(in)
 	return in
 }
 

@@ -54,6 +54,7 @@ func Run(ctx context.Context, store *state.Store, commits Commits, log *slog.Log
 	g.Go(func() error { return watch(ctx, s, from, storageChanged[*corev1.PersistentVolume](s)) })
 	g.Go(func() error { return watch(ctx, s, from, storageChanged[*storagev1.StorageClass](s)) })
 	g.Go(func() error { return watch(ctx, s, from, storageChanged[*object.Cluster](s)) })
+	g.Go(func() error { return watch(ctx, s, from, s.taskChanged) })
 	g.Go(func() error { return s.loop(ctx) })
 	return g.Wait()
 }

@@ -88,6 +88,11 @@ func (v *clusterView) nodesOf(owner types.UID) []int32 {
 			found = append(found, i)
 		}
 	}
+	for _, r := range v.reservations {
+		if ownerOf(r.pod) == owner {
+			found = append(found, r.node)
+		}
+	}
 	return found
 }
 

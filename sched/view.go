@@ -46,6 +46,7 @@ type clusterView struct {
 
 	minPriority       int32                        // the lowest priority of any Pod on a node
 	nominatedPods     []*podInfo                   // Pods for which room is reserved
+	reservations      []*reservation               // room for the Pods of transfers
 	failedPreemptions map[preemptionKey]preemption // Pods that preemption could not help in this view
 	bypassing         map[types.UID]bool           // see bypassesScheduler; by owner, or by Pod if it has none
 }
@@ -88,6 +89,7 @@ func newView(r state.Reader, cache *requirementsCache) *clusterView {
 	v.zones = v.newTopology(func(n *corev1.Node) (string, bool) { return n.Labels[corev1.LabelTopologyZone], true })
 	v.siblings = siblingCounts{onNode: make([]int32, len(v.nodes)), inZone: make([]int32, v.zones.numDomains)}
 	v.scores = make([]float64, len(v.nodes))
+	v.addReservations()
 	for p := range state.List[*corev1.Pod](r, "") {
 		if i, bound := v.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
 			v.addBoundPod(newPodInfo(p, cache.get(p), i))

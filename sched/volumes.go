@@ -1,14 +1,17 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -28,6 +31,9 @@ const (
 type podVolumes struct {
 	claims  []claimInfo
 	blocked string // why the Pod cannot run on any node; "" if nothing blocks it
+
+	awaitsData bool   // the Pod is blocked only until work on a claim's data has ended
+	nextNode   string // the node that will then have the data; "" if unknown
 }
 
 // claimInfo is one claim of a Pod, with the volume that it has or will get.
@@ -48,18 +54,24 @@ type claimInfo struct {
 
 // volumesOf returns nil for a Pod without claims.
 func (v *clusterView) volumesOf(p *corev1.Pod) *podVolumes {
-	var s *podVolumes
+	var s, waiting *podVolumes
 	for volume, name := range object.Claims(p) {
 		if s == nil {
 			s = &podVolumes{}
 		}
 		c, blocked := v.claimOf(p, volume, name)
+		if c.claim != nil {
+			if wait := v.awaitData(c.claim); wait != nil {
+				waiting = cmp.Or(waiting, wait)
+				continue
+			}
+		}
 		if blocked != "" {
 			return &podVolumes{blocked: blocked}
 		}
 		s.claims = append(s.claims, c)
 	}
-	return s
+	return cmp.Or(waiting, s)
 }
 
 // claimOf returns a claim of p, or why that claim prevents p from running on any node.
@@ -79,13 +91,18 @@ func (v *clusterView) claimOf(p *corev1.Pod, volume, name string) (c claimInfo, 
 		return c, fmt.Sprintf("persistentvolumeclaim %q is being deleted", name)
 	}
 	c.claim = claim
-	if c.volume = volumes.BoundVolume(v.current, claim); c.volume == nil {
-		c.volume = volumes.ReservedVolume(v.current, claim)
-	}
-	if c.volume == nil {
+	if c.volume = v.volumeOf(claim); c.volume == nil {
 		return c, v.findVolume(&c)
 	}
 	return c, v.findUsers(&c)
+}
+
+// volumeOf returns the volume that a claim has, or that is reserved for it, or nil.
+func (v *clusterView) volumeOf(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	if volume := volumes.BoundVolume(v.current, claim); volume != nil {
+		return volume
+	}
+	return volumes.ReservedVolume(v.current, claim)
 }
 
 // findVolume determines how an unbound claim can get a volume, or why it cannot on any node.
@@ -146,14 +163,11 @@ func (v *clusterView) findUsers(c *claimInfo) (blocked string) {
 	return ""
 }
 
-// restrictByVolumes returns the class c without the nodes that cannot mount the Pod's volumes.
-func (v *clusterView) restrictByVolumes(c *equivalenceClass, s *podVolumes) *equivalenceClass {
+// restrict returns the class c without the nodes for which filter returns a reason.
+func (v *clusterView) restrict(c *equivalenceClass, filter func(*corev1.Node) string) *equivalenceClass {
 	restricted := &equivalenceClass{scores: c.scores, excluded: slices.Clone(c.excluded)}
-	if s.blocked != "" {
-		return restricted
-	}
 	for _, i := range c.allowed {
-		if restricted.excluded[i] = s.filter(v.nodes[i].object); restricted.excluded[i] == "" {
+		if restricted.excluded[i] = filter(v.nodes[i].object); restricted.excluded[i] == "" {
 			restricted.allowed = append(restricted.allowed, i)
 		}
 	}
@@ -162,6 +176,9 @@ func (v *clusterView) restrictByVolumes(c *equivalenceClass, s *podVolumes) *equ
 
 // filter returns why a node cannot mount the Pod's volumes, or "" if it can.
 func (s *podVolumes) filter(node *corev1.Node) string {
+	if s.blocked != "" {
+		return s.blocked
+	}
 	taken := map[string]bool{}
 	for i := range s.claims {
 		c := &s.claims[i]
@@ -237,8 +254,20 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 		}
 		if node != "" {
 			problem := v.describeNodeProblem(node)
-			return fmt.Sprintf(" The data of claim %s is on node %s%s.", c.claim.Name, node, problem)
+			text := fmt.Sprintf(" The data of claim %s is on node %s%s.", c.claim.Name, node, problem)
+			return text + v.describeMove(c.claim)
 		}
+	}
+	return ""
+}
+
+// describeMove returns a sentence about a volume that should leave its node, or "" if it should not.
+func (v *clusterView) describeMove(claim *corev1.PersistentVolumeClaim) string {
+	if task := tables.Transfer(v.current, state.KeyOf(claim)); task != nil {
+		return " The " + strings.TrimSuffix(describeWait(task), ".") + "."
+	}
+	if move := podcontrol.MoveOf(v.current, claim); move.Reason != "" && move.Obstacle != "" {
+		return " It cannot be moved: " + move.Obstacle + "."
 	}
 	return ""
 }
