@@ -225,7 +225,7 @@ func (f *fork) converge(ctx context.Context) error {
 
 // simulatedAgents returns the controllers that stand in for the agents of all nodes.
 func simulatedAgents() []engine.Controller {
-	return []engine.Controller{podSimulator(), imagePullSimulator()}
+	return []engine.Controller{podSimulator(), imagePullSimulator(), taskSimulator()}
 }
 
 // schedule runs one pass of the scheduler.

@@ -41,6 +41,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
+	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
 	"github.com/mainstay-cluster/mainstay/gitsync"
@@ -99,6 +100,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			quota.Controller(),
 			roles.Controller(),
 			serviceaccount.Controller(),
+			volumetask.Controller(sched.FindNodes),
 		},
 		classes.Controllers(),
 		timed,
