@@ -1,0 +1,117 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"time"
+)
+
+// Source is a directory to back up.
+type Source struct {
+	Dir string
+	// Parent is the ID of an earlier snapshot of the same data, or "". Files that have not changed since are not read.
+	Parent string
+	// IsCopy means that the files get new inodes for each backup. Only their sizes and times then show changes.
+	IsCopy bool
+	// Progress gets the number of bytes that are done. It may be nil.
+	Progress func(done int64)
+}
+
+// Backup stores the entries of a directory at the top of a new snapshot, so that its path does not matter. It returns
+// snapshot with its ID, Time and Store set.
+//
+// A file that vanishes meanwhile is skipped. If any other cannot be read, there is no snapshot.
+func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+	args := []string{".", "--force"}
+	if source.Parent != "" {
+		args = []string{".", "--parent=" + source.Parent}
+	}
+	if source.IsCopy {
+		args = append(args, "--ignore-inode")
+	}
+	start := time.Now()
+	var unreadable error
+	onError := func(line []byte) error {
+		if m := parseMessage(line); m.Type == "error" && m.During != "scan" && unreadable == nil {
+			unreadable = fileError(m, source.Dir, start)
+		}
+		return unreadable
+	}
+	snapshot, err := r.backup(ctx, command{args: args, dir: source.Dir, onError: onError}, snapshot, source.Progress)
+	if unreadable == nil {
+		return snapshot, err
+	}
+	if snapshot.ID != "" { // restic was faster than the interrupt
+		if err := r.Discard(ctx, snapshot); err != nil {
+			return Snapshot{}, fmt.Errorf("%w; %w", unreadable, err)
+		}
+	}
+	return Snapshot{}, unreadable
+}
+
+// vanished matches the errors about a file that was deleted or replaced after restic had seen its name.
+var vanished = regexp.MustCompile(`no such file or directory$|changed type`)
+
+// fileError returns the error that restic has reported about a file, or nil if the file has only vanished.
+func fileError(m message, dir string, start time.Time) error {
+	var details struct {
+		Message string        // since restic 0.17
+		Err     syscall.Errno // before, for some errors
+	}
+	_ = json.Unmarshal(m.Error, &details)
+	path := m.Item
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	if details.Err != 0 {
+		details.Message = details.Err.Error()
+	}
+	if vanished.MatchString(details.Message) || details.Message == "" && replacedSince(path, start) {
+		return nil
+	}
+	return fmt.Errorf("cannot back up %s: %s", m.Item, cmp.Or(details.Message, "it cannot be read"))
+}
+
+// BackupStream stores what write writes as the only file of a new snapshot. It returns snapshot with its ID, Time and
+// Store set. snapshot.File must be set. If write fails, there is no snapshot. write may be called a second time, and
+// must then start over.
+func (r *Repo) BackupStream(
+	ctx context.Context, write func(context.Context, io.Writer) error, snapshot Snapshot,
+) (Snapshot, error) {
+	args := []string{"--stdin", "--stdin-filename=" + snapshot.File}
+	return r.backup(ctx, command{args: args, input: write}, snapshot, nil)
+}
+
+// backup runs restic backup with the arguments of c. The result has an ID if restic has saved it, even with an error.
+func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(int64)) (Snapshot, error) {
+	s.Time, s.Store = time.Now().UTC(), r.cfg.Store
+	saved := record{Time: s.Time, Tags: s.tags()}
+	c.args = append([]string{"backup", "--json", "--host=" + cmp.Or(s.History, "mainstay"),
+		"--time=" + s.Time.Format("2006-01-02 15:04:05.000000000")}, c.args...)
+	for _, tag := range saved.Tags {
+		c.args = append(c.args, "--tag="+tag)
+	}
+	c.stdout = &lineWriter{line: func(line []byte) {
+		switch m := parseMessage(line); {
+		case m.Type == "status" && progress != nil:
+			progress(m.Done)
+		case m.Type == "summary":
+			saved.ID, saved.Summary.Bytes = m.SnapshotID, m.Processed
+		}
+	}}
+	if err := r.runUnlocking(ctx, c); err != nil && !errors.Is(err, errIncomplete) {
+		return saved.snapshot(), err
+	}
+	if saved.ID == "" {
+		return Snapshot{}, errors.New("restic backup has not named its snapshot")
+	}
+	r.cache.setRecords(append(r.cache.records(), saved))
+	return saved.snapshot(), nil
+}

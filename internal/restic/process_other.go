@@ -1,0 +1,41 @@
+//go:build !linux
+
+package restic
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"time"
+)
+
+// secretFile is a temporary file that only this user can read.
+type secretFile struct{ path string }
+
+func newSecretFile(content string) (secretFile, error) {
+	file, err := os.CreateTemp("", "mainstay-")
+	if err != nil {
+		return secretFile{}, err
+	}
+	_, err = file.WriteString(content)
+	if err = errors.Join(err, file.Close()); err != nil {
+		_ = os.Remove(file.Name())
+	}
+	return secretFile{file.Name()}, err
+}
+
+func (f secretFile) remove() { _ = os.Remove(f.path) }
+
+func runProcess(cmd *exec.Cmd, _ string, started func(pid int)) error {
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	started(cmd.Process.Pid)
+	return cmd.Wait()
+}
+
+// Only nodes need these, and nodes run Linux.
+
+func yield(int)                            {}
+func bytesWritten(int) int64               { return 0 }
+func replacedSince(string, time.Time) bool { return false }

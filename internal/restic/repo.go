@@ -1,0 +1,181 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Config describes one repository.
+type Config struct {
+	Target      string
+	Path        string // below Target
+	Password    string
+	Credentials map[string][]byte
+	// CacheDir is the parent of the caches of all repositories. Without it, nothing is cached. Only one Repo at a time
+	// may use a repository's cache.
+	CacheDir string
+	// Store is the ID of the cluster's store. It tells this cluster's snapshots and locks from those of another with
+	// the same name.
+	Store string
+}
+
+// Repo is one restic repository, which need not exist yet. It is not safe for concurrent use.
+type Repo struct {
+	// Background makes restic yield CPU and disk to everything else. Leave it off while a Pod waits for the result.
+	Background bool
+
+	cfg      Config
+	location string
+	storage  storage
+	cache    cache
+	env      []string
+	flags    []string
+	files    []secretFile
+}
+
+// Open checks cfg, and returns its repository. It does not contact the target. The caller must call Close.
+func Open(cfg Config) (*Repo, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+	r := &Repo{cfg: cfg, location: Join(cfg.Target, cfg.Path)}
+	r.cache = openCache(cfg.CacheDir, r.location)
+	if err := r.configure(); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (c *Config) validate() error {
+	keys := slices.Collect(maps.Keys(c.Credentials))
+	if err := ValidateCredentials(keys); err != nil {
+		return fmt.Errorf("the Secret of spec.backups: %w", err)
+	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return c.credential(key) == "" })
+	if err := cmp.Or(RequireCredentials(c.Target, keys), ValidateTarget(Join(c.Target, c.Path))); err != nil {
+		return fmt.Errorf("spec.backups.repository: %w", err)
+	}
+	if c.Path == "" || c.Password == "" {
+		return errors.New("a repository needs a path and a password")
+	}
+	return nil
+}
+
+// credential drops the line break that editors and shells add to a value.
+func (c *Config) credential(key string) string { return strings.TrimSpace(string(c.Credentials[key])) }
+
+// inheritedVariables are all that restic and ssh get of this process's environment.
+var inheritedVariables = []string{
+	"PATH", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR",
+	"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy",
+}
+
+func inheritedEnvironment() []string {
+	env := []string{"HOME=/nonexistent", "TZ=UTC"}
+	for _, name := range inheritedVariables {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}
+
+// configure sets the environment and the flags of restic. Secrets go into the former: any user can read the latter.
+func (r *Repo) configure() (err error) {
+	base, _ := parseTarget(r.cfg.Target)
+	own, _ := parseTarget(r.location)
+	r.env = append(inheritedEnvironment(), "RESTIC_PASSWORD="+r.cfg.Password, "RESTIC_PROGRESS_FPS=1")
+	location := r.location
+	switch own.backend {
+	case backendLocal:
+		r.storage = localStorage(base.url.Path, own.url.Path)
+	case backendSFTP:
+		r.storage, err = r.configureSFTP(base.url, own.url)
+	case backendS3:
+		for _, key := range []string{keyS3ID, keyS3Secret, keyS3Token, keyS3Region} {
+			r.env = append(r.env, key+"="+r.cfg.credential(key))
+		}
+		r.storage, err = r.configureS3(own.url)
+	case backendREST:
+		if user := r.cfg.credential(keyRESTUser); user != "" { // restic 0.14 takes them only from the URL
+			own.url.User = url.UserPassword(user, r.cfg.credential(keyRESTPassword))
+		}
+		location = "rest:" + own.url.String() + "/"
+		r.storage, err = r.configureREST(own.url)
+	}
+	r.env = append(r.env, "RESTIC_REPOSITORY="+location)
+	return err
+}
+
+// credentialFile returns the path of a file with a credential. It exists until Close.
+func (r *Repo) credentialFile(key string) (string, error) {
+	file, err := newSecretFile(r.cfg.credential(key) + "\n")
+	if err != nil {
+		return "", fmt.Errorf("create a file for %s: %w", key, err)
+	}
+	r.files = append(r.files, file)
+	return file.path, nil
+}
+
+// Close deletes the files with credentials, and trims the cache.
+func (r *Repo) Close() {
+	for _, file := range r.files {
+		file.remove()
+	}
+	r.cache.trim()
+}
+
+// Snapshots returns all snapshots, newest first. It returns none without an error only if it is certain that there are
+// none: the target responds, and has either a repository without snapshots or no trace of one.
+func (r *Repo) Snapshots(ctx context.Context) ([]Snapshot, error) {
+	found, err := r.inspect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.loadSnapshots(ctx, found.snapshots)
+}
+
+// Prepare is like Snapshots, but creates the repository if there is none. It never creates the target itself.
+func (r *Repo) Prepare(ctx context.Context) ([]Snapshot, error) {
+	found, err := r.inspect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if found.exists {
+		return r.loadSnapshots(ctx, found.snapshots)
+	}
+	if err := r.removeKeys(ctx, found.keys); err != nil {
+		return nil, err
+	}
+	return nil, r.run(ctx, command{args: []string{"init"}})
+}
+
+// Forget deletes snapshots, and all data that no other snapshot needs.
+func (r *Repo) Forget(ctx context.Context, snapshots []Snapshot) error {
+	args := []string{"prune"} // an earlier call may have been interrupted
+	if len(snapshots) > 0 {
+		args = []string{"forget", "--prune"}
+	}
+	for _, snapshot := range snapshots {
+		args = append(args, snapshot.ID)
+	}
+	return r.runUnlocking(ctx, command{args: args})
+}
+
+// Discard deletes a snapshot that must not be used, even if ctx is done. Its data stays until the next Forget.
+func (r *Repo) Discard(ctx context.Context, snapshot Snapshot) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	defer cancel()
+	if err := r.runUnlocking(ctx, command{args: []string{"forget", snapshot.ID}}); err != nil {
+		return fmt.Errorf("delete the incomplete snapshot %s: %w", snapshot.ShortID(), err)
+	}
+	return nil
+}

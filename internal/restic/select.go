@@ -1,0 +1,125 @@
+package restic
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ErrNotFound means that a repository certainly does not have the requested backup.
+var ErrNotFound = errors.New("there is no backup")
+
+// maxDrillLead is how long a drill may outlive the cluster beside which it ran. After that it may have taken over, and
+// only a person can tell.
+const maxDrillLead = 7 * 24 * time.Hour
+
+// Selector selects a backup. The zero value selects the newest.
+type Selector struct {
+	At time.Time // the newest that is not later, to the second
+	ID string    // a prefix
+}
+
+// Select returns the backup that a cluster with the given store restores. snapshots are newest first.
+func Select(snapshots []Snapshot, store string, selector Selector) (Snapshot, error) {
+	if selector.ID != "" {
+		return selectByID(snapshots, selector.ID)
+	}
+	if unreadable, ok := first(snapshots, func(s Snapshot) bool { return s.Kind == KindUnreadable }); ok {
+		return Snapshot{}, fmt.Errorf("snapshot %s is damaged, and may be the one to restore: %s",
+			unreadable.ShortID(), chooseByID)
+	}
+	inTime := func(s Snapshot) bool {
+		return selector.At.IsZero() || !s.Time.Truncate(time.Second).After(selector.At)
+	}
+	chosen, isChosen := first(Backups(snapshots, store), inTime)
+	newest, exists := first(snapshots, func(s Snapshot) bool { return s.Kind == KindBackup && inTime(s) })
+	foreign, hasForeign := first(snapshots, func(s Snapshot) bool { return s.Kind == "" && inTime(s) })
+	switch {
+	case isChosen && (chosen.Store == store || newest.Time.Sub(chosen.Time) <= maxDrillLead):
+		return chosen, nil
+	case exists:
+		return Snapshot{}, fmt.Errorf("two clusters of this name have written backups, and the newest, %s, may be "+
+			"that of a drill: %s", newest.ShortID(), chooseByID)
+	case hasForeign:
+		return Snapshot{}, fmt.Errorf("there are only snapshots that no cluster has created, such as %s: %s",
+			foreign.ShortID(), chooseByID)
+	case !selector.At.IsZero():
+		return Snapshot{}, fmt.Errorf("%w from %s or earlier", ErrNotFound, selector.At.UTC().Format(time.RFC3339))
+	}
+	return Snapshot{}, ErrNotFound
+}
+
+const chooseByID = "choose a backup by its ID in a Restore-Volume line"
+
+func selectByID(snapshots []Snapshot, prefix string) (Snapshot, error) {
+	matches := filter(snapshots, func(s Snapshot) bool { return strings.HasPrefix(s.ID, prefix) })
+	switch {
+	case len(matches) == 0:
+		return Snapshot{}, fmt.Errorf("%w with the ID %s", ErrNotFound, prefix)
+	case len(matches) > 1:
+		return Snapshot{}, fmt.Errorf("several snapshots have an ID that begins with %s: give more digits", prefix)
+	case matches[0].Kind == KindDump:
+		return Snapshot{}, fmt.Errorf("%w with the ID %s, only a dump: read it with restic dump", ErrNotFound, prefix)
+	}
+	return matches[0], nil
+}
+
+// Backups returns the backups that a cluster with the given store considers its own, newest first. Those are the ones
+// that it has written, and the ones from before that, except for those of drills.
+func Backups(snapshots []Snapshot, store string) []Snapshot {
+	backups := filter(snapshots, func(s Snapshot) bool { return s.Kind == KindBackup })
+	drills := drillStores(backups)
+	firstOwn := firstWrite(backups, store)
+	return filter(backups, func(s Snapshot) bool {
+		return s.Store == store || !drills[s.Store] && (firstOwn.IsZero() || s.Time.Before(firstOwn))
+	})
+}
+
+// drillStores returns the stores that have restored a history of another cluster, which went on writing afterwards.
+func drillStores(backups []Snapshot) map[string]bool {
+	writers := map[string]map[string]bool{} // the stores of each history
+	lastWrite := map[string]time.Time{}     // by store
+	for _, s := range slices.Backward(backups) {
+		if writers[s.History] == nil {
+			writers[s.History] = map[string]bool{}
+		}
+		writers[s.History][s.Store] = true
+		lastWrite[s.Store] = s.Time
+	}
+	drills := map[string]bool{}
+	for _, s := range backups {
+		own, origin := writers[s.History], writers[s.RestoredFrom]
+		if s.RestoredFrom == "" || origin[s.Store] { // a cluster that restores its own backup is no drill
+			continue
+		}
+		for store := range origin {
+			if !own[store] && lastWrite[store].After(s.Since) {
+				drills[s.Store] = true
+			}
+		}
+	}
+	return drills
+}
+
+// firstWrite returns the time of a store's oldest snapshot, or zero.
+func firstWrite(snapshots []Snapshot, store string) time.Time {
+	for _, s := range slices.Backward(snapshots) {
+		if s.Store == store {
+			return s.Time
+		}
+	}
+	return time.Time{}
+}
+
+func first(snapshots []Snapshot, match func(Snapshot) bool) (Snapshot, bool) {
+	if i := slices.IndexFunc(snapshots, match); i >= 0 {
+		return snapshots[i], true
+	}
+	return Snapshot{}, false
+}
+
+func filter(snapshots []Snapshot, keep func(Snapshot) bool) []Snapshot {
+	return slices.DeleteFunc(slices.Clone(snapshots), func(s Snapshot) bool { return !keep(s) })
+}

@@ -1,0 +1,162 @@
+package restic
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Kind says what a snapshot is for. It is also a tag, so that people can select snapshots by it.
+type Kind string
+
+// The values of Kind. A snapshot that somebody else has created has none.
+const (
+	KindBackup     Kind = "backup"
+	KindDump       Kind = "dump"       // counts only once a backup refers to it
+	KindWarmUp     Kind = "warm-up"    // shortens the backup for which Pods are stopped
+	KindUnreadable Kind = "unreadable" // the target has the snapshot's file, but restic cannot read it
+)
+
+// Snapshot is a restic snapshot. All fields after Time are stored as tags, whose format must never change.
+type Snapshot struct {
+	ID   string // at least its first 8 digits
+	Time time.Time
+
+	Kind    Kind
+	Store   string
+	History string
+	// RestoredFrom is the history from which History was restored, at about the time Since.
+	RestoredFrom string
+	Since        time.Time
+	Consistency  string
+	Task         string // the UID of the task that has created it
+	Dump         string // the short ID of the snapshot with the dump
+	File         string // the name of the only file, in a snapshot of a stream
+	Bytes        int64  // the size of the files
+	DiskBytes    int64  // the same without holes
+	// Root has the attributes of the directory that was backed up. restic stores only those of its entries.
+	Root string
+}
+
+const shortIDLength = 8
+
+// ShortID returns the ID as restic prints it.
+func (s Snapshot) ShortID() string { return s.ID[:min(len(s.ID), shortIDLength)] }
+
+// record is a snapshot as restic lists it.
+type record struct {
+	ID      string    `json:"id"`
+	Time    time.Time `json:"time"`
+	Tags    []string  `json:"tags"`
+	Summary struct {
+		Bytes int64 `json:"total_bytes_processed"`
+	} `json:"summary"` // since restic 0.17
+}
+
+func (s *Snapshot) textTags() map[string]*string {
+	return map[string]*string{
+		"store":         &s.Store,
+		"history":       &s.History,
+		"restored-from": &s.RestoredFrom,
+		"consistency":   &s.Consistency,
+		"task":          &s.Task,
+		"dump":          &s.Dump,
+		"file":          &s.File,
+		"root":          &s.Root,
+	}
+}
+
+func (s *Snapshot) tags() []string {
+	var tags []string
+	for name, value := range s.textTags() {
+		if *value != "" {
+			tags = append(tags, name+"="+url.PathEscape(*value))
+		}
+	}
+	if s.Bytes > 0 {
+		tags = append(tags, fmt.Sprint("bytes=", s.Bytes), fmt.Sprint("disk-bytes=", s.DiskBytes))
+	}
+	if !s.Since.IsZero() {
+		tags = append(tags, "since="+s.Since.UTC().Format(time.RFC3339))
+	}
+	slices.Sort(tags)
+	return append([]string{string(s.Kind)}, tags...)
+}
+
+func (r record) snapshot() Snapshot {
+	s := Snapshot{ID: r.ID, Time: r.Time, Bytes: r.Summary.Bytes}
+	texts := s.textTags()
+	for _, tag := range r.Tags {
+		switch name, value, hasValue := strings.Cut(tag, "="); {
+		case !hasValue && slices.Contains([]Kind{KindBackup, KindDump, KindWarmUp}, Kind(tag)):
+			s.Kind = Kind(tag)
+		case texts[name] != nil:
+			*texts[name], _ = url.PathUnescape(value)
+		case name == "bytes":
+			s.Bytes, _ = strconv.ParseInt(value, 10, 64)
+		case name == "disk-bytes":
+			s.DiskBytes, _ = strconv.ParseInt(value, 10, 64)
+		case name == "since":
+			s.Since, _ = time.Parse(time.RFC3339, value)
+		}
+	}
+	if s.Store == "" && s.History == "" { // people use such tags too
+		s.Kind = ""
+	}
+	return s
+}
+
+// loadSnapshots returns the snapshots with the given IDs, newest first. It starts restic only if one is not cached,
+// because each start costs half a second for the key.
+func (r *Repo) loadSnapshots(ctx context.Context, ids []string) ([]Snapshot, error) {
+	records, missing := findRecords(r.cache.records(), ids)
+	if len(missing) > 0 {
+		var output bytes.Buffer
+		list := command{args: []string{"snapshots", "--json", "--no-lock"}, stdout: &output}
+		if err := r.run(ctx, list); err != nil {
+			return nil, err
+		}
+		var listed []record
+		if err := json.Unmarshal(output.Bytes(), &listed); err != nil {
+			return nil, fmt.Errorf("read the output of restic snapshots: %w", err)
+		}
+		records, missing = findRecords(listed, ids)
+	}
+	r.cache.setRecords(records)
+	var snapshots []Snapshot
+	for _, record := range records {
+		snapshots = append(snapshots, record.snapshot())
+	}
+	for _, id := range missing {
+		snapshots = append(snapshots, Snapshot{ID: id, Kind: KindUnreadable})
+	}
+	slices.SortFunc(snapshots, func(a, b Snapshot) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
+	return snapshots, nil
+}
+
+// findRecords returns the records with the given IDs, and the IDs that have none. known may have short IDs.
+func findRecords(known []record, ids []string) (found []record, missing []string) {
+	byID := map[string]record{}
+	for _, record := range known {
+		byID[record.ID] = record
+	}
+	for _, id := range ids {
+		record, ok := byID[id]
+		if !ok {
+			record, ok = byID[id[:shortIDLength]]
+		}
+		if record.ID = id; ok {
+			found = append(found, record)
+		} else {
+			missing = append(missing, id)
+		}
+	}
+	return found, missing
+}

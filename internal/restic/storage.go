@@ -1,0 +1,113 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// probeTimeout bounds a look at the target.
+const probeTimeout = 30 * time.Second
+
+// storage connects to the files of a repository, without restic. That is needed because restic reports a missing
+// bucket, a missing repository and a lost config file alike, and retries a dead target for 15 minutes.
+type storage func(context.Context) (files, error)
+
+// files are the files of a repository. All methods fail if the target itself does not exist.
+type files interface {
+	hasConfig(ctx context.Context) (bool, error)
+	// list returns the base names of the files below one of restic's directories, and none if it does not exist.
+	list(ctx context.Context, dir string) ([]string, error)
+	remove(ctx context.Context, dir, name string) error
+	close()
+}
+
+// contents is what a target has of a repository.
+type contents struct {
+	exists    bool
+	snapshots []string // IDs
+	keys      []string // left by an interrupted init; only set if the repository does not exist
+}
+
+var errNoConfig = errors.New("the repository has data, but no config file: put that file back, " +
+	"or move the repository away to start without backups")
+
+func (r *Repo) inspect(ctx context.Context) (found contents, err error) {
+	err = r.withFiles(ctx, func(ctx context.Context, repo files) error {
+		found, err = inspect(ctx, repo)
+		return err
+	})
+	return found, err
+}
+
+func inspect(ctx context.Context, repo files) (found contents, err error) {
+	if found.exists, err = repo.hasConfig(ctx); err != nil {
+		return found, err
+	}
+	if found.exists {
+		found.snapshots, err = listIDs(ctx, repo, "snapshots")
+		return found, err
+	}
+	for _, dir := range []string{"snapshots", "index", "data"} {
+		ids, err := listIDs(ctx, repo, dir)
+		if err != nil {
+			return found, err
+		}
+		if len(ids) > 0 {
+			return found, errNoConfig
+		}
+	}
+	found.keys, err = listIDs(ctx, repo, "keys")
+	return found, err
+}
+
+var validID = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// listIDs skips temporary files.
+func listIDs(ctx context.Context, repo files, dir string) ([]string, error) {
+	names, err := repo.list(ctx, dir)
+	return slices.DeleteFunc(names, func(name string) bool { return !validID.MatchString(name) }), err
+}
+
+// removeKeys deletes the keys of an interrupted init. They have the right password, but would open nothing.
+func (r *Repo) removeKeys(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	return r.withFiles(ctx, func(ctx context.Context, repo files) error {
+		for _, key := range keys {
+			if err := repo.remove(ctx, "keys", key); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// probe checks that the target responds.
+func (r *Repo) probe(ctx context.Context) error {
+	return r.withFiles(ctx, func(ctx context.Context, repo files) error {
+		_, err := repo.hasConfig(ctx)
+		return err
+	})
+}
+
+func (r *Repo) withFiles(ctx context.Context, use func(context.Context, files) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("no response within %s", probeTimeout))
+	defer cancel()
+	repo, err := r.storage(ctx)
+	if err == nil {
+		defer repo.close()
+		err = use(ctx, repo)
+	}
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return fmt.Errorf("%s: %s", r.location, r.scrub(err.Error()))
+}
