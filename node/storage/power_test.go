@@ -38,3 +38,23 @@ func TestSyncedDataSurvivesPowerLoss(t *testing.T) {
 		})
 	}
 }
+
+// Servers switch to a published volume, and release the original.
+func TestPublishedVolumeSurvivesPowerLoss(t *testing.T) {
+	for _, size := range []string{"", UnlimitedSize} {
+		t.Run("size="+size, func(t *testing.T) {
+			disk := testhost.NewDisk(t, 256<<20)
+			s := New(filepath.Join(disk.Dir, "volumes"))
+			pv := volumeOf("data", "64Mi", size)
+			dir, err := s.Stage(t.Context(), pv)
+			check(t, err)
+			write(t, dir, "f", "copied")
+			check(t, s.Publish(t.Context(), pv))
+			check(t, errors.Join(disk.CutPower(), disk.RestorePower()))
+			t.Cleanup(func() { check(t, New(s.dir).Release(context.Background())) })
+			dir, err = New(s.dir).Open(t.Context(), pv.Name)
+			check(t, err)
+			wantFile(t, dir, "f", "copied")
+		})
+	}
+}

@@ -191,3 +191,12 @@ func TestMissingDataIsNeverReplacedByAnEmptyVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestStagedVolumeHasItsSizeLimit(t *testing.T) {
+	const limit = 16 << 20
+	dir, err := newStore(t).Stage(t.Context(), volumeOf("small", "16Mi", ""))
+	check(t, err)
+	if written, err := fill(t, dir, 2*limit); !errors.Is(err, syscall.ENOSPC) || written > limit {
+		t.Errorf("%d bytes fit into 16Mi: %v", written, err)
+	}
+}

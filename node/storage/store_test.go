@@ -92,3 +92,14 @@ func TestVolumeNameCannotEscapeStore(t *testing.T) {
 		}
 	}
 }
+
+func TestCancelledPublishLeavesVolumeStaged(t *testing.T) {
+	s, pv := newStore(t), volumeOf("data", "16Mi", UnlimitedSize)
+	_, err := s.Stage(t.Context(), pv)
+	check(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := s.Publish(ctx, pv); !errors.Is(err, context.Canceled) || s.Has(pv.Name) {
+		t.Errorf("error %v, published %t, want a cancellation", err, s.Has(pv.Name))
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 func TestFakeConformance(t *testing.T) {
 	f := NewFake("busybox")
+	f.SetVolumeDir(t.TempDir())
 	Run(t, Subject{
 		Runtime:      f,
 		Image:        "busybox",

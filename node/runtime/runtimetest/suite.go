@@ -64,6 +64,10 @@ func Run(t *testing.T, s Subject) {
 		"a volume is erased once nobody uses it":         testEraseVolume,
 		"a Pod's volume is remembered":                   testVolumeIsRemembered,
 		"a volume grows":                                 testGrowVolume,
+		"a staged volume is hidden until published":      testStaging,
+		"an open volume outlasts its Pods":               testOpenVolume,
+		"only a higher generation lifts a seal":          testSealVolume,
+		"a provisioned volume is never created empty":    testProvisionedVolumeIsNotCreated,
 		"a record is kept until it is dropped":           testRecords,
 		"Events end with their context":                  testEventsStop,
 	} {
