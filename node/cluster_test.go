@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
 // cluster is a server, an engine and an agent in one synctest bubble.
@@ -29,7 +30,8 @@ type cluster struct {
 
 	deletedLogs *logarchive.Archive // of the running agent
 	shutdown    Shutdown
-	eviction    eviction.Settings // used at the next start of the agent
+	tasks       *volumetask.Runner // used at the next start of the agent
+	eviction    eviction.Settings  // used at the next start of the agent
 }
 
 const image1, image2 = "example.com/app:1", "example.com/app:2"
@@ -74,6 +76,7 @@ func (c *cluster) startOn(engine runtime.Runtime) {
 			Runtime:  engine,
 			DataDir:  c.dir,
 			Eviction: c.eviction,
+			Tasks:    c.tasks,
 			Shutdown: &c.shutdown,
 			Log:      slog.New(slog.NewTextHandler(io.Discard, nil)),
 

@@ -21,16 +21,31 @@ const (
 	// delayed progress report may have replaced it.
 	confirmAfter = 30 * time.Second
 
-	firstRetry = 250 * time.Millisecond
-	// maxUrgentRetry applies to requests to servers, and to steps for which Pods are stopped.
-	maxUrgentRetry = 5 * time.Second
-	maxRetry       = time.Minute
-
 	// A Move that waits pauses between passes for passPauseFactor times as long as the last one took, within limits.
 	passPauseFactor = 3
 	minPassPause    = 5 * time.Second
 	maxPassPause    = time.Minute
 )
+
+var (
+	// urgentBackoff applies to requests to servers, and to steps for which Pods are stopped.
+	urgentBackoff = backoff.Exponential{First: 250 * time.Millisecond, Max: 5 * time.Second}
+	// transferBackoff applies to transfers, for which a Pod or a drain may be waiting.
+	transferBackoff = backoff.Exponential{First: time.Second, Max: 30 * time.Second}
+	// backupBackoff is the slowest, because each attempt may run commands in a Pod.
+	backupBackoff = backoff.Exponential{First: 2 * time.Second, Max: 5 * time.Minute}
+)
+
+// backoffOf returns the delays between the attempts at a step.
+func backoffOf(taskType object.TaskType, phase object.TaskStep) backoff.Exponential {
+	switch {
+	case phase == object.StepFinish:
+		return urgentBackoff
+	case taskType.IsTransfer():
+		return transferBackoff
+	}
+	return backupBackoff
+}
 
 // worker drives one task through its steps.
 type worker struct {
@@ -56,7 +71,7 @@ func (w *worker) run(ctx context.Context) {
 
 // runPhase returns when the node has nothing more to do in a phase.
 func (w *worker) runPhase(ctx context.Context, phase object.TaskStep) {
-	retry := firstRetry
+	failures := 0
 	for w.refresh(ctx, phase) && w.hasWork(phase) {
 		start := time.Now()
 		if w.status.Completed != phase && !w.attempt(ctx, phase) {
@@ -64,11 +79,11 @@ func (w *worker) runPhase(ctx context.Context, phase object.TaskStep) {
 		}
 		pause := confirmAfter
 		switch {
-		case w.status.Error != "" && phase == object.StepFinish:
-			pause, retry = retry, min(2*retry, maxUrgentRetry)
 		case w.status.Error != "":
-			pause, retry = retry, min(2*retry, maxRetry)
+			failures++
+			pause = backoffOf(w.job.Task.Spec.Type, phase).Delay(failures)
 		case phase == object.StepWait:
+			failures = 0
 			pause = min(max(passPauseFactor*time.Since(start), minPassPause), maxPassPause)
 		}
 		w.reportResult(ctx)
@@ -116,7 +131,7 @@ func (w *worker) refresh(ctx context.Context, phase object.TaskStep) bool {
 
 // untilAccepted repeats a request to a server until it succeeds. It returns false if ctx ends first.
 func (w *worker) untilAccepted(ctx context.Context, request func() error) bool {
-	for delay := firstRetry; ctx.Err() == nil; delay = min(2*delay, maxUrgentRetry) {
+	for delay := urgentBackoff.First; ctx.Err() == nil; delay = urgentBackoff.Next(delay) {
 		err := request()
 		if err == nil {
 			return true
