@@ -173,7 +173,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 		node.Spec.PodCIDR, node.Spec.PodCIDRs = cidr, []string{cidr}
 	}
 	out.PodCIDR = node.Spec.PodCIDR
-	adoptVolumes(tx, name, req.Volumes)
+	volumes.Adopt(tx, name, req.Volumes)
 	if known {
 		tx.Update(node)
 		tx.SetStatus(node)

@@ -24,8 +24,8 @@ var lineageAnnotations = []string{
 	object.RestoredByAnnotation, object.ReplacesAnnotation, object.ReplacedByAnnotation,
 }
 
-// CopyLineage gives a volume the generation, the history and the seal that a node reports for it.
-func CopyLineage(volume, reported *corev1.PersistentVolume) {
+// copyLineage gives a volume the generation, the history and the seal that a node reports for it.
+func copyLineage(volume, reported *corev1.PersistentVolume) {
 	for _, key := range lineageAnnotations {
 		annotate(volume, key, reported.Annotations[key])
 	}
@@ -252,14 +252,14 @@ func PodsOnVolume(r state.Reader, claim state.Key, volume *corev1.PersistentVolu
 	})
 }
 
-// UpdateLineage stores what a node reports about a known volume, if the store is behind. That is so after a snapshot
+// updateLineage stores what a node reports about a known volume, if the store is behind. That is so after a snapshot
 // was restored. If the volume has been sealed since, its claim must look for its volume again.
-func UpdateLineage(tx *state.Txn, stored, reported *corev1.PersistentVolume) {
+func updateLineage(tx *state.Txn, stored, reported *corev1.PersistentVolume) {
 	if object.VolumeGeneration(reported) <= object.VolumeGeneration(stored) {
 		return
 	}
 	updated := stored.DeepCopy()
-	CopyLineage(updated, reported)
+	copyLineage(updated, reported)
 	if IsSealed(updated) && updated.Spec.ClaimRef != nil {
 		updated.Spec.ClaimRef.UID = ""
 	}

@@ -158,8 +158,8 @@ func storeSuccessor(
 	return volume
 }
 
-// IsNewVolume reports whether a transfer is about to give a volume to its claim.
-func IsNewVolume(r state.Reader, node, volume string) bool {
+// isNewVolume reports whether a transfer is about to give a volume to its claim.
+func isNewVolume(r state.Reader, node, volume string) bool {
 	for task := range state.ListBy(r, tables.TasksByNode, node) {
 		if task.Spec.NewVolume != nil && task.Spec.NewVolume.Name == volume {
 			return true

@@ -1,0 +1,75 @@
+package volumes
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// Adopt stores the reported volumes that this server does not know. A volume is unknown if the server has lost
+// its data or has given up on the node. Claims find their volumes again by name.
+func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
+	if tables.Level(tx) < object.KindFor[*corev1.PersistentVolume]().Since {
+		return
+	}
+	for i := range reported {
+		volume := &reported[i]
+		stored, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: volume.Name})
+		switch {
+		case !object.IsProvisionedVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
+		case isNewVolume(tx, node, volume.Name): // its transfer stores it
+		case !ok:
+			tx.Create(adoptedVolume(volume, node))
+		case nodeWasRenamed(tx, stored, node):
+			updated := stored.DeepCopy()
+			updated.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+			tx.Update(updated)
+		case object.VolumeNode(stored) == node:
+			updateLineage(tx, stored, volume)
+		default:
+			RecordNodeUse(tx, volume.Name, node)
+		}
+	}
+}
+
+// adoptedVolume returns the object to store for a reported volume. The claim may have been recreated, so the claimRef
+// has no UID. Mount options and attributes must come from the repository; otherwise one node could make another mount
+// anything.
+func adoptedVolume(reported *corev1.PersistentVolume, node string) *corev1.PersistentVolume {
+	volume := &corev1.PersistentVolume{Spec: *reported.Spec.DeepCopy()}
+	volume.Name, volume.CreationTimestamp = reported.Name, reported.CreationTimestamp
+	if ref := volume.Spec.ClaimRef; ref != nil {
+		volume.Spec.ClaimRef = &corev1.ObjectReference{
+			APIVersion: ref.APIVersion,
+			Kind:       ref.Kind,
+			Namespace:  ref.Namespace,
+			Name:       ref.Name,
+		}
+	}
+	if volume.Spec.NodeAffinity != nil || volume.Spec.CSI.Driver == object.LocalVolumes {
+		volume.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+		volume.Annotations = map[string]string{object.ProvisionedAnnotation: "true"}
+	} else {
+		volume.Annotations = map[string]string{object.NodesAnnotation: node}
+		volume.Spec.CSI.VolumeAttributes, volume.Spec.MountOptions = nil, nil // Bind sets them again
+	}
+	copyLineage(volume, reported)
+	SetFormerClaims(volume, object.FormerClaims(reported))
+	volume.Status.Phase = corev1.VolumeReleased
+	volume.Status.LastPhaseTransitionTime = reported.Status.LastPhaseTransitionTime // when it was bound to its claim
+	return volume
+}
+
+// nodeWasRenamed reports whether the volume's machine has been renamed to node: the store places the volume on a
+// different node, which no longer exists.
+func nodeWasRenamed(r state.Reader, volume *corev1.PersistentVolume, node string) bool {
+	before := object.VolumeNode(volume)
+	if before == "" || before == node || !object.IsProvisionedVolume(volume) {
+		return false
+	}
+	_, exists := state.Get[*corev1.Node](r, state.Key{Name: before})
+	return !exists
+}
