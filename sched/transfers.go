@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"strings"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -94,10 +95,17 @@ func (v *clusterView) awaitData(claim *corev1.PersistentVolumeClaim) *podVolumes
 		}
 	}
 	if task != nil {
-		return &podVolumes{blocked: describeWait(task), awaitsData: true, nextNode: task.Spec.Node}
+		blocked := describeWait(task)
+		if advice := volumes.RestoreAdvice(v.current, task); advice != "" {
+			blocked = strings.TrimSuffix(blocked, ".") + ". " + advice
+		}
+		return &podVolumes{blocked: blocked, awaitsData: true, nextNode: task.Spec.Node}
 	}
 	if why := volumes.AwaitedVolume(v.current, claim); why != "" {
 		return &podVolumes{blocked: why}
+	}
+	if why := volumes.AwaitedData(v.current, claim); why != "" {
+		return &podVolumes{blocked: why, awaitsData: true}
 	}
 	return nil
 }

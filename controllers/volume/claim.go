@@ -37,6 +37,9 @@ func claimController() engine.Controller {
 				add(state.KeyOf(claim))
 			}
 		}),
+		engine.OnDelete(func(_ state.Reader, task *object.VolumeTask, add func(state.Key)) {
+			add(volumes.ClaimOfTask(task))
+		}),
 		engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) { addUnboundClaims(r, add) }),
 		engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
 			if !object.NodeJoined(node) { // a claim may have been waiting for this node
@@ -137,6 +140,9 @@ func deleteClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Ti
 
 // bindClaim binds a claim to a volume, unless binding has to wait for a Pod.
 func bindClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
+	if task := tables.Transfer(tx, state.KeyOf(claim)); task != nil && task.Spec.Commit != "" {
+		return // No Pod may start with other data than the commit requests.
+	}
 	if reserved := volumes.ReservedVolume(tx, claim); reserved != nil {
 		volumes.Bind(tx, claim, reserved, now)
 		return
@@ -147,7 +153,7 @@ func bindClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time
 	}
 	class, _, ok := volumes.ClassOf(tx, claim)
 	if !ok || !volumes.BindsImmediately(class) || len(volumes.AwaitedNodes(tx)) > 0 ||
-		volumes.BlockedVolume(tx, claim) != nil {
+		volumes.BlockedVolume(tx, claim) != nil || volumes.AwaitedData(tx, claim) != "" {
 		return
 	}
 	if free := volumes.AvailableVolumes(tx, claim); len(free) > 0 {

@@ -129,7 +129,11 @@ func (p *pass) complete(g *group) {
 		claim := p.claim(task)
 		old := volumes.BoundVolume(p.tx, claim)
 		volume := volumes.CompleteTransfer(p.tx, task, claim, p.now)
-		p.emit(claim, corev1.EventTypeNormal, reasonTransferred, describeResult(task, old, volume))
+		eventType, reason := corev1.EventTypeNormal, reasonTransferred
+		if old != nil && task.Spec.Type == object.TaskRestore && task.Status.Snapshot == nil {
+			eventType, reason = corev1.EventTypeWarning, reasonDataLost
+		}
+		p.emit(claim, eventType, reason, describeResult(task, old, volume))
 	}
 }
 

@@ -29,6 +29,7 @@ const (
 	reasonCanceled    = "VolumeTransferCanceled"
 	reasonNotMoved    = "VolumeNotMoved"
 	reasonOutdated    = "OutdatedVolume"
+	reasonDataLost    = "VolumeDataLost"
 )
 
 // recheckInterval is how often tasks look for what no trigger reports: deadlines, and room on nodes.
@@ -132,8 +133,10 @@ func (p *pass) reconcile(findNodes volumes.FindNodesFunc) (again time.Duration) 
 	return again
 }
 
+// tasks returns the tasks of the namespace, except those whose claim is yet to be created.
 func (p *pass) tasks() []*object.VolumeTask {
-	return slices.Collect(state.List[*object.VolumeTask](p.tx, p.namespace))
+	all := slices.Collect(state.List[*object.VolumeTask](p.tx, p.namespace))
+	return slices.DeleteFunc(all, func(task *object.VolumeTask) bool { return volumes.AwaitsClaim(p.tx, task) })
 }
 
 // claim returns the claim of a task, or nil.

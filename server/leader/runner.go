@@ -35,6 +35,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/quota"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
+	"github.com/mainstay-cluster/mainstay/controllers/restore"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/controllers/roles"
 	"github.com/mainstay-cluster/mainstay/controllers/service"
@@ -101,6 +102,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			roles.Controller(),
 			serviceaccount.Controller(),
 			volumetask.Controller(sched.FindNodes),
+			restore.Controller(),
 		},
 		classes.Controllers(),
 		timed,

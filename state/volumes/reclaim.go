@@ -48,6 +48,9 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	if IsDeclared(tx, key) { // even if the claim is missing, because it will be recreated
 		return false
 	}
+	if task := tables.Transfer(tx, key); task != nil && task.Spec.Commit != "" {
+		CancelTask(tx, task, now) // It would wait for the next claim of this name.
+	}
 	if claim, exists := state.Get[*corev1.PersistentVolumeClaim](tx, key); exists {
 		RemoveClaim(tx, claim, now)
 	}

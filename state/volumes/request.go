@@ -1,0 +1,121 @@
+package volumes
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// IsExpected reports whether the repository declares a claim, or a StatefulSet that creates it.
+func IsExpected(r state.Reader, claim state.Key) bool {
+	if IsDeclared(r, claim) {
+		return true
+	}
+	rest, _, ok := object.SplitOrdinal(claim.Name)
+	for all := rest; ok; { // The name is TEMPLATE-SET-ORDINAL, and both parts may contain hyphens.
+		if _, rest, ok = strings.Cut(rest, "-"); ok && hasTemplate(r, claim.Namespace, rest, all) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasTemplate reports whether a declared StatefulSet may create claims whose names are prefix-ORDINAL.
+func hasTemplate(r state.Reader, namespace, name, prefix string) bool {
+	source := object.SourceName(object.KindFor[*appsv1.StatefulSet](), name)
+	if _, ok := state.Get[*object.Source](r, state.Key{Namespace: namespace, Name: source}); !ok {
+		return false
+	}
+	set, ok := state.Get[*appsv1.StatefulSet](r, state.Key{Namespace: namespace, Name: name})
+	return !ok || slices.ContainsFunc(set.Spec.VolumeClaimTemplates, func(t corev1.PersistentVolumeClaim) bool {
+		return t.Name+"-"+name == prefix
+	})
+}
+
+// AwaitsClaim reports whether a commit has requested a task for a claim that is yet to be created.
+func AwaitsClaim(r state.Reader, task *object.VolumeTask) bool {
+	if task.Spec.Commit == "" || task.Spec.Node != "" || task.HoldsClaim() {
+		return false
+	}
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, ClaimOfTask(task))
+	return (!ok || claim.DeletionTimestamp != nil) && IsExpected(r, ClaimOfTask(task))
+}
+
+// CancelRequested cancels the transfers that commits have requested, and for which cancel returns true.
+func CancelRequested(tx *state.Txn, now time.Time, cancel func(*object.VolumeTask) bool) {
+	for _, task := range slices.Collect(state.List[*object.VolumeTask](tx, "")) {
+		if task.Spec.Commit != "" && cancel(task) {
+			CancelTask(tx, task, now)
+		}
+	}
+}
+
+// LastVolume returns the volume that a claim has, or that a new claim of this name would get, or nil.
+func LastVolume(r state.Reader, key state.Key) *corev1.PersistentVolume {
+	if claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key); ok {
+		if volume := BoundVolume(r, claim); volume != nil && !isMarkedForDeletion(volume) {
+			return volume
+		}
+	}
+	claim := &corev1.PersistentVolumeClaim{}
+	claim.Namespace, claim.Name = key.Namespace, key.Name
+	return reservedFor(r, claim)
+}
+
+// OwnVolume returns the volume of this name if it belongs to a claim or has done so, and is not being deleted.
+// Otherwise it returns nil.
+func OwnVolume(r state.Reader, claim state.Key, name string) *corev1.PersistentVolume {
+	for _, volume := range volumesOfClaim(r, claim) {
+		if volume.Name == name && !isMarkedForDeletion(volume) {
+			return volume
+		}
+	}
+	return nil
+}
+
+// WasRestoredBy reports whether a commit has given a claim one of its volumes.
+func WasRestoredBy(r state.Reader, claim state.Key, commit string) bool {
+	return slices.ContainsFunc(volumesOfClaim(r, claim), func(volume *corev1.PersistentVolume) bool {
+		return commit != "" && volume.Annotations[object.RestoredByAnnotation] == commit
+	})
+}
+
+// Promise reserves a volume for a claim of another name, and removes its present claim. The new claim is treated like
+// a former one: it waits for the volume, and rollouts stop the Pods that still use it.
+func Promise(tx *state.Txn, name string, to state.Key, now time.Time) {
+	volume, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
+	if !ok || volume.Spec.ClaimRef == nil || claimKey(volume) == to {
+		return
+	}
+	if isClaimed(tx, volume) {
+		RemoveClaim(tx, ClaimOf(tx, volume), now)
+	}
+	if !slices.Contains(tables.FormerClaims(volume), to) {
+		promised := volume.DeepCopy()
+		SetFormerClaims(promised, append(object.FormerClaims(volume), to.String()))
+		tx.Update(promised)
+	}
+}
+
+// LeftoverHolder returns the claim that has the volume which an unbound claim had before a rename, if the repository no
+// longer has a use for it. That is so if the rename of a StatefulSet is reverted. Otherwise it returns nil.
+func LeftoverHolder(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+	if claim.Spec.VolumeName != "" || claim.DeletionTimestamp != nil {
+		return nil
+	}
+	for volume := range state.ListBy(r, tables.VolumesByFormerClaim, state.KeyOf(claim).String()) {
+		holder := ClaimOf(r, volume)
+		if isClaimed(r, volume) && holder.DeletionTimestamp == nil && !IsExpected(r, state.KeyOf(holder)) &&
+			IsExpected(r, state.KeyOf(claim)) && !isMarkedForDeletion(volume) && matchesClassAndMode(claim, volume) {
+			return holder
+		}
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package volumes
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/datasource"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// AwaitedData says why a claim whose volume is lost, or that has none, must not be used or get an empty volume yet. It
+// returns "" if the claim may.
+func AwaitedData(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
+	if holder := LeftoverHolder(r, claim); holder != nil {
+		return fmt.Sprintf("claim %s is waiting for its volume, which claim %s has had since a rename",
+			claim.Name, state.KeyOf(holder))
+	}
+	if !lacksData(r, claim) {
+		return ""
+	}
+	switch source := sourceOf(claim); {
+	case source.HasData() && tables.Level(r) < object.BackupsLevel:
+		return fmt.Sprintf("claim %s has a %s, which not all servers support: upgrade the older ones",
+			claim.Name, source.Field)
+	case source.HasData():
+		return fmt.Sprintf("claim %s is waiting for the data of %s %s; to start empty, remove its %s",
+			claim.Name, source.Kind, source, source.Field)
+	case restoresBackup(r, claim):
+		return fmt.Sprintf("claim %s is looking for a backup", claim.Name)
+	}
+	return ""
+}
+
+// WantedTransfer returns the Restore or the Clone that a claim needs although no commit requests it, or nil. current is
+// the claim's transfer, and may be nil. The claim's own volume comes first, then its own backup, then its dataSource.
+func WantedTransfer(
+	r state.Reader, claim *corev1.PersistentVolumeClaim, current *object.VolumeTask,
+) *object.VolumeTaskSpec {
+	if !lacksData(r, claim) || LeftoverHolder(r, claim) != nil {
+		return nil
+	}
+	hasNoBackup := current != nil && (current.Status.NotFound || !IsOwnRestore(current)) &&
+		len(ListedBackups(r, state.KeyOf(claim))) == 0
+	if !restoresBackup(r, claim) {
+		return sourceTransfer(r, claim)
+	}
+	if spec := sourceTransfer(r, claim); spec != nil && hasNoBackup {
+		return spec
+	}
+	return ownRestore(r, claim)
+}
+
+// IsOwnRestore reports whether a task restores a backup of its own claim.
+func IsOwnRestore(task *object.VolumeTask) bool {
+	from := task.Spec.Restore
+	return from != nil && from.Namespace == task.Namespace && from.Claim == task.Spec.Claim
+}
+
+// lacksData reports whether a claim needs a new local volume, and no node that is awaited may have its data.
+func lacksData(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
+	if claim.DeletionTimestamp != nil || !sourceOf(claim).HasData() && tables.Backups(r) == nil {
+		return false
+	}
+	if volume := BoundVolume(r, claim); volume != nil {
+		return IsLocal(volume) && IsLost(r, volume) && !isMarkedForDeletion(volume) && len(AwaitedNodes(r)) == 0
+	}
+	if reservedFor(r, claim) != nil || claim.Spec.Selector != nil {
+		return false
+	}
+	if name := claim.Spec.VolumeName; name != "" && (exists(r, name) || !strings.HasPrefix(name, "pvc-")) {
+		return false // It does not name a provisioned volume that is gone.
+	}
+	class, _, ok := ClassOf(r, claim)
+	return ok && object.Provisioner(class.Provisioner) == object.LocalVolumes && len(AwaitedNodes(r)) == 0 &&
+		(sourceOf(claim).HasData() || len(AvailableVolumes(r, claim)) == 0)
+}
+
+// sourceOf returns the dataSource of a claim that has never had a volume. Later, the source has no effect.
+func sourceOf(claim *corev1.PersistentVolumeClaim) datasource.Source {
+	if claim.Spec.VolumeName != "" {
+		return datasource.Source{}
+	}
+	return datasource.Of(claim.Namespace, &claim.Spec)
+}
+
+// restoresBackup reports whether a claim that lacks data gets its own newest backup.
+func restoresBackup(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
+	backup, ok := state.Get[*object.Backup](r, state.KeyOf(claim))
+	return tables.Backups(r) != nil && tables.Level(r) >= object.BackupsLevel && !(ok && backup.Status.Discarded) &&
+		claim.Annotations[object.BackupAnnotation] != "false" && claim.Annotations[object.EphemeralAnnotation] != "true"
+}
+
+// ListedBackups returns the backups that a claim is known to have, newest first.
+func ListedBackups(r state.Reader, claim state.Key) []object.BackupSnapshot {
+	if backup, ok := state.Get[*object.Backup](r, claim); ok {
+		return backup.Status.Snapshots
+	}
+	return nil
+}
+
+func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.VolumeTaskSpec {
+	from := &object.RestoreSource{Namespace: claim.Namespace, Claim: claim.Name}
+	from.AllowEmpty = !sourceOf(claim).HasData() && len(ListedBackups(r, state.KeyOf(claim))) == 0
+	reason := "the claim has no volume"
+	switch volume := BoundVolume(r, claim); {
+	case volume != nil:
+		reason = fmt.Sprintf("volume %s on node %s is lost", volume.Name, object.VolumeNode(volume))
+	case claim.Spec.VolumeName != "":
+		reason = fmt.Sprintf("volume %s does not exist", claim.Spec.VolumeName)
+		from.AllowEmpty = false // The claim asks for data that has existed.
+	}
+	return &object.VolumeTaskSpec{Type: object.TaskRestore, Claim: claim.Name, Reason: reason, Restore: from}
+}
+
+// sourceTransfer returns the task that fills a claim from its dataSource, or nil if there is nothing to copy yet.
+func sourceTransfer(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.VolumeTaskSpec {
+	source := sourceOf(claim)
+	reason := fmt.Sprintf("its %s is %s %s", source.Field, source.Kind, source)
+	spec := &object.VolumeTaskSpec{Claim: claim.Name, Reason: reason}
+	if source.IsBackup() && tables.Backups(r) != nil {
+		spec.Type = object.TaskRestore
+		spec.Restore = &object.RestoreSource{Namespace: source.Namespace, Claim: source.Name}
+		return spec
+	}
+	key := state.Key{Namespace: source.Namespace, Name: source.Name}
+	original, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	if !source.IsClaim() || !ok {
+		return nil
+	}
+	volume := BoundVolume(r, original)
+	if volume == nil {
+		return nil
+	}
+	spec.Type, spec.Volume = object.TaskClone, volume.Name
+	return spec
+}
+
+// RestoreAdvice names the way forward if a Restore or a Clone is stuck. Otherwise it returns "".
+func RestoreAdvice(r state.Reader, task *object.VolumeTask) string {
+	key := ClaimOfTask(task)
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	if !ok || task.Spec.Type != object.TaskRestore && task.Spec.Type != object.TaskClone ||
+		task.Status.Error == "" && (task.Spec.Node != "" || task.Spec.Waiting == "") {
+		return ""
+	}
+	const another = "To choose a backup, commit the line \"Restore-Volume: %s@WHEN\". "
+	switch source, volume := sourceOf(claim), BoundVolume(r, claim); {
+	case task.Spec.Commit != "" && task.Status.NotFound:
+		return fmt.Sprintf(another+"Any other commit cancels the restore", key)
+	case task.Spec.Commit != "" && volume != nil:
+		return fmt.Sprintf("To cancel the restore, commit the line \"Restore-Volume: %s@%s\"", key, volume.Name)
+	case source.HasData() && (!IsOwnRestore(task) || task.Status.NotFound):
+		return fmt.Sprintf("The claim needs the data of %s %s. To do without, remove its %s",
+			source.Kind, source, source.Field)
+	case claim.Spec.VolumeName == "" && task.Spec.Commit == "":
+		return fmt.Sprintf(another+"To do without, give the claim the annotation %s: \"false\"",
+			key, object.BackupAnnotation)
+	case IsDeclared(r, key):
+		return fmt.Sprintf(another+"To do without, remove the claim with the line \"Delete-Volume: %[1]s\", "+
+			"and add it again", key)
+	}
+	return fmt.Sprintf(another+"To do without, commit the line \"Delete-Volume: %[1]s\"", key)
+}
