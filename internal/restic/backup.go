@@ -18,14 +18,12 @@ type Source struct {
 	Dir string
 	// Parent is the ID of an earlier snapshot of the same data, or "". Files that have not changed since are not read.
 	Parent string
-	// IsCopy means that the files get new inodes for each backup. Only their sizes and times then show changes.
-	IsCopy bool
-	// Progress gets the number of bytes that are done. It may be nil.
-	Progress func(done int64)
+	// Progress gets numbers of bytes. It may be nil.
+	Progress func(done, total int64)
 }
 
 // Backup stores the entries of a directory at the top of a new snapshot, so that its path does not matter. It returns
-// snapshot with its ID, Time and Store set.
+// snapshot with its ID, Time, Store, sizes and Root set.
 //
 // A file that vanishes meanwhile is skipped. If any other cannot be read, there is no snapshot.
 func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
@@ -33,8 +31,12 @@ func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Sn
 	if source.Parent != "" {
 		args = []string{".", "--parent=" + source.Parent}
 	}
-	if source.IsCopy {
-		args = append(args, "--ignore-inode")
+	var err error
+	if snapshot.Bytes, snapshot.DiskBytes, err = measure(ctx, source.Dir); err != nil {
+		return Snapshot{}, err
+	}
+	if snapshot.Root, err = readRoot(source.Dir); err != nil {
+		return Snapshot{}, err
 	}
 	start := time.Now()
 	var unreadable error
@@ -44,7 +46,7 @@ func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Sn
 		}
 		return unreadable
 	}
-	snapshot, err := r.backup(ctx, command{args: args, dir: source.Dir, onError: onError}, snapshot, source.Progress)
+	snapshot, err = r.backup(ctx, command{args: args, dir: source.Dir, onError: onError}, snapshot, source.Progress)
 	if unreadable == nil {
 		return snapshot, err
 	}
@@ -90,7 +92,7 @@ func (r *Repo) BackupStream(
 }
 
 // backup runs restic backup with the arguments of c. The result has an ID if restic has saved it, even with an error.
-func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(int64)) (Snapshot, error) {
+func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(done, total int64)) (Snapshot, error) {
 	s.Time, s.Store = time.Now().UTC(), r.cfg.Store
 	saved := record{Time: s.Time, Tags: s.tags()}
 	c.args = append([]string{"backup", "--json", "--host=" + cmp.Or(s.History, "mainstay"),
@@ -101,7 +103,7 @@ func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(
 	c.stdout = &lineWriter{line: func(line []byte) {
 		switch m := parseMessage(line); {
 		case m.Type == "status" && progress != nil:
-			progress(m.Done)
+			progress(min(m.Done, s.Bytes), s.Bytes)
 		case m.Type == "summary":
 			saved.ID, saved.Summary.Bytes = m.SnapshotID, m.Processed
 		}

@@ -2,7 +2,6 @@ package restic
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -133,13 +131,4 @@ func bytesWritten(pid int) (written int64) {
 	counters, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	_, _ = fmt.Sscanf(string(counters), "rchar: %d\nwchar: %d", new(int64), &written)
 	return written
-}
-
-// replacedSince reports whether a file is gone, or was created after start.
-func replacedSince(path string, start time.Time) bool {
-	var stat unix.Statx_t
-	if err := unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &stat); err != nil {
-		return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR)
-	}
-	return time.Unix(stat.Btime.Sec, int64(stat.Btime.Nsec)).After(start)
 }

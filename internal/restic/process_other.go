@@ -3,6 +3,7 @@
 package restic
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -36,6 +37,11 @@ func runProcess(cmd *exec.Cmd, _ string, started func(pid int)) error {
 
 // Only nodes need these, and nodes run Linux.
 
-func yield(int)                            {}
-func bytesWritten(int) int64               { return 0 }
-func replacedSince(string, time.Time) bool { return false }
+func yield(int)                                             {}
+func bytesWritten(int) int64                                { return 0 }
+func replacedSince(string, time.Time) bool                  { return false }
+func measure(context.Context, string) (int64, int64, error) { return 0, 0, errors.ErrUnsupported }
+func readRoot(string) (string, error)                       { return "", errors.ErrUnsupported }
+func writeRoot(string, string) error                        { return errors.ErrUnsupported }
+func freeBytes(string) (int64, error)                       { return 0, errors.ErrUnsupported }
+func syncFileSystem(string) error                           { return errors.ErrUnsupported }

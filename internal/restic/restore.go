@@ -10,8 +10,8 @@ import (
 // sparseSince is the minor version of restic 0.x that has learned to restore holes.
 const sparseSince = 15
 
-// RestoresHoles reports whether Restore leaves holes in files, instead of writing zeros.
-func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) {
+// restoresHoles reports whether Restore leaves holes in files, instead of writing zeros.
+func (r *Repo) restoresHoles(ctx context.Context) (bool, error) {
 	var output bytes.Buffer
 	if err := r.run(ctx, command{args: []string{"version"}, stdout: &output}); err != nil {
 		return false, err
@@ -23,20 +23,45 @@ func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) {
 	return major > 0 || minor >= sparseSince, nil
 }
 
-// Restore writes the files of a snapshot into an empty directory. progress gets about how many bytes are written.
+// Restore writes the files of a snapshot into an empty directory, and syncs them to disk. progress gets about how many
+// bytes are written.
 //
 // It takes no lock, so that the lock of a cluster that no longer exists does not delay a recovery.
-func (r *Repo) Restore(ctx context.Context, snapshot Snapshot, dir string, progress func(done int64)) error {
-	sparse, err := r.RestoresHoles(ctx)
+func (r *Repo) Restore(ctx context.Context, snapshot Snapshot, dir string, progress func(done, total int64)) error {
+	sparse, err := r.restoresHoles(ctx)
 	if err != nil {
 		return err
 	}
-	args := []string{"restore", snapshot.ID, "--no-lock", "--target=" + dir}
+	args, size := []string{"restore", snapshot.ID, "--no-lock", "--target=" + dir}, snapshot.Bytes
 	if sparse {
-		args = append(args, "--sparse")
+		args, size = append(args, "--sparse"), min(size, snapshot.DiskBytes)
 	}
-	// restic 0.14 reports no progress.
-	return r.run(ctx, command{args: args, tick: func(pid int) { progress(bytesWritten(pid)) }})
+	if err := checkRoom(dir, snapshot, size); err != nil {
+		return err
+	}
+	tick := func(pid int) { progress(min(bytesWritten(pid), size), size) } // restic 0.14 reports no progress
+	if err := r.run(ctx, command{args: args, tick: tick}); err != nil {
+		return err
+	}
+	if err := writeRoot(dir, snapshot.Root); err != nil {
+		return fmt.Errorf("restore the attributes of the volume's directory: %w", err)
+	}
+	return syncFileSystem(dir)
+}
+
+// checkRoom checks that size bytes fit into dir.
+func checkRoom(dir string, snapshot Snapshot, size int64) error {
+	free, err := freeBytes(dir)
+	if err != nil || size <= free {
+		return err
+	}
+	const mib = 1 << 20
+	advice := "request more storage in the claim, or free space on the node"
+	if snapshot.DiskBytes <= free {
+		advice += ", or install restic 0.15 or later, which restores holes"
+	}
+	return fmt.Errorf("backup %s needs %d MiB, but the volume has room for %d MiB: %s",
+		snapshot.ShortID(), (size+mib-1)/mib, free/mib, advice)
 }
 
 // ReadBack reads all of a snapshot from the target, and compares each piece with its checksum. It writes the file of a

@@ -137,7 +137,9 @@ func (r *Repo) loadSnapshots(ctx context.Context, ids []string) ([]Snapshot, err
 	for _, id := range missing {
 		snapshots = append(snapshots, Snapshot{ID: id, Kind: KindUnreadable})
 	}
-	slices.SortFunc(snapshots, func(a, b Snapshot) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(snapshots, func(a, b Snapshot) int {
+		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID))
+	})
 	return snapshots, nil
 }
 

@@ -62,7 +62,7 @@ func parseTarget(location string) (target, error) {
 		address, err := parseHTTP(rest, "rest:https://HOST[:PORT][/PATH]")
 		return target{backend: backendREST, url: address}, err
 	case "b2", "gs", "azure", "swift":
-		return target{}, fmt.Errorf("%s: is not supported: use the provider's S3 endpoint, or mount the storage", scheme)
+		return target{}, fmt.Errorf("%s: is not supported: use the provider's S3 endpoint, or a mount", scheme)
 	}
 	return target{}, errors.New("must be an absolute path, or begin with s3:, sftp: or rest:")
 }

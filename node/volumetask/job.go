@@ -26,6 +26,8 @@ type Job struct {
 	DialPeer DialPeer
 	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
 	Progress func(done, total int64)
+
+	foreground bool // restic never yields; for tests on busy machines
 }
 
 // perform makes one attempt at the task's step, which is Copy or Finish. In Wait and Stop, it is called repeatedly for
@@ -48,11 +50,4 @@ func (j *Job) copyVolume(ctx context.Context) (object.VolumeTaskStatus, error) {
 
 func (j *Job) unsupported() error {
 	return fmt.Errorf("this agent does not support tasks of type %s: upgrade it", j.Task.Spec.Type)
-}
-
-// useRepository performs a task that works on a restic repository.
-func (j *Job) useRepository(ctx context.Context) (object.VolumeTaskStatus, error) {
-	switch j.Task.Spec.Type {
-	}
-	return object.VolumeTaskStatus{}, j.unsupported()
 }

@@ -117,6 +117,7 @@ func (r *Runner) notify() {
 func (r *Runner) Run(ctx context.Context, reportVolumes func(context.Context) error) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	workers.Go(func() { r.resumeHooks(ctx) })
 	for {
 		var retry <-chan time.Time
 		if err := r.discardOrphans(ctx); err != nil && ctx.Err() == nil {

@@ -1,0 +1,104 @@
+package volumetask
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+// restore fills the task's new volume in StepCopy, and publishes it in StepFinish.
+func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.VolumeTaskStatus) error {
+	source := j.Task.Spec.Restore
+	if source == nil || j.Task.Spec.NewVolume == nil {
+		return errors.New("the task names no backup or no volume")
+	}
+	if j.Task.Spec.Step == object.StepFinish {
+		*status = j.Task.Status
+		status.NotFound = false
+		return j.publishRestored(ctx, repo, status)
+	}
+	selector := restic.Selector{ID: source.ID}
+	if source.At != nil {
+		selector.At = source.At.Time
+	}
+	err := j.restoreSelected(ctx, repo, selector, status)
+	if status.NotFound && source.AllowEmpty && selector == (restic.Selector{}) {
+		status.NotFound = false
+		_, err = j.stageEmpty(ctx)
+	}
+	return err
+}
+
+func (j *Job) restoreSelected(
+	ctx context.Context, repo *restic.Repo, selector restic.Selector, status *object.VolumeTaskStatus,
+) error {
+	snapshots, err := repo.Snapshots(ctx)
+	if err != nil {
+		return err
+	}
+	j.setSnapshots(status, snapshots)
+	snapshot, err := restic.Select(snapshots, j.Store, selector)
+	if err != nil {
+		status.NotFound = errors.Is(err, restic.ErrNotFound)
+		return err
+	}
+	dir, err := j.stageEmpty(ctx)
+	if err != nil {
+		return err
+	}
+	if err := repo.Restore(ctx, snapshot, dir, j.Progress); err != nil {
+		return err
+	}
+	status.Snapshot = describeSnapshot(snapshot)
+	status.DoneBytes, status.TotalBytes = snapshot.Bytes, snapshot.Bytes
+	return nil
+}
+
+// stageEmpty returns the directory of the new volume, without anything that an interrupted restore has left.
+func (j *Job) stageEmpty(ctx context.Context) (string, error) {
+	dir, err := j.Runtime.StageVolume(ctx, j.Task.Spec.NewVolume)
+	if err != nil {
+		return "", err
+	}
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		err = joinErrors(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+	}
+	return dir, err
+}
+
+// publishRestored publishes the staged volume. If that has been lost since StepCopy, it restores the backup again.
+func (j *Job) publishRestored(ctx context.Context, repo *restic.Repo, status *object.VolumeTaskStatus) error {
+	volume := j.Task.Spec.NewVolume.DeepCopy()
+	dir, err := j.Runtime.StageVolume(ctx, volume)
+	if errors.Is(err, runtime.ErrPublished) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if status.Snapshot == nil {
+		if !j.Task.Spec.Restore.AllowEmpty {
+			return errors.New("the task does not say which backup was restored")
+		}
+		return j.Runtime.PublishVolume(ctx, volume)
+	}
+	lost, err := hasNoFiles(dir)
+	if err == nil && lost {
+		err = j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
+	}
+	if err != nil {
+		return err
+	}
+	if history := status.Snapshot.History; history != "" {
+		metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.RestoredFromAnnotation, history)
+	}
+	return j.Runtime.PublishVolume(ctx, volume)
+}
