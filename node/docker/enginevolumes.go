@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -56,6 +57,7 @@ type engineVolumes struct {
 	bindings volume.Bindings
 	dataDir  string
 	locks    keyedmutex.Map // by the name of a helper container
+	readers  sync.Map       // has the name of each helper that a caller of Open uses as a key
 }
 
 // Create creates the Docker volume for a PersistentVolume unless it exists, and returns the Docker volume's name. The

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -49,7 +48,7 @@ func (ev *engineVolumes) withHelperMount(ctx context.Context, volume string, do 
 	}
 	c, err := ev.engine.inspect(ctx, id)
 	if err == nil {
-		err = do(filepath.Join("/proc", strconv.Itoa(c.State.Pid), "root", helperMount))
+		err = do(helperMountOf(c.State.Pid))
 	}
 	return errors.Join(err, ev.helpers.discard(ctx, id))
 }

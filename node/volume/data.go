@@ -55,7 +55,7 @@ func (d Data) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string
 	case source.Local != nil:
 		dir, err = existingDir(source.Local.Path)
 	case source.CSI != nil && source.CSI.Driver == object.DockerVolumes, source.NFS != nil:
-		return d.m.pinEngineMount(ctx, pv)
+		return d.m.drivers.Open(ctx, pv)
 	default:
 		err = errors.New("its type is not supported by this version of the agent")
 	}
@@ -164,7 +164,7 @@ func (d Data) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) er
 
 // DiscardStaged implements runtime.VolumeData.
 func (d Data) DiscardStaged(ctx context.Context, keep []string) error {
-	return errors.Join(d.m.local.DiscardStaged(ctx, keep), d.m.removeStalePins())
+	return errors.Join(d.m.local.DiscardStaged(ctx, keep), d.m.drivers.CloseAbandoned(ctx))
 }
 
 // readerCounts counts the callers of OpenVolume that have not released a volume. The zero value is ready to use.

@@ -35,6 +35,10 @@ type Drivers interface {
 	Create(ctx context.Context, pv *corev1.PersistentVolume) (string, error)
 	// DataDir returns the directory in which the engine has mounted a volume, or "" if there is none on this host.
 	DataDir(ctx context.Context, pv *corev1.PersistentVolume) (string, error)
+	// Open has the engine mount an existing volume until release is called, and returns its directory.
+	Open(ctx context.Context, pv *corev1.PersistentVolume) (dir string, release func() error, err error)
+	// CloseAbandoned releases the volumes that an agent had open when it was killed.
+	CloseAbandoned(ctx context.Context) error
 	// List returns the volumes that Mainstay has provisioned.
 	List(ctx context.Context) ([]corev1.PersistentVolume, error)
 	// Delete deletes a provisioned volume with its data, if a volume of that name exists.
@@ -61,7 +65,6 @@ type Manager struct {
 	log       *slog.Logger
 	locks     keyedmutex.Map // by volume name, so that no volume is mounted and deleted at the same time
 	readers   readerCounts   // volumes that must stay mounted and must not be erased
-	pins      sync.Map       // has each directory in pinsDir that is in use as a key
 	measuring sync.Map       // has the name of each volume that is being measured as a key
 }
 
