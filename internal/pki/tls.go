@@ -161,6 +161,32 @@ func (c credentials) ToServers() *tls.Config {
 	return config
 }
 
+// DialNode connects to the agent at address, and checks that it has the certificate of node. It offers only HTTP/1.1.
+func (c credentials) DialNode(ctx context.Context, node, address string) (net.Conn, error) {
+	config := c.ClientTLS()
+	config.ServerName = NodeHost(node)
+	config.NextProtos = []string{"http/1.1"}
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if PeerNode(&state) != node {
+			return fmt.Errorf("the peer's certificate is not that of node %s", node)
+		}
+		return nil
+	}
+	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+}
+
+// PeerNode returns the node whose certificate the other end of a connection has presented, or "". state may be nil.
+func PeerNode(state *tls.ConnectionState) string {
+	if state == nil || len(state.VerifiedChains) == 0 {
+		return ""
+	}
+	subject := state.VerifiedChains[0][0].Subject
+	if !slices.Contains(subject.Organization, GroupNodes) {
+		return ""
+	}
+	return subject.CommonName
+}
+
 func checkServerCertificate(cert *x509.Certificate) error {
 	if !slices.Contains(cert.Subject.Organization, GroupServers) {
 		return errNotServer

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"time"
@@ -59,6 +60,7 @@ type Config struct {
 type Identity interface {
 	ServerTLS() *tls.Config
 	ToServers() *tls.Config
+	DialNode(ctx context.Context, node, address string) (net.Conn, error)
 	CertStatus(chain []*x509.Certificate, now time.Time) pki.CertStatus
 	Pin() string
 }
@@ -142,6 +144,7 @@ func (n *Node) Run(ctx context.Context) error {
 		Servers:   client,
 		Runtime:   host.Runtime,
 		Dir:       filepath.Join(dir, tasksDir),
+		DialPeer:  n.Identity.DialNode,
 		HasRestic: host.HasRestic,
 		Log:       n.Log,
 	})

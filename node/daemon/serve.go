@@ -47,13 +47,14 @@ func probeAgentPort(ctx context.Context, ip netip.Addr) bool {
 	return true
 }
 
-// newHandler serves metrics, and serves logs and sessions to servers only.
+// newHandler serves metrics to all, logs and sessions to servers, and a volume to the node that it is copied to.
 func newHandler(config *node.Config, metrics http.Handler) http.Handler {
 	handler := http.NewServeMux()
 	logs := serve.RequireGroups(node.LogHandler(config.Runtime, config.Sessions, config.DeletedLogs), pki.GroupServers)
 	handler.Handle("GET "+nodeproto.PathLogs, logs)
 	handler.Handle("GET "+podlog.AgentPath, logs)
 	handler.Handle(nodeproto.PathSessions, serve.RequireGroups(config.Sessions, pki.GroupServers))
+	handler.Handle("POST "+nodeproto.PathTransfers, config.Tasks)
 	for _, path := range nodeproto.MetricsPaths() {
 		handler.Handle("GET "+path, metrics)
 	}

@@ -4,6 +4,7 @@ package volumetask
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/treesync"
 )
 
 // DialPeer opens a TLS connection to the agent at address, and checks that it is the agent of node.
@@ -28,6 +30,9 @@ type Job struct {
 	Progress func(done, total int64)
 
 	foreground bool // restic never yields; for tests on busy machines
+
+	receiver *treesync.Receiver       // of a Move or a Clone; nil before the first pass
+	cloned   *object.VolumeTaskStatus // of a Clone whose copy is complete
 }
 
 // perform makes one attempt at the task's step, which is Copy or Finish. In Wait and Stop, it is called repeatedly for
@@ -43,9 +48,19 @@ func (j *Job) perform(ctx context.Context) (object.VolumeTaskStatus, error) {
 
 // copyVolume performs a task that copies a volume directly.
 func (j *Job) copyVolume(ctx context.Context) (object.VolumeTaskStatus, error) {
-	switch j.Task.Spec.Type {
+	if j.Task.Spec.NewVolume == nil {
+		return object.VolumeTaskStatus{}, errors.New("the task names no new volume")
 	}
-	return object.VolumeTaskStatus{}, j.unsupported()
+	dir, err := j.Runtime.StageVolume(ctx, j.Task.Spec.NewVolume)
+	switch {
+	case errors.Is(err, runtime.ErrPublished): // before a restart
+		return j.sizes(), nil
+	case err != nil:
+		return j.sizes(), err
+	case j.Task.Spec.Type == object.TaskMove:
+		return j.move(ctx, dir)
+	}
+	return j.clone(ctx, dir)
 }
 
 func (j *Job) unsupported() error {
