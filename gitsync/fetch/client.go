@@ -42,21 +42,21 @@ func (c *Client) Fetch(ctx context.Context, request remote.Request) (remote.Down
 	limited, cancel := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("not finished after %s", maxTime))
 	defer cancel()
 	download, err := c.fetch(limited, request)
-	if _, isFailure := remote.AsFailure(err); err == nil || isFailure {
-		return download, unwrapFailure(err)
+	if err == nil {
+		return download, nil
+	}
+	if failure, ok := remote.AsFailure(err); ok {
+		explained := *failure // several requests may share it
+		if failure.Code == object.CodeUnavailable || failure.Code == object.CodeUndeclaredReference {
+			explained.Message += missingSecretHint(ctx, request)
+		}
+		return download, &explained
 	}
 	if ctx.Err() != nil {
 		return download, context.Cause(ctx)
 	}
-	reason := reasonOf(cmp.Or(context.Cause(limited), err))
+	reason := reasonOf(cmp.Or(context.Cause(limited), err)) + missingSecretHint(ctx, request) // it may hold a CA
 	return download, &HostError{Host: remote.HostOf(request.URL), Reason: reason}
-}
-
-func unwrapFailure(err error) error {
-	if failure, ok := remote.AsFailure(err); ok {
-		return failure
-	}
-	return err
 }
 
 func (c *Client) fetch(ctx context.Context, request remote.Request) (remote.Download, error) {

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"os"
@@ -40,14 +41,9 @@ func (d secretData) text(key string) string { return strings.TrimSpace(string(d[
 func (s *session) readSecrets(ctx context.Context) {
 	s.secret = secretData{}
 	for _, secret := range s.Secrets {
-		if secret == nil {
-			continue
+		if secret != nil {
+			maps.Copy(s.secret, secret.Data(ctx))
 		}
-		data := secret.Data(ctx)
-		if data == nil {
-			s.unreadable = append(s.unreadable, secret.Namespace+"/"+secret.Name)
-		}
-		maps.Copy(s.secret, data)
 	}
 	if s.userConfig && len(s.secret) == 0 && s.Type == remote.Chart {
 		s.readHelmRepositories()
@@ -56,11 +52,21 @@ func (s *session) readSecrets(ctx context.Context) {
 
 // denied returns the Failure for a host that refuses access.
 func (s *session) denied() error {
-	remedy := "check the address and the credentials"
-	if len(s.unreadable) > 0 {
-		remedy = "Secret " + object.Printable(s.unreadable[0]) + " is not declared, or cannot be decrypted here"
+	reason := "access to " + s.ShortName() + " is denied: check the address and the credentials"
+	return remote.Unavailable(remote.HostOf(s.URL), reason)
+}
+
+// missingSecretHint returns a sentence to append to an error, or "" if the request has all its Secrets. An
+// ExternalSecret has no effect until its commit is active, so only another commit can provide the Secret.
+func missingSecretHint(ctx context.Context, request remote.Request) string {
+	for _, secret := range request.Secrets {
+		if secret != nil && secret.Data(ctx) == nil {
+			const text = ". Secret %s/%s is not declared, or cannot be decrypted here: " +
+				"run `mainstay lock` or `mainstay secret create %[2]s -n %[1]s`"
+			return fmt.Sprintf(text, object.Printable(secret.Namespace), object.Printable(secret.Name))
+		}
 	}
-	return remote.Unavailable(remote.HostOf(s.URL), "access to "+s.ShortName()+" is denied: "+remedy)
+	return ""
 }
 
 func (s *session) authorize(req *http.Request) {

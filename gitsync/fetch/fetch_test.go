@@ -283,3 +283,23 @@ func BenchmarkLargeIndex(b *testing.B) {
 		}
 	}
 }
+
+// A rebuilt cluster lacks the Secrets of ExternalSecrets. Some hosts then say that a private input does not exist.
+func TestP16FailureWithMissingSecretNamesRemedies(t *testing.T) {
+	missing := &remote.Secret{Namespace: "shop", Name: "login"}
+	missing.Data = func(context.Context) map[string][]byte { return nil }
+	for _, status := range []int{400, 401, 403, 404} {
+		url := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+		oci := chart(strings.Replace(url, "http", "oci", 1), "db", "1.0.0")
+		git := remote.Request{Ref: remote.Ref{Type: remote.Git, URL: url + "/ops"}}
+		for _, request := range []remote.Request{chart(url, "db", "1.0.0"), oci, git} {
+			request.Secrets, request.PlainHTTP = []*remote.Secret{missing}, true
+			_, err := new(Client).Fetch(t.Context(), request)
+			for _, want := range []string{"`mainstay lock`", "`mainstay secret create login -n shop`"} {
+				if !strings.Contains(fmt.Sprint(err), want) {
+					t.Errorf("%s, status %d: %s is missing in: %v", request.Ref, status, want, err)
+				}
+			}
+		}
+	}
+}

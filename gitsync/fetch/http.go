@@ -61,7 +61,6 @@ type session struct {
 	remote.Request
 	url        *url.URL
 	secret     secretData
-	unreadable []string // the Secrets that have no data
 	userConfig bool
 	transport  *http.Transport
 	client     *http.Client
