@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -138,11 +137,20 @@ func (o *waitOptions) hash() (string, error) {
 // headOfCluster returns the head of the branch as the cluster knows it.
 func headOfCluster(ctx context.Context, c *client) (string, error) {
 	cluster, err := clusterOf(ctx, c, nil)
-	if err == nil && cluster.Status.Head == "" {
+	head := newestCommit(&cluster.Status)
+	if err == nil && head == "" {
 		err = errors.New("the cluster has not seen any commit yet: " +
 			"specify one with --commit, or see `mainstay status`")
 	}
-	return cluster.Status.Head, err
+	return head, err
+}
+
+// newestCommit returns the head of the branch. status.head names a commit only once its remote inputs are fetched.
+func newestCommit(s *object.ClusterStatus) string {
+	if s.Waiting != nil {
+		return s.Waiting.Commit
+	}
+	return s.Head
 }
 
 // waiter holds what the server has reported about the commit so far. Only one goroutine uses it, so it needs no lock.
@@ -154,6 +162,7 @@ type waiter struct {
 	firstHead     string // the branch's head when the wait began
 	checkedHead   string // the last head that was checked by wasSkipped
 	diverged      bool   // during the wait, the branch moved to a head that is not in the commit's history
+	wasWaiting    bool   // the commit has been seen waiting for a remote input
 
 	progress   progress
 	lastReason string    // pendingReason at the last call of showProgress
@@ -241,6 +250,11 @@ func (w *waiter) observe(event watchEvent) error {
 // are pushed in quick succession, the cluster applies only the last one.
 func (w *waiter) wasSkipped() bool {
 	s := w.cluster.Status
+	if strings.HasPrefix(newestCommit(&s), w.hash) {
+		w.wasWaiting = w.wasWaiting || s.Waiting != nil
+	} else if w.wasWaiting && (s.Waiting != nil || w.hasRevision(s.Head)) {
+		return true
+	}
 	if s.Head == "" || s.Head == w.checkedHead {
 		return false
 	}
@@ -312,76 +326,4 @@ func (w *waiter) pendingReason() string {
 		return "the cluster has not seen any commit yet, possibly because no node has joined: see `mainstay status`"
 	}
 	return "the cluster has not seen any commit yet"
-}
-
-// printResult prints the commit's outcome.
-func (w *waiter) printResult(out io.Writer, now time.Time) error {
-	printLine := func(colour, mark, text string) {
-		fmt.Fprintf(out, "%s %s\n", colorize(out, colour, mark), wrapIndented(text, widthOf(out), "  "))
-	}
-	found := w.matches()
-	if len(found) == 0 {
-		printLine(yellow, "✗", shortCommit(w.hash)+" "+w.skippedReason())
-		return errNegative
-	}
-	r := found[0]
-	commit := commitOf(r, w.cluster.Status.Revision)
-	name := shortCommit(r.Spec.Commit) + " " + quoted(r.Spec.Subject)
-	if commit.Requested != nil {
-		printLine(red, "!", shortCommit(r.Spec.Commit)+" "+oneLine(commit.Requested.String()))
-	}
-	switch r.Status.Phase {
-	case object.RevisionConverged:
-		text := fmt.Sprintf("%s converged %s", name, ageText(r.Status.EndedAt, now)+" ago")
-		if t := rolloutDuration(commit); t != "-" {
-			text += ", " + t + " after it became active"
-		}
-		if !commit.Active {
-			text += "; another commit is active now"
-		}
-		printLine(green, "✓", text)
-		return nil
-	case object.RevisionRejected:
-		printLine(red, "✗", name+" was rejected:")
-		printProblems(out, r.Status.Problems, commit.ProblemCount)
-	case object.RevisionHeld:
-		printLine(red, "✗", name+" is held: "+oneLine(r.Status.Message))
-		if err := printHeld(out, commit); err != nil {
-			return err
-		}
-	case object.RevisionSuperseded:
-		printLine(yellow, "✗", name+" was superseded"+w.successor(r)+" before it converged")
-	default:
-		text := name + " failed: " + oneLine(r.Status.Message)
-		if commit.RolledBack {
-			text += ". It was rolled back: " + shortCommit(commit.Fallback) + " is active again"
-		}
-		printLine(red, "✗", text)
-		if r.Status.ContainerFailed {
-			const hint = "  `mainstay logs --commit %s` shows the logs of its failed Pods.\n"
-			fmt.Fprintf(out, hint, shortCommit(r.Spec.Commit))
-		}
-	}
-	return errNegative
-}
-
-// skippedReason says why the commit has no revision and never will.
-func (w *waiter) skippedReason() string {
-	head := shortCommit(w.cluster.Status.Head)
-	if w.diverged {
-		return fmt.Sprintf("was not applied, and branch %s moved to %s, which is not in the commit's history: "+
-			"run `git fetch` to check whether %[2]s contains the commit; if not, rebase or merge",
-			w.cluster.Status.Branch, head)
-	}
-	return fmt.Sprintf("was superseded by %s before it was applied: "+
-		"`mainstay wait --commit %[1]s` waits for that commit", head)
-}
-
-// successor returns " by COMMIT" for the revision that replaced r, or "" if that revision is gone.
-func (w *waiter) successor(r *object.Revision) string {
-	next := object.Successor(r, maps.Values(w.revisions))
-	if next == nil {
-		return ""
-	}
-	return " by " + shortCommit(next.Spec.Commit) + " " + quoted(next.Spec.Subject)
 }

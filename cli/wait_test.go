@@ -306,3 +306,26 @@ func setBranch(t *testing.T, repo *git.Repository, name plumbing.ReferenceName, 
 		t.Fatal(err)
 	}
 }
+
+func TestP15WaitOutsideCloneFollowsWaitingCommit(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cluster := clusterAt(commit1, commit1[:12])
+	cluster.Status.Waiting = &object.WaitingCommit{Commit: commit2, Host: "example.com", Reason: "status 503"}
+	c := startCluster(t, cluster, converged(testNow))
+	out := &lineRecorder{ignore: notSynced}
+	out.each = func(n int) {
+		if n == 1 {
+			statetest.Update(t, c.store, func(tx *state.Txn) {
+				next := tables.Cluster(tx).DeepCopy()
+				next.Status.Waiting.Commit = strings.Repeat("3", len(commit2))
+				tx.SetStatus(next)
+			})
+		}
+	}
+	code := Execute(t.Context(), testRoot(out, out), []string{"wait", "--timeout", "2m", "--kubeconfig", c.kubeconfig})
+	wantParts(t, strings.Join(out.text(), "\n"),
+		"Waiting for 2222222: it is waiting for example.com", "2222222 was superseded by 3333333")
+	if code != 1 {
+		t.Errorf("code %d", code)
+	}
+}
