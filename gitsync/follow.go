@@ -80,6 +80,7 @@ type follower struct {
 	wake         chan struct{}  // capacity 1: a token, not a queue
 	watchState   chan bool      // capacity 1: the newest value
 	effects      chan effectJob // capacity maxEffectJobs
+	startedAt    time.Time
 	watching     bool
 	limiter      activationLimiter
 	downloader   downloader
@@ -113,6 +114,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		wake:       make(chan struct{}, 1),
 		watchState: make(chan bool, 1),
 		effects:    make(chan effectJob, maxEffectJobs),
+		startedAt:  time.Now(),
 	}, nil
 }
 

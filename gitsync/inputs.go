@@ -68,8 +68,8 @@ func readInput(r state.Reader, digest string) (data []byte) {
 	}
 }
 
-// storeInputs stores the unlocked inputs of a commit that tx has activated. It deletes those that neither this commit
-// nor the last good one uses. downloads holds the bytes that the store lacks, by digest.
+// storeInputs stores the unlocked inputs of a commit that tx has activated or held, and deletes those that are no
+// longer needed. downloads holds the bytes that the store lacks, by digest.
 func storeInputs(tx *state.Txn, downloads map[string][]byte, now time.Time) {
 	if tables.Level(tx) < object.RemoteLevel {
 		return
@@ -94,13 +94,15 @@ func storeInputs(tx *state.Txn, downloads map[string][]byte, now time.Time) {
 	putPins(tx, pins, now)
 }
 
-// neededInputs returns the inputs of the active revision, then those of its fallback and of the last converged one.
+// neededInputs returns the inputs of the active revision, of its fallback, of the last converged one, and of a held
+// head. The commit that confirms a held one must get the versions that were reviewed.
 func neededInputs(r state.Reader) []object.RemoteInput {
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)})
 	if !ok {
 		return nil
 	}
-	fallback, converged := &object.Revision{}, &object.Revision{}
+	head := tables.Cluster(r).Status.Head
+	fallback, converged, held := &object.Revision{}, &object.Revision{}, &object.Revision{}
 	for rev := range state.List[*object.Revision](r, "") {
 		if rev.Name == active.Status.Fallback {
 			fallback = rev
@@ -108,8 +110,11 @@ func neededInputs(r state.Reader) []object.RemoteInput {
 		if rev.Status.Phase == object.RevisionConverged && rev.Spec.Sequence > converged.Spec.Sequence {
 			converged = rev
 		}
+		if rev.Status.Phase == object.RevisionHeld && rev.Spec.Commit == head {
+			held = rev
+		}
 	}
-	return slices.Concat(active.Spec.Inputs, fallback.Spec.Inputs, converged.Spec.Inputs)
+	return slices.Concat(active.Spec.Inputs, fallback.Spec.Inputs, converged.Spec.Inputs, held.Spec.Inputs)
 }
 
 func createParts(tx *state.Txn, digest string, data []byte) {

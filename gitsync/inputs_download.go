@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
@@ -20,6 +21,9 @@ import (
 // downloadPatience is how long a load waits for hosts. Downloads then continue while the branch is polled again, so a
 // host that hangs does not block the next commit.
 const downloadPatience = 2 * time.Second
+
+// oldNodeTimeout is how long a rebuild waits for pins before it chooses versions again. A reboot takes less time.
+const oldNodeTimeout = 2 * time.Minute
 
 // downloader fetches the inputs of the branch's head in the background. The zero value is ready to use.
 type downloader struct {
@@ -104,6 +108,11 @@ func (f *follower) headInputs(term context.Context, tip head) remote.Fetcher {
 	view := f.store.View()
 	deadline := sync.OnceValue(func() time.Time { return time.Now().Add(downloadPatience) })
 	return storedInputs{view, fetcherFunc(func(ctx context.Context, request remote.Request) (remote.Download, error) {
+		if request.Pin == nil && awaitsOldNode(view, time.Since(f.startedAt)) {
+			reason := fmt.Sprintf("the cluster is being rebuilt, and waits up to %s for an old node that knows "+
+				"the version of %s", oldNodeTimeout, request.ShortName())
+			return remote.Download{}, &fetch.HostError{Host: remote.HostOf(request.URL), Reason: reason}
+		}
 		request.Secrets = readSecrets(ctx, view, request.Secrets)
 		d := f.downloader.start(term, request, f.wake)
 		select {
@@ -120,6 +129,21 @@ func (f *follower) headInputs(term context.Context, tip head) remote.Fetcher {
 			return remote.Download{}, cmp.Or(d.previous, error(slow))
 		}
 	})}
+}
+
+// awaitsOldNode reports whether a cluster that is being rebuilt may still learn its pins from a node. A node that has
+// reported Pods has reported its pins, too.
+func awaitsOldNode(r state.Reader, waited time.Duration) bool {
+	cluster := tables.Cluster(r)
+	if cluster == nil || cluster.Status.Revision != "" || !object.IsRecovering(cluster) || waited >= oldNodeTimeout {
+		return false
+	}
+	for pod := range state.List[*corev1.Pod](r, "") {
+		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName}); ok && object.NodeJoined(node) {
+			return false
+		}
+	}
+	return true
 }
 
 // readSecrets returns Secrets that stay valid after the load. It takes those that Git does not declare from the store,

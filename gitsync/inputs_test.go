@@ -12,6 +12,7 @@ import (
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
@@ -60,6 +61,12 @@ func storeForInputs(t *testing.T, objects ...object.Object) *state.Store {
 	return store
 }
 
+// pinsOf returns the pins that the nodes of a cluster would report.
+func pinsOf(r state.Reader) *object.RemotePins {
+	old, _ := state.Get[*object.RemotePins](r, state.Key{Name: object.RemotePinsName})
+	return &object.RemotePins{ObjectMeta: metav1.ObjectMeta{Name: old.Name}, Spec: old.Spec}
+}
+
 func (c *cluster) awaitWaiting(commit string) *state.Snapshot {
 	return c.await("the commit to wait", func(r state.Reader) bool {
 		return status(r).Waiting != nil && status(r).Waiting.Commit == commit
@@ -105,10 +112,7 @@ func TestRebuildRejectsOtherBytesThanPinned(t *testing.T) {
 	t.Parallel()
 	host, r := newFileHost(t), newRepo(t)
 	commit := r.use(host, "one")
-	snap := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit)
-	old, _ := state.Get[*object.RemotePins](snap, state.Key{Name: object.RemotePinsName})
-	adopted := &object.RemotePins{Spec: old.Spec}
-	adopted.Name = old.Name
+	adopted := pinsOf(follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit))
 	host.suffix.Store("changed")
 	rev := follow(t, storeForInputs(t, adopted), gitsync.Config{Repo: r.dir}).awaitRejected(commit)
 	if got := rev.Status.Problems[0]; got.Code != object.CodeDigestMismatch {
@@ -183,10 +187,7 @@ func TestPinThatArrivesWhileCommitWaitsIsFetched(t *testing.T) {
 	r.write("app/kustomization.yaml", "resources: ['"+host.URL+"/one.yaml', more]\n")
 	r.write("app/more/kustomization.yaml", "namePrefix: more-\nresources: ['"+other.URL+"/two.yaml']\n")
 	commit := r.commit("use two hosts")
-	snap := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit)
-	old, _ := state.Get[*object.RemotePins](snap, state.Key{Name: object.RemotePinsName})
-	adopted := &object.RemotePins{Spec: old.Spec}
-	adopted.Name = old.Name
+	adopted := pinsOf(follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit))
 
 	host.suffix.Store("newer")
 	other.isDown.Store(true)
@@ -219,6 +220,47 @@ func TestLargeInputOfLastGoodCommitSurvivesChangeOfLeader(t *testing.T) {
 	c.stop()
 	c = follow(t, c.store, gitsync.Config{Repo: r.dir})
 	if got := value(c.awaitActive(r.use(host, "one")), "fetched"); got != "one" {
+		t.Errorf("value %q", got)
+	}
+}
+
+func TestRebuildWaitsForPinsOfOldNodes(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	commit := r.use(host, "one")
+	adopted := pinsOf(follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir}).awaitActive(commit))
+
+	host.suffix.Store("newer")
+	store := storeForInputs(t)
+	statetest.Update(t, store, func(tx *state.Txn) {
+		cluster := tables.Cluster(tx).DeepCopy()
+		cluster.Status.Conditions = []metav1.Condition{{Type: object.Recovering, Status: metav1.ConditionTrue}}
+		tx.SetStatus(cluster)
+	})
+	c := follow(t, store, gitsync.Config{Repo: r.dir})
+	c.await("the commit to be read", func(r state.Reader) bool {
+		return status(r).Waiting != nil || status(r).Head != ""
+	})
+	host.suffix.Store("") // stands for a host that serves the version that a pin asks for
+	if got := value(store.View(), "fetched"); got != "" {
+		t.Fatalf("value %q, although no old node has joined", got)
+	}
+	statetest.Put(t, store, adopted)
+	if got := value(c.awaitActive(commit), "fetched"); got != "one" {
+		t.Errorf("value %q", got)
+	}
+}
+
+func TestConfirmedCommitUsesInputsOfHeldOne(t *testing.T) {
+	t.Parallel()
+	host, r := newFileHost(t), newRepo(t)
+	r.writeMany(20)
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	c.awaitActive(r.commit("many"))
+	r.remove("apps")
+	held := c.awaitNotApplied(r.use(host, "one"))
+	host.suffix.Store("newer")
+	if got := value(c.awaitActive(r.commit("confirm\n\n"+held.Status.Confirm)), "fetched"); got != "one" {
 		t.Errorf("value %q", got)
 	}
 }

@@ -155,7 +155,7 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if tables.Level(tx) >= object.SecretsLevel {
 		rev.Spec.Signer = c.signer
 	}
-	if tables.Level(tx) >= object.RemoteLevel && status.Phase == object.RevisionActive {
+	if tables.Level(tx) >= object.RemoteLevel && status.Phase != object.RevisionRejected {
 		rev.Spec.Inputs = c.inputs
 	}
 	rev.Name = RevisionName(c.hash.String())
@@ -169,7 +169,7 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 		return
 	}
 	rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
-	if status.Phase != object.RevisionActive { // it may still be a fallback
+	if status.Phase == object.RevisionRejected { // it may still be a fallback
 		rev.Spec.Inputs = old.Spec.Inputs
 	}
 	rev.SetViolations(nil)

@@ -229,6 +229,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	if result.hold = holdOf(tx, c, &p); result.hold != nil {
 		deletes, _ := allowedDeletes(tx, c)
 		f.recordHeld(tx, c, &p, result.hold, now)
+		storeInputs(tx, c.downloads, now)
 		result.effect = f.recordPlan(tx, c, &p, deletes)
 		return result
 	}
