@@ -54,6 +54,7 @@ func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commitRead
 		repo:      repo,
 		dir:       cleanDir(o.path),
 		namespace: cmp.Or(o.namespace, metav1.NamespaceDefault),
+		loader:    load.Loader{OwnURLs: remoteURLs(".")},
 	}
 	if ref != "" { // report a bad ref even if there is no cluster
 		if _, err := reader.commit(ref); err != nil {

@@ -91,7 +91,7 @@ func openEditSession(cmd *cobra.Command, targets []edit.Target) (*editSession, e
 		return nil, err
 	}
 	e := &editSession{root: root}
-	if e.Editor, err = edit.Open(cmd.Context(), root, tree, fetcherOf(cmd.Context())); err != nil {
+	if e.Editor, err = edit.Open(cmd.Context(), root, tree, newLoader(cmd.Context(), dir)); err != nil {
 		return nil, err
 	}
 	for _, target := range targets {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -68,14 +69,33 @@ func fetcherOf(ctx context.Context) *fetch.User {
 	return &fetch.User{Offline: true}
 }
 
-// unlockedInputs returns the inputs of the active revision that are not in the repository.
+// newLoader returns a Loader for the manifests in dir. It takes the clone's remotes for the servers' --repo.
+func newLoader(ctx context.Context, dir string) *load.Loader {
+	return &load.Loader{Fetcher: fetcherOf(ctx), OwnURLs: remoteURLs(dir)}
+}
+
+// remoteURLs returns the addresses of the remotes of the clone that holds dir, if there is one.
+func remoteURLs(dir string) (urls []string) {
+	c, err := openClone(dir)
+	if err != nil {
+		return nil
+	}
+	remotes, _ := c.Remotes() // spec.repositoryURLs still applies
+	for _, r := range remotes {
+		urls = append(urls, r.Config().URLs...)
+	}
+	return urls
+}
+
+// unlockedInputs returns the inputs of the active revision and of a held head that are not in the repository.
 func (t *planTarget) unlockedInputs() (pins remote.Pins) {
 	for _, r := range t.revisions {
-		if r.Name == t.cluster.Status.Revision {
-			pins = slices.DeleteFunc(slices.Clone(r.Spec.Inputs), func(in object.RemoteInput) bool { return in.Locked })
+		isHeldHead := r.Status.Phase == object.RevisionHeld && r.Spec.Commit == t.cluster.Status.Head
+		if r.Name == t.cluster.Status.Revision || isHeldHead {
+			pins = append(pins, r.Spec.Inputs...)
 		}
 	}
-	return pins
+	return slices.DeleteFunc(pins, func(in object.RemoteInput) bool { return in.Locked })
 }
 
 // addInputs adds a lock of a tree's inputs to the files of a plan. It omits what the server has and may show to

@@ -83,7 +83,7 @@ func runInit(cmd *cobra.Command, dir string) error {
 	if err := in.createFiles(); err != nil {
 		return err
 	}
-	if err := in.settle(cmd.Context(), firstSettings(found, in.dir, in.path)); err != nil {
+	if err := in.settle(cmd.Context(), found); err != nil {
 		return err
 	}
 	return in.print(cmd.OutOrStdout())
@@ -203,9 +203,9 @@ func (in *initializer) write(name string, text []byte) error {
 }
 
 // settle adds settings, and loads the tree, until nothing more is suggested.
-func (in *initializer) settle(ctx context.Context, first []setup.Setting) error {
+func (in *initializer) settle(ctx context.Context, found *setup.Repository) error {
 	loader := load.Loader{Survey: true}
-	suggested := setup.Suggestions{Settings: first}
+	suggested := setup.Suggestions{Settings: firstSettings(found, in.dir, in.path)}
 	for round := range maxInitRounds {
 		before := len(in.added)
 		if err := in.addSettings(suggested.Settings); err != nil {
@@ -223,6 +223,7 @@ func (in *initializer) settle(ctx context.Context, first []setup.Setting) error 
 			return err
 		}
 		suggested = setup.Suggest(in.set.Survey, in.problems)
+		suggested.Settings = append(found.SuggestURLs(in.set.Survey), suggested.Settings...)
 		in.decisions = suggested.Decisions
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-git/go-git/v5"
+	"github.com/go-git/go-git/v5/config"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -142,4 +144,41 @@ func TestInitWritesAnExampleIntoAnEmptyDirectory(t *testing.T) {
 	inDirectory(t, nil)
 	wantParts(t, run(t, "init").out, "Wrote web.yaml")
 	wantParts(t, run(t, "lint").err, "3 objects in 2 files, no problems")
+}
+
+func TestInitFindsOwnAddressInChartOfApplications(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"root/Chart.yaml":  "apiVersion: v2\nname: root\nversion: 1.0.0\n",
+		"root/values.yaml": "repo: https://example.com/ops.git\n",
+		"root/templates/apps.yaml": argoApplication("web", "repoURL: '{{ .Values.repo }}', path: apps/web") +
+			argoApplication("other", "repoURL: 'https://example.com/other.git', path: deploy"),
+		"apps/web/a.yaml": podRunning("web", "web", ""),
+	})
+	got := run(t, "init")
+	settings := textOfFile(t, "root/mainstay.yaml")
+	if !strings.Contains(settings, "- https://example.com/ops.git") || strings.Contains(settings, "other.git") {
+		t.Errorf("%+v, settings:\n%s", got, settings)
+	}
+}
+
+func TestP8CommandsTakeGitRemotesForOwnAddress(t *testing.T) {
+	const url = "https://example.com/ops.git"
+	inDirectory(t, map[string]string{
+		"root/mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, " +
+			"spec: {namespaces: [argocd, web]}}",
+		"root/apps.yaml":  argoApplication("web", "repoURL: '"+url+"', path: apps/web"),
+		"apps/web/a.yaml": podRunning("web", "web", ""),
+	})
+	repo, err := git.PlainInit(".", false)
+	if err == nil {
+		_, err = repo.CreateRemote(&config.RemoteConfig{Name: "upstream", URLs: []string{"git@example.com:ops"}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"lint", "render", "lock"} {
+		if got := run(t, command, "--offline", "root"); got.code != 0 {
+			t.Errorf("%s: %+v", command, got)
+		}
+	}
 }

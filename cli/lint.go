@@ -82,7 +82,8 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Minimum: minimum, Survey: true}
+	loader := newLoader(cmd.Context(), path)
+	loader.Minimum, loader.Survey = minimum, true
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(cmd.Context(), tree, "", "")

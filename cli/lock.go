@@ -83,7 +83,7 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock) error {
 	if err != nil {
 		return err
 	}
-	fetcher, loader := fetcherOf(ctx), &load.Loader{}
+	fetcher, loader := fetcherOf(ctx), newLoader(ctx, dir)
 	fetcher.Refresh = !fetcher.Offline
 	loadTree := loader.Load
 	if key != nil {

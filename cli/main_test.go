@@ -4,9 +4,14 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 )
 
 func TestMain(m *testing.M) {
+	child.Serve(map[string]child.Job{job.Name: engine.Serve})
 	const hangGuard = 2 * time.Minute
 	connectTimeout = hangGuard
 	versionTimeout = hangGuard

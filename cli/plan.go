@@ -256,7 +256,7 @@ func (o *planOptions) requestPlan(
 	report := &plan.Report{}
 	fetcher := fetcherOf(ctx)
 	fetcher.Pins = target.unlockedInputs()
-	loader := load.Loader{Fetcher: fetcher}
+	loader := load.Loader{Fetcher: fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
 	set, problems, err := loader.Load(ctx, input.tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())

@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -62,7 +61,8 @@ func (o *renderOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	loader := load.Loader{Fetcher: fetcherOf(cmd.Context()), Survey: true}
+	loader := newLoader(cmd.Context(), dir)
+	loader.Survey = true
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err != nil {
 		return err

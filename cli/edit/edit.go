@@ -17,7 +17,6 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -26,7 +25,7 @@ import (
 type Editor struct {
 	root    string
 	tree    load.Tree
-	loader  load.Loader
+	loader  *load.Loader
 	objects []load.Object     // what the tree declares with the edits so far
 	onDisk  map[string][]byte // the files that were read for editing
 	edited  map[string][]byte
@@ -43,8 +42,8 @@ type NotFoundError struct{ text string }
 func (e *NotFoundError) Error() string { return e.text }
 
 // Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository.
-func Open(ctx context.Context, root string, tree load.Tree, fetcher remote.Fetcher) (*Editor, error) {
-	e := &Editor{root: root, tree: tree, loader: load.Loader{Fetcher: fetcher}}
+func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, error) {
+	e := &Editor{root: root, tree: tree, loader: loader}
 	e.onDisk, e.edited = map[string][]byte{}, map[string][]byte{}
 	set, problems, err := e.loader.Load(ctx, tree)
 	if err != nil {

@@ -58,7 +58,7 @@ func (all files) check(t *testing.T, dir string, change func(*Editor) error, wan
 	}
 	whole, _ := load.Dir(root, "")
 	tree, _ := load.Dir(filepath.Join(root, dir), dir)
-	e, err := Open(t.Context(), root, dirTree{tree, whole}, nil)
+	e, err := Open(t.Context(), root, dirTree{tree, whole}, &load.Loader{})
 	if err != nil {
 		t.Fatalf("%#v", err)
 	}

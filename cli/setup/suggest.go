@@ -75,6 +75,26 @@ func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
 	return s.Suggestions
 }
 
+// SuggestURLs returns the addresses of the applications that deploy a directory of this repository, but would fetch it.
+// Detect cannot see those that a template produces. The result is empty if Detect has found an address.
+func (r *Repository) SuggestURLs(survey *check.Survey) (settings []Setting) {
+	if len(r.URLs) > 0 {
+		return nil
+	}
+	for _, app := range survey.Applications {
+		for _, origin := range app.Origins {
+			dir := path.Join(".", origin.Path)
+			if app.Status == check.NotFetched && app.Kind == "Application" && dir != "." && r.dirs[dir] {
+				r.addURL(origin.URL)
+			}
+		}
+	}
+	for _, url := range r.URLs {
+		settings = append(settings, Setting{Field: "repositoryURLs", Value: url})
+	}
+	return settings
+}
+
 func contentOf(d *decode.Declaration) (content map[string]any) {
 	_ = json.Unmarshal(d.Declared, &content) // what is not JSON has a problem, and no content
 	return content

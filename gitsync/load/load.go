@@ -61,6 +61,8 @@ type Loader struct {
 	Survey bool
 	// Server holds the settings of the server that loads the trees. It is nil in a client, which does not know them.
 	Server *Server
+	// OwnURLs are the addresses that a client takes for Server.Repository.
+	OwnURLs []string
 	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
 	Minimum *policy.Minimum
 	// Fetcher gets the remote inputs that are not locked. If it is nil, they are problems.

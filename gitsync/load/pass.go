@@ -87,9 +87,9 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.scope.Cluster, err = l.readSettings(ctx, tree, p.listing); err != nil {
 		return nil, err
 	}
-	p.scope.OwnURLs = p.scope.Cluster.RepositoryURLs
+	p.scope.OwnURLs = slices.Concat(p.scope.Cluster.RepositoryURLs, l.OwnURLs)
 	if l.Server != nil && l.Server.Repository != "" {
-		p.scope.OwnURLs = append(slices.Clip(p.scope.OwnURLs), l.Server.Repository)
+		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
 	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
 	p.scope.Index = newLookups(&index{}, p.credentials)
