@@ -7,7 +7,7 @@ STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
 TOOL := $(GO) tool -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
-.PHONY: browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: compile-integration browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -46,23 +46,28 @@ test: ## run the quick tests; they need only Go and Git
 	$(TEST) -vet=off ./...
 	@echo "make test-all adds the race detector, real Docker Engines, several hosts and fault injection. It needs root."
 
+# The tests that mostly wait come first, so that .ci/run can compile the others meanwhile.
 test-all: ## run the full test suite, as root; installs what it needs
-	$(MAKE) integration
 	$(MAKE) e2e
 	$(MAKE) chaos DURATION=2m SEED=275
+	$(MAKE) integration
 
 # Many of these tests wait for engines and timers, so more packages run at once than there are cores.
 PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 # The race detector needs cgo. With cgo, kustomize would import the package plugin, which makes linking far slower.
 # The detector would also sleep for a second whenever a process exits.
-RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags integration,kustomize_disable_go_plugin_support
+RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+RACE_FLAGS := -race -tags integration,kustomize_disable_go_plugin_support
+RACE_PACKAGES = $$($(GO) list -tags integration ./... | grep -vE '/test/(e2e|compat|gettingstarted)$$')
 # These mostly wait, so they start first.
 SLOW := ./node/docker ./server ./node/network/...
 integration: ## part of test-all: every package with the race detector and real engines
 	hack/prerequisites.sh test
-	$(STATIC) $(TOOL) gotestsum --format standard-quiet --raw-command -- env $(RACE) \
-		-json -vet=off -p $(PACKAGES) -parallel 4 -timeout 45m $(SLOW) \
-		$$($(GO) list -tags integration ./... | grep -vE '/test/(e2e|compat|gettingstarted)$$')
+	$(STATIC) $(TOOL) gotestsum --format standard-quiet --raw-command -- env $(RACE) $(GO) test $(RACE_FLAGS) \
+		-json -vet=off -p $(PACKAGES) -parallel 4 -timeout 45m $(SLOW) $(RACE_PACKAGES)
+
+compile-integration: # fills the build cache for `make integration`, and runs nothing
+	$(STATIC) env $(RACE) $(GO) list $(RACE_FLAGS) -export -test $(RACE_PACKAGES) >/dev/null
 
 e2e: ## part of test-all: the real binary on several hosts
 	hack/prerequisites.sh test
@@ -77,17 +82,13 @@ lint: ## check gofmt and line lengths, and run vet and staticcheck
 	$(STATIC) $(GO) vet -tags $(TAGS) ./...
 	$(STATIC) $(TOOL) staticcheck -tags $(TAGS) ./...
 
-# These packages have files for other systems. Their tests need Linux, so vet gets only the other files.
+# These packages have files for other systems. Their tests need Linux, so only the other files are checked there.
 PORTABLE := ./cmd/mainstay ./cli ./gitsync/load/child
-vet-systems: ## vet for arm64; compile the binary's packages for macOS and Windows, and vet those that differ
-	$(STATIC) GOOS=linux GOARCH=arm64 $(GO) vet ./...
-	@for system in $(filter-out linux/%,$(SYSTEMS)); do \
-		echo "go vet for $$system"; \
-		export $(STATIC) GOOS=$${system%/*} GOARCH=$${system#*/}; \
-		for package in $(PORTABLE); do \
-			$(GO) vet $$($(GO) list -f '{{range .GoFiles}}{{$$.Dir}}/{{.}} {{end}}' $$package) || exit; \
-		done; \
-	done
+vet-systems: ## vet for arm64; type-check the binary's packages for macOS and Windows, and vet those that differ
+	$(STATIC) $(GO) -C hack/tools test -vet=off ./crossvet
+	$(STATIC) $(GO) -C hack/tools build -o $(BIN)/crossvet ./crossvet
+	$(BIN)/crossvet -test linux/arm64 ./...
+	for system in $(filter-out linux/%,$(SYSTEMS)); do $(BIN)/crossvet $$system $(PORTABLE) || exit; done
 
 govulncheck: ## list known vulnerabilities in code that the binary calls; needs the internet
 	$(STATIC) $(TOOL) govulncheck ./cmd/mainstay
