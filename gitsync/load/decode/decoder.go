@@ -5,8 +5,11 @@ package decode
 
 import (
 	"bytes"
+	"cmp"
 	"reflect"
 	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/apifield"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
@@ -158,6 +161,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	}
 	admission := admissionOf(obj, v)
 	d.remarkNamespace(kind, v)
+	d.remarkTemplateNamespace(v)
 	if len(ignored) > 0 {
 		v = v.Without(ignored, "")
 	}
@@ -201,6 +205,16 @@ func (d *Decoder) remarkNamespace(kind object.Kind, v *yamltree.Value) {
 	if kind.Kind == "ClusterRoleBinding" && yamltree.StringOf(namespace) != "" {
 		const text = "has no effect: the role is granted in all namespaces; for only one, use a RoleBinding"
 		d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: "metadata.namespace", Message: text})
+	}
+}
+
+// remarkTemplateNamespace adds a remark if a Pod template names another namespace than its workload.
+func (d *Decoder) remarkTemplateNamespace(v *yamltree.Value) {
+	own := cmp.Or(yamltree.StringOf(v.Get("metadata").Get("namespace")), metav1.NamespaceDefault)
+	key, namespace := v.Get("spec").Get("template").Get("metadata").Find("namespace")
+	if name := yamltree.StringOf(namespace); name != "" && name != own {
+		const field, text = "spec.template.metadata.namespace", "has no effect: Pods run in their owner's namespace"
+		d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: field, Message: text})
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -31,7 +30,6 @@ func Review(k object.Kind, raw map[string]any) (rejected field.ErrorList, ignore
 		r.ignored["metadata.namespace"] = true // an API server clears it, too
 	}
 	r.checkAllocated(raw)
-	r.checkTemplateNamespace(raw)
 	r.rejected = append(r.rejected, reviewFormerNames(k, raw)...)
 	return append(r.rejected, r.mergeCopied()...), r.ignored
 }
@@ -152,21 +150,6 @@ func (r *review) checkAllocated(raw map[string]any) {
 		if value != nil && value != corev1.ClusterIPNone && fmt.Sprint(value) != "["+corev1.ClusterIPNone+"]" {
 			r.rejectCopied(field.NewPath("spec", name), "")
 		}
-	}
-}
-
-// checkTemplateNamespace rejects a Pod template that names a different namespace from its workload. Pods are always
-// created in the workload's namespace.
-func (r *review) checkTemplateNamespace(raw map[string]any) {
-	ownerNS := lookup(raw, "metadata", "namespace")
-	templateNS := lookup(raw, "spec", "template", "metadata", "namespace")
-	if ownerNS == nil || ownerNS == "" {
-		ownerNS = metav1.NamespaceDefault
-	}
-	if templateNS != nil && templateNS != "" && templateNS != ownerNS {
-		detail := fmt.Sprintf("Pods are created in their owner's namespace, which is %v: remove this field", ownerNS)
-		at := field.NewPath("spec", "template", "metadata", "namespace")
-		r.rejected = append(r.rejected, field.Forbidden(at, detail))
 	}
 }
 
