@@ -13,6 +13,7 @@ import (
 	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -122,7 +123,7 @@ func readCustomResources(ctx context.Context, c *client, query url.Values) (all 
 }
 
 // customResources returns the rows for the custom resources that have objects. Resources that no Pod can read come
-// first.
+// first, and are omitted if Mainstay reads them itself.
 func (p *statusPrinter) customResources(all []CustomResource) [][]cell {
 	const maxRows, maxReaders = 5, 3
 	var unreadable, readable [][]cell
@@ -133,7 +134,7 @@ func (p *statusPrinter) customResources(all []CustomResource) [][]cell {
 			readers += fmt.Sprintf(" and %d more", more)
 		}
 		switch {
-		case r.Objects == 0:
+		case r.Objects == 0, readers == "" && decode.IsReadByMainstay(r.Name):
 		case readers == "":
 			unreadable = append(unreadable, []cell{{"", ""}, {text + " · not readable by any running Pod", yellow}})
 		default:

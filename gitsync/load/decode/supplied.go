@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // knownKinds need no CustomResourceDefinition in the tree. A kind is written as Kind, Kind/plural or
@@ -43,6 +44,19 @@ var knownDefinitions = sync.OnceValue(func() map[schema.GroupKind]func() *Declar
 	}
 	return all
 })
+
+// IsReadByMainstay reports whether Mainstay itself acts on the objects of a definition, such as
+// helmreleases.helm.toolkit.fluxcd.io.
+func IsReadByMainstay(definition string) bool {
+	plural, group, _ := strings.Cut(definition, ".")
+	for kind, known := range knownDefinitions() {
+		if kind.Group == group && known().Object.(*object.Definition).Spec.Names.Plural == plural {
+			isMonitor := kind.Kind == "ServiceMonitor" || kind.Kind == "PodMonitor" // their targets are served
+			return isMonitor || source.IsToolKind(group, kind.Kind) && OperatorEffect(group, kind.Kind) == ""
+		}
+	}
+	return false
+}
 
 // definitionText returns a definition that accepts any fields. entry is a word of knownKinds.
 func definitionText(group, versions, entry string) string {
