@@ -32,8 +32,15 @@ func (a artifact) find(ctx context.Context, name string) (filetree.Entry, error)
 	if err != nil {
 		return filetree.Entry{}, err
 	}
-	return a.Find(ctx, path.Join(a.root, name))
+	entry, err := a.Find(ctx, path.Join(a.root, name))
+	if err == nil && !a.has(entry) {
+		const text = "is not among the files that its source selects: correct the path, or add it to the source"
+		return filetree.Entry{}, &source.PathError{Message: text, NotExist: true}
+	}
+	return entry, err
 }
+
+func (a artifact) has(e filetree.Entry) bool { return a.only == nil || a.only[e.Path] }
 
 // files returns the files below a directory that no ignore rule excludes.
 func (a artifact) files(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
@@ -42,7 +49,7 @@ func (a artifact) files(ctx context.Context, dir filetree.Entry) ([]filetree.Ent
 		return nil, err
 	}
 	if a.only != nil {
-		return slices.DeleteFunc(files, func(e filetree.Entry) bool { return !a.only[e.Path] }), nil
+		return slices.DeleteFunc(files, func(e filetree.Entry) bool { return !a.has(e) }), nil
 	}
 	rules, err := a.ignoreRules(ctx, dir, files)
 	return slices.DeleteFunc(files, func(e filetree.Entry) bool {
@@ -99,7 +106,7 @@ func parent(name string) string { return name[:max(0, strings.LastIndexByte(name
 func (a artifact) hasKustomization(ctx context.Context, dir filetree.Entry) (bool, error) {
 	entries, err := a.List(ctx, dir)
 	return slices.ContainsFunc(entries, func(e filetree.Entry) bool {
-		return e.Mode == filetree.ModeFile && source.IsKustomization(e.Path)
+		return e.Mode == filetree.ModeFile && source.IsKustomization(e.Path) && a.has(e)
 	}), err
 }
 

@@ -96,6 +96,7 @@ type copyStep struct {
 	field    string
 	from, to string // from may be a glob
 	exclude  []string
+	isPath   bool // from is not a glob, and to takes its place
 }
 
 // copied is a file of another artifact.
@@ -133,7 +134,9 @@ func (c copyStep) run(ctx context.Context, into map[string]copied) error {
 		return err
 	}
 	base, pattern := c.from, ""
-	if i := strings.IndexAny(c.from, "*?[{"); i >= 0 {
+	if c.isPath {
+		pattern = "**"
+	} else if i := strings.IndexAny(c.from, "*?[{"); i >= 0 {
 		base = parent(c.from[:i])
 		pattern = strings.TrimPrefix(c.from[len(base):], "/")
 	}
@@ -191,7 +194,7 @@ func globs(patterns ...string) func(string) bool {
 // inPlace returns the original files if they are all below one directory, in the same layout. Problems and blame then
 // name the files that a user edits.
 func inPlace(files map[string]copied) (artifact, bool) {
-	a := artifact{only: map[string]bool{}}
+	a := artifact{only: map[string]bool{"": true}}
 	for name, file := range files {
 		root, ok := strings.CutSuffix("/"+file.entry.Path, "/"+name)
 		root = strings.TrimPrefix(root, "/")
@@ -199,7 +202,9 @@ func inPlace(files map[string]copied) (artifact, bool) {
 			return artifact{}, false
 		}
 		a.Repository, a.root = file.repository, root
-		a.only[file.entry.Path] = true
+		for name := file.entry.Path; !a.only[name]; name = parent(name) {
+			a.only[name] = true
+		}
 	}
 	return a, a.Repository != nil
 }

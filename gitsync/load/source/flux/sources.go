@@ -268,16 +268,16 @@ func (e *expansion) withIncludes(ctx context.Context, u use, spec gitSpec, base 
 	}
 	var copies []copyStep
 	for _, dir := range spec.SparseCheckout {
-		copies = append(copies, copyStep{input: base, field: "spec.sparseCheckout", from: dir + "/**", to: dir})
+		copies = append(copies, copyStep{input: base, field: "spec.sparseCheckout", from: dir, to: dir, isPath: true})
 	}
 	if copies == nil {
-		copies = []copyStep{{input: base, field: "spec.url", from: "**"}}
+		copies = []copyStep{{input: base, field: "spec.url", isPath: true}}
 	}
 	for i, include := range spec.Include {
 		field := fmt.Sprintf("spec.include[%d]", i)
 		id := source.ID{Group: sourceGroup, Kind: "GitRepository", Namespace: u.Object.Namespace}
 		id.Name = include.Repository.Name
-		step := copyStep{field: field, from: path.Join(include.FromPath, "**"), to: cmp.Or(include.ToPath, id.Name)}
+		step := copyStep{field: field, from: include.FromPath, to: cmp.Or(include.ToPath, id.Name), isPath: true}
 		if u.depth > maxDepth || len(e.reports) > maxSources {
 			u.Addf(object.CodeLimitExceeded, field, "includes too many sources: remove the cycle, or use fewer")
 			break
