@@ -72,6 +72,12 @@ func (p *pass) expandAll(ctx context.Context) error {
 			p.problems = append(p.problems, problem)
 			break
 		}
+		if !p.rootLookups.holdIn(&index{definitions: x.definitions}) {
+			if err := p.renderRootsAgain(ctx); err != nil {
+				return err
+			}
+			continue
+		}
 		if len(stale) == 0 && maps.Equal(next, p.expansions) {
 			break
 		}
@@ -146,6 +152,10 @@ func (p *pass) newIndex() *index {
 		}
 	}
 	x.sort()
+	if p.decryption == nil { // the second pass keeps those of the first
+		p.definitions = p.definitions.next(x.crds, p.scope.Cluster)
+	}
+	x.definitions = p.definitions
 	return x
 }
 
@@ -239,6 +249,7 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 	e := &expansion{from: d, object: d.SourceObject(), lookups: newLookups(x, p.credentials)}
 	scope := p.scope
 	scope.Index, scope.Repository = e.lookups, scope.Repository.Fork()
+	scope.APIVersions = e.lookups.apiVersions
 	defer func() {
 		if reason := recover(); reason != nil {
 			e.applications = nil

@@ -9,17 +9,21 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // index holds the objects that sources may look up in one round. It is not modified during that round.
 type index struct {
-	objects map[source.ID]indexed
-	kinds   map[kindKey][]source.ID // sorted
+	objects     map[source.ID]indexed
+	kinds       map[kindKey][]source.ID // sorted
+	crds        []decode.Located        // the CustomResourceDefinitions
+	definitions definitions
 	// unseal returns the Secret of a SealedSecret.
 	unseal func(decode.Located) *decode.Declaration
 }
 
-type kindKey struct{ group, kind string }
+// kindKey selects the objects of a kind. If label is not "", they must have a label with that key.
+type kindKey struct{ group, kind, label string }
 
 // indexed is an object and the manifest that declares it.
 type indexed struct {
@@ -41,12 +45,25 @@ func (x *index) add(m *decode.Manifest, at decode.Located) {
 		if d.SealedSecret() != nil {
 			d.Declaration = x.unseal(d)
 		}
+		if _, ok := d.Object.(*object.Definition); ok {
+			x.crds = append(x.crds, d)
+		}
 		if d.Value() == nil {
 			continue
 		}
 		if id := d.SourceID(); x.objects[id].Declaration == nil {
 			x.objects[id] = indexed{d, m}
-			x.kinds[kindKey{id.Group, id.Kind}] = append(x.kinds[kindKey{id.Group, id.Kind}], id)
+			x.list(id, d.Object.GetLabels())
+		}
+	}
+}
+
+func (x *index) list(id source.ID, labels map[string]string) {
+	key := kindKey{group: id.Group, kind: id.Kind}
+	x.kinds[key] = append(x.kinds[key], id)
+	for label := range labels {
+		if key.label = label; label != "" {
+			x.kinds[key] = append(x.kinds[key], id)
 		}
 	}
 }
@@ -62,9 +79,10 @@ type lookups struct {
 	index       *index
 	credentials func(context.Context, indexed) map[string][]byte
 
-	mu    sync.Mutex
-	found map[source.ID]indexed   // guarded by mu, like lists
-	lists map[kindKey][]source.ID // the results of All
+	mu       sync.Mutex
+	found    map[source.ID]indexed   // guarded by mu, like lists
+	lists    map[kindKey][]source.ID // the results of Labeled
+	versions map[string][]string     // the results of apiVersions
 }
 
 func newLookups(x *index, credentials func(context.Context, indexed) map[string][]byte) *lookups {
@@ -73,6 +91,7 @@ func newLookups(x *index, credentials func(context.Context, indexed) map[string]
 		credentials: credentials,
 		found:       map[source.ID]indexed{},
 		lists:       map[kindKey][]source.ID{},
+		versions:    map[string][]string{},
 	}
 }
 
@@ -90,14 +109,17 @@ func (l *lookups) Find(id source.ID) *source.Object {
 	return nil
 }
 
-func (l *lookups) All(group, kind string) (all []*source.Object) {
-	ids := l.index.kinds[kindKey{group, kind}]
+func (l *lookups) All(group, kind string) []*source.Object { return l.Labeled(group, kind, "") }
+
+func (l *lookups) Labeled(group, kind, label string) (all []*source.Object) {
+	key := kindKey{group, kind, label}
+	ids := l.index.kinds[key]
 	for _, id := range ids {
 		all = append(all, l.Find(id))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lists[kindKey{group, kind}] = ids
+	l.lists[key] = ids
 	return all
 }
 
@@ -112,12 +134,25 @@ func (l *lookups) Credentials(namespace, name string) *remote.Secret {
 	return &remote.Secret{Namespace: namespace, Name: name, Data: data}
 }
 
+// apiVersions implements source.Scope.APIVersions.
+func (l *lookups) apiVersions(release string) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.versions[release] = l.index.definitions.visibleTo(release)
+	return l.versions[release]
+}
+
 // holdIn reports whether all lookups have the same results in another index.
 func (l *lookups) holdIn(x *index) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, d := range l.found {
 		if !d.isSame(x.objects[id]) {
+			return false
+		}
+	}
+	for release, versions := range l.versions {
+		if !slices.Equal(versions, x.definitions.visibleTo(release)) {
 			return false
 		}
 	}

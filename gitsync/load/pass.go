@@ -34,13 +34,15 @@ type pass struct {
 	rendered    sync.Map      // this pass's manifests by cache key, including those with problems
 	bytes       atomic.Int64  // the size of all units' output
 
-	listing    *source.Listing
-	files      []*decode.Manifest // for each of listing.Files
-	rootUnits  []source.Unit      // the kustomizations below --path
-	roots      []renderedUnit
-	charts     []*decode.Manifest // see implicitCharts
-	expansions map[source.ID]*expansion
-	problems   []object.Problem
+	listing     *source.Listing
+	files       []*decode.Manifest // for each of listing.Files
+	rootUnits   []source.Unit      // the kustomizations below --path
+	roots       []renderedUnit
+	rootLookups *lookups           // what rootUnits depend on
+	definitions definitions        // those of the current round
+	charts      []*decode.Manifest // see implicitCharts
+	expansions  map[source.ID]*expansion
+	problems    []object.Problem
 
 	// Only in the second pass:
 	decryption *decryption
@@ -92,7 +94,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
 	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
-	p.scope.Index = newLookups(&index{}, p.credentials)
+	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err
 	}
@@ -107,6 +109,23 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 		return nil, err
 	}
 	return p, p.expandAll(ctx)
+}
+
+// resetRootLookups lets the kustomizations below --path see the current definitions, and no other objects.
+func (p *pass) resetRootLookups() {
+	p.rootLookups = newLookups(&index{definitions: p.definitions}, p.credentials)
+	p.scope.Index, p.scope.APIVersions = p.rootLookups, p.rootLookups.apiVersions
+}
+
+// renderRootsAgain renders the kustomizations below --path with the current scope and definitions.
+func (p *pass) renderRootsAgain(ctx context.Context) (err error) {
+	p.resetRootLookups()
+	listing := *p.listing
+	listing.Files, listing.Skipped = nil, nil
+	if p.rootUnits, err = p.kustomize.Units(ctx, &p.scope, &listing); err == nil {
+		p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits)
+	}
+	return err
 }
 
 // readSettings returns the settings in mainstay.yaml. Its problems are reported later, with those of other files.
@@ -140,7 +159,7 @@ func (p *pass) tree() check.Tree {
 			listing.Files, t.Files = append(listing.Files, file), append(t.Files, p.files[i])
 		}
 	}
-	for _, unit := range p.roots {
+	for i, unit := range p.roots {
 		if !claimed[unit.root] {
 			t.Rendered = append(t.Rendered, check.Rendered{Manifest: unit.Manifest})
 		}

@@ -198,16 +198,16 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	p := d.loader.newPass(first.prefix, scope)
 	p.decryption, p.listing, p.reusable = d, first.listing, d.remember(first)
 	p.files, p.charts = slices.Clone(first.files), first.charts
+	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
+	p.definitions = first.definitions
 	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
-	units, err := first.rootUnits, error(nil)
+	var err error
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {
-		listing := *first.listing
-		listing.Files, listing.Skipped = nil, nil
-		if units, err = d.loader.kustomize.Units(ctx, &p.scope, &listing); err != nil {
-			return nil, err
-		}
+		err = p.renderRootsAgain(ctx)
+	} else {
+		p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits)
 	}
-	if p.roots, err = p.renderUnits(ctx, source.ID{}, units); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return p, p.expandAll(ctx)

@@ -19,6 +19,9 @@ type Scope struct {
 	Program    string // the executable for child processes; see load.Loader.Program
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string
+	// APIVersions returns the versions and kinds that the commit defines, as a release sees them in
+	// .Capabilities.APIVersions. It takes Document.Release. It may be nil.
+	APIVersions func(release string) []string
 	// NoFetch is the message with which Fetch refuses every input, or "".
 	NoFetch string
 	// Derive returns 32 secret bytes for a destination, from the cluster key. It is nil unless the tree is being
@@ -36,6 +39,8 @@ type Index interface {
 	Find(id ID) *Object
 	// All returns the objects of a kind, sorted by namespace and name.
 	All(group, kind string) []*Object
+	// Labeled is like All for the objects that have a label, with any value.
+	Labeled(group, kind, label string) []*Object
 	// Credentials returns a Secret for signing in to a remote host. The Secret need not be declared.
 	Credentials(namespace, name string) *remote.Secret
 }

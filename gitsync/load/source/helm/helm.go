@@ -3,7 +3,9 @@
 package helm
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,7 +43,7 @@ type Release struct {
 
 	SkipCRDs, SkipHooks, SkipSchema bool
 	KubeVersion                     string   // "" for the version that Mainstay serves
-	APIVersions                     []string // in addition to those that Mainstay serves
+	APIVersions                     []string // in addition to those that Mainstay serves and the commit defines
 	// Request returns what is needed to fetch a dependency of the chart. It may be nil.
 	Request func(remote.Ref) remote.Request
 }
@@ -70,6 +72,10 @@ type Values struct {
 
 // Unit returns the unit that renders a release. It fetches missing dependencies. The error may be source.Problems.
 func (s *Source) Unit(ctx context.Context, scope *source.Scope, release Release) (source.Unit, error) {
+	if scope.APIVersions != nil {
+		defined := scope.APIVersions(cmp.Or(release.Namespace, "default") + "/" + release.Name)
+		release.APIVersions = slices.Concat(defined, release.APIVersions)
+	}
 	u := &unit{source: s, scope: scope, release: release}
 	if err := u.findChart(ctx); err != nil {
 		return nil, err
