@@ -30,8 +30,7 @@ func (t Tree) resolveHooks(
 			unparsed.Add(usable.ID.Kind, usable.ID.Name) // the note explains why it is missing
 		}
 		skipped.add(d.Hook.Message, func() object.Problem {
-			path, pos := d.Locate(d.Hook.Pos)
-			note := source.NewProblem(object.CodeSkipped, path, pos, d.Hook.Message)
+			note := d.Relocate(source.NewProblem(object.CodeSkipped, "", d.Hook.Pos, d.Hook.Message))
 			note.Object, note.Field = d.Hook.Title, d.Hook.Field
 			return note
 		})

@@ -161,26 +161,24 @@ func (r *CustomResolver) reportUndefined(d Located) {
 	version, kind := d.candidate.gvk.ToAPIVersionAndKind()
 	r.Unparsed.Merge(d.candidate.unparsed)
 	for _, p := range d.candidate.problemsIfUndefined {
-		path, pos := d.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
-		p.Path, p.Line, p.Column = path, pos.Line, pos.Column
 		if d.File.Renderer != nil {
 			p.Message = withSkipAdvice(p.Message)
 		}
 		if isExternalKind(d.candidate.gvk) || isTraefikKind(d.candidate.gvk) {
-			r.Problems = append(r.Problems, p)
+			r.Problems = append(r.Problems, d.Relocate(p))
 			continue
 		}
 		if r.Partial && suggestKind(version, kind).Kind == "" && kindAlternatives()[kind] == "" {
 			p.Code, p.Subject = object.CodeSkipped, ""
 			p.Message = "is not checked, because its CustomResourceDefinition is not among these files"
-			r.Notes = append(r.Notes, p)
+			r.Notes = append(r.Notes, d.Relocate(p))
 			continue
 		}
 		if suggestion := r.suggestKind(d.candidate.gvk); suggestion != "" {
 			p.Code, p.Subject = object.CodeUnknownKind, ""
 			p.Message = "has no CustomResourceDefinition: did you mean " + suggestion + "?"
 		}
-		r.Problems = append(r.Problems, p)
+		r.Problems = append(r.Problems, d.Relocate(p))
 	}
 }
 

@@ -66,22 +66,27 @@ type Object struct {
 // field, it returns the location of the innermost enclosing object. Line and column count from 1. path may differ from
 // o.Path, because a patch may set the field.
 func (o *Object) Position(field string) (path string, line, column int) {
-	pos := o.Pos
-	for _, v := range o.File.Documents() {
-		if v.Position != o.Pos {
-			v = itemAt(v, o.Pos)
-		}
-		if v != nil {
-			_, pos, _ = v.Lookup(field)
-			break
-		}
-	}
+	pos := o.positionOf(field)
 	if o.File.Renderer != nil {
 		path, pos = o.File.Renderer.Locate(pos)
 		return path, pos.Line, pos.Column
 	}
 	// in a large file, o.Pos counts from the beginning of a part
 	return o.Path, pos.Line + o.Line - o.Pos.Line, pos.Column
+}
+
+// positionOf returns the position of a field in the declaration's own text, which it may parse again.
+func (d *Declaration) positionOf(field string) yamltree.Position {
+	for _, v := range d.File.Documents() {
+		if v.Position != d.Pos {
+			v = itemAt(v, d.Pos)
+		}
+		if v != nil {
+			_, pos, _ := v.Lookup(field)
+			return pos
+		}
+	}
+	return d.Pos
 }
 
 // itemAt returns the list item that begins at pos, or nil if there is none.

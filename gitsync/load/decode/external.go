@@ -119,10 +119,8 @@ func inertNotes(d Located) (notes []object.Problem) {
 		return nil
 	}
 	for _, p := range d.candidate.problemsIfUndefined {
-		path, pos := d.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
-		p.Path, p.Line, p.Column = path, pos.Line, pos.Column
 		p.Message += "; until then, the object is only stored"
-		notes = append(notes, p)
+		notes = append(notes, d.Relocate(p))
 	}
 	return notes
 }

@@ -33,16 +33,26 @@ func (d Located) Locate(pos yamltree.Position) (path string, filePos yamltree.Po
 func (d Located) ProblemAt(
 	code object.ProblemCode, pos yamltree.Position, field, format string, args ...any,
 ) object.Problem {
-	path, pos := d.Locate(pos)
-	return object.Problem{
+	return d.Relocate(object.Problem{
 		Code:    code,
-		Path:    path,
 		Line:    pos.Line,
 		Column:  pos.Column,
 		Object:  d.Title(),
 		Field:   field,
 		Message: fmt.Sprintf(format, args...),
+	})
+}
+
+// Relocate moves a problem from a position in the declaration to the line that a user edits. If a chart has rendered
+// the declaration, the message names the template.
+func (d Located) Relocate(p object.Problem) object.Problem {
+	at := yamltree.Position{Line: p.Line, Column: p.Column}
+	if d.File != nil {
+		p.Message += source.RenderedBy(d.File.Renderer, at)
 	}
+	p.Path, at = d.Locate(at)
+	p.Line, p.Column = at.Line, at.Column
+	return p
 }
 
 // Title returns the kind and name, as in "Pod default/web".
@@ -64,10 +74,7 @@ func (d Located) FieldProblem(code object.ProblemCode, field, format string, arg
 
 // RawFieldProblem is like FieldProblem, but redacts nothing.
 func (d Located) RawFieldProblem(code object.ProblemCode, field, format string, args ...any) object.Problem {
-	p := d.ProblemAt(code, d.Pos, field, format, args...)
-	o := d.AsObject()
-	p.Path, p.Line, p.Column = o.Position(field)
-	return p
+	return d.ProblemAt(code, d.positionOf(field), field, format, args...)
 }
 
 // AsObject returns the declaration with its file and starting line.

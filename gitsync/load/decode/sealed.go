@@ -52,9 +52,7 @@ func (d Located) AsSecret(values encrypted.Plaintexts) (Located, []object.Proble
 	var located []object.Problem
 	for _, p := range problems {
 		if p.Path == "" {
-			var pos yamltree.Position
-			p.Path, pos = d.Locate(yamltree.Position{Line: p.Line, Column: p.Column})
-			p.Line, p.Column = pos.Line, pos.Column
+			p = d.Relocate(p)
 		}
 		if !strings.HasPrefix(p.Object, "Secret") {
 			p.Object = d.SealedTitle()
