@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/argo"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/flux"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -161,7 +162,8 @@ func (p *pass) tree() check.Tree {
 	}
 	for i, unit := range p.roots {
 		if !claimed[unit.root] {
-			t.Rendered = append(t.Rendered, check.Rendered{Manifest: unit.Manifest})
+			charts := kustomize.Charts(p.rootUnits[i])
+			t.Rendered = append(t.Rendered, check.Rendered{Manifest: unit.Manifest, Charts: charts})
 		}
 	}
 	for _, e := range p.sortedExpansions() {

@@ -42,7 +42,8 @@ type Tree struct {
 // Rendered is the manifest of a unit, or the problems that keep an application from having one.
 type Rendered struct {
 	*decode.Manifest
-	Application *source.Application // nil for a kustomization below --path
+	Application *source.Application   // nil for a kustomization below --path
+	Charts      []*source.Application // the helmCharts of a kustomization below --path
 }
 
 // Manifests returns the manifests of all files and units. Some may be nil; see Files.

@@ -104,6 +104,7 @@ func unopened(all []decode.Located) (secrets []decode.Located) {
 
 // judge fills in survey.Applications.
 func (t Tree) judge(survey *Survey, rejected []rejectedObject, problems []object.Problem) {
+	t = t.withCharts(survey)
 	s := surveyor{Survey: survey, byID: map[source.ID]*Verdict{}, byTitle: map[string]*Verdict{}}
 	for _, app := range t.Applications {
 		if s.byID[app.ID] == nil {
@@ -144,7 +145,9 @@ func (s *surveyor) addProblems(rendered []Rendered, problems []object.Problem) {
 	owners := map[object.Problem][]*Verdict{}
 	for _, r := range rendered {
 		for _, p := range r.Problems {
-			owners[p] = append(owners[p], s.of(r.Application))
+			if r.Application != nil {
+				owners[p] = append(owners[p], s.of(r.Application))
+			}
 		}
 	}
 	for _, p := range problems {

@@ -38,8 +38,10 @@ func (r *repository) resolveChart(ctx context.Context, l *layer, chart library.C
 		KubeVersion: chart.KubeVersion,
 		APIVersions: chart.ApiVersions,
 	}
-	if note := skip.Application(chartApplication(l, chart, release), r.scope.Cluster); note != nil {
-		l.notes = append(l.notes, *note)
+	app := chartApplication(l, chart, release)
+	r.charts = append(r.charts, app)
+	if app.Skipped = skip.Application(app, r.scope.Cluster); app.Skipped != nil {
+		l.notes = append(l.notes, *app.Skipped)
 		return nil
 	}
 	var err error
@@ -61,7 +63,7 @@ func (r *repository) resolveChart(ctx context.Context, l *layer, chart library.C
 	return nil
 }
 
-// chartApplication describes a chart for the decision whether it is left out.
+// chartApplication describes an entry of helmCharts as an application.
 func chartApplication(l *layer, chart library.Chart, release helm.Release) *source.Application {
 	id := source.ID{
 		Group:     "kustomize.config.k8s.io",
@@ -75,7 +77,16 @@ func chartApplication(l *layer, chart library.Chart, release helm.Release) *sour
 		Object:          &source.Object{ID: id, Fragment: l.fragment(entry)},
 		Origins:         []source.Origin{{URL: chart.Repo, Chart: chart.Name, Version: chart.Version}},
 		TargetNamespace: release.Namespace,
+		Releases:        []source.Release{{Namespace: release.Namespace, Name: release.Name}},
 	}
+}
+
+// Charts returns the entries of helmCharts that a unit of Source.Units uses, even if they cannot be rendered.
+func Charts(u source.Unit) []*source.Application {
+	if u, ok := u.(unit); ok {
+		return u.repository.charts
+	}
+	return nil
 }
 
 func (l *layer) fragment(v *yamltree.Value) source.Fragment {

@@ -30,6 +30,7 @@ type repository struct {
 	mounts  map[string]*mount // by directory
 	virtual map[string]virtualFile
 	layers  map[string]*layer
+	charts  []*source.Application // the entries of helmCharts so far
 
 	mu     sync.Mutex
 	inputs map[inputKey]*inputFile // guarded by mu
