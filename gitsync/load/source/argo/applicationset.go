@@ -33,6 +33,11 @@ type generation struct {
 	spec   setSpec
 	// unmatched is about a selector that does not match this cluster. It counts only if the set yields nothing.
 	unmatched source.Problems
+
+	// The remaining fields belong to the current entry of spec.generators.
+
+	project      string                // that of its template; it may have parameters
+	repositories []generatorRepository // those that the projects of its applications must allow
 }
 
 // generate returns the Applications of an ApplicationSet. Their fields have the positions of its template.
@@ -82,17 +87,37 @@ func (g *generation) applicationsOf(ctx context.Context, generator *yamltree.Val
 	if generator == nil {
 		return nil, nil
 	}
-	sets, err := g.parametersOf(ctx, generator, 0)
-	if err != nil {
-		return nil, err
-	}
 	template := g.spec.Template
 	for _, item := range generator.Items { // a generator's own template takes precedence
 		template = merged(template, withoutEmpty(item.Get("template")))
 	}
+	g.project, g.repositories = projectOf(template), nil
+	sets, err := g.parametersOf(ctx, generator, 0)
+	if err != nil {
+		return nil, err
+	}
 	documents, err := g.render(ctx, template, sets)
-	if err != nil || g.spec.TemplatePatch == nil {
-		return documents, err
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range documents {
+		if err := g.checkRepositories(projectOf(v)); err != nil {
+			return nil, err
+		}
+	}
+	return g.patched(ctx, documents, sets)
+}
+
+func projectOf(application *yamltree.Value) string {
+	return cmp.Or(yamltree.StringOf(application.Get("spec").Get("project")), defaultProject)
+}
+
+// patched applies spec.templatePatch to each document, with its set of parameters.
+func (g *generation) patched(
+	ctx context.Context, documents []*yamltree.Value, sets []parameters,
+) ([]*yamltree.Value, error) {
+	if g.spec.TemplatePatch == nil {
+		return documents, nil
 	}
 	patches, err := g.render(ctx, g.spec.TemplatePatch, sets)
 	for i, text := range patches {

@@ -21,6 +21,9 @@ const (
 	// The name and the address of the cluster that Argo CD itself runs in.
 	ownCluster = "in-cluster"
 	ownServer  = "https://kubernetes.default.svc"
+
+	// secretTypeLabel marks the Secrets that describe a cluster or a repository.
+	secretTypeLabel = "argocd.argoproj.io/secret-type"
 )
 
 // Source implements source.Expander.
@@ -85,7 +88,7 @@ func isOwnServer(server string) bool {
 
 // clusterSecret returns the Secret that gives this cluster its name and labels, or nil.
 func clusterSecret(scope *source.Scope, o *source.Object) *source.Object {
-	for _, secret := range scope.All("", "Secret") {
+	for _, secret := range scope.Labeled("", "Secret", secretTypeLabel) {
 		if secretType(secret) == "cluster" && secret.Namespace == homeOf(o) && isOwnServer(secret.Data["server"]) {
 			return secret
 		}
@@ -94,7 +97,7 @@ func clusterSecret(scope *source.Scope, o *source.Object) *source.Object {
 }
 
 func secretType(secret *source.Object) string {
-	return yamltree.StringOf(secret.Value.Get("metadata").Get("labels").Get("argocd.argoproj.io/secret-type"))
+	return yamltree.StringOf(secret.Value.Get("metadata").Get("labels").Get(secretTypeLabel))
 }
 
 // deploysHere reports whether the application's destination is this cluster.

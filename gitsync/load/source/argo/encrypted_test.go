@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// The clusters generator depends on all Secrets, including the one that its own chart renders.
+// The clusters generator depends on Argo CD's Secrets, including the one that its own chart renders.
 func TestChartThatIsInvalidWithRealValuesIsRenderedOnce(t *testing.T) {
 	key := loadtest.NewKey(t)
 	set := strings.Replace(applicationSet("generators: [clusters: {}]", "shop"),
@@ -18,7 +18,8 @@ func TestChartThatIsInvalidWithRealValuesIsRenderedOnce(t *testing.T) {
 		"cluster/set.yaml":  []byte(set),
 		"chart/Chart.yaml":  []byte("apiVersion: v2\nname: web\nversion: 1.0.0\n"),
 		"chart/secret.yaml": []byte(loadtest.Encrypt(t, key, "secret.yaml", "^password$", "password: real\n")),
-		"chart/templates/a.yaml": []byte("apiVersion: v1\nkind: Secret\nmetadata: {name: a}\n---\n" +
+		"chart/templates/a.yaml": []byte("apiVersion: v1\nkind: Secret\n" +
+			"metadata: {name: a, labels: {argocd.argoproj.io/secret-type: cluster}}\n---\n" +
 			configMap("b", "") + `{{ if eq .Values.password "real" }}unknown: field{{ end }}`),
 	}
 	loader := &load.Loader{Server: &load.Server{Key: key}}

@@ -35,6 +35,13 @@ type pathPattern struct {
 // git yields the directories or the files of a repository that match patterns.
 func (g *generation) git(ctx context.Context, r *source.Report, spec *gitSpec) ([]parameters, error) {
 	at := r.Object.Place("generator.git.repoURL")
+	// Argo CD lets a set read the cluster's own repository, and give each team a project with only the team's.
+	if !isOwn(g.scope, spec.RepoURL, spec.Revision) || g.object.Owner.IsRestricted() {
+		g.repositories = append(g.repositories, generatorRepository{spec.RepoURL, r.Object})
+	}
+	if err := g.checkRepositories(g.project); err != nil { // a project with parameters is checked later
+		return nil, err
+	}
 	repository, err := repositoryOf(ctx, g.scope, g.object, spec.RepoURL, spec.Revision, at)
 	if err != nil {
 		return nil, err
@@ -49,6 +56,33 @@ func (g *generation) git(ctx context.Context, r *source.Report, spec *gitSpec) (
 		return nil, atField(r.Object, "generator.git", err)
 	}
 	return g.withValues(ctx, sets, spec.Values)
+}
+
+// generatorRepository is a repository that a git generator reads.
+type generatorRepository struct {
+	url       string
+	generator *source.Object
+}
+
+// checkRepositories reports the first of g.repositories that a project does not allow. The applications report a
+// project that is missing or invalid.
+func (g *generation) checkRepositories(name string) error {
+	if len(g.repositories) == 0 {
+		return nil
+	}
+	project := findProject(g.scope, g.object, name)
+	if project == nil {
+		return nil
+	}
+	var spec projectSpec
+	project.ReadSpec(&spec)
+	for _, r := range g.repositories {
+		if !permitsRepository(spec.SourceRepos, r.url) {
+			return source.Problems{r.generator.Problem(object.CodeAdmissionDenied, "generator.git.repoURL",
+				forbiddenRepository, object.Shorten(name))}
+		}
+	}
+	return nil
 }
 
 // matcher returns a function that reports whether patterns select a path. An exclusion takes precedence.

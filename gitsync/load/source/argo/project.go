@@ -13,7 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-const defaultProject = "default"
+const (
+	defaultProject      = "default"
+	forbiddenRepository = "is not among the sourceRepos of the project %s"
+)
 
 // projectSpec is the spec of an AppProject.
 type projectSpec struct {
@@ -56,20 +59,20 @@ func homeOf(o *source.Object) string {
 	return home
 }
 
-// findProject returns the application's project, or nil. A tenant cannot bring its own.
-func (b *builder) findProject(name string) *source.Object {
+// findProject returns a project of an Application or an ApplicationSet, or nil. A tenant cannot bring its own.
+func findProject(scope *source.Scope, o *source.Object, name string) *source.Object {
 	// Package check refuses a project in Argo CD's namespace unless its application may declare it.
 	counts := func(project *source.Object) bool {
 		return !project.Owner.IsRestricted() || project.Owner.EffectiveLimit().Project.Namespace == project.Namespace
 	}
-	project := b.scope.Find(source.ID{Group: group, Kind: "AppProject", Namespace: homeOf(b.object), Name: name})
+	project := scope.Find(source.ID{Group: group, Kind: "AppProject", Namespace: homeOf(o), Name: name})
 	if project != nil && counts(project) {
 		return project
 	}
-	if b.object.Owner.IsRestricted() {
+	if o.Owner.IsRestricted() {
 		return nil
 	}
-	for _, other := range b.scope.All(group, "AppProject") {
+	for _, other := range scope.All(group, "AppProject") {
 		if other.Name == name && counts(other) {
 			return other
 		}
@@ -80,7 +83,7 @@ func (b *builder) findProject(name string) *source.Object {
 // limit checks the application against its project, and returns the limit for its objects.
 func (b *builder) limit() *source.Limit {
 	name := cmp.Or(b.spec.Project, defaultProject)
-	project := b.findProject(name)
+	project := findProject(b.scope, b.object, name)
 	// Argo CD trusts those who may declare Applications in its own namespace. Others keep their limit.
 	inherited := b.object.Owner.EffectiveLimit()
 	isTrusted := inherited == nil || inherited.Account.Name == "" && b.object.Namespace == homeOf(b.object)
@@ -122,7 +125,7 @@ func (b *builder) readProject(project *source.Object) (spec projectSpec) {
 		isImplicit := src.RepoURL == "" && !b.object.Owner.IsRestricted()
 		if !isImplicit && !permitsRepository(spec.SourceRepos, src.RepoURL) {
 			b.report.Addf(object.CodeAdmissionDenied, src.field+".repoURL",
-				"is not among the sourceRepos of the project %s", object.Shorten(project.Name))
+				forbiddenRepository, object.Shorten(project.Name))
 		}
 	}
 	return spec

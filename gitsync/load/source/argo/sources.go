@@ -82,7 +82,7 @@ func (b *builder) originOf(src sourceSpec) source.Origin {
 func withCredentials(scope *source.Scope, o *source.Object, ref remote.Ref) remote.Request {
 	request, best := remote.Request{Ref: ref}, 0
 	url := strings.TrimPrefix(ref.URL, "oci://")
-	for _, secret := range scope.All("", "Secret") {
+	for _, secret := range scope.Labeled("", "Secret", secretTypeLabel) {
 		prefix := strings.TrimPrefix(secret.Data["url"], "oci://")
 		length := len(prefix)
 		switch secretType(secret) {
