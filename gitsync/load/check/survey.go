@@ -104,7 +104,7 @@ func unopened(all []decode.Located) (secrets []decode.Located) {
 
 // judge fills in survey.Applications.
 func (t Tree) judge(survey *Survey, rejected []rejectedObject, problems []object.Problem) {
-	t = t.withCharts(survey)
+	t = t.withCharts(survey, rejected)
 	s := surveyor{Survey: survey, byID: map[source.ID]*Verdict{}, byTitle: map[string]*Verdict{}}
 	for _, app := range t.Applications {
 		if s.byID[app.ID] == nil {

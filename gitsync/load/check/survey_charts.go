@@ -9,8 +9,8 @@ import (
 )
 
 // withCharts returns the tree with an application for each chart of a kustomization below --path, so that each gets a
-// verdict. It assigns the survey's objects to these applications.
-func (t Tree) withCharts(survey *Survey) Tree {
+// verdict. It assigns the survey's objects and the rejected ones to these applications.
+func (t Tree) withCharts(survey *Survey, rejected []rejectedObject) Tree {
 	byRelease := map[string]*source.Application{}
 	t.Applications, t.Rendered = slices.Clone(t.Applications), slices.Clip(t.Rendered)
 	for _, r := range t.Rendered {
@@ -24,6 +24,11 @@ func (t Tree) withCharts(survey *Survey) Tree {
 	for i, d := range survey.Objects {
 		if d.Application == nil {
 			survey.Objects[i].Application = byRelease[d.Release]
+		}
+	}
+	for i, r := range rejected {
+		if r.application == nil {
+			rejected[i].application = byRelease[r.Release]
 		}
 	}
 	return t

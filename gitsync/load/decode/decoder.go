@@ -42,8 +42,11 @@ type Decoder struct {
 func (d *Decoder) Decode(doc source.Document) {
 	d.file, d.madeOf = doc.File, doc.MadeOf
 	d.placeholders, d.namespace = doc.Placeholders, doc.Namespace
-	before := len(d.declarations)
+	before, rejectedBefore := len(d.declarations), len(d.rejected)
 	d.decodeDocument(doc.Value)
+	for i := rejectedBefore; i < len(d.rejected); i++ {
+		d.rejected[i].Release = doc.Release
+	}
 	for i := before; i < len(d.declarations); i++ {
 		d.declarations[i].Release, d.declarations[i].Generated = doc.Release, doc.Generated
 		if doc.Release != "" && d.declarations[i].ID.Kind == "Secret" {

@@ -23,7 +23,8 @@ func (h Header) GroupKind() schema.GroupKind { return schema.GroupKind{Group: h.
 // Rejected is an object for which the decoder has reported problems.
 type Rejected struct {
 	Header
-	Title string // the Object of its problems
+	Title   string // the Object of its problems
+	Release string // see source.Document
 }
 
 // Header returns the object's header.

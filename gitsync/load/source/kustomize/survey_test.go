@@ -22,7 +22,9 @@ func TestEachChartHasAVerdict(t *testing.T) {
 		"charts/app/templates/a.yaml": []byte(pod),
 		"a/kustomization.yaml": []byte(home + release("good", "") + release("invalid", "hostUsers: false") +
 			release("needy", "initContainers: [{name: i, image: i, envFrom: [secretRef: {name: db}]}]") +
-			"- {name: cert-manager, " + repo),
+			"- {name: old, releaseName: old}\n- {name: cert-manager, " + repo),
+		"charts/old/Chart.yaml":       []byte("{apiVersion: v2, name: old, version: 1.0.0}"),
+		"charts/old/templates/a.yaml": []byte("{apiVersion: batch/v1beta1, kind: CronJob, metadata: {name: a}}"),
 		"b/kustomization.yaml": []byte("namespace: kube-system\n" + home +
 			"- {name: far, " + repo + "- {name: near, " + repo),
 	}
@@ -40,6 +42,7 @@ func TestEachChartHasAVerdict(t *testing.T) {
 		"HelmChart default/good Runs 1 0 []",
 		"HelmChart default/invalid CannotRun 1 1 []",
 		"HelmChart default/needy NeedsSecret 1 1 [default/db]",
+		"HelmChart default/old CannotRun 0 1 []",
 		"HelmChart kube-system/far NotFetched 0 1 []",
 		"HelmChart kube-system/near NotFetched 0 1 []",
 	}
