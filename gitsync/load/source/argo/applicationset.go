@@ -47,7 +47,7 @@ func (s Source) generate(
 	g := &generation{Source: s, scope: scope, object: o}
 	r := o.ReadSpec(&g.spec)
 	r.NoEffect("an application that is no longer generated is deleted with its objects", "spec.syncPolicy")
-	r.NoEffect("all applications are updated at once; order them with sync waves", "spec.strategy.rollingSync")
+	r.NoEffect("all applications are updated together; order them with sync waves", "spec.strategy.rollingSync")
 	if g.spec.Template == nil {
 		r.Addf(object.CodeMissingField, "spec.template", "is required")
 	}

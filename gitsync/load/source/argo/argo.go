@@ -138,7 +138,7 @@ func (s Source) application(scope *source.Scope, o, declared *source.Object) *so
 	return app
 }
 
-// builder makes the units of one Application.
+// builder creates the units of one Application.
 type builder struct {
 	Source
 	scope   *source.Scope

@@ -112,7 +112,7 @@ func (b *builder) limit() *source.Limit {
 func (b *builder) readProject(project *source.Object) (spec projectSpec) {
 	r := project.ReadSpec(&spec)
 	r.Unsupported("verify commits with --signers, and remove it", "spec.signatureKeys", "spec.sourceIntegrity")
-	r.Unsupported("every commit is deployed at once; merge at the right time, and remove it", "spec.syncWindows")
+	r.Unsupported("every commit is deployed immediately; merge at the right time, and remove it", "spec.syncWindows")
 	r.Unsupported("limit the project by its lists of resources, and remove it", "spec.destinationServiceAccounts")
 	lists := fmt.Sprint(spec.SourceRepos, spec.SourceNamespaces, spec.Destinations, spec.ClusterResourceWhitelist,
 		spec.ClusterResourceBlacklist, spec.NamespaceResourceWhitelist, spec.NamespaceResourceBlacklist)

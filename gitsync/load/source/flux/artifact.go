@@ -21,7 +21,7 @@ type artifact struct {
 	only   map[string]bool // if not nil, the files and directories that belong to the source
 }
 
-// defaultIgnore lists what Flux leaves out of a source that has no ignore rules.
+// defaultIgnore lists what Flux omits from a source that has no ignore rules.
 const defaultIgnore = `.github/ .circleci/ .travis.yml .gitlab-ci.yml appveyor.yml .drone.yml cloudbuild.yaml
 codeship-services.yml codeship-steps.yml .goreleaser.yml .sops.yaml .flux.yaml
 *.jpg *.jpeg *.gif *.png *.wmv *.flv *.tar.gz *.zip`
@@ -111,7 +111,7 @@ func (a artifact) hasKustomization(ctx context.Context, dir filetree.Entry) (boo
 }
 
 // resources returns what Flux builds in a directory without a kustomization: all YAML files below it, except that a
-// directory with a kustomization counts as a whole. Mainstay's own files and charts are left out.
+// directory with a kustomization counts as a whole. Mainstay's own files and charts are skipped.
 func (a artifact) resources(ctx context.Context, dir filetree.Entry) ([]string, error) {
 	files, err := a.files(ctx, dir)
 	kustomized, charts := map[string]bool{}, map[string]bool{}

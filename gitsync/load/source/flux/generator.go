@@ -38,9 +38,9 @@ type generatorSpec struct {
 	CommonMetadata unused `json:"commonMetadata"`
 }
 
-// generatedInput returns the ExternalArtifact that an ArtifactGenerator makes.
+// generatedInput returns the ExternalArtifact that an ArtifactGenerator creates.
 func (e *expansion) generatedInput(ctx context.Context, u use, id source.ID) input {
-	advice := "is not made by an ArtifactGenerator of the repository: add one, or use another source"
+	advice := "is not created by an ArtifactGenerator of the repository: add one, or use another source"
 	for _, o := range e.scope.All("source.extensions.fluxcd.io", "ArtifactGenerator") {
 		if o.Namespace != id.Namespace {
 			continue
@@ -105,7 +105,7 @@ type copied struct {
 	entry      filetree.Entry
 }
 
-// assemble returns the artifact that the steps make. o declares them.
+// assemble returns the artifact that the steps build. o declares them.
 func assemble(ctx context.Context, scope *source.Scope, o *source.Object, steps []copyStep) (artifact, error) {
 	files := map[string]copied{}
 	for _, step := range steps {
@@ -162,7 +162,7 @@ func (c copyStep) run(ctx context.Context, into map[string]copied) error {
 		}
 	}
 	if len(into) > limits.Entries {
-		return &source.PathError{Message: fmt.Sprintf("makes a source of more than %d files", limits.Entries)}
+		return &source.PathError{Message: fmt.Sprintf("yields a source of more than %d files", limits.Entries)}
 	}
 	return err
 }

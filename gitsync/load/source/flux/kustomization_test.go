@@ -110,7 +110,7 @@ func TestPostBuild(t *testing.T) {
 			tree("substituteFrom: [{kind: Secret, name: s}]", "  a: ${X}\n"), 1,
 			[]string{"Secret flux-system/s is not declared"},
 		},
-		"ExternalSecret": {external, 1, []string{"is made by ExternalSecret flux-system/s"}},
+		"ExternalSecret": {external, 1, []string{"is created by ExternalSecret flux-system/s"}},
 	})
 }
 

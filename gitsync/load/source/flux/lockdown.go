@@ -44,7 +44,7 @@ func readLockdown(scope *source.Scope, kind string) lockdown {
 		l.namespace = o.Namespace
 		l.readInstance(o.Value.Get("spec"), controller)
 	}
-	// Flux Operator's chart declares the FluxInstance, but is left out.
+	// Flux Operator's chart declares the FluxInstance, but is skipped.
 	chart := source.ID{Group: helmGroup, Kind: "HelmRelease", Namespace: fluxSystem, Name: "flux-instance"}
 	if o := scope.Find(chart); o != nil {
 		l.readInstance(o.Value.Get("spec").Get("values").Get("instance"), controller)

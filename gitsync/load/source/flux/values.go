@@ -34,10 +34,10 @@ func (e *expansion) data(r *source.Report, field string, ref reference) *source.
 		return o
 	}
 	const create = "declare it with `mainstay secret create`"
-	switch maker := e.makerOf(id); {
-	case maker != nil:
-		const text = "is made by %s only after the commit is active, but is needed to read the commit: "
-		undeclared(r, field, id, fmt.Sprintf(text, maker.ID)+create)
+	switch creator := e.creatorOf(id); {
+	case creator != nil:
+		const text = "is created by %s only after the commit is active, but is needed to read the commit: "
+		undeclared(r, field, id, fmt.Sprintf(text, creator.ID)+create)
 	case r.IsSet(field + ".optional"):
 	case id.Kind == "Secret":
 		undeclared(r, field, id, "is not declared in the repository: "+create)
@@ -47,8 +47,8 @@ func (e *expansion) data(r *source.Report, field string, ref reference) *source.
 	return nil
 }
 
-// makerOf returns the ExternalSecret that creates a Secret, or nil.
-func (e *expansion) makerOf(id source.ID) *source.Object {
+// creatorOf returns the ExternalSecret that creates a Secret, or nil.
+func (e *expansion) creatorOf(id source.ID) *source.Object {
 	if id.Kind != "Secret" {
 		return nil
 	}

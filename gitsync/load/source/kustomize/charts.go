@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// resolveChart makes the output of a chart a resource of a layer, unless the chart is left out.
+// resolveChart makes the output of a chart a resource of a layer, unless the chart is skipped.
 func (r *repository) resolveChart(ctx context.Context, l *layer, chart library.Chart) error {
 	if !r.fetches {
 		l.incomplete = true

@@ -98,5 +98,5 @@ type Problem struct {
 	Value    *ValuePath // the value that is probably at fault, or nil
 	Template Template   // its Name is "" if the problem is in no file of the chart
 	Line     int        // in Template, or 0
-	InChart  bool       // no values can mend it
+	InChart  bool       // no values can fix it
 }
