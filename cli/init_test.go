@@ -161,14 +161,18 @@ func TestInitFindsOwnAddressInChartOfApplications(t *testing.T) {
 	}
 }
 
-func TestP8CommandsTakeGitRemotesForOwnAddress(t *testing.T) {
-	const url = "https://example.com/ops.git"
-	inDirectory(t, map[string]string{
+// ownRepository has an application that refers to the repository by an address that mainstay.yaml does not list.
+func ownRepository(url string) map[string]string {
+	return map[string]string{
 		"root/mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, " +
 			"spec: {namespaces: [argocd, web]}}",
 		"root/apps.yaml":  argoApplication("web", "repoURL: '"+url+"', path: apps/web"),
 		"apps/web/a.yaml": podRunning("web", "web", ""),
-	})
+	}
+}
+
+func TestP8CommandsTakeGitRemotesForOwnAddress(t *testing.T) {
+	inDirectory(t, ownRepository("https://example.com/ops.git"))
 	repo, err := git.PlainInit(".", false)
 	if err == nil {
 		_, err = repo.CreateRemote(&config.RemoteConfig{Name: "upstream", URLs: []string{"git@example.com:ops"}})

@@ -10,8 +10,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/go-git/go-git/v5"
+
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
@@ -88,5 +91,30 @@ func TestPlanUploadsInputsThatServerMayNotShow(t *testing.T) {
 	}
 	if set, problems, err = new(load.Loader).Load(t.Context(), load.Files(files, "")); len(set.Objects) != 1 {
 		t.Errorf("the upload does not load without fetching: %v, %v", problems, err)
+	}
+}
+
+func TestP8PlanTakesClusterRepositoryForOwnAddress(t *testing.T) {
+	cluster := clusterAt(commit1, "")
+	cluster.Status.Repo = "https://example.com/ops.git"
+	c := startCluster(t, cluster)
+	inDirectory(t, ownRepository(cluster.Status.Repo))
+	if _, err := git.PlainInit(".", false); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.run(t, "plan", "--offline", "root"); got.code != 0 {
+		t.Fatalf("%+v", got)
+	}
+	if sent := c.planRequest(t); sent.Sources["apps/web/a.yaml"] == nil {
+		t.Errorf("the application's file is not uploaded: %+v", sent)
+	}
+}
+
+func TestP8PlanUsesVersionsOfHeldHead(t *testing.T) {
+	old, head := revision(commit1, 1, object.RevisionHeld), revision(commit2, 2, object.RevisionHeld)
+	old.Spec.Inputs, head.Spec.Inputs = []object.RemoteInput{{Key: "old"}}, []object.RemoteInput{{Key: "head"}}
+	target := planTarget{cluster: *clusterAt(commit2, ""), revisions: []*object.Revision{old, head}}
+	if pins := target.unlockedInputs(); len(pins) != 1 || pins[0].Key != "head" {
+		t.Errorf("pins = %+v", pins)
 	}
 }
