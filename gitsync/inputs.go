@@ -173,7 +173,7 @@ func liveSecret(r state.Reader, key string) *remote.Secret {
 	return &remote.Secret{Namespace: namespace, Name: name, Data: data}
 }
 
-// Audience says whose proposal is loaded.
+// Audience says who has made a proposal, and so which inputs it may read.
 type Audience int
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// downloadPatience is how long a load waits for hosts. Downloads then continue while the branch is polled again, so a
+// downloadWait is how long a load waits for hosts. Downloads then continue while the branch is polled again, so a
 // host that hangs does not block the next commit.
-const downloadPatience = 2 * time.Second
+const downloadWait = 2 * time.Second
 
 // oldNodeTimeout is how long a rebuild waits for pins before it chooses versions again. A reboot takes less time.
 const oldNodeTimeout = 2 * time.Minute
@@ -106,7 +106,7 @@ func isHostError(err error) bool { return errors.As(err, new(*fetch.HostError)) 
 func (f *follower) headInputs(term context.Context, tip head) remote.Fetcher {
 	f.downloader.switchTo(tip.hash)
 	view := f.store.View()
-	deadline := sync.OnceValue(func() time.Time { return time.Now().Add(downloadPatience) })
+	deadline := sync.OnceValue(func() time.Time { return time.Now().Add(downloadWait) })
 	return storedInputs{view, fetcherFunc(func(ctx context.Context, request remote.Request) (remote.Download, error) {
 		if request.Pin == nil && awaitsOldNode(view, time.Since(f.startedAt)) {
 			reason := fmt.Sprintf("the cluster is being rebuilt, and waits up to %s for an old node that knows "+

@@ -1,4 +1,4 @@
-// Package setup works out the settings with which Mainstay reads an existing repository. It fetches nothing and writes
+// Package setup determines the settings with which Mainstay reads an existing repository. It fetches nothing and writes
 // no files. Start at Detect and Suggest.
 package setup
 
@@ -18,10 +18,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 )
 
-// Sort is a sort of repository. Its text fits after "is".
+// Sort is a type of repository. Its text fits after "is".
 type Sort string
 
-// The sorts of repositories.
+// The types of repositories.
 const (
 	Empty     Sort = "empty"
 	Plain     Sort = "a repository of plain manifests"

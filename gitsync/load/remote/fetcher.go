@@ -28,7 +28,7 @@ func NewDownload(resolved, source string, data []byte) Download {
 	return Download{Resolved: resolved, Source: source, Digest: DigestOf(data), Read: constant(data)}
 }
 
-// Pinned returns the Download of a pin whose bytes are at hand.
+// Pinned returns the Download of a pin whose bytes are already stored.
 func Pinned(pin *object.RemoteInput, read func(context.Context) ([]byte, error)) Download {
 	return Download{Resolved: pin.Resolved, Source: pin.Source, Digest: pin.Digest, Read: read}
 }

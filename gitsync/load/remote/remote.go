@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// Type is the sort of a remote input.
+// Type says what a remote input is.
 type Type string
 
 // The types of remote inputs.
@@ -57,7 +57,7 @@ func (r Request) Key() string {
 // keyLength is 128 bits, in hexadecimal digits.
 const keyLength = 32
 
-// Input returns the record of a Request, without what only a Download tells.
+// Input returns the record of a Request, without the fields that come from its Download.
 func (r Request) Input() object.RemoteInput {
 	in := object.RemoteInput{
 		Key:             r.Key(),
@@ -116,7 +116,7 @@ func constant(data []byte) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) { return data, nil }
 }
 
-// Failure is an error that retrying does not mend, so it rejects the tree.
+// Failure is an error that a retry cannot fix, so it rejects the tree.
 type Failure struct {
 	Code             object.ProblemCode
 	Subject, Message string
