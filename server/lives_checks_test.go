@@ -1,7 +1,10 @@
 package server
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -190,7 +193,31 @@ func (l *life) missing() string {
 			return app + " runs another image"
 		}
 	}
+	if err := l.verifyCertificate(); err != nil && l.current.has("cache") {
+		return "the certificate of cache: " + err.Error()
+	}
 	return ""
+}
+
+// verifyCertificate returns an error unless the declared CA has signed a certificate for the declared host.
+func (l *life) verifyCertificate() error {
+	var chain []*x509.Certificate
+	for _, name := range []string{"cache-tls", "ca"} {
+		secret, ok := state.Get[*corev1.Secret](l.view(), state.Key{Namespace: "shop", Name: name})
+		if !ok {
+			return fmt.Errorf("there is no Secret %s", name)
+		}
+		pair, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
+		if err != nil {
+			return err
+		}
+		chain = append(chain, pair.Leaf)
+	}
+	if name := chain[0].Issuer.CommonName; name != "CA "+l.current["cache.ca"] {
+		return fmt.Errorf("its issuer is %s", name)
+	}
+	host := "cache" + l.current["cache.host"] + ".example.com"
+	return errors.Join(chain[0].CheckSignatureFrom(chain[1]), chain[0].VerifyHostname(host))
 }
 
 // checkLastGoodIsAccepted checks that the last good commit would be accepted in the cluster's present state (P16).

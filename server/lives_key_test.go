@@ -1,8 +1,10 @@
 package server
 
 import (
+	"strconv"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 )
@@ -12,16 +14,20 @@ const lifeSecretFile = "shop/secret.yaml"
 
 // lifeKey is the key of a life whose Secret and data directory are encrypted. It is nil in other lives.
 type lifeKey struct {
-	t         *testing.T
-	recipient string
-	identity  string
-	encrypted map[string][]byte // by plaintext, so that a revert restores the same file
+	t          *testing.T
+	recipient  string
+	identity   string
+	clusterKey []byte            // the file
+	encrypted  map[string][]byte // by plaintext, so that a revert restores the same file
 }
 
 func newLifeKey(t *testing.T) *lifeKey {
 	key, identity, err := agekey.Generate()
 	must(t, err)
-	return &lifeKey{t: t, recipient: key.Recipients()[0], identity: identity, encrypted: map[string][]byte{}}
+	k := &lifeKey{t: t, recipient: key.Recipients()[0], identity: identity, encrypted: map[string][]byte{}}
+	k.clusterKey, err = clusterkey.Generate(key.Recipients())
+	must(t, err)
+	return k
 }
 
 // forServer returns the life's identity together with a new one. So each start of a server rotates its data key.
@@ -36,9 +42,12 @@ func (k *lifeKey) forServer() *agekey.Key {
 	return key
 }
 
-// files returns the repository's files by path, with the Secret encrypted if the life has a key.
+// files returns the repository's files by path. A life with a key has a cluster key, and encrypts the Secret.
 func (l *life) files(v variables) map[string][]byte {
-	files := v.files(l.t)
+	files := v.with("key", strconv.FormatBool(l.key != nil)).files(l.t)
+	if l.key != nil {
+		files[clusterkey.Path] = l.key.clusterKey
+	}
 	plain, declared := files[lifeSecretFile]
 	if l.key == nil || !declared {
 		return files

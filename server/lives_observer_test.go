@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,7 +18,7 @@ import (
 )
 
 // observer watches the engines of a life. It fails the test if a healthy container is stopped without need (P4), or if
-// an application gets another volume than the one with its data (P13).
+// an application gets another volume than the one with its data (P13), or another generated password.
 type observer struct {
 	t       *testing.T
 	cluster *lifeCluster
@@ -27,6 +29,7 @@ type observer struct {
 	lostConfig bool                  // the store was lost while old Pods may have needed a removed ConfigMap
 	data       map[string]nodeVolume // by claim, or by application if its claim can be renamed
 	lastBackup time.Time
+	generated  string // the chart's password, as a variable of the environment
 	goingDown  string // the node that shuts down, if any
 }
 
@@ -114,6 +117,13 @@ func (o *observer) starting(node string, c runtime.ContainerConfig) {
 	app := c.Pod.Labels["app"]
 	if app == "backup" && !isBrokenImage(c.Container.Image) {
 		o.lastBackup = time.Now()
+	}
+	for _, variable := range c.Env {
+		if app == "cache" && strings.HasPrefix(variable, "PASSWORD=") {
+			if o.generated = cmp.Or(o.generated, variable); variable != o.generated {
+				o.t.Errorf("Pod %s starts with another generated password", c.Pod.Name)
+			}
+		}
 	}
 	for owner, volume := range c.Volumes {
 		if app == "files" {

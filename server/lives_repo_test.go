@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -36,6 +35,7 @@ func firstVariables() variables {
 		"logs.image":   "1",
 		"tool.image":   "1",
 		"backup.image": "1", "backup.minutes": "5",
+		"cache.image": "1", "cache.version": "1", "cache.host": "1", "cache.ca": "1",
 	}
 }
 
@@ -47,6 +47,7 @@ var restartsFor = map[string][]string{
 	"files": {"files.image", "files.claim", "files.volume"},
 	"logs":  {"logs.image", "level"},
 	"tool":  {"tool.image"},
+	"cache": {"cache.image", "cache.version"},
 }
 
 // The tags of broken images. Working images have numeric tags.
@@ -127,7 +128,7 @@ func (r *lifeRepo) commit(files map[string][]byte, message string) {
 		Author:    author,
 		Committer: author,
 		Message:   message,
-		TreeHash:  r.tree(files, "."),
+		TreeHash:  r.tree(files, ""),
 	}
 	if !r.head.IsZero() {
 		commit.ParentHashes = []plumbing.Hash{r.head}
@@ -138,19 +139,22 @@ func (r *lifeRepo) commit(files map[string][]byte, message string) {
 	must(r.t, os.Rename(next, filepath.Join(r.dir, "packed-refs")))
 }
 
-// tree stores the files in dir. Directories are one level deep.
-func (r *lifeRepo) tree(files map[string][]byte, dir string) plumbing.Hash {
+// tree stores the files whose paths begin with prefix, which is "" or ends with a slash.
+func (r *lifeRepo) tree(files map[string][]byte, prefix string) plumbing.Hash {
 	tree := &gitobject.Tree{}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		parent := path.Dir(name)
-		isParent := func(e gitobject.TreeEntry) bool { return e.Name == parent }
-		if parent == dir {
-			entry := gitobject.TreeEntry{Name: path.Base(name), Mode: filemode.Regular, Hash: r.blob(files[name])}
-			tree.Entries = append(tree.Entries, entry)
-		} else if dir == "." && !slices.ContainsFunc(tree.Entries, isParent) {
-			entry := gitobject.TreeEntry{Name: parent, Mode: filemode.Dir, Hash: r.tree(files, parent)}
-			tree.Entries = append(tree.Entries, entry)
+		rest, isBelow := strings.CutPrefix(name, prefix)
+		first, _, isDir := strings.Cut(rest, "/")
+		if !isBelow || slices.ContainsFunc(tree.Entries, func(e gitobject.TreeEntry) bool { return e.Name == first }) {
+			continue
 		}
+		entry := gitobject.TreeEntry{Name: first, Mode: filemode.Dir}
+		if isDir {
+			entry.Hash = r.tree(files, prefix+first+"/")
+		} else {
+			entry.Mode, entry.Hash = filemode.Regular, r.blob(files[name])
+		}
+		tree.Entries = append(tree.Entries, entry)
 	}
 	return r.store(tree.Encode)
 }

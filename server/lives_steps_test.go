@@ -25,6 +25,7 @@ func (l *life) pickStep() lifeStep {
 		step   lifeStep
 	}{
 		{9, (*life).edit},
+		{3, (*life).editChart},
 		{4, (*life).breakImage},
 		{4, (*life).revert},
 		{2, (*life).removeOrAdd},
@@ -59,7 +60,7 @@ func (l *life) edited(n int) variables {
 	for range n {
 		name := pick(l, l.pickApp("migrate", "backup")+".image", l.pickApp()+".image",
 			"level", "banner", "password", "greeting", "web.replicas", "api.replicas", "db.replicas", "db.size",
-			"web.minReady", "backup.minutes")
+			"web.minReady", "backup.minutes", pick(l, chartVariables...))
 		value := 1 + l.random.IntN(3)
 		switch name {
 		case "web.minReady":
@@ -73,6 +74,13 @@ func (l *life) edited(n int) variables {
 }
 
 func (l *life) edit() func() { return l.commit(l.edited(1+l.random.IntN(3)), "edit") }
+
+// chartVariables upgrade the chart, change its values and its certificate, and replace that certificate's CA.
+var chartVariables = []string{"cache.version", "cache.image", "cache.host", "cache.ca"}
+
+func (l *life) editChart() func() {
+	return l.commit(l.current.with(pick(l, chartVariables...), strconv.Itoa(2+l.random.IntN(2))), "edit")
+}
 
 func (l *life) breakImage() func() {
 	name := l.pickApp("web", "migrate", "migrate", "backup") + ".image"

@@ -1,4 +1,8 @@
 apiVersion: v1
+kind: Namespace
+metadata: {name: flux-system}
+---
+apiVersion: v1
 kind: Node
 metadata: {name: n1}
 spec: {${n1}}
