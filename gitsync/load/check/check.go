@@ -106,6 +106,8 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
 	middlewares := c.checkMiddlewares(all, &in.unparsed)
+	blockers, blocked := c.blockStoredRoutes(all, custom.Objects)
+	withCustom = append(withCustom, blockers...)
 	if t.Policies.Recorded == nil { // recorded declarations do not name their releases
 		c.checkHookPhases(all)
 	}
@@ -123,6 +125,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		external,
 		certificates,
 		middlewares,
+		blocked,
 		skipped,
 		withoutRepeats(append(findingNotes(t.Rendered), skipper.componentNotes()...)),
 		skipper.ruleNotes(t.Partial),

@@ -140,8 +140,8 @@ func (m middlewareChecker) mayExist(kind, reference string) bool {
 	})
 }
 
-func (m middlewareChecker) findMiddleware(ref config.Ref) *config.Middleware {
-	d, ok := m.byIdentity[decode.Identity{Kind: "Middleware", Namespace: ref.Namespace, Name: ref.Name}]
+func (c *checker) findMiddleware(ref config.Ref) *config.Middleware {
+	d, ok := c.byIdentity[decode.Identity{Kind: "Middleware", Namespace: ref.Namespace, Name: ref.Name}]
 	if !ok {
 		return nil
 	}

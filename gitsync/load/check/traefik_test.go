@@ -23,6 +23,7 @@ func guardedRoute(middleware string) string {
 
 func TestGuardThatCannotWorkRejectsCommit(t *testing.T) {
 	with := func(spec string) string { return traefikObject("Middleware", "m", spec) + guardedRoute("m") }
+	const authURL = "nginx.ingress.kubernetes.io/auth-url: 'http://web', "
 	annotated := func(annotation string) string {
 		return "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: i, annotations: {" + annotation +
 			"}}\nspec: {defaultBackend: {service: {name: web, port: {number: 80}}}}\n---\n" + with("{compress: {}}")
@@ -44,6 +45,10 @@ func TestGuardThatCannotWorkRejectsCommit(t *testing.T) {
 		{annotated("traefik.ingress.kubernetes.io/router.middlewares: a-b@kubernetescrd"), "is not declared"},
 		{annotated("traefik.ingress.kubernetes.io/router.entrypoints: lan"), "only the entry points web"},
 		{annotated("nginx.ingress.kubernetes.io/auth-url: 'https://$host/auth'"), "no variable before its path"},
+		{annotated("traefik.ingress.kubernetes.io/router.middlewares: m"), "NAMESPACE-NAME@kubernetescrd"},
+		{annotated("traefik.ingress.kubernetes.io/router.tls.options: a-mtls@kubernetescrd"), "client certificates"},
+		{annotated(authURL + "nginx.ingress.kubernetes.io/auth-snippet: 'deny all;'"), "only proxy_set_header"},
+		{annotated(authURL + "nginx.ingress.kubernetes.io/auth-signin: 'https://a.test/$arg_a'"), "has a variable"},
 		{annotated("nginx.ingress.kubernetes.io/auth-signin: 'https://a.test'"), "does not protect the site"},
 	} {
 		_, problems := loadtest.Load(t, map[string]string{"a.yaml": tc.manifests})
@@ -54,8 +59,11 @@ func TestGuardThatCannotWorkRejectsCommit(t *testing.T) {
 	}
 }
 
-func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
-	var definitions string
+const ownTraefik = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: edge}\n" +
+	"spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, " +
+	"spec: {containers: [{name: a, image: 'traefik:v2.11'}]}}}\n"
+
+func traefikDefinitions() (definitions string) {
 	for _, kind := range []string{"IngressRoute", "Middleware", "TLSOption"} {
 		definitions += fmt.Sprintf("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n"+
 			"metadata: {name: %[2]ss.traefik.containo.us}\nspec: {group: traefik.containo.us, scope: Namespaced, "+
@@ -63,9 +71,11 @@ func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
 			"schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}\n---\n",
 			kind, strings.ToLower(kind))
 	}
-	const ownTraefik = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: edge}\n" +
-		"spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, " +
-		"spec: {containers: [{name: a, image: 'traefik:v2.11'}]}}}\n"
+	return definitions
+}
+
+func TestRepositoryWithTraefiksDefinitionsIsStillAccepted(t *testing.T) {
+	definitions := traefikDefinitions()
 	usable := traefikObject("Middleware", "m", "{compress: {}}")
 	unusable := func(service string) string {
 		return traefikObject("IngressRoute", "admin", "{routes: [{match: 'Host(`a.test`) && PathPrefix(`/admin`)', "+

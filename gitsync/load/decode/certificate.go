@@ -1,13 +1,11 @@
 package decode
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -28,31 +26,5 @@ func (d Located) ImpliedCertificate(namespace, secret string, spec map[string]an
 	if labels := d.Object.GetLabels(); len(labels) > 0 { // solvers select by them
 		metadata["labels"] = labels
 	}
-	text, _ := json.Marshal(map[string]any{ // it holds only text and numbers
-		"apiVersion": object.CertManagerVersion.String(),
-		"kind":       object.CertificateKind,
-		"metadata":   metadata,
-		"spec":       spec,
-	})
-	decoder := Decoder{file: d.File, madeOf: d.MadeOf}
-	for _, v := range yamltree.ParseJSON(text, &decoder.Problems) {
-		moveTo(v, d.Pos)
-		decoder.declareBuiltIn(v)
-	}
-	if problems := decoder.Problems.Finish(); len(problems) > 0 {
-		return Located{}, problems
-	}
-	decoder.declarations[0].Release = d.Release
-	d.Declaration = &decoder.declarations[0]
-	return d, nil
-}
-
-func moveTo(v *yamltree.Value, pos yamltree.Position) {
-	v.Position = pos
-	for i := range v.Keys {
-		v.Keys[i].Position = pos
-	}
-	for _, item := range v.Items {
-		moveTo(item, pos)
-	}
+	return d.Imply(object.KindFor[*object.ManagedCertificate](), metadata, spec)
 }
