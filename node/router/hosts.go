@@ -28,11 +28,17 @@ type hostMatch struct {
 // An Ingress does not specify a port, so clients must not be able to bypass its rules through a port that a wildcard
 // host or a Gateway listener opens. The Ingress's rules apply on the HTTPS port, regardless of which object provides
 // the certificate. On other Gateway ports, the rules apply only if they restrict access, because such a port is usually
-// meant for a different service on the same host names.
+// meant for a different service on the same host names. Likewise, a wildcard host on the HTTPS port is no way around a
+// guarded IngressRoute without TLS.
 func (t *routingTable) hostsFor(name string, port int32) hostMatch {
 	match := hostMatch{onPort: t.vhosts[port]}
 	match.vhost, _ = ingress.Find(match.onPort, name)
 	if match.vhost == nil || port == httpPort || match.vhost.ingresses != nil && match.vhost.Name == name {
+		return match
+	}
+	named := t.vhosts[httpPort][name]
+	if port == httpsPort && match.vhost.Name != name && named != nil && named.traefikGuards != nil {
+		match.ingressRules = named.traefikGuards
 		return match
 	}
 	plain, ok := ingress.Find(t.ingresses, name)
@@ -79,13 +85,19 @@ func takesPrecedence(ingressHost, other *virtualHost) bool {
 // ingressRoutesOnly returns a virtual host with only the routes that come from Ingresses, or nil if no Ingress names
 // the host.
 func (v *virtualHost) ingressRoutesOnly() *virtualHost {
-	fromTraefik := func(r route) bool { return r.Origin.Kind == "IngressRoute" }
-	if v.FallbackLimit == "" && !slices.ContainsFunc(v.routes, fromTraefik) { // only Ingresses contribute to it
+	if v.FallbackLimit == "" && !slices.ContainsFunc(v.routes, route.isFromTraefik) { // only Ingresses contribute to it
 		return v
 	}
+	return v.withRoutesOf("Ingress")
+}
+
+func (r route) isFromTraefik() bool { return r.Origin.Kind == "IngressRoute" }
+
+// withRoutesOf returns a virtual host with only the routes that come from some kinds, or nil if there are none.
+func (v *virtualHost) withRoutesOf(kinds ...string) *virtualHost {
 	filtered := &virtualHost{Host: v.Host}
 	for _, r := range v.routes {
-		if r.Origin.Kind == "Ingress" {
+		if slices.Contains(kinds, r.Origin.Kind) {
 			filtered.routes = append(filtered.routes, r)
 			filtered.guarded = filtered.guarded || r.mayBeGuarded()
 		}

@@ -229,6 +229,29 @@ func TestRedirectRouteIsNoWayAroundGuardsBehindProxy(t *testing.T) {
 	r.want(t, fromProxy, map[string]string{"80 a.test /": "401"}, "X-Forwarded-Proto: https")
 }
 
+func TestWildcardWithTLSIsNoWayAroundGuardedIngressRoute(t *testing.T) {
+	r := newManifestRouter(t, loginMiddleware, ingressOf("web", "*.w.test", "/", "tls"),
+		ingressRouteOf("admin", "", "Host('a.w.test') && PathPrefix('/admin')", "login"))
+	r.want(t, fromOutside, map[string]string{"443 a.w.test /admin": "401", "443 b.w.test /admin": "web /admin"})
+	r.want(t, fromOutside, map[string]string{"443 a.w.test /admin": "admin /admin"}, withPassword)
+}
+
+func TestRouteThatCannotBeGuardedRejectsEverySpellingOfItsPath(t *testing.T) {
+	const route = "{%s routes: [{match: 'Host(`a.test`) && PathPrefix(`/admin`)', %s}]}"
+	for _, spec := range []string{
+		fmt.Sprintf(route, "", "middlewares: [{name: blocked@kubernetescrd}]"),
+		fmt.Sprintf(route, "tls: {options: {name: mtls}},", "services: [{name: web, port: 80}]"),
+	} {
+		r := newManifestRouter(t, ingressOf("web", "a.test", "/", "tls"), traefikObject("IngressRoute", "admin", spec))
+		r.want(t, fromOutside, map[string]string{
+			"443 a.test /":           "web /",
+			"443 a.test /admin":      "500",
+			"443 a.test //admin":     "500",
+			"443 a.test /x/../admin": "500",
+		})
+	}
+}
+
 func TestOlderAgentLeavesGuardedRulesWithoutBackends(t *testing.T) {
 	r := newManifestRouter(t, loginMiddleware, ingressRouteOf("web", "web", "Host('a.test')", "login"))
 	sent, err := json.Marshal(r.update.Hosts)

@@ -21,7 +21,9 @@ type virtualHost struct {
 	problems     []string
 	// ingresses holds only the routes that come from Ingresses. It is nil if no Ingress names this host.
 	ingresses *virtualHost
-	guarded   bool // a route may reject some requests; see route.mayBeGuarded
+	// traefikGuards is like ingresses, with the routes of IngressRoutes. It is nil if none of those is guarded.
+	traefikGuards *virtualHost
+	guarded       bool // a route may reject some requests; see route.mayBeGuarded
 }
 
 // route is a compiled Rule.
@@ -76,6 +78,9 @@ func (c hostCompiler) compileHost(host *ingress.Host) *virtualHost {
 		vhost.guarded = vhost.guarded || r.mayBeGuarded()
 	}
 	vhost.ingresses = vhost.ingressRoutesOnly()
+	if slices.ContainsFunc(vhost.routes, func(r route) bool { return r.isFromTraefik() && r.restrictsAccess() }) {
+		vhost.traefikGuards = vhost.withRoutesOf("Ingress", "IngressRoute")
+	}
 	if host.TLS != nil {
 		for _, secret := range host.TLS.Certificates {
 			vhost.certificates = append(vhost.certificates, c.certificate(secret))

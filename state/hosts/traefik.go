@@ -56,7 +56,7 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 		}
 		if !hasTLSOptions(r, route) {
 			for i := range part.Rules { // the options may have asked for client certificates
-				part.Rules[i].Backends = nil
+				part.Rules[i].Middlewares = []ingress.Middleware{{Name: "missing TLSOption"}}
 			}
 		}
 		parts = append(parts, part)
