@@ -92,6 +92,7 @@ func (d *manifestRouter) load() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.setServices(d.update)
+	d.invalidateSecrets(d.update)
 	d.rebuild(d.config.merge(d.update))
 }
 

@@ -195,3 +195,56 @@ func TestHTTP01IsRefusedForAnotherNamespacesHost(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedRenewalKeepsTheSecretAndBacksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newChain(t, "")
+		lead(t, store, nil, time.Minute)
+		_, first := web(t, store)
+		setCAKey := func(key []byte) (old []byte) {
+			statetest.Update(t, store, func(tx *state.Txn) {
+				root, _ := state.Get[*corev1.Secret](tx, state.Key{Namespace: "cert-manager", Name: "root"})
+				root = root.DeepCopy()
+				old, root.Data["tls.key"] = root.Data["tls.key"], key
+				tx.Update(root)
+			})
+			return old
+		}
+		good := setCAKey([]byte("damaged"))
+		lead(t, store, nil, 2*time.Hour+20*time.Minute) // attempts at 0, 2, 6 and 14 minutes after it is due
+		c, kept := web(t, store)
+		if kept.ResourceVersion != first.ResourceVersion || c.Status.FailedIssuanceAttempts != 4 ||
+			!strings.Contains(c.Issuing().Message, "not a private key") {
+			t.Fatalf("the Secret has changed, or the status is wrong: %+v", c.Status)
+		}
+		lead(t, store, nil, 45*time.Minute)
+		if c, _ = state.Get[*object.ManagedCertificate](store.View(), state.KeyOf(c)); c.Ready().Reason != "Expired" {
+			t.Errorf("after its lifetime, it is %+v", c.Ready())
+		}
+		setCAKey(good)
+		lead(t, store, nil, time.Minute)
+		if c, _ = web(t, store); c.Status.Revision != 2 || c.Status.FailedIssuanceAttempts != 0 {
+			t.Errorf("the repair does not end the backoff: %+v", c.Status)
+		}
+	})
+}
+
+func TestRenewalFollowsRenewBefore(t *testing.T) {
+	for spec, want := range map[string]time.Duration{
+		"renewBefore: 30m":          150 * time.Minute,
+		"renewBeforePercentage: 50": 90 * time.Minute,
+		"renewBefore: 179m59s":      minGap,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newChain(t, "")
+			c := parse[object.ManagedCertificate]("shop", "db", spec+`, secretName: db, commonName: db, duration: 3h,
+ privateKey: {algorithm: Ed25519}, issuerRef: {kind: ClusterIssuer, name: self}`)
+			statetest.Put(t, store, c)
+			lead(t, store, nil, minGap/2)
+			c, _ = state.Get[*object.ManagedCertificate](store.View(), state.KeyOf(c))
+			if got := c.Status.RenewalTime.Sub(c.Status.NotBefore.Time); got != want {
+				t.Errorf("%s: renewal starts after %v, want %v", spec, got, want)
+			}
+		})
+	}
+}

@@ -134,3 +134,29 @@ func TestDefinedIssuerThatCannotWorkIsOnlyNoted(t *testing.T) {
 		}
 	}
 }
+
+func TestAnnotatedGatewayImpliesACertificateForEachSecret(t *testing.T) {
+	const gateway = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata:
+  name: edge
+  annotations: {cert-manager.io/issuer: acme, cert-manager.io/duration: 48h}
+spec:
+  gatewayClassName: mainstay
+  listeners:
+  - {name: a, port: 443, protocol: HTTPS, hostname: example.com, tls: {certificateRefs: [{name: shared}]}}
+  - {name: b, port: 443, protocol: HTTPS, hostname: "*.example.com", tls: {certificateRefs: [{name: shared}]}}
+  - {name: c, port: 443, protocol: HTTPS, hostname: example.org, tls: {certificateRefs: [{name: own}]}}
+  - {name: d, port: 443, protocol: HTTPS, hostname: db.example.com, tls: {certificateRefs: [{name: db}]}}
+  - {name: e, port: 80, protocol: HTTP, hostname: example.net}
+`
+	all, notes := certificatesOf(t, certificateTree(map[string]string{"web": gateway}))
+	got := map[string]string{}
+	for name, c := range all {
+		got[name] = strings.Join(c.Spec.DNSNames, " ")
+	}
+	want := map[string]string{"shared": "*.example.com example.com", "own": "example.org", "db": "*.example.com"}
+	if !maps.Equal(got, want) || all["own"].Spec.Duration.Hours() != 48 || strings.Contains(notes, "ertificate") {
+		t.Errorf("the Certificates are for %q, and the notes are %s", got, notes)
+	}
+}

@@ -25,6 +25,7 @@ import (
 	"github.com/letsencrypt/pebble/v2/va"
 	"github.com/letsencrypt/pebble/v2/wfe"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
@@ -60,7 +61,7 @@ func newPebble(t *testing.T, z *zone, store *state.Store) *httptest.Server {
 	return server
 }
 
-func TestACMEIssuerUsesBothChallenges(t *testing.T) {
+func TestACMEIssuerUsesBothChallengesAndRenews(t *testing.T) {
 	z, p := newZone(t)
 	store := statetest.New(t, parse[object.Cluster]("{metadata: {name: c}, status: {level: %d}}", object.Level))
 	pebble := newPebble(t, z, store)
@@ -102,6 +103,34 @@ func TestACMEIssuerUsesBothChallenges(t *testing.T) {
 	}
 	if message := tenant.Ready().Message; !strings.Contains(message, "--issuer-hosts") {
 		t.Errorf("an Issuer with a CA on loopback says %q", message)
+	}
+	checkRenewal(ctx, t, store, secret)
+}
+
+// checkRenewal makes the Certificate of a Secret due, and waits for its renewal.
+func checkRenewal(ctx context.Context, t *testing.T, store *state.Store, first *corev1.Secret) {
+	var c *object.ManagedCertificate
+	statetest.Update(t, store, func(tx *state.Txn) {
+		c, _ = state.Get[*object.ManagedCertificate](tx, state.KeyOf(first))
+		c = c.DeepCopy()
+		c.Spec.RenewBefore = &metav1.Duration{Duration: c.Status.NotAfter.Sub(c.Status.NotBefore.Time) - 1}
+		c.Status.LastAttemptTime = nil
+		tx.Update(c)
+		tx.SetStatus(c)
+	})
+	err := store.Await(ctx, func(r state.Reader) bool {
+		c, _ = state.Get[*object.ManagedCertificate](r, state.KeyOf(c))
+		return c.Status.Revision > 1 || c.Issuing().Status == "False"
+	})
+	second, _ := state.Get[*corev1.Secret](store.View(), state.KeyOf(c))
+	if err != nil || slices.Equal(first.Data["tls.crt"], second.Data["tls.crt"]) {
+		t.Fatalf("not renewed (%v): %+v", err, c.Status)
+	}
+	if _, err := tls.X509KeyPair(second.Data["tls.crt"], second.Data["tls.key"]); err != nil {
+		t.Error(err)
+	}
+	if next := c.Status.RenewalTime; next.Sub(c.Status.LastAttemptTime.Time) < time.Hour {
+		t.Errorf("a large renewBefore causes the next order at %v", next)
 	}
 }
 
