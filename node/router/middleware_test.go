@@ -139,11 +139,14 @@ func TestForwardAuthChecksCertificateOutsideCluster(t *testing.T) {
 }
 
 func TestForwardAuthPassesProxyHeadersOnlyIfAskedTo(t *testing.T) {
-	for trust, want := range map[string]string{"false": "10.0.0.1", "true": "203.0.113.9, 10.0.0.1, 192.0.2.1"} {
+	for trust, want := range map[string]map[string]string{
+		"false": {"X-Forwarded-For": "10.0.0.1", "X-Forwarded-Prefix": ""},
+		"true":  {"X-Forwarded-For": "203.0.113.9, 10.0.0.1, 192.0.2.1", "X-Forwarded-Prefix": "/p"},
+	} {
 		r := routerWith(t, "forwardAuth: {address: 'http://auth', trustForwardHeader: "+trust+"}")
 		asked := r.withAuthService(t)
-		r.send(fromProxy, "GET 80 a.test /", "X-Forwarded-For: 203.0.113.9, 10.0.0.1")
-		wantHeaders(t, <-asked, map[string]string{"X-Forwarded-For": want})
+		r.send(fromProxy, "GET 80 a.test /", "X-Forwarded-For: 203.0.113.9, 10.0.0.1", "X-Forwarded-Prefix: /p")
+		wantHeaders(t, <-asked, want)
 	}
 }
 
