@@ -68,7 +68,7 @@ type api struct {
 	base   string
 }
 
-func (c *cluster) api(b *testing.B) *api {
+func (c *cluster) api(b testing.TB) *api {
 	b.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", filepath.Join(c.data, "kubeconfig"))
 	check(b, err)
@@ -213,7 +213,7 @@ func mean(samples []time.Duration) time.Duration {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-func check(b *testing.B, err error) {
+func check(b testing.TB, err error) {
 	b.Helper()
 	if err != nil {
 		b.Fatal(err)
