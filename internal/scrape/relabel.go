@@ -93,8 +93,8 @@ func (r *rule) apply(labels labelSet) bool {
 	return true
 }
 
-// expand replaces $1 and its kin in a template. value must match the rule. If the result could be far too long for a
-// label, it is only long enough for write to refuse it.
+// expand replaces references such as $1 in a template. value must match the rule. If the result could be far too long
+// for a label, it is only long enough for write to refuse it.
 func (r *rule) expand(template, value string) string {
 	if strings.Count(template, "$")*len(value) > maxLabels*maxLabelBytes {
 		return strings.Repeat(" ", maxLabelBytes+1)

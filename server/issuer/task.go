@@ -17,7 +17,7 @@ import (
 // minGap is the shortest time between two ACME orders for a Certificate, and between two renewals.
 const minGap = time.Minute
 
-// task is a Certificate, with everything at one moment that its issuance depends on.
+// task is a Certificate, with a snapshot of everything that its issuance depends on.
 type task struct {
 	*object.ManagedCertificate
 	now      time.Time
