@@ -87,7 +87,8 @@ func newSimulatedFleet(b *testing.B, nodes, changes int) *simulatedFleet {
 // serve starts the server.
 func (c *simulatedFleet) serve(b *testing.B, log string) {
 	b.Helper()
-	c.proc = startBackground(b, log, c.bin, "server", "--repo", c.repo, "--data-dir", c.data, "--listen", c.address)
+	args := []string{"server", "--repo", c.repo, "--data-dir", c.data, "--listen", c.address}
+	c.proc = startBackground(b, log, c.bin, append(args, c.args...)...)
 }
 
 // startBackground starts a program. It is stopped when the benchmark ends, unless it has already exited.

@@ -169,8 +169,21 @@ func (c *cluster) memory(b *testing.B, line string) float64 {
 // cpuTime returns the CPU time that the server has used. Its process is c.proc, as nsenter execs the program.
 func (c *cluster) cpuTime(b *testing.B) time.Duration {
 	b.Helper()
+	const utime, stime = 11, 12
+	return c.statTime(b, utime, stime)
+}
+
+// childrenCPUTime returns the CPU time of the server's child processes that have exited.
+func (c *cluster) childrenCPUTime(b *testing.B) time.Duration {
+	b.Helper()
+	const cutime, cstime = 13, 14
+	return c.statTime(b, cutime, cstime)
+}
+
+// statTime returns the sum of two fields of the server's /proc/PID/stat. They are counted after the command's name.
+func (c *cluster) statTime(b *testing.B, utime, stime int) time.Duration {
+	b.Helper()
 	const userHz = 100
-	const utime, stime = 11, 12 // fields, counted after the command's name
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.proc.Process.Pid))
 	check(b, err)
 	fields := strings.Fields(string(stat[strings.LastIndex(string(stat), ")")+2:]))
