@@ -78,6 +78,7 @@ type Application struct {
 	Name      string       `json:"name"`
 	State     health.State `json:"state"` // the worst state of its objects; Suspended if all its workloads are
 	Workloads Counts       `json:"workloads"`
+	Charts    []string     `json:"charts,omitempty"` // each with its version
 }
 
 // Counts holds a number of objects for each state.
@@ -101,8 +102,12 @@ func (v *Viewer) applications(only string) []Application {
 		apps.add(cmp.Or(only, v.applicationOf(ref)), s).Workloads[s]++
 		used[ref.Namespace] = true
 	}
+	troubled := map[string]bool{} // the namespaces in which other objects are failing
 	for check := range v.Checks.All() {
 		name := check.Subject.Namespace
+		if check.State.IsFailing() && !runsPods(check.Subject) {
+			troubled[name] = true
+		}
 		// Other objects count for their namespace, unless all of its workloads are listed elsewhere.
 		if name == "" || only != "" && only != name || used[name] && apps[name] == nil ||
 			only == "" && v.applicationOf(check.Subject) != name {
@@ -114,12 +119,34 @@ func (v *Viewer) applications(only string) []Application {
 	}
 	var sorted []Application
 	for app := range maps.Values(apps) {
+		if isInventory(app.Name) {
+			v.completeInventory(app, troubled)
+		}
 		sorted = append(sorted, *app)
 	}
 	slices.SortFunc(sorted, func(a, b Application) int {
 		return cmp.Or(compareUrgency(a.State, b.State), cmp.Compare(a.Name, b.Name))
 	})
 	return sorted
+}
+
+// completeInventory adds the charts of an application, and the state of the other objects in its picture. Finding those
+// is costly, so it does that only in troubled namespaces.
+func (v *Viewer) completeInventory(app *Application, troubled map[string]bool) {
+	spec := &tables.Inventory(v.View, app.Name).Spec
+	for _, r := range spec.Releases {
+		if chart := strings.TrimSpace(r.Chart + " " + r.Version); chart != "" {
+			app.Charts = append(app.Charts, chart)
+		}
+	}
+	if !slices.ContainsFunc(spec.Workloads, func(m object.Member) bool { return troubled[m.Namespace] }) {
+		return
+	}
+	for _, item := range v.diagram(app.Name).otherItems() {
+		if item.State.IsFailing() && compareUrgency(item.State, app.State) < 0 {
+			app.State = item.State
+		}
+	}
 }
 
 func (v *Viewer) shows(ref health.Ref) bool { return v.Health == nil || v.Health(ref) }

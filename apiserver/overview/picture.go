@@ -38,15 +38,19 @@ type PictureWorkload struct {
 
 // Picture returns the view of an application. app must not be "".
 func (v *Viewer) Picture(app string) Picture {
-	p := Picture{
-		Application: Application{Name: app},
-		Findings:    limitFindings(v.reportWith(v.affects(app)), maxHomeFindings, maxAffected),
-		Workloads:   v.pictureWorkloads(app),
-		Edges:       [][2]string{},
-	}
+	p := v.diagram(app)
+	p.Application = Application{Name: app}
 	if found := v.applications(app); len(found) > 0 {
 		p.Application = found[0]
 	}
+	p.Findings = limitFindings(v.reportWith(v.affects(app, p.otherItems())), maxHomeFindings, maxAffected)
+	p.Nodes = v.pictureNodes(p)
+	return *p
+}
+
+// diagram returns the objects of an application and their edges, without the nodes.
+func (v *Viewer) diagram(app string) *Picture {
+	p := &Picture{Workloads: v.pictureWorkloads(app), Edges: [][2]string{}}
 	hosts, services, volumes := v.hosts(app), v.services(app), v.volumes(app)
 	for _, s := range services {
 		p.connectService(s)
@@ -62,16 +66,34 @@ func (v *Viewer) Picture(app string) Picture {
 	}
 	p.Hosts = worstOf(hosts, maxPictureRows)
 	p.connectHosts()
-	p.Services, p.Volumes = connectedOf(&p, services), connectedOf(&p, volumes)
+	p.Services, p.Volumes = connectedOf(p, services), connectedOf(p, volumes)
 	p.connectVolumes()
-	p.Nodes = v.pictureNodes(&p)
 	return p
 }
 
-func (v *Viewer) affects(app string) func(*health.Finding) bool {
+// otherItems returns the hosts, Services and volumes.
+func (p *Picture) otherItems() (items []Item) {
+	for _, h := range p.Hosts.Items {
+		items = append(items, h.Item)
+	}
+	for _, s := range p.Services.Items {
+		items = append(items, s.Item)
+	}
+	for _, volume := range p.Volumes.Items {
+		items = append(items, volume.Item)
+	}
+	return items
+}
+
+// affects returns a function that reports whether a finding concerns an application. others are its otherItems.
+func (v *Viewer) affects(app string, others []Item) func(*health.Finding) bool {
 	belongs := v.belongsTo(app)
-	// The other objects in the namespaces of an Inventory may be those of another application.
-	isOwn := func(ref health.Ref) bool { return belongs(ref) && (!isInventory(app) || runsPods(ref)) }
+	isOwn := func(ref health.Ref) bool {
+		if isInventory(app) && !runsPods(ref) { // its namespaces may also hold other applications
+			return slices.ContainsFunc(others, func(item Item) bool { return item.Ref == ref })
+		}
+		return belongs(ref)
+	}
 	return func(f *health.Finding) bool { return slices.ContainsFunc(f.Affected, isOwn) }
 }
 

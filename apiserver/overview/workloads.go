@@ -30,6 +30,8 @@ type Workload struct {
 	Commit string   `json:"commit,omitempty"` // the commit that last changed it
 	File   string   `json:"file,omitempty"`   // path:line
 	Nodes  []string `json:"nodes,omitempty"`  // where its Pods are; only in Workloads, for the filter
+	// Application is set only in Workloads, and only if that is not the namespace.
+	Application string `json:"application,omitempty"`
 
 	obj object.Object
 }
@@ -43,6 +45,11 @@ type Workloads struct {
 func (v *Viewer) Workloads(app string) Workloads {
 	shown := worstOf(v.workloads(app), maxRows)
 	v.addNodes(shown.Items)
+	for i := range shown.Items {
+		if name := v.applicationOf(shown.Items[i].Ref); isInventory(name) {
+			shown.Items[i].Application = name
+		}
+	}
 	return Workloads{shown}
 }
 

@@ -9,13 +9,39 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
+// inventoryOf returns an application that has one Deployment, of the same name.
+func inventoryOf(kind, namespace, name string, releases ...object.ChartRelease) *object.Inventory {
+	return &object.Inventory{
+		ObjectMeta: meta(namespace, object.InventoryName(kind, name), nil),
+		Spec: object.InventorySpec{
+			Kind:      kind,
+			Name:      name,
+			Releases:  releases,
+			Workloads: []object.Member{{Kind: "Deployment", Namespace: namespace, Name: name}},
+		},
+	}
+}
+
+func TestP15ApplicationIsNotHealthyWhileItsHostIsDown(t *testing.T) {
+	const name = "shop/helmrelease.checkout"
+	broken := site("shop", "broken.example.com", "/", "checkout", "/old", "missing")
+	c := start(t, append(demo(t, "healthy"), broken,
+		inventoryOf("HelmRelease", "shop", "checkout"), inventoryOf("HelmRelease", "shop", "catalog"))...)
+
+	states := map[string]health.State{}
+	for _, app := range read[overview.Applications](c, "ada", "apps").Applications.Items {
+		states[app.Name] = app.State
+	}
+	wantEqual(t, "its card is failing", states[name].IsFailing(), true)
+	wantEqual(t, "its neighbor", states["shop/helmrelease.catalog"], health.Healthy)
+	p := read[overview.Picture](c, "ada", "app?name="+name)
+	wantEqual(t, "its page", p.State, states[name])
+	wantEqual(t, "its findings", len(p.Health.Findings), 1)
+}
+
 func TestWorkloadsAreGroupedByInventory(t *testing.T) {
 	const name = "shop/helmrelease.checkout"
-	inventory := &object.Inventory{Spec: object.InventorySpec{
-		Workloads: []object.Member{{Kind: "Deployment", Namespace: "shop", Name: "checkout"}},
-	}}
-	inventory.Namespace, inventory.Name = "shop", "helmrelease.checkout"
-	c := start(t, append(demo(t, "rolling"), inventory)...)
+	c := start(t, append(demo(t, "rolling"), inventoryOf("HelmRelease", "shop", "checkout"))...)
 
 	apps := read[overview.Applications](c, "ada", "apps").Applications.Items
 	want := overview.Application{Name: name, State: health.Progressing}

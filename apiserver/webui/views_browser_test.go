@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
@@ -21,8 +22,8 @@ type demoSite struct {
 	isLost atomic.Bool // the browser cannot reach the server
 }
 
-func startDemo(t *testing.T, mood string) *demoSite {
-	s := &demoSite{cluster: start(t, demo(t, mood)...)}
+func startDemo(t *testing.T, mood string, more ...object.Object) *demoSite {
+	s := &demoSite{cluster: start(t, append(demo(t, mood), more...)...)}
 	server := httptest.NewUnstartedServer(s)
 	server.EnableHTTP2, server.TLS = true, &tls.Config{}
 	server.StartTLS()
@@ -107,6 +108,26 @@ func TestBrowserShowsEveryViewOfBrokenCluster(t *testing.T) {
 		s.show(view.path, view.text)
 		s.inspectEverywhere("broken-" + view.name)
 	}
+}
+
+func TestBrowserShowsApplicationsOfHelmFluxAndArgoCD(t *testing.T) {
+	s := startDemo(t, "broken",
+		inventoryOf("HelmRelease", "shop", "checkout", object.ChartRelease{Chart: "payments", Version: "3.1.0"}),
+		inventoryOf("Kustomization", "monitoring", "grafana"), inventoryOf("Application", "data", "search"))
+	s.show("apps", "Kustomization in monitoring")
+	s.want(`[...document.querySelectorAll('.app .name')].map(e => e.textContent).sort().join(' ')`,
+		"checkout grafana search shop wiki")
+	s.inspectEverywhere("releases-apps")
+
+	s.show("workloads", "storefront")
+	s.inspectEverywhere("releases-workloads")
+	s.eval(`document.querySelector('tbody a[href*="helmrelease.checkout"]').click()`)
+	s.waitForText("Chart payments 3.1.0")
+	s.want(`document.querySelector('h1').textContent`, "checkout")
+	s.want(`document.querySelector('.picture').textContent.includes('storefront')`, false)
+	s.inspectEverywhere("releases-app")
+	s.eval(`[...document.querySelectorAll('.buttons a')].find(a => a.textContent === 'Logs').click()`)
+	s.waitForText("Logs for Deployment checkout")
 }
 
 func TestBrowserLeadsFromFindingToLog(t *testing.T) {

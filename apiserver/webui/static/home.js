@@ -5,7 +5,7 @@ import {badge, empty, formatNumber, heading, healthIcon, icon, isFailing, link, 
 import {clusterName, clusterState, views} from './frame.js';
 import {commitCard} from './commits.js';
 import {failingFindings, findingCards, findingRows, moreFindings} from './findings.js';
-import {filtered, listHeader, omittedNote} from './tables.js';
+import {filtered, listHeader, omittedNote, splitApp} from './tables.js';
 
 function homeView(state) {
   const {data} = state;
@@ -75,16 +75,22 @@ const siteRow = host => h('li', {class: 'row', 'data-key': host.host},
   objectLink(host, isFailing(host.state) ? badge(host.state) : 'Details', 'all'));
 
 const applicationCards = apps => apps.length === 0 ? empty('No applications to show.')
-  : h('ul', {class: 'apps', role: 'list'}, apps.map(app => h('li', {'data-key': app.name},
-    h('a', {class: `card app ${toneOf(app.state)}`, href: link('apps', app.name)},
-      h('span', {class: 'subject'}, healthIcon(app.state),
-        h('span', {class: 'body'}, h('span', {class: 'name'}, app.name), h('b', {'aria-hidden': 'true'}, app.state))),
-      stateBar(app.workloads),
-      h('small', {}, pluralize(total(app.workloads), 'workload'))))));
+  : h('ul', {class: 'apps', role: 'list'}, apps.map(app => h('li', {'data-key': app.name}, applicationCard(app))));
+
+function applicationCard(app) {
+  const {name, origin} = splitApp(app.name);
+  return h('a', {class: `card app ${toneOf(app.state)}`, href: link('apps', app.name)},
+    h('span', {class: 'subject'}, healthIcon(app.state),
+      h('span', {class: 'body'}, h('span', {class: 'name'}, name), h('b', {'aria-hidden': 'true'}, app.state))),
+    origin && h('small', {}, origin),
+    stateBar(app.workloads),
+    h('small', {}, pluralize(total(app.workloads), 'workload')));
+}
 
 export function applicationsView(state) {
   const {applications} = state.data;
-  const [shown, more] = pageOf(state, 'apps', filtered(state, applications.items, app => [app.name, app.state]));
+  const fieldsOf = app => [app.name, app.state, app.charts];
+  const [shown, more] = pageOf(state, 'apps', filtered(state, applications.items, fieldsOf));
   return [
     listHeader(state, 'Applications', '', applications.items),
     applicationCards(shown),

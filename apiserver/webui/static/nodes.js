@@ -57,7 +57,7 @@ function nodeView(state) {
       : note('This node does not exist, or you may not list nodes.'),
     findingCards(state, health.findings),
     node.state && graphs(state, 'cpu', 'memory'),
-    section('Pods', null, podTable(state, pods, {Application: pod => appLink(pod.namespace)})),
+    section('Pods', null, podTable(state, pods, {Namespace: pod => appLink(pod.namespace)})),
     events.items.length > 0 && section('Events', null, eventTable(state, events)),
   ];
 }

@@ -1,11 +1,11 @@
 // One application as a picture: host → Service → workload → Pods → volumes and nodes.
 import {h, svg} from './dom.js';
-import {badge, empty, formatBytes, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton, nameOf,
-  note, section, siteLink, toneOf, total, withQuery} from './components.js';
+import {badge, empty, formatBytes, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton,
+  metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
 import {render, views} from './frame.js';
 import {failingFindings, findingCards, moreFindings} from './findings.js';
 import {applicationsView} from './home.js';
-import {breadcrumbs} from './tables.js';
+import {breadcrumbs, splitApp} from './tables.js';
 
 const columnTitles = ['Hosts', 'Services', 'Workloads', 'Pods', 'Volumes and nodes'];
 const [hostColumn, serviceColumn, workloadColumn, podColumn, placeColumn] = columnTitles.keys();
@@ -17,6 +17,7 @@ let pointedAt = ''; // the key of the box whose connections are highlighted
 
 function pictureView(state, name) {
   const {data} = state;
+  const {name: title, origin} = splitApp(name);
   const [boxes, failing] = [boxesOf(data), failingFindings(data)];
   const lists = ['Workloads', 'Network', 'Volumes', 'CronJobs', 'Events'];
   const omitted = ['hosts', 'services', 'workloads', 'volumes', 'nodes'].filter(kind => data[kind].omitted)
@@ -24,11 +25,12 @@ function pictureView(state, name) {
   return [
     breadcrumbs(),
     h('div', {class: 'line'},
-      h('div', {class: 'title'}, heading(name), data.state && badge(data.state)),
+      h('div', {class: 'title'}, heading(title), data.state && badge(data.state)),
       h('div', {class: 'buttons'},
         data.hosts.items.slice(0, 1).map(host => siteLink(host.url, 'Open', 'button')),
-        lists.map(title => h('a', {class: 'button', href: link(title.toLowerCase(), name)}, title)),
-        !name.includes('/') && logButton({namespace: name}, 'Logs'))),
+        lists.map(list => h('a', {class: 'button', href: link(list.toLowerCase(), name)}, list)),
+        logButton(origin ? logsOf(data.workloads) : {namespace: name}, 'Logs'))),
+    origin && metaLine(origin, ...(data.charts ?? []).map(chart => `Chart ${chart}`)),
     findingCards(state, failing.slice(0, 1)),
     boxes.size === 0 ? empty('This application has no objects that you may list.')
       : h('div', {class: 'card picture'}, narrowScreen.matches ? drawTree(boxes) : drawColumns(boxes)),
@@ -36,6 +38,13 @@ function pictureView(state, name) {
     failing.length > 1 && section('More problems', null,
       findingCards(state, failing.slice(1)), moreFindings(data, 'Down', 'Degraded')),
   ];
+}
+
+// logsOf selects the logs of the only workload, or else of the namespace that all workloads share.
+function logsOf({items: [first, ...others]}) {
+  if (!first || others.some(other => other.namespace !== first.namespace)) return null;
+  const {kind, namespace, name} = first;
+  return others.length > 0 || kind === 'Pod' ? {namespace} : {kind, namespace, name};
 }
 
 // boxesOf returns the boxes by key, each with the boxes that it leads to and comes from.

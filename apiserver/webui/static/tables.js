@@ -3,9 +3,18 @@ import {h} from './dom.js';
 import {empty, formatNumber, heading, healthIcon, isFailing, keyOf, link, logButton, metaLine, note, objectLink, pageOf,
   stateBadges, timeSince, toneOf} from './components.js';
 
+const applicationKinds =
+  {helmrelease: 'HelmRelease', kustomization: 'Kustomization', application: 'Application', chart: 'Chart'};
+
+// splitApp takes the key of an application apart: either a namespace, or namespace/kind.name.
+export function splitApp(app) {
+  const [, namespace, kind, name] = app.match(/^(.*?)\/(.*?)\.(.*)$/) ?? [];
+  return name ? {name, origin: `${applicationKinds[kind] ?? kind} in ${namespace}`} : {name: app};
+}
+
 // breadcrumbs links to the application that a view belongs to.
 export const breadcrumbs = (app, ...more) => h('p', {class: 'crumbs'},
-  h('a', {href: link('apps')}, 'Applications'), app && h('a', {href: link('apps', app)}, app), more);
+  h('a', {href: link('apps')}, 'Applications'), app && h('a', {href: link('apps', app)}, splitApp(app).name), more);
 
 // listHeader returns the top of a list view. app is the application that the view is narrowed down to, if any.
 export const listHeader = (state, title, app, items = []) => [
@@ -72,4 +81,4 @@ export const causeOf = item => item.cause && h('p', {class: `cause ${toneOf(item
     h('a', {href: link('finding', item.finding)}, item.state, ' ', timeSince(item.since)),
   ' ', item.kind !== 'Pod' && logButton(item.log));
 
-export const appLink = app => h('a', {class: 'quiet', href: link('apps', app)}, app);
+export const appLink = app => h('a', {class: 'quiet', href: link('apps', app)}, splitApp(app).name);

@@ -20,7 +20,8 @@ views.workloads = {
       list: state.data.workloads,
       fieldsOf: item => [item.kind, item.namespace, item.name, item.state, item.images, item.file, item.nodes],
       columns: {
-        Workload: item => subjectCell(item, [item.kind, appLink(item.namespace)]),
+        Workload: item => subjectCell(item,
+          [item.kind, appLink(item.namespace), item.application && appLink(item.application)]),
         Status: statusBadge,
         Images: item => imageTags(item.images),
         Commit: item => item.commit && commitLink(item.commit),
