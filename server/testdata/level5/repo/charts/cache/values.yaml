@@ -1,0 +1,2 @@
+image: hello:1.0
+replicas: 1

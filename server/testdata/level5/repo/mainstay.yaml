@@ -1,0 +1,3 @@
+apiVersion: mainstay.dev/v1alpha1
+kind: Cluster
+metadata: {name: upgraded}
