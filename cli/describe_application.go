@@ -28,12 +28,12 @@ func (d *description) application(ctx context.Context) error {
 	}
 	var charts, workloads []string
 	for _, r := range spec.Releases {
-		charts = append(charts, r.Chart+" "+r.Version+", as release "+r.Namespace+"/"+r.Name)
+		charts = append(charts, r.Namespace+"/"+r.Name+", of chart "+r.Chart+" "+r.Version)
 	}
 	for _, m := range spec.Workloads {
 		workloads = append(workloads, m.Kind+" "+m.Namespace+"/"+m.Name)
 	}
-	d.lines("Chart", charts)
+	d.lines("Releases", charts)
 	d.lines("Part Of", strings.Fields(spec.Parent))
 	d.lines("Waits For", spec.DependsOn)
 	d.lines("Workloads", workloads)

@@ -81,6 +81,7 @@ func TestInitSetsUpAnArgoCDRepository(t *testing.T) {
 	inDirectory(t, argoRepository())
 	wantParts(t, run(t, "lint", "--offline").err, "This is an Argo CD repository, which starts at root")
 	wantParts(t, run(t, "init").out, "Use --path root", "mainstay lock root", "mainstay secret create db -n api")
+	wantParts(t, run(t, "lint", "--offline").err, "Check it with `mainstay lint root`")
 	settings := textOfFile(t, "root/mainstay.yaml")
 	wantParts(t, settings, "- https://example.com/ops.git", "ceph: local", "- 192.0.2.8/29", "- web\n",
 		"kind: ReplicationSource} # no backup")

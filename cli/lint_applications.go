@@ -145,7 +145,7 @@ func printCauses(w io.Writer, problems []object.Problem) {
 	}
 }
 
-// initHint returns advice for a repository of Flux or Argo CD that has not been set up, and otherwise "".
+// initHint returns advice for a repository of Flux or Argo CD in which dir is not set up, and otherwise "".
 func initHint(ctx context.Context, tree load.Tree, dir string) string {
 	if _, err := os.Stat(filepath.Join(dir, source.ClusterFile)); err == nil {
 		return ""
@@ -153,6 +153,13 @@ func initHint(ctx context.Context, tree load.Tree, dir string) string {
 	found, err := setup.Detect(ctx, tree)
 	if err != nil || found.Sort != setup.Flux && found.Sort != setup.ArgoCD {
 		return ""
+	}
+	for _, start := range found.Paths {
+		ready := filepath.Join(dir, start)
+		if _, err := os.Stat(filepath.Join(ready, source.ClusterFile)); err == nil {
+			return fmt.Sprintf("This is %s, which starts at %s. Check it with `mainstay lint %s`.",
+				found.Sort, oneLine(listSome(found.Paths, 3, ", ")), shellWord(ready))
+		}
 	}
 	return fmt.Sprintf("This is %s, which starts at %s. Set it up with `mainstay init %s`.",
 		found.Sort, oneLine(listSome(found.Paths, 3, ", ")), shellWord(dir))

@@ -151,6 +151,13 @@ func (s *surveyor) addProblems(rendered []Rendered, problems []object.Problem) {
 		}
 	}
 	for _, p := range problems {
+		if p.Code == object.CodeMissingKey && owners[p] == nil { // one problem stands for all charts
+			for _, r := range rendered {
+				if r.NeedsKey != nil {
+					owners[p] = append(owners[p], s.of(r.Application))
+				}
+			}
+		}
 		if owners[p] == nil {
 			owners[p] = []*Verdict{s.byTitle[p.Object]}
 		}
@@ -179,7 +186,11 @@ func verdictOn(p object.Problem) (Status, string) {
 	case p.Code == object.CodeTruncated:
 		return Runs, ""
 	}
-	message, _, _ := strings.Cut(p.Message, ": ")
+	message, rest, _ := strings.Cut(p.Message, ": ")
+	if address, _, _ := strings.Cut(message, " "); strings.Contains(address, "://") && rest != "" {
+		cause, _, _ := strings.Cut(rest, ": ") // the address of a remote input alone explains nothing
+		message += ": " + cause
+	}
 	field, _, _ := strings.Cut(p.Field, "[")
 	if !strings.Contains(p.Field, "/") { // it has no key such as that of an annotation
 		field, _, _ = strings.Cut(p.Field[strings.LastIndexByte(p.Field, '.')+1:], "[")
