@@ -90,6 +90,7 @@ func (v *Viewer) affects(app string, others []Item) func(*health.Finding) bool {
 	belongs := v.belongsTo(app)
 	isOwn := func(ref health.Ref) bool {
 		if isInventory(app) && !runsPods(ref) { // its namespaces may also hold other applications
+			ref.Part = "" // a host's certificate counts for the host
 			return slices.ContainsFunc(others, func(item Item) bool { return item.Ref == ref })
 		}
 		return belongs(ref)

@@ -22,9 +22,11 @@ func inventoryOf(kind, namespace, name string, releases ...object.ChartRelease) 
 	}
 }
 
-func TestP15ApplicationIsNotHealthyWhileItsHostIsDown(t *testing.T) {
+func TestP15ApplicationIsNotHealthyWithoutItsCertificate(t *testing.T) {
 	const name = "shop/helmrelease.checkout"
-	broken := site("shop", "broken.example.com", "/", "checkout", "/old", "missing")
+	broken := site("shop", "broken.example.com", "/", "checkout")
+	broken.ObjectMeta = meta("shop", "broken", nil)
+	broken.Spec.TLS[0].SecretName = "missing"
 	c := start(t, append(demo(t, "healthy"), broken,
 		inventoryOf("HelmRelease", "shop", "checkout"), inventoryOf("HelmRelease", "shop", "catalog"))...)
 
