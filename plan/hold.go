@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -59,7 +60,8 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	if enabled && unrelated != "" && p.changesObjects() {
 		h.Unrelated = unrelated
 	}
-	exceeded := ExceedsDeleteLimit(h.Deleted, h.Declared) || len(h.Namespaces) > 0 || h.Unrelated != ""
+	exceeded := ExceedsDeleteLimit(h.Deleted-p.countConverted(), h.Declared) ||
+		len(h.Namespaces) > 0 || h.Unrelated != ""
 	var trailers []string
 	switch {
 	case h.Unrelated != "":
@@ -101,6 +103,30 @@ func (p *Plan) holdsDeletions(r state.Reader) bool {
 		cluster, ok := c.After.(*object.Cluster)
 		return ok && cluster.HoldsDeletions()
 	})
+}
+
+// countConverted counts the objects that are deleted as custom resources and created as a built-in kind, or the
+// reverse. That happens at the first commit after an upgrade that builds their kind in.
+func (p *Plan) countConverted() (n int) {
+	if p.Counts.Deleted <= maxDeleted {
+		return 0
+	}
+	type identity struct {
+		kind schema.GroupKind
+		key  state.Key
+	}
+	seen := map[identity]bool{}
+	for i := range p.Changes {
+		if c := &p.Changes[i]; c.Action == Create || c.Action == Delete {
+			kind, key := c.displayKindAndKey()
+			id := identity{kind.GroupKind(), key}
+			if seen[id] {
+				n++
+			}
+			seen[id] = true
+		}
+	}
+	return n
 }
 
 func (p *Plan) changesObjects() bool {

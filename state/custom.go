@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -11,7 +12,8 @@ import (
 // This file lets GetKind, ListKind and ChangesOf read custom kinds, whose objects are all stored as CustomObjects.
 
 // CustomKinds returns the kinds that the stored CustomResourceDefinitions define, in each of their served versions.
-// A built-in kind takes precedence over a definition of the same kind and version.
+// It omits a kind that is also built in, unless the store has custom objects of that kind. An earlier release may have
+// stored them, or the repository may run the kind's own controller, such as Traefik.
 func CustomKinds(r Reader) (kinds []object.Kind) {
 	if !HasKind(r, object.KindFor[*object.Definition]()) {
 		return nil
@@ -19,10 +21,20 @@ func CustomKinds(r Reader) (kinds []object.Kind) {
 	for definition := range List[*object.Definition](r, "") {
 		kinds = append(kinds, object.CustomKinds(definition)...)
 	}
+	stored := sync.OnceValue(func() map[string]bool { return storedPrefixes(r) })
 	return slices.DeleteFunc(kinds, func(k object.Kind) bool {
 		_, builtIn := object.ByGVK(k.GroupVersionKind)
-		return builtIn
+		return builtIn && !stored()[k.StoredName("")]
 	})
+}
+
+// storedPrefixes returns StoredName("") of each custom kind that has objects.
+func storedPrefixes(r Reader) map[string]bool {
+	prefixes := map[string]bool{}
+	for stored := range List[*object.CustomObject](r, "") {
+		prefixes[stored.Name[:strings.IndexByte(stored.Name, ':')+1]] = true
+	}
+	return prefixes
 }
 
 func getCustom(r Reader, kind object.Kind, k Key) (object.Object, bool) {

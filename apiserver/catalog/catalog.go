@@ -41,23 +41,14 @@ var (
 
 // Readable returns the kinds that can be listed and watched.
 func Readable(s *state.Store) []object.Kind {
-	view := s.View()
-	custom := state.CustomKinds(view)
-	builtIn := slices.DeleteFunc(WithSchema(s), func(k object.Kind) bool { return isLeftToTraefik(view, k, custom) })
+	custom := state.CustomKinds(s.View())
+	builtIn := slices.DeleteFunc(WithSchema(s), func(k object.Kind) bool { return isShadowed(k, custom) })
 	return slices.Concat(builtIn, absentKinds(), custom)
 }
 
-// isLeftToTraefik reports whether a built-in kind gives way to the custom kind of the same name. If a repository runs
-// Traefik itself, its objects are custom resources, and Traefik must be able to read them.
-func isLeftToTraefik(view state.Reader, k object.Kind, custom []object.Kind) bool {
-	isSame := func(c object.Kind) bool { return c.GroupVersionKind == k.GroupVersionKind }
-	if k.Group != object.TraefikVersion.Group || !slices.ContainsFunc(custom, isSame) {
-		return false
-	}
-	for range state.ListKind(view, k, "") {
-		return false
-	}
-	return true
+// isShadowed reports whether a custom kind takes the place of a built-in kind; see state.CustomKinds.
+func isShadowed(k object.Kind, custom []object.Kind) bool {
+	return slices.ContainsFunc(custom, func(c object.Kind) bool { return c.GroupVersionKind == k.GroupVersionKind })
 }
 
 // WithSchema returns the built-in kinds that have an OpenAPI schema: the stored kinds and the derived kinds.
@@ -74,7 +65,7 @@ func storedKinds(s *state.Store) []object.Kind {
 // ByName is like object.ByName, but also knows custom kinds.
 func ByName(view state.Reader, name string) (object.Kind, bool) {
 	custom := state.CustomKinds(view)
-	if kind, ok := object.ByName(name); ok && !isLeftToTraefik(view, kind, custom) {
+	if kind, ok := object.ByName(name); ok && !isShadowed(kind, custom) {
 		return kind, true
 	}
 	return object.FindKind(custom, name)

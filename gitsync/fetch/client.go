@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -106,7 +107,7 @@ func (s *session) newest(versions []string, wanted string) (string, error) {
 		return "", remote.Failf(object.CodeInvalidValue, "%s: that is neither a version nor a range", s.Ref)
 	}
 	if best == nil {
-		return "", remote.Failf(object.CodeUndeclaredReference, "%s: no version matches", s.Ref)
+		return "", remote.Failf(object.CodeUndeclaredReference, "%s: no version matches%s", s.Ref, nameHighest(versions))
 	}
 	return best.Original(), nil
 }
@@ -117,4 +118,18 @@ func (s *session) version() string {
 		return s.Pin.Resolved
 	}
 	return s.Version
+}
+
+// nameHighest returns a clause that names the highest version, or "" if there is none.
+func nameHighest(versions []string) string {
+	var valid semver.Collection
+	for _, text := range versions {
+		if v, err := semver.NewVersion(text); err == nil {
+			valid = append(valid, v)
+		}
+	}
+	if len(valid) == 0 {
+		return ""
+	}
+	return "; the highest is " + slices.MaxFunc(valid, (*semver.Version).Compare).Original()
 }
