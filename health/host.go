@@ -27,6 +27,7 @@ const (
 
 	reasonNoBackend           = "NoBackend"
 	reasonNoRouter            = "NoRouter"
+	reasonRouterTooOld        = "RouterTooOld"
 	reasonCertificatePending  = "CertificatePending"
 	reasonCertificateInvalid  = "CertificateInvalid"
 	reasonCertificateExpiring = "CertificateExpiring"
@@ -36,6 +37,7 @@ const (
 type route struct {
 	services     []Ref
 	certificates []ingress.Secret
+	middlewares  bool // see ingress.Rule.NeedsMiddlewares
 }
 
 // routesOf returns the host names of all Ingresses and routes.
@@ -49,6 +51,7 @@ func routesOf(view state.Reader) map[Ref]*route {
 				routes[subject] = &route{}
 			}
 			routes[subject].add(host, slices.Concat(rule.Backends, rule.AuthBackends()))
+			routes[subject].middlewares = routes[subject].middlewares || rule.NeedsMiddlewares()
 		}
 	}
 	return routes
@@ -83,7 +86,7 @@ func (j *judge) host(subject Ref) verdict {
 		}
 	}
 	if len(unready) == 0 {
-		return verdict{}
+		return j.withOldRouter(subject, r)
 	}
 	slices.SortStableFunc(unready, func(a, b Check) int { return b.State.Compare(a.State) })
 	v := newVerdict(subject, unready[0].State, reasonNoBackend, name+" has no ready Pod", "")
@@ -136,6 +139,23 @@ func (j *judge) withoutRouter(subject Ref) (v verdict, isDown bool) {
 	}
 	v.Steps = append(v.Steps, step)
 	return v, true
+}
+
+// withOldRouter returns the verdict for a host whose Pods are ready. A router without middlewares responds with 503.
+func (j *judge) withOldRouter(subject Ref, r *route) verdict {
+	if !r.middlewares {
+		return verdict{}
+	}
+	j.watch(Ref{Kind: kindNode})
+	for node := range hosts.Routers(j.view) {
+		if object.NodeReady(node) && !object.HasFeature(node, ingress.FeatureMiddlewares) {
+			text := hostText(subject) + " responds with 503 on a node whose agent is too old for middlewares"
+			v := newVerdict(subject, Degraded, reasonRouterTooOld, text, "mainstay get nodes -o wide")
+			v.Steps = append(v.Steps, Step{Ref: RefOf(node), Text: "upgrade Mainstay on node " + node.Name})
+			return v
+		}
+	}
+	return verdict{}
 }
 
 func findRouter(view state.Reader) *routers {

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // declaredFeatures returns the node's status.declaredFeatures, sorted.
 func declaredFeatures(cfg *Config) []string {
-	features := []string{object.InPlaceImages}
+	features := []string{object.InPlaceImages, ingress.FeatureMiddlewares}
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
 	}

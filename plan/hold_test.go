@@ -108,3 +108,21 @@ func TestHoldRequiresMatchingTrailer(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestHoldIgnoresObjectsWhoseKindIsNowBuiltIn(t *testing.T) {
+	const n = 20
+	p := &plan.Plan{Counts: plan.Counts{Deleted: n, Created: n}}
+	kind := object.KindFor[*object.Middleware]()
+	for i := range n {
+		custom := &object.Custom{Resource: kind.Resource}
+		custom.SetGroupVersionKind(kind.GroupVersionKind)
+		custom.Namespace, custom.Name = "shop", fmt.Sprint(i)
+		stored := custom.Wrap()
+		p.Changes = append(p.Changes,
+			plan.Change{Action: plan.Create, Kind: kind, Key: state.KeyOf(custom)},
+			plan.Change{Action: plan.Delete, Kind: object.KindOf(stored), Key: state.KeyOf(stored), Before: stored})
+	}
+	if hold := plan.HoldOf(p, storeWithSources(t, new(true), n).View(), ""); hold != nil {
+		t.Errorf("the commit is held: %s", hold.Reason())
+	}
+}

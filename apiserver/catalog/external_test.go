@@ -31,3 +31,20 @@ func TestBuiltInKindTakesPrecedenceOverItsDefinition(t *testing.T) {
 		t.Errorf("the custom kinds are %q", custom)
 	}
 }
+
+// An earlier release stored such objects. So does a repository that runs Traefik itself, which must read them.
+func TestCustomObjectsOfBuiltInKindAreServed(t *testing.T) {
+	d := &object.Definition{}
+	d.Name, d.Spec.Group = "ingressroutes.traefik.io", "traefik.io"
+	d.Spec.Names = apiextensionsv1.CustomResourceDefinitionNames{Kind: "IngressRoute", Plural: "ingressroutes"}
+	d.Spec.Scope = apiextensionsv1.NamespaceScoped
+	d.Spec.Versions = []apiextensionsv1.CustomResourceDefinitionVersion{{Name: "v1alpha1", Served: true}}
+	route := &object.Custom{Resource: "ingressroutes"}
+	route.APIVersion, route.Kind = "traefik.io/v1alpha1", "IngressRoute"
+	route.Namespace, route.Name = "shop", "wiki"
+	s := statetest.Run(t, state.New(statetest.Schema(), time.Now), d, route.Wrap())
+	kinds := slices.DeleteFunc(Readable(s), func(k object.Kind) bool { return k.Kind != route.Kind })
+	if len(kinds) != 1 || len(slices.Collect(state.ListKind(s.View(), kinds[0], ""))) != 1 {
+		t.Errorf("the route is not served by %v", kinds)
+	}
+}

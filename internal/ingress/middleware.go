@@ -143,10 +143,16 @@ type wireRule struct {
 // plainRule is Rule without its methods.
 type plainRule Rule
 
+// FeatureMiddlewares is in a Node's status.declaredFeatures if its router supports middlewares and conditions.
+const FeatureMiddlewares = "Middlewares"
+
+// NeedsMiddlewares reports whether only a node with FeatureMiddlewares can serve the rule.
+func (r *Rule) NeedsMiddlewares() bool { return len(r.Middlewares) > 0 || r.Match.Condition != nil }
+
 // MarshalJSON implements json.Marshaler.
 func (r Rule) MarshalJSON() ([]byte, error) {
 	wire := wireRule{plainRule: plainRule(r)}
-	if len(r.Middlewares) > 0 || r.Match.Condition != nil {
+	if r.NeedsMiddlewares() {
 		wire.GuardedBackends, wire.Backends = r.Backends, nil
 	}
 	return json.Marshal(wire)
