@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 
@@ -72,17 +73,27 @@ func (j *Job) servePass(ctx context.Context, w http.ResponseWriter, step object.
 		return
 	}
 	defer source.release()
-	w.Header().Set("Connection", "Upgrade")
-	w.Header().Set("Upgrade", syncProtocol)
-	w.Header().Set(consistencyHeader, string(source.consistency))
-	w.WriteHeader(http.StatusSwitchingProtocols)
-	conn, _, err := http.NewResponseController(w).Hijack() // the peer sends nothing before it has the response
+	conn, err := upgradeConn(w, source.consistency)
 	if err == nil {
 		err = treesync.Send(ctx, conn, source.dir)
 	}
 	if err != nil {
 		j.Log.Debug("a pass over a volume has failed", "err", err) // the destination reports it
 	}
+}
+
+// upgradeConn takes over the connection before it responds. Until then, the HTTP server may read the peer's first byte.
+func upgradeConn(w http.ResponseWriter, consistency object.Consistency) (net.Conn, error) {
+	conn, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return nil, err
+	}
+	const response = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n\r\n"
+	if _, err := fmt.Fprintf(conn, response, syncProtocol, consistencyHeader, consistency); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // sourceMayBeAbsent reports whether the task's volume is one that its first Pod creates, and none is known to have.
