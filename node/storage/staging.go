@@ -18,6 +18,8 @@ import (
 // ErrPublished is returned by Stage for a volume that exists.
 var ErrPublished = errors.New("the volume is already published")
 
+var errWritesLost = errors.New("writes to the new volume have failed, so it was deleted: is the node's disk full?")
+
 func (s *Store) stagedDir(name string) string { return filepath.Join(s.dir, stagedPrefix+name) }
 
 // Stage is like Mount, but the volume is neither listed nor mountable before Publish.
@@ -31,6 +33,9 @@ func (s *Store) Stage(ctx context.Context, pv *corev1.PersistentVolume) (string,
 		return "", errors.Join(ErrPublished, atomicfile.SyncDir(s.dir)) // see Publish
 	}
 	staged := s.stagedDir(pv.Name)
+	if hasFailedWrites(staged) {
+		return "", s.discardDamaged(ctx, pv.Name, nil)
+	}
 	if !exists(staged) {
 		if err := s.create(ctx, pv, staged); err != nil {
 			return "", err
@@ -59,7 +64,10 @@ func (s *Store) Publish(ctx context.Context, pv *corev1.PersistentVolume) error 
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(SyncFileSystem(data), writeRecord(staged, pv), context.Cause(ctx)); err != nil {
+	if err := SyncFileSystem(data); err != nil || hasFailedWrites(staged) {
+		return s.discardDamaged(ctx, pv.Name, err)
+	}
+	if err := errors.Join(writeRecord(staged, pv), context.Cause(ctx)); err != nil {
 		return err
 	}
 	if err := unmountImage(staged); err != nil && !errors.Is(err, ErrInUse) { // a mount moves with the rename
@@ -69,6 +77,12 @@ func (s *Store) Publish(ctx context.Context, pv *corev1.PersistentVolume) error 
 		return err
 	}
 	return atomicfile.SyncDir(s.dir)
+}
+
+// discardDamaged deletes a staged volume in which a write has failed, and returns the error to report. The kernel
+// reports such a failure only once, and the files look complete until they leave its cache.
+func (s *Store) discardDamaged(ctx context.Context, name string, cause error) error {
+	return errors.Join(errWritesLost, cause, s.eraseDir(ctx, name, s.stagedDir(name)))
 }
 
 // SyncFileSystem writes everything in a directory's file system to its disk.
