@@ -38,24 +38,39 @@ func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Sn
 	if snapshot.Root, err = readRoot(source.Dir); err != nil {
 		return Snapshot{}, err
 	}
-	start := time.Now()
-	var unreadable error
-	onError := func(line []byte) error {
-		if m := parseMessage(line); m.Type == "error" && m.During != "scan" && unreadable == nil {
-			unreadable = fileError(m, source.Dir, start)
-		}
-		return unreadable
+	skipped := skippedFiles{dir: source.Dir, start: time.Now()}
+	snapshot, err = r.backup(ctx, command{args: args, dir: source.Dir, onError: skipped.add}, snapshot, source.Progress)
+	if errors.Is(err, errIncomplete) && skipped.vanished > 0 {
+		err = nil
 	}
-	snapshot, err = r.backup(ctx, command{args: args, dir: source.Dir, onError: onError}, snapshot, source.Progress)
-	if unreadable == nil {
-		return snapshot, err
+	if err = cmp.Or(skipped.unreadable, err); err == nil {
+		return snapshot, nil
 	}
 	if snapshot.ID != "" { // restic was faster than the interrupt
-		if err := r.Discard(ctx, snapshot); err != nil {
-			return Snapshot{}, fmt.Errorf("%w; %w", unreadable, err)
+		if discardErr := r.Discard(ctx, snapshot); discardErr != nil {
+			err = fmt.Errorf("%w; %w", err, discardErr)
 		}
 	}
-	return Snapshot{}, unreadable
+	return Snapshot{}, err
+}
+
+// skippedFiles collects the files that restic could not back up.
+type skippedFiles struct {
+	dir   string
+	start time.Time
+
+	vanished   int
+	unreadable error // about the first file that has not vanished
+}
+
+// add takes a line of restic's error output, and returns unreadable.
+func (s *skippedFiles) add(line []byte) error {
+	if m := parseMessage(line); m.Type == "error" && m.During != "scan" && s.unreadable == nil {
+		if s.unreadable = fileError(m, s.dir, s.start); s.unreadable == nil {
+			s.vanished++
+		}
+	}
+	return s.unreadable
 }
 
 // vanished matches the errors about a file that was deleted or replaced after restic had seen its name.
@@ -78,7 +93,7 @@ func fileError(m message, dir string, start time.Time) error {
 	if vanished.MatchString(details.Message) || details.Message == "" && replacedSince(path, start) {
 		return nil
 	}
-	return fmt.Errorf("cannot back up %s: %s", m.Item, cmp.Or(details.Message, "it cannot be read"))
+	return fmt.Errorf("cannot back up %s: %s", shorten(m.Item), shorten(cmp.Or(details.Message, "it cannot be read")))
 }
 
 // BackupStream stores what write writes as the only file of a new snapshot. It returns snapshot with its ID, Time and
@@ -108,12 +123,13 @@ func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(
 			saved.ID, saved.Summary.Bytes = m.SnapshotID, m.Processed
 		}
 	}}
-	if err := r.runUnlocking(ctx, c); err != nil && !errors.Is(err, errIncomplete) {
-		return saved.snapshot(), err
+	err := r.runUnlocking(ctx, c)
+	if saved.ID == "" && (err == nil || errors.Is(err, errIncomplete)) {
+		err = errors.New("restic backup has not named its snapshot")
 	}
 	if saved.ID == "" {
-		return Snapshot{}, errors.New("restic backup has not named its snapshot")
+		return Snapshot{}, err
 	}
 	r.cache.setRecords(append(r.cache.records(), saved))
-	return saved.snapshot(), nil
+	return saved.snapshot(), err
 }

@@ -110,15 +110,19 @@ func (r *Repo) explain(verb string, err error, output *errorOutput) error {
 	case !exited:
 	case exit.ExitCode() == exitIncomplete && verb == "backup":
 		return errIncomplete
-	case exit.ExitCode() == exitWrongPassword, strings.Contains(reason, "wrong password or no key found"):
+	case exit.ExitCode() == exitWrongPassword, strings.Contains(output.fatal, "wrong password or no key found"):
 		return fmt.Errorf("%s: %w", r.location, errWrongPassword)
 	case exit.ExitCode() == exitLocked, output.locked:
 		return fmt.Errorf("%s: %w", r.location, errLocked)
 	}
-	if len(reason) > maxReason {
-		reason = strings.ToValidUTF8(reason[:maxReason/2]+" ... "+reason[len(reason)-maxReason/2:], "")
+	return fmt.Errorf("restic %s: %s", verb, shorten(reason))
+}
+
+func shorten(text string) string {
+	if len(text) <= maxReason {
+		return text
 	}
-	return fmt.Errorf("restic %s: %s", verb, reason)
+	return strings.ToValidUTF8(text[:maxReason/2]+" ... "+text[len(text)-maxReason/2:], "")
 }
 
 // scrub removes the password and the credentials from a message of restic or of the target.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
@@ -19,7 +20,7 @@ import (
 )
 
 const (
-	// hooksDir has a file NAMESPACE/CLAIM for each claim whose after hooks are due.
+	// hooksDir has a file NAMESPACE/CLAIM.json for each claim whose after hooks are due.
 	hooksDir = "hooks"
 	// hookRetryInterval is how often after hooks that could not be started are tried again.
 	hookRetryInterval = 10 * time.Second
@@ -63,7 +64,7 @@ type afterHooks struct {
 }
 
 func (j *Job) pendingHooks() afterHooks {
-	return afterHooks{j.Runtime, filepath.Join(j.Dir, hooksDir, j.Task.Namespace, j.Task.Spec.Claim)}
+	return afterHooks{j.Runtime, filepath.Join(j.Dir, hooksDir, j.Task.Namespace, j.Task.Spec.Claim+".json")}
 }
 
 func (h afterHooks) set(commands []nodeproto.BackupCommand) error {
@@ -106,13 +107,14 @@ func (r *Runner) resumeHooks(ctx context.Context) {
 	}
 	dir := filepath.Join(r.cfg.Dir, hooksDir)
 	for {
-		claims, _ := fs.Glob(os.DirFS(dir), "*/*")
-		for _, claim := range claims {
+		files, _ := fs.Glob(os.DirFS(dir), "*/*.json")
+		for _, file := range files {
+			claim := strings.TrimSuffix(file, ".json")
 			unlock, free := r.claims.lockIfFree(claim)
 			if !free {
 				continue
 			}
-			err := afterHooks{r.cfg.Runtime, filepath.Join(dir, claim)}.run(ctx)
+			err := afterHooks{r.cfg.Runtime, filepath.Join(dir, file)}.run(ctx)
 			unlock()
 			if err != nil && !errors.Is(err, errNotRun) {
 				r.cfg.Log.Warn("cannot complete an interrupted backup", "claim", claim, "err", err)
