@@ -22,7 +22,7 @@ import (
 // Consumer is a Pod that uses a claim, or a workload whose next Pod will.
 type Consumer struct {
 	Pod *corev1.Pod // nil for a workload without a Pod
-	// Next is the Pod that will use the claim if Pod stops. It has a nodeName only if Git or a DaemonSet dictates one.
+	// Next is the Pod that will use the claim if Pod stops. It has a nodeName only if Git declares one.
 	Next     *corev1.Pod
 	Outdated bool // a rollout will replace Pod
 }
@@ -64,14 +64,12 @@ func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 		c.Next.Spec.NodeName = declaredNodeName(r, pod)
 		return c
 	}
-	if c.Outdated = isOutdated(r, top, owner, pod); c.Outdated {
+	_, isDaemon := top.(*appsv1.DaemonSet) // Each of its Pods has one node, but the volume can be on any of them.
+	if c.Outdated = isOutdated(r, top, owner, pod); c.Outdated || isDaemon {
 		c.Next = nextPod(r, top, pod.Name)
 		c.Next.OwnerReferences = pod.OwnerReferences
 	} else {
 		c.Next.Spec.NodeName = object.KindOf(owner).Workload.Template(owner).Spec.NodeName
-	}
-	if _, isDaemon := top.(*appsv1.DaemonSet); isDaemon {
-		c.Next.Spec.NodeName = pod.Spec.NodeName
 	}
 	return c
 }

@@ -119,7 +119,7 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 	until, hasDeadline := volumes.KeptUntil(volume)
 	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
 	// If this store has never seen the claim, as after a rebuild, there is no evidence that anyone removed it.
-	unseen := volume.Spec.ClaimRef.UID == ""
+	unseen := volume.Spec.ClaimRef.UID == "" && !isReplaced(tx, volume)
 	if !object.IsProvisionedVolume(volume) || (retained || unseen) && !hasDeadline {
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
 		return 0
@@ -142,6 +142,12 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 	tx.Update(changed)
 	volumes.SetPhase(tx, changed, corev1.VolumeReleased, now)
 	return max(remaining, 0)
+}
+
+// isReplaced reports whether a claim is bound to a volume that has replaced this one.
+func isReplaced(r state.Reader, volume *corev1.PersistentVolume) bool {
+	newer := volumes.Replacement(r, volume)
+	return newer != nil && volumes.BoundClaim(r, newer.Name) != nil
 }
 
 // neededForRollback reports whether the claim of a volume may be declared again without a new commit.

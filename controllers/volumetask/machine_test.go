@@ -133,7 +133,8 @@ func (m *machine) startPod(pod *corev1.Pod) {
 		if claim == nil {
 			return
 		}
-		if running.mounts[name] = m.mount(volumes.MountableVolume(m.w.store.View(), claim)); running.mounts[name] == nil {
+		running.mounts[name] = m.mount(volumes.MountableVolume(m.w.store.View(), claim))
+		if running.mounts[name] == nil {
 			return
 		}
 	}

@@ -305,3 +305,48 @@ func TestVolumeStaysIfOnlyItsNodeChanges(t *testing.T) {
 	w.wantUntouched(pod)
 	w.wantRunning(data, "n1")
 }
+
+func TestMoveEvictsNoPodWhileItsCopyFails(t *testing.T) {
+	w := newWorld(t, database(), budget(1))
+	pod := w.pod("db-0")
+	w.drain("n1")
+	w.settle()
+	for _, j := range w.machine("n2").jobs {
+		j.status.Error = "no space left on device"
+	}
+	w.machine("n2").report()
+	w.setBudget(0)
+	w.settle()
+	w.wantWaiting(data, "no space left on device")
+	w.wantUntouched(pod)
+}
+
+func TestPendingPodOfDaemonSetMovesNoVolume(t *testing.T) {
+	w := newWorld(t, testClaim("files"), testDeployment("a", "files"))
+	commit(w, "a", func(d *appsv1.Deployment) { d.Spec.Replicas = new(int32(0)) })
+	w.settle()
+	set := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "logs", UID: "logs"}}
+	set.Spec.Template = testTemplate("logs", "files")
+	pod := podcontrol.FromTemplate(&set.Spec.Template, set)
+	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: "n2"} // as the DaemonSet pins it
+	w.declare(set, pod)
+	w.settle()
+	if node := object.VolumeNode(w.volume("files")); node != "n1" {
+		t.Errorf("the volume is on %s, want n1", node)
+	}
+}
+
+func TestPendingPodMovesVolume(t *testing.T) {
+	w := newWorld(t, testClaim("files"), testDeployment("a", "files"))
+	template := testTemplate("task", "files")
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "task"}, Spec: template.Spec}
+	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: "n3"}
+	w.declare(pod)
+	w.settle()
+	w.wantRunning("files", "n1") // It does not disturb a Pod that runs.
+	w.wantEvent("uses it too")
+
+	commit(w, "a", func(d *appsv1.Deployment) { d.Spec.Replicas = new(int32(0)) })
+	w.settle()
+	w.wantRunning("files", "n3")
+}

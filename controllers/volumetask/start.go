@@ -50,7 +50,8 @@ func (p *pass) recover(claim *corev1.PersistentVolumeClaim) {
 	}
 	newer := volumes.Replacement(p.tx, bound)
 	switch {
-	case task != nil && (task.Spec.Type != object.TaskMove || task.Spec.Step == object.StepFinish):
+	case task != nil && (task.Spec.Commit != "" || task.Spec.Type == object.TaskRebind ||
+		task.Spec.Step == object.StepFinish):
 	case newer != nil && !volumes.IsSealed(newer) && newer.Spec.ClaimRef.Namespace == claim.Namespace &&
 		newer.Spec.ClaimRef.Name == claim.Name:
 		reason := fmt.Sprintf("node %s has returned with newer data", object.VolumeNode(newer))

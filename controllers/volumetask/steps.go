@@ -63,6 +63,9 @@ func (p *pass) whyWait(g *group, waiting []*object.VolumeTask) string {
 		if problem := cmp.Or(p.nodeProblem(task), p.missingImages(task)); problem != "" {
 			return problem
 		}
+		if task.Status.Error != "" { // A Move goes on copying while it waits.
+			return fmt.Sprintf("the copy of claim %s fails: %s", task.Spec.Claim, task.Status.Error)
+		}
 		for _, pod := range p.users(task) {
 			if reason := p.whyKeep(g, pod); reason != "" {
 				return reason

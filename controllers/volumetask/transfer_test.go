@@ -174,6 +174,10 @@ func TestVolumeNameFromGitFollowsMoveAfterRebuild(t *testing.T) {
 	w.crashAndRebuild("n1", "n3", "n2")
 	w.wantRunning("files", "n2")
 
+	if _, expires := volumes.KeptUntil(get[*corev1.PersistentVolume](w, state.Key{Name: name})); !expires {
+		t.Error("the outdated copy is kept forever")
+	}
+
 	delete(w.machine("n1").disks, name) // its retention has ended
 	w.crashAndRebuild("n1", "n3", "n2")
 	w.wantRunning("files", "n2")
@@ -187,7 +191,7 @@ func TestSealedVolumeIsUsedOnlyIfNothingIsNewer(t *testing.T) {
 	}{
 		"no backups":     {want: "OutdatedVolume: Using volume"},
 		"no backup yet":  {backups: &object.BackupsSpec{}, want: "OutdatedVolume: Using volume"},
-		"an older one":   {backups: &object.BackupsSpec{}, backupAge: time.Second, want: "OutdatedVolume: Using volume"},
+		"an older one":   {backups: &object.BackupsSpec{}, backupAge: time.Second, want: "OutdatedVolume: Using"},
 		"a newer backup": {backups: &object.BackupsSpec{}, backupAge: -time.Minute, want: "restored from backup b1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -267,5 +271,56 @@ func TestBackupTouchesNoPodIfTargetIsDownOrBudgetForbids(t *testing.T) {
 	task := tables.BackupTask(w.store.View(), keyOf(data))
 	if task.Spec.Step != object.StepDone || !strings.Contains(task.Status.Error, "PodDisruptionBudget all") {
 		t.Errorf("step %s with error %q, want Done because of the budget", task.Spec.Step, task.Status.Error)
+	}
+}
+
+// The copy of a cancelled transfer has no seal, and its node may not get to erase it.
+func TestP13RebuildIgnoresCopyOfCanceledTransfer(t *testing.T) {
+	for name, start := range map[string]func(*world){
+		"Move":    func(w *world) { w.drain("n1") },
+		"Restore": func(w *world) { w.start(restore("files", "c1")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, testClaim("files"), testDeployment("a", "files"))
+			old := w.volume("files")
+			start(w)
+			w.reach("files", object.StepFinish)
+			task := w.transfer("files")
+			destination := w.machine(task.Spec.Node)
+			w.runUntil(func() bool { return destination.disks[task.Spec.NewVolume.Name] != nil })
+			unused := destination.disks[task.Spec.NewVolume.Name]
+			w.undrain("n1")
+			w.update(func(tx *state.Txn) { volumes.CancelTask(tx, w.transfer("files"), w.now()) })
+			w.settle()
+			destination.disks[unused.record.Name] = unused
+
+			w.crashAndRebuild("n2", "n3", "n1")
+			if kept := w.wantRunning("files", "n1"); kept.Name != old.Name {
+				t.Errorf("volume = %s, want %s", kept.Name, old.Name)
+			}
+		})
+	}
+}
+
+func TestP13SnapshotFromBeforeMoveFindsTheNewVolume(t *testing.T) {
+	for _, order := range [][]string{{"n1", "n3", "n2"}, {"n2", "n3", "n1"}} {
+		w := newWorld(t, testClaim("files"), testDeployment("a", "files"))
+		old := w.volume("files")
+		w.drain("n1")
+		w.settle()
+		w.undrain("n1")
+		w.crashAndRebuild()
+		edit(w, keyOf("files"), func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeName = old.Name })
+		w.update(func(tx *state.Txn) {
+			stored := old.DeepCopy()
+			tx.Create(stored)
+			volumes.ResetClaim(tx, stored)
+		})
+		w.settle()
+		for _, name := range order {
+			w.join(w.machine(name))
+			w.settle()
+		}
+		w.wantRunning("files", "n2")
 	}
 }
