@@ -180,9 +180,13 @@ func markGated(tx *state.Txn, p *corev1.Pod, now time.Time) {
 // markUnschedulable records why a Pod has no node, unless its status says so already.
 func markUnschedulable(tx *state.Txn, u Unschedulable, now time.Time) {
 	p, message := u.Pod, u.Message
+	reason := corev1.PodReasonUnschedulable
+	if u.awaitsData {
+		reason = podcontrol.ReasonWaitingForVolume
+	}
 	if i := scheduledConditionIndex(p); i >= 0 && p.Status.NominatedNodeName == u.nominatedNode {
 		c := p.Status.Conditions[i]
-		if c.Status == corev1.ConditionFalse && c.Message == message {
+		if c.Status == corev1.ConditionFalse && c.Reason == reason && c.Message == message {
 			return
 		}
 	}
@@ -190,7 +194,7 @@ func markUnschedulable(tx *state.Txn, u Unschedulable, now time.Time) {
 	marked.Status.NominatedNodeName = u.nominatedNode
 	marked.Status.Conditions = withScheduledCondition(p, corev1.PodCondition{
 		Status:  corev1.ConditionFalse,
-		Reason:  corev1.PodReasonUnschedulable,
+		Reason:  reason,
 		Message: message,
 	}, now)
 	tx.SetStatus(&marked)
@@ -221,7 +225,8 @@ func withScheduledCondition(p *corev1.Pod, c corev1.PodCondition, now time.Time)
 	if i < 0 {
 		return append(slices.Clip(p.Status.Conditions), c)
 	}
-	if p.Status.Conditions[i].Status == c.Status {
+	hasWaited := podcontrol.IsWaitingForVolume(p) && c.Reason != podcontrol.ReasonWaitingForVolume
+	if p.Status.Conditions[i].Status == c.Status && !hasWaited {
 		c.LastTransitionTime = p.Status.Conditions[i].LastTransitionTime
 	}
 	conditions := slices.Clone(p.Status.Conditions)

@@ -99,7 +99,7 @@ func (v *clusterView) awaitData(claim *corev1.PersistentVolumeClaim) *podVolumes
 		if advice := volumes.RestoreAdvice(v.current, task); advice != "" {
 			blocked = strings.TrimSuffix(blocked, ".") + ". " + advice
 		}
-		return &podVolumes{blocked: blocked, awaitsData: true, nextNode: task.Spec.Node}
+		return &podVolumes{blocked: blocked, awaitsData: volumes.IsUnderway(task), nextNode: task.Spec.Node}
 	}
 	if why := volumes.AwaitedVolume(v.current, claim); why != "" {
 		return &podVolumes{blocked: why}

@@ -32,6 +32,7 @@ func Controller() engine.Controller {
 			engine.EachIgnoreStatus(engine.Self[*appsv1.DaemonSet]),
 			engine.EachMany(podcontrol.OwnersOfPod[*appsv1.DaemonSet]),
 			engine.EachMany(allDaemonSets),
+			podcontrol.VolumeTaskTrigger[*appsv1.DaemonSet](),
 			engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
 				allDaemonSets(r, nil, add)
 			}),

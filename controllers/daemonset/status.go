@@ -62,6 +62,7 @@ func (r *daemonSetSync) progressingCondition(after *appsv1.DaemonSet) appsv1.Dae
 	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
 	progress, remaining := progress.After(podcontrol.Step{
 		Held:    r.heldReason != "",
+		Waiting: podcontrol.AwaitsVolumeTask(r.tx, after),
 		Done:    object.KindOf(after).Workload.Rollout(after).Done,
 		Changed: oldStatus.ObservedGeneration != newStatus.ObservedGeneration,
 		Advanced: newStatus.UpdatedNumberScheduled > oldStatus.UpdatedNumberScheduled ||

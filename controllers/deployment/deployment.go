@@ -29,6 +29,7 @@ func Controller() engine.Controller {
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(deploymentsForReplicaSet),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
+			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
 		),
 		Reconcile: reconcile,
 	}
@@ -45,7 +46,7 @@ type deploymentSync struct {
 	conditions    conditions
 	pods          podCounter
 	scaleEvents   []string // messages about what was scaled, for one Event
-	awaitedImages string   // which images are missing on which nodes; "" if none are
+	awaitedImages string   // which images or copies of volumes the new Pods still lack; "" if none
 	heldReason    string   // what the rollout waits for; "" if none
 }
 

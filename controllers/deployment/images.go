@@ -1,22 +1,24 @@
 package deployment
 
 import (
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// missingImages describes the images of the new template that are missing on nodes with healthy old Pods. It returns ""
-// if none are missing.
+// missingImages describes the images of the new template that are missing on nodes with healthy old Pods, or a volume
+// that must first be copied to another node. It returns "" if nothing is missing.
 func (r *deploymentSync) missingImages() string {
-	nodes := map[string]bool{}
+	var healthy []*corev1.Pod
 	for _, rs := range r.oldReplicaSets() {
 		for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(rs.UID)) {
 			if podcontrol.Healthy(pod) {
-				nodes[pod.Spec.NodeName] = true
+				healthy = append(healthy, pod)
 			}
 		}
 	}
-	return podcontrol.MissingImages(r.tx, nodes, object.PodImages(&r.d.Spec.Template.Spec))
+	return podcontrol.AwaitedBySuccessors(r.tx, healthy, object.PodImages(&r.d.Spec.Template.Spec))
 }

@@ -7,6 +7,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -17,6 +18,7 @@ const (
 	reasonTimedOut  = object.ReasonTimedOut
 	reasonPaused    = "DeploymentPaused"
 	reasonResumed   = "DeploymentResumed"
+	reasonWaiting   = podcontrol.ReasonWaitingForVolume
 )
 
 // updateStatus writes the Deployment's revision and status. It returns how long until the progress deadline.
@@ -118,7 +120,9 @@ func (r *deploymentSync) syncProgressingCondition() {
 	case r.d.Spec.Paused:
 	case r.isComplete():
 		r.conditions.setProgressing(corev1.ConditionTrue, reasonAvailable, subject+" has successfully progressed.")
-	case r.hasProgressed():
+	case podcontrol.AwaitsVolumeTask(r.tx, r.d):
+		r.conditions.setProgressing(corev1.ConditionTrue, reasonWaiting, subject+" is waiting for a volume.")
+	case r.hasProgressed(), before != nil && before.Reason == reasonWaiting:
 		r.conditions.recordProgress(reasonUpdated, subject+" is progressing.")
 	case r.conditions.timedOut(before):
 		r.conditions.setProgressing(corev1.ConditionFalse, reasonTimedOut, subject+" has timed out progressing.")
@@ -160,7 +164,8 @@ func (r *deploymentSync) hasProgressed() bool {
 // timeUntilDeadline returns how long until the rollout exceeds its progress deadline, or 0 if no deadline is running.
 func (r *deploymentSync) timeUntilDeadline() time.Duration {
 	c := r.conditions.get(appsv1.DeploymentProgressing)
-	if c == nil || r.d.Spec.Paused || r.heldReason != "" || c.Reason == reasonTimedOut || c.Reason == reasonAvailable {
+	if c == nil || r.d.Spec.Paused || r.heldReason != "" ||
+		c.Reason == reasonTimedOut || c.Reason == reasonAvailable || c.Reason == reasonWaiting {
 		return 0
 	}
 	// Times are stored in whole seconds. Requeue a second late: too early would cost an extra reconcile.

@@ -59,6 +59,9 @@ func AwaitingImages[T object.Object](r state.Reader, node *corev1.Node, add func
 			add(state.KeyOf(workload))
 		}
 	}
+	for task := range state.ListBy(r, tables.TasksByNode, node.Name) {
+		addClaimUsers[T](r, task, add)
+	}
 }
 
 // Healthy reports whether the Pod is Ready and active on a node, so that stopping it would be a disruption.

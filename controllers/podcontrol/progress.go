@@ -19,6 +19,7 @@ type Progress struct {
 // Step describes the outcome of one reconcile.
 type Step struct {
 	Held     bool // the rollout waits for another workload, so its deadline does not run
+	Waiting  bool // a VolumeTask delays the rollout, so its deadline does not run
 	Done     bool // the rollout is complete
 	Changed  bool // the workload has a new spec
 	Advanced bool // more Pods are up to date, ready or available than before
@@ -38,7 +39,12 @@ func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
 		return p, 0 // A Pod that fails after the rollout does not reopen it.
 	case step.Done:
 		return Progress{Reason: object.ReasonComplete, Since: stamp}, 0
-	case p.Reason == "" || p.Reason == object.ReasonHeld || step.Changed || step.Advanced:
+	case step.Waiting && p.Reason == ReasonWaitingForVolume:
+		return p, 0
+	case step.Waiting:
+		return Progress{Reason: ReasonWaitingForVolume, Since: stamp}, 0
+	case p.Reason == "" || p.Reason == object.ReasonHeld || p.Reason == ReasonWaitingForVolume,
+		step.Changed || step.Advanced:
 		return Progress{Reason: updating, Since: stamp}, object.ProgressDeadline
 	case remaining <= 0:
 		return Progress{Reason: object.ReasonTimedOut, Since: p.Since}, 0

@@ -98,14 +98,14 @@ func (r *statefulSetSync) rollingUpdate() {
 			if !serving && r.stuck(pod) {
 				r.deleteAt(r.pods, i)
 			}
-		case serving && mayStop && downAbove < maxUnavailable && unavailable < maxUnavailable && r.hasImages(pod):
+		case serving && mayStop && downAbove < maxUnavailable && unavailable < maxUnavailable && r.canReplace(pod):
 			r.deleteAt(r.pods, i)
 			unavailable++
 			serving = false
 		case serving:
 			downAbove = maxUnavailable // No available Pod with a lower ordinal may be updated before this one.
 		case podcontrol.Healthy(pod) && mayStop && downAbove < maxUnavailable && unavailable <= maxUnavailable &&
-			r.hasImages(pod):
+			r.canReplace(pod):
 			r.deleteAt(r.pods, i)
 		case podcontrol.Healthy(pod):
 			downAbove = maxUnavailable
@@ -128,11 +128,11 @@ func (r *statefulSetSync) countUnavailable() (unavailable int) {
 	return unavailable
 }
 
-// hasImages reports whether the node of a healthy Pod has the images of the newest template. The prepull controller
-// asks the node to pull any missing ones.
-func (r *statefulSetSync) hasImages(pod *corev1.Pod) bool {
+// canReplace reports whether the successor of a healthy Pod has its images on its node, and a copy of each volume that
+// moves there. The prepull controller asks the node to pull any missing images.
+func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 	images := object.PodImages(&r.set.Spec.Template.Spec)
-	missing := podcontrol.MissingImages(r.tx, map[string]bool{pod.Spec.NodeName: true}, images)
+	missing := podcontrol.AwaitedBySuccessors(r.tx, []*corev1.Pod{pod}, images)
 	if missing != "" {
 		r.waitReason = object.AwaitingImagesMessage(missing)
 	}

@@ -34,6 +34,7 @@ func Controller() engine.Controller {
 			engine.Each(statefulSetForPod),
 			engine.EachMany(statefulSetsForClaim),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.StatefulSet]),
+			podcontrol.VolumeTaskTrigger[*appsv1.StatefulSet](),
 		),
 		Reconcile: reconcile,
 	}

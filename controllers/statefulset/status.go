@@ -76,6 +76,7 @@ func (r *statefulSetSync) syncProgressingCondition() {
 	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
 	progress, remaining := progress.After(podcontrol.Step{
 		Held:     r.heldReason != "",
+		Waiting:  podcontrol.AwaitsVolumeTask(r.tx, r.set),
 		Done:     object.KindOf(r.set).Workload.Rollout(&after).Done,
 		Changed:  r.set.Status.ObservedGeneration != r.set.Generation,
 		Advanced: r.hasProgressed(),

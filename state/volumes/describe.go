@@ -33,6 +33,11 @@ func DescribeTask(task *object.VolumeTask) string {
 	return action + preposition + " node " + task.Spec.Node
 }
 
+// IsUnderway reports whether a transfer has begun or is about to. Otherwise it has no node, and its spec says why.
+func IsUnderway(task *object.VolumeTask) bool {
+	return task.Spec.Step != object.StepPending || task.Spec.Waiting == ""
+}
+
 // TaskObstacle says why a task does not advance, or returns "".
 func TaskObstacle(task *object.VolumeTask) string {
 	if task.Status.Error != "" {
