@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
+	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -34,13 +35,14 @@ import (
 // repo is a cluster with one node that is changed by commits. Pods become Ready immediately, but a Job's Pod exits only
 // when the test says so. One SerialRunner runs throughout, so a missing trigger fails the test.
 type repo struct {
-	t       *testing.T
-	store   *state.Store
-	settler *engine.SerialRunner
-	now     time.Time
-	commits int
-	frozen  bool     // the node does not stop Pods
-	started []string // the image of each Pod that has started since the last call of mustHaveStarted
+	t         *testing.T
+	store     *state.Store
+	settler   *engine.SerialRunner
+	now       time.Time
+	commits   int
+	frozen    bool     // the node does not stop Pods
+	schedules bool     // the scheduler binds Pods; otherwise all go to n1
+	started   []string // the image of each Pod that has started since the last call of mustHaveStarted
 }
 
 func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *repo {
@@ -132,6 +134,9 @@ func (r *repo) run() {
 		if err := r.settler.RunUntilIdle(r.t.Context(), r.now); err != nil {
 			r.t.Fatal(err)
 		}
+		if r.schedules {
+			statetest.Update(r.t, r.store, func(tx *state.Txn) { sched.Bind(tx, r.now) })
+		}
 		for _, pod := range slices.Collect(state.List[*corev1.Pod](r.store.View(), "")) {
 			statetest.Update(r.t, r.store, func(tx *state.Txn) { r.advance(tx, pod.DeepCopy()) })
 		}
@@ -144,6 +149,7 @@ func (r *repo) advance(tx *state.Txn, pod *corev1.Pod) {
 		if !r.frozen {
 			tx.Delete(pod)
 		}
+	case pod.Spec.NodeName == "" && r.schedules:
 	case pod.Spec.NodeName == "":
 		pod.Spec.NodeName = "n1"
 		tx.Update(pod)

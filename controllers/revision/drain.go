@@ -2,7 +2,6 @@ package revision
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,16 +14,11 @@ import (
 
 // isDrained reports whether Git declares a taint that evicts a node's Pods.
 func isDrained(node *corev1.Node) bool {
-	return slices.ContainsFunc(node.Spec.Taints, isDrainTaint) && object.NodeJoined(node)
-}
-
-func isDrainTaint(taint corev1.Taint) bool {
-	return taint.Effect == corev1.TaintEffectNoExecute && !podcontrol.IsReadinessTaint(&taint)
+	return podcontrol.IsDrained(node) && object.NodeJoined(node)
 }
 
 // pendingEvictions returns the Pods that have yet to leave a drained node. Their workloads are available until they do.
 func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
-	budgets := &budgetProgress{Reader: c, namespaces: map[string]map[state.Key]time.Time{}}
 	for node := range state.List[*corev1.Node](c, "") {
 		if !isDrained(node) {
 			continue
@@ -33,7 +27,7 @@ func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
 			// A node that is down cannot confirm that a Pod has stopped. The Pod's workload says whether that matters.
 			gone := object.PodFinished(pod) || pod.DeletionTimestamp != nil && !object.NodeReady(node)
 			if due, evicted := c.evictionTime(pod, node); evicted && !gone {
-				pending = append(pending, c.pendingEviction(pod, due, budgets))
+				pending = append(pending, c.pendingEviction(pod, due))
 			}
 		}
 	}
@@ -44,7 +38,7 @@ func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
 func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due time.Time, evicted bool) {
 	for _, taint := range node.Spec.Taints {
 		tolerated, forever := podcontrol.TolerationTime(pod, &taint, 0)
-		if forever || !isDrainTaint(taint) {
+		if forever || !podcontrol.IsDrainTaint(&taint) {
 			continue
 		}
 		added := c.now // until package nodelifecycle has seen the taint
@@ -61,7 +55,7 @@ func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due ti
 	return due, evicted
 }
 
-func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time, budgets *budgetProgress) pendingWorkload {
+func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingWorkload {
 	w := pendingWorkload{object: pod}
 	if _, top := tables.Owners(c, pod); top != nil {
 		w.object = top
@@ -74,7 +68,10 @@ func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time, budgets 
 		if pod.DeletionTimestamp != nil && !pod.CreationTimestamp.After(due) { // otherwise it keeps coming back
 			return pod.DeletionTimestamp.Time
 		}
-		return later(due, budgets.lastReady(pod))
+		if podcontrol.IsMoving(c, pod) {
+			return c.now // The transfer has a deadline of its own.
+		}
+		return later(due, c.budgets.lastReady(pod))
 	}
 	return w
 }
@@ -86,6 +83,8 @@ func (c *progressCheck) evictionState(pod *corev1.Pod, due time.Time) string {
 		return "is terminating"
 	case !c.hasPassed(due):
 		return "tolerates the taint until " + due.UTC().Format(time.RFC3339)
+	case podcontrol.IsMoving(c, pod):
+		return "keeps running until its volumes are copied"
 	}
 	if budget := podcontrol.NewBudgets(c).TryEvict(pod); budget != "" {
 		return "cannot be evicted without violating PodDisruptionBudget " + budget

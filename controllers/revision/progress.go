@@ -2,6 +2,7 @@ package revision
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -21,13 +22,16 @@ type progressCheck struct {
 	activatedAt time.Time // zero if unknown; then the revision enforces no deadlines
 	baseline    object.Baseline
 	canRollBack bool
+	budgets     *budgetProgress
 
+	unmoved []string      // the claims whose volumes should leave their nodes, and cannot
 	ignored []string      // the unaffected objects of the baseline that are still down
 	again   time.Duration // delay until the next check; 0 means wait for a change
 }
 
 func newProgressCheck(r state.Reader, rev *object.Revision, now time.Time) *progressCheck {
 	c := &progressCheck{Reader: r, now: now, baseline: rev.Baseline(), canRollBack: rev.CanRollBack()}
+	c.budgets = &budgetProgress{Reader: r, namespaces: map[string]map[state.Key]time.Time{}}
 	if at := rev.Status.ActivatedAt; at != nil {
 		c.activatedAt = at.Time
 	}
@@ -44,7 +48,10 @@ func (c *progressCheck) pending() []pendingWorkload {
 		}
 		return ignore
 	})
-	pending = append(pending, c.pendingEvictions()...)
+	pending = slices.Concat(c.pendingTransfers(), pending, c.pendingEvictions())
+	if len(pending) == 0 {
+		pending = c.unstartedMoves()
+	}
 	if len(pending) == 0 {
 		pending = c.outdatedStatus()
 	}
@@ -66,12 +73,16 @@ func lists(ids []string, obj object.Object) bool {
 	return len(ids) > 0 && obj != nil && slices.Contains(ids, object.BaselineID(obj))
 }
 
-// ignoredMessage names what is down although the revision has converged, or returns "".
+// ignoredMessage names what is down or left behind although the revision has converged, or returns "".
 func (c *progressCheck) ignoredMessage() string {
-	if len(c.ignored) == 0 {
-		return ""
+	var parts []string
+	if len(c.ignored) > 0 {
+		parts = append(parts, "still unavailable, and not affected by this commit: "+object.FirstFew(c.ignored))
 	}
-	return "still unavailable, and not affected by this commit: " + object.FirstFew(c.ignored)
+	if len(c.unmoved) > 0 {
+		parts = append(parts, "volumes that cannot leave their nodes: "+object.FirstFew(c.unmoved))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // enforceDeadline marks w as failed if it has made no progress within its deadline. No deadline begins before the
@@ -115,8 +126,8 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 		case !isAwaited(r, workload, pod):
 		case podcontrol.Active(pod) && object.PodReady(pod):
 			lastReady = later(lastReady, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
-		case !stalled || waitingSince(pod).Before(oldestProblem):
-			stalled, oldestProblem = true, waitingSince(pod)
+		case !stalled || waitingSince(pod, now).Before(oldestProblem):
+			stalled, oldestProblem = true, waitingSince(pod, now)
 		}
 	}
 	_, isDaemonSet := workload.(*appsv1.DaemonSet) // It names nodes that are down, but waits only briefly for them.
@@ -138,22 +149,26 @@ func isAwaited(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 }
 
 // waitingSince returns since when a Pod has not been ready, or when it should have stopped. A crash-looping Pod may be
-// ready for a moment after each restart, which is no progress.
-func waitingSince(pod *corev1.Pod) time.Time {
+// ready for a moment after each restart, which is no progress. The time that a Pod waits for a VolumeTask does not
+// count.
+func waitingSince(pod *corev1.Pod, now time.Time) time.Time {
+	start := later(pod.CreationTimestamp.Time, scheduledAt(pod))
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return pod.DeletionTimestamp.Time
+	case podcontrol.IsWaitingForVolume(pod):
+		return now
 	case object.DiagnosePod(pod).CrashLooping:
-		return pod.CreationTimestamp.Time
+		return start
 	}
-	return later(pod.CreationTimestamp.Time, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
+	return later(start, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
 }
 
 // withPodDeadline adds a deadline to the result of checkPod, which may be nil. No controller enforces one.
 func withPodDeadline(w *pendingWorkload, pod *corev1.Pod) *pendingWorkload {
 	if w != nil {
 		w.object = pod
-		w.progress = func(time.Time) time.Time { return waitingSince(pod) }
+		w.progress = func(now time.Time) time.Time { return waitingSince(pod, now) }
 	}
 	return w
 }

@@ -1,8 +1,9 @@
 // Package revision reports the rollout progress of the active revision. The revision is Converged when it has taken
-// effect: nodes are drained, volumes have grown, declared Jobs have succeeded, and declared workloads are up to date
-// and available. Only what was already down, and is not affected by the commit, does not count. The revision is Failed
-// when a deadline is missed or a Job has failed. Until then, its message says what it is waiting for. The package also
-// decides whether a failed revision is rolled back. Start at reconcile; a rollback begins in rollBackOnFailure.
+// effect: nodes are drained, volumes have grown or been transferred, declared Jobs have succeeded, and declared
+// workloads are up to date and available. Only what was already down, and is not affected by the commit, does not
+// count. The revision is Failed when a deadline is missed or a Job has failed. Until then, its message says what it is
+// waiting for. The package also decides whether a failed revision is rolled back. Start at reconcile; a rollback begins
+// in rollBackOnFailure.
 package revision
 
 import (
@@ -35,6 +36,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(engine.FixedKey[*object.JobResult](activeKey)),
 		engine.Each(engine.FixedKey[*object.ExternalSecret](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
+		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil
 			return activeKey, isBare || pod.DeletionTimestamp != nil || stuckReason(pod) != ""

@@ -83,6 +83,9 @@ func (c rollbackCheck) skipReasonFor(failed object.Object) (why string) {
 	if !changedIn(c, namespace) {
 		return "nothing changed in namespace " + namespace
 	}
+	if task, ok := failed.(*object.VolumeTask); ok {
+		return c.skipReasonForTransfer(task)
+	}
 	if _, ok := failed.(*corev1.PersistentVolumeClaim); ok {
 		return "volumes do not shrink"
 	}

@@ -1,0 +1,160 @@
+package revision
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// pendingTransfers returns the transfers that the revision waits for. Those that are at work come first.
+func (c *progressCheck) pendingTransfers() []pendingWorkload {
+	var working, waiting []pendingWorkload
+	for task := range state.List[*object.VolumeTask](c, "") {
+		if !task.Spec.Type.IsTransfer() || !c.waitsFor(task) {
+			continue
+		}
+		w := pendingWorkload{
+			message:  func() string { return transferMessage(task) },
+			failed:   task.Status.NotFound,
+			object:   task,
+			progress: func(time.Time) time.Time { return c.transferProgress(task) },
+		}
+		if task.Spec.Waiting == "" {
+			working = append(working, w)
+		} else {
+			waiting = append(waiting, w)
+		}
+	}
+	return append(working, waiting...)
+}
+
+// waitsFor reports whether a transfer counts for the revision. One that cannot begin counts only if a commit has asked
+// for it; otherwise its Pods tell whether that matters. An earlier one counts if it is part of a drain or a rollout, if
+// an affected Pod waits for it, or if an earlier commit has asked for it and it had not failed.
+func (c *progressCheck) waitsFor(task *object.VolumeTask) bool {
+	isNew := !task.CreationTimestamp.Time.Before(c.activatedAt)
+	hadFailed := task.Status.ErrorSince != nil && task.Status.ErrorSince.Time.Before(c.activatedAt)
+	switch {
+	case !volumes.IsUnderway(task):
+		return isNew && task.Spec.Commit != ""
+	case isNew, task.Spec.Type == object.TaskMove, task.Spec.Commit != "" && !hadFailed:
+		return true
+	}
+	return slices.ContainsFunc(podsOfTask(c, task), func(pod *corev1.Pod) bool {
+		_, top := tables.Owners(c, pod)
+		return podcontrol.IsWaitingForVolume(pod) && !c.isUnaffected(pod) && !c.isUnaffected(top)
+	})
+}
+
+func podsOfTask(r state.Reader, task *object.VolumeTask) []*corev1.Pod {
+	return slices.Collect(state.ListBy(r, tables.PodsByClaim, volumes.ClaimOfTask(task).String()))
+}
+
+func transferMessage(task *object.VolumeTask) string {
+	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), volumes.DescribeTask(task))
+	if status := &task.Status; status.TotalBytes > 0 {
+		text += fmt.Sprintf(" (%s of %s)", volumes.FormatBytes(status.DoneBytes), volumes.FormatBytes(status.TotalBytes))
+	}
+	return joinReason(text, volumes.TaskObstacle(task))
+}
+
+// transferProgress returns when a transfer last advanced. A node that is Ready and reports no error is at work.
+func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
+	since := task.Spec.StepSince.Time
+	if task.Status.Error != "" && task.Status.ErrorSince != nil {
+		return task.Status.ErrorSince.Time
+	}
+	for _, node := range nodesOfTask(c, task) {
+		if !object.NodeReady(node) {
+			return later(since, object.NodeCondition(node, corev1.NodeReady).LastTransitionTime.Time)
+		}
+	}
+	if task.Spec.Waiting == "" {
+		return c.now
+	}
+	for other := range state.List[*object.VolumeTask](c, task.Namespace) { // They may share Pods, rollouts or budgets.
+		if other.Spec.Type.IsTransfer() && volumes.TaskObstacle(other) == "" || other.HoldsClaim() && other != task {
+			return c.now
+		}
+		since = later(since, other.Spec.StepSince.Time)
+	}
+	for _, pod := range podsOfTask(c, task) {
+		since = later(since, c.stopProgress(pod))
+	}
+	return since
+}
+
+// stopProgress returns when a Pod last came closer to being stopped, or when it is due to stop.
+func (c *progressCheck) stopProgress(pod *corev1.Pod) time.Time {
+	if pod.DeletionTimestamp != nil {
+		return pod.DeletionTimestamp.Time
+	}
+	last := c.budgets.lastReady(pod)
+	if node, ok := state.Get[*corev1.Node](c, state.Key{Name: pod.Spec.NodeName}); ok {
+		due, _ := c.evictionTime(pod, node)
+		last = later(last, due)
+	}
+	if _, top := tables.Owners(c, pod); top != nil {
+		for sibling := range tables.PodsOf(c, top) {
+			last = later(last, scheduledAt(sibling))
+			if object.PodReady(sibling) {
+				last = later(last, object.PodCondition(sibling, corev1.PodReady).LastTransitionTime.Time)
+			}
+		}
+	}
+	return last
+}
+
+// scheduledAt returns when a Pod with claims was bound, or was found to be unschedulable. Until then it may have waited
+// for its data. It returns the zero time for other Pods.
+func scheduledAt(pod *corev1.Pod) time.Time {
+	for range object.Claims(pod) {
+		return object.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time
+	}
+	return time.Time{}
+}
+
+func nodesOfTask(r state.Reader, task *object.VolumeTask) (nodes []*corev1.Node) {
+	for _, name := range []string{task.Spec.SourceNode, task.Spec.Node} {
+		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: name}); ok {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// unstartedMoves returns the first volume that must move and has no task yet. It records the volumes that must move and
+// cannot. This reads all claims, so it is called only when nothing else is pending.
+func (c *progressCheck) unstartedMoves() []pendingWorkload {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](c, "") {
+		key := state.KeyOf(claim)
+		switch move := podcontrol.MoveOf(c, claim); {
+		case move.Wanted() && tables.Transfer(c, key) == nil:
+			c.requeueAfter(outdatedRecheckInterval)
+			return []pendingWorkload{*pendingf("PersistentVolumeClaim %s is about to be moved: %s", key, move.Reason)}
+		case move.Reason != "":
+			c.unmoved = append(c.unmoved, key.String())
+		}
+	}
+	return nil
+}
+
+// skipReasonForTransfer is like skipReason for a transfer. Only a Move follows from what a rollback reverts.
+func (c rollbackCheck) skipReasonForTransfer(task *object.VolumeTask) (why string) {
+	if task.Spec.Type != object.TaskMove {
+		return "a rollback would not bring the data of claim " + volumes.ClaimOfTask(task).String()
+	}
+	for _, node := range nodesOfTask(c, task) {
+		why = cmp.Or(why, c.nodeProblem(node))
+	}
+	return why
+}
