@@ -47,6 +47,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 		printUnknownSecrets(w, r.Counts.NotCompared)
 	}
 	printPrivileges(w, r.Privileges())
+	printTransfers(w, r)
 	printOversized(w, r.Oversized)
 	if err := printVolumes(w, r.Volumes); err != nil {
 		return err

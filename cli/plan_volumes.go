@@ -17,6 +17,28 @@ func markDeleted(volumes []plan.VolumeChange, claims []string) {
 	}
 }
 
+// printTransfers prints the claims that get another volume, and the commit message lines that would undo restores.
+func printTransfers(w io.Writer, r *plan.Report) {
+	if len(r.Transfers) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Volumes"))
+	for i := range r.Transfers {
+		t := &r.Transfers[i]
+		sign := colorize(w, yellow, "~")
+		if t.Obstacle != "" {
+			sign = colorize(w, red, "!")
+		}
+		fmt.Fprintf(w, "  %s %s\n", sign, oneLine(t.Name()+" "+t.Describe()))
+	}
+	if lines := r.UndoLines(); len(lines) > 0 {
+		fmt.Fprint(w, "\nThe present data is kept. To get it back, add to the message of a later commit:\n\n")
+		for _, line := range lines {
+			fmt.Fprintln(w, oneLine(line))
+		}
+	}
+}
+
 // printOversized prints the claims whose volume would be larger than its disk.
 func printOversized(w io.Writer, claims []plan.OversizedClaim) {
 	if len(claims) == 0 {

@@ -146,6 +146,9 @@ func RecordEffect(report *Report) []byte {
 		entry := Entry{Warning: fmt.Sprintf(text, v.Namespace, v.Claim, v.Size), Destructive: v.Deleted}
 		r.add(scopeOf(claims, v.Namespace), func() Entry { return entry })
 	}
+	for i := range report.Transfers {
+		r.addTransfer(&report.Transfers[i], claims)
+	}
 	for _, claim := range report.Oversized {
 		r.warn(wildcardScope, "Claim %s", claim)
 	}

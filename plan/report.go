@@ -59,6 +59,8 @@ type Report struct {
 	Charts  []ChartChange  `json:"charts,omitempty"`
 	Pods    PodReport      `json:"pods"`
 	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
+	// Transfers are the claims that get another volume, or need one in vain, ordered by namespace and name.
+	Transfers []Transfer `json:"transfers,omitempty"`
 	// Stopped is how many running workloads the commit message allows a recovering cluster to stop.
 	Stopped int `json:"stopped,omitempty"`
 	// UnpulledImages are the images of new Pods that no node has yet.
@@ -219,5 +221,5 @@ type Unschedulable struct {
 // Empty reports whether the commit would change nothing. Objects that are not compared do not count.
 func (r *Report) Empty() bool {
 	return len(r.Problems) == 0 && len(r.Objects) == 0 && len(r.Pods.Workloads) == 0 &&
-		len(r.Charts) == 0 && len(r.Volumes) == 0 && r.Stopped == 0
+		len(r.Charts) == 0 && len(r.Volumes) == 0 && len(r.Transfers) == 0 && r.Stopped == 0
 }

@@ -32,6 +32,7 @@ func (r *Review) Comment(limits CommentLimits) string {
 	r.writeJobReruns(b)
 	r.writePreemptions(b)
 	r.writePods(b)
+	r.writeTransfers(b)
 	r.writeReleasedVolumes(b)
 	b.list("Add these lines to the merge commit message; they take effect only there", codeItems(r.Trailers))
 	r.writeSignature(b)
@@ -198,6 +199,17 @@ func placement(w *plan.Workload) string {
 		return ""
 	}
 	return " → " + strings.Join(nodes, ", ")
+}
+
+// writeTransfers lists the claims that get another volume, or need one in vain.
+func (r *Review) writeTransfers(b *commentBuilder) {
+	var items []string
+	for i := range r.Report.Transfers {
+		t := &r.Report.Transfers[i]
+		items = append(items, "- "+codeSpan(t.Name())+": "+truncatedCodeSpan(maxMessageLen, t.Describe()))
+	}
+	b.list("Volumes", items)
+	b.list("To get the present data back, add these lines to a later commit", codeItems(r.Report.UndoLines()))
 }
 
 // writeReleasedVolumes lists the volumes that lose their claim.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -51,7 +52,35 @@ func (r *Review) Verdict() (safe bool, reason string) {
 	if len(parts) == 0 || len(r.Report.Objects) > 0 {
 		parts = append(parts, changeSummary(&r.Report))
 	}
-	return len(losses) == 0, strings.Join(parts, ", ")
+	transfers, stuck := transferSummary(r.Report.Transfers)
+	return len(losses) == 0 && !stuck, strings.Join(append(parts, transfers...), ", ")
+}
+
+// transferSummary counts the claims that get another volume. stuck reports whether one cannot get the data that it asks
+// for. A volume that cannot move keeps its data, and its Pods tell whether that is an outage.
+func transferSummary(transfers []plan.Transfer) (parts []string, stuck bool) {
+	var moved, replaced, blocked int
+	for i := range transfers {
+		switch t := &transfers[i]; {
+		case t.Obstacle != "":
+			blocked++
+			stuck = stuck || t.Type != object.TaskMove
+		case t.Type == object.TaskMove:
+			moved++
+		default:
+			replaced++
+		}
+	}
+	if moved > 0 {
+		parts = append(parts, pluralize(moved, "volume")+" "+conjugate(moved, "move"))
+	}
+	if replaced > 0 {
+		parts = append(parts, pluralize(replaced, "claim")+" "+conjugate(replaced, "get")+" other data")
+	}
+	if blocked > 0 {
+		parts = append(parts, pluralize(blocked, "volume")+" cannot be transferred")
+	}
+	return parts, stuck
 }
 
 func heldVerdict(h *plan.Hold) string {

@@ -26,4 +26,4 @@ func ApplyAndConverge(ctx context.Context, s *state.Store, cluster Cluster, desi
 }
 
 // Agents returns the controllers that stand in for the agents of nodes.
-func Agents() []engine.Controller { return simulatedAgents() }
+func Agents() []engine.Controller { return new(fork).simulatedAgents() }

@@ -77,7 +77,7 @@ func estimateWork(p *plan.Plan) (n int) {
 // resume sets up the controllers as if they had already reconciled the fork's state. This skips the initial
 // reconciliation.
 func (f *fork) resume() {
-	f.runner = engine.NewSerialRunner(f.store, simulatedAgents())
+	f.runner = engine.NewSerialRunner(f.store, f.simulatedAgents())
 	f.runner.Resume(f.store, f.Controllers)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -29,6 +30,7 @@ const maxRounds = 2000
 type Cluster struct {
 	Controllers []engine.Controller
 	Rules       plan.Rules
+	Usage       *usage.Table // tells the sizes of volumes; may be nil
 }
 
 // Commit describes where the declarations come from. Every field may be empty.
@@ -89,17 +91,20 @@ func Pending(ctx context.Context, snap *state.Snapshot, cluster Cluster) (plan.P
 type fork struct {
 	Cluster
 	store     *state.Store
+	started   time.Time
 	now       time.Time
 	runner    *engine.SerialRunner // nil until the first call of converge
 	bindings  []sched.Binding      // every binding that the scheduler has made
 	preempted []sched.Preempted
+	transfers []*object.VolumeTask // the last version of every transfer, in the order of their appearance
 }
 
 // runOnFork runs fn on a fork of snap. A committer goroutine applies fn's writes, and exits before runOnFork returns.
 func runOnFork(
 	ctx context.Context, snap *state.Snapshot, cluster Cluster, fn func(context.Context, *fork) error,
 ) error {
-	f := &fork{Cluster: cluster, now: time.Now()}
+	f := &fork{Cluster: cluster, started: time.Now()}
+	f.now = f.started
 	f.store = state.Fork(snap, func() time.Time { return f.now }) // so that the result does not depend on speed
 	ctx, cancel := context.WithCancel(ctx)
 	var committer sync.WaitGroup
@@ -143,6 +148,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 		return fmt.Errorf("simulate the current state: %w", err)
 	}
 	before := f.store.View()
+	f.transfers = nil
 	if err := f.activate(ctx, desired, commit); err != nil {
 		return fmt.Errorf("simulate the activation: %w", err)
 	}
@@ -161,6 +167,8 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Pods.ServicesWithoutPods = servicesWithoutPods(before, after)
 	report.Pods.Preempted = preemptedPods(before, after, f.preempted)
 	report.Volumes = releasedVolumes(before, after, undeclaredClaims(commit.Deletes, desired))
+	report.Transfers = f.reportTransfers(before, after)
+	report.Volumes = withoutReplaced(report.Volumes, report.Transfers)
 	markRetained(report.Objects, after)
 	report.Oversized = oversizedClaims(before, after)
 	report.UnpulledImages = plan.WithoutEncryptedImages(unpulledImages(before, after), desired)
@@ -197,7 +205,7 @@ var errNotConverged = errors.New("controllers and scheduler do not converge")
 // minReadySeconds. It repeats both steps until the store no longer changes.
 func (f *fork) converge(ctx context.Context) error {
 	if f.runner == nil {
-		f.runner = engine.NewSerialRunner(f.store, append(simulatedAgents(), f.Controllers...))
+		f.runner = engine.NewSerialRunner(f.store, append(f.simulatedAgents(), f.Controllers...))
 	}
 	lastWaitVersion := state.Version(0)
 	for range maxRounds {
@@ -224,8 +232,8 @@ func (f *fork) converge(ctx context.Context) error {
 }
 
 // simulatedAgents returns the controllers that stand in for the agents of all nodes.
-func simulatedAgents() []engine.Controller {
-	return []engine.Controller{podSimulator(), imagePullSimulator(), taskSimulator()}
+func (f *fork) simulatedAgents() []engine.Controller {
+	return []engine.Controller{podSimulator(), imagePullSimulator(), taskSimulator(f.recordTransfer)}
 }
 
 // schedule runs one pass of the scheduler.

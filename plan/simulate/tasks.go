@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"slices"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -8,11 +9,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// taskSimulator simulates the work of Ready nodes on VolumeTasks: each step succeeds immediately.
-func taskSimulator() engine.Controller {
+// taskSimulator simulates the work of Ready nodes on VolumeTasks: each step succeeds immediately. It passes every
+// version of every task to observe, because a task may be gone before its turn comes.
+func taskSimulator(observe func(*object.VolumeTask)) engine.Controller {
 	return engine.Controller{
-		Name:     "simulated tasks",
-		Triggers: []engine.Trigger{engine.Each(engine.Self[*object.VolumeTask])},
+		Name: "simulated tasks",
+		Triggers: []engine.Trigger{engine.Each(func(task *object.VolumeTask) (state.Key, bool) {
+			observe(task)
+			return state.KeyOf(task), true
+		})},
 		Reconcile: func(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 			if task, ok := state.Get[*object.VolumeTask](tx, key); ok && canWorkOn(tx, task) {
 				completed := task.DeepCopy()
@@ -22,6 +27,17 @@ func taskSimulator() engine.Controller {
 			}
 			return 0, nil
 		},
+	}
+}
+
+func (f *fork) recordTransfer(task *object.VolumeTask) {
+	if !task.Spec.Type.IsTransfer() {
+		return
+	}
+	if i := slices.IndexFunc(f.transfers, func(t *object.VolumeTask) bool { return t.UID == task.UID }); i >= 0 {
+		f.transfers[i] = task
+	} else {
+		f.transfers = append(f.transfers, task)
 	}
 }
 

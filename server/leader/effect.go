@@ -13,8 +13,10 @@ import (
 
 // simulateEffect is gitsync's Simulator. It delays the simulation so that the forecast can run first, because the
 // scheduler is waiting for the forecast.
-func simulateEffect(before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string) gitsync.Simulation {
-	effect := simulate.Effect(before, SimulationConfig(), desired, p, deletes)
+func (r *Runner) simulateEffect(
+	before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string,
+) gitsync.Simulation {
+	effect := simulate.Effect(before, MeasuredSimulation(r.Usage), desired, p, deletes)
 	start := time.Now().Add(simulate.MaxForecastTime)
 	return func(ctx context.Context) (plan.Report, error) {
 		if !backoff.Sleep(ctx, time.Until(start)) {

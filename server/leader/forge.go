@@ -46,7 +46,7 @@ func (r *Runner) startPullRequestReviews(ctx context.Context, g *errgroup.Group)
 	g.Go(func() error {
 		return review.Run(ctx, review.Config{
 			Git:     repository,
-			Cluster: SimulationConfig(),
+			Cluster: MeasuredSimulation(r.Usage),
 			Forge:   r.OpenForge,
 			Log:     r.Log,
 		}, r.Store)

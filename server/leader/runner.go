@@ -120,6 +120,13 @@ func SimulationConfig() simulate.Cluster {
 	return simulate.Cluster{Controllers: Controllers(nil), Rules: gitsync.PlanRules}
 }
 
+// MeasuredSimulation is like SimulationConfig, for plans that show how much data volumes have.
+func MeasuredSimulation(table *usage.Table) simulate.Cluster {
+	cluster := SimulationConfig()
+	cluster.Usage = table
+	return cluster
+}
+
 // Runner runs the work that this server does while it is the leader.
 type Runner struct {
 	*peers.Peers
@@ -206,7 +213,7 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 			r.commits.Announce(forecast)
 		}
 	}
-	git.Simulator = simulateEffect
+	git.Simulator = r.simulateEffect
 	git.ClusterLock = r.clusterLock
 	git.ClusterKeys = r.Issuers.Keys
 	g.Go(func() error {

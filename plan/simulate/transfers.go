@@ -1,0 +1,149 @@
+package simulate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// reportTransfers lists the claims that the commit gives another volume, and those that newly need one in vain.
+func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer) {
+	for _, task := range f.transfers {
+		if t, ok := f.describeTransfer(before, after, task); ok {
+			all = append(all, t)
+		}
+	}
+	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
+		move := podcontrol.MoveOf(after, claim)
+		if move.Reason == "" || move.Obstacle == "" {
+			continue
+		}
+		if old := claimOf(before, state.KeyOf(claim)); old == nil || podcontrol.MoveOf(before, old).Reason == "" {
+			t := plan.Transfer{Type: object.TaskMove, Namespace: claim.Namespace, Claim: claim.Name}
+			f.setSource(&t, volumes.BoundVolume(after, claim))
+			t.Obstacle = move.Obstacle
+			all = append(all, t)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
+	return all
+}
+
+func claimOf(r state.Reader, key state.Key) *corev1.PersistentVolumeClaim {
+	claim, _ := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	return claim
+}
+
+// volumeOf returns the name of the volume that a claim is bound to, or "".
+func volumeOf(r state.Reader, key state.Key) string {
+	if claim := claimOf(r, key); claim != nil && volumes.BoundVolume(r, claim) != nil {
+		return claim.Spec.VolumeName
+	}
+	return ""
+}
+
+// describeTransfer describes the outcome of a task. ok is false if the task was cancelled, was already stuck before the
+// commit, or only gives a new claim its empty volume.
+func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeTask) (t plan.Transfer, ok bool) {
+	key := volumes.ClaimOfTask(task)
+	t = plan.Transfer{Type: task.Spec.Type, Namespace: key.Namespace, Claim: key.Name, ToNode: task.Spec.Node}
+	previous := volumeOf(before, key)
+	if left := tables.Transfer(after, key); left != nil && left.UID == task.UID {
+		if old := tables.Transfer(before, key); old != nil && old.UID == task.UID || isUnwanted(after, left) {
+			return t, false
+		}
+		t.Obstacle = cmp.Or(volumes.TaskObstacle(left), "it does not complete")
+	} else if hasCompleted(after, task) {
+		t.Released = previous
+	} else {
+		return t, false
+	}
+	if task.Spec.Commit != "" && t.Released != "" {
+		t.Undo = "Restore-Volume: " + t.Name() + "@" + t.Released
+	}
+	source := task.Spec.Restore
+	if source == nil {
+		volume, _ := state.Get[*corev1.PersistentVolume](before, state.Key{Name: task.Spec.Volume})
+		if volume == nil {
+			volume, _ = state.Get[*corev1.PersistentVolume](after, state.Key{Name: task.Spec.Volume})
+		}
+		f.setSource(&t, volume)
+		return t, true
+	}
+	if from := (state.Key{Namespace: source.Namespace, Name: source.Claim}); from != key {
+		t.Source = from.String()
+	}
+	t.Backup = f.backupFor(before, source)
+	return t, t.Backup != nil || previous != "" || !source.AllowEmpty
+}
+
+// isUnwanted reports whether a task waits only for a Pod to use its claim.
+func isUnwanted(r state.Reader, task *object.VolumeTask) bool {
+	key := volumes.ClaimOfTask(task)
+	hasPod := func(c podcontrol.Consumer) bool { return c.Pod != nil }
+	return task.Spec.Commit == "" && volumeOf(r, key) == "" && !slices.ContainsFunc(podcontrol.Consumers(r, key), hasPod)
+}
+
+// hasCompleted reports whether a task that is gone has given its claim a volume. Another task may have followed.
+func hasCompleted(r state.Reader, task *object.VolumeTask) bool {
+	name := task.Spec.Volume
+	if task.Spec.NewVolume != nil {
+		name = task.Spec.NewVolume.Name
+	} else if task.Spec.Type != object.TaskRebind {
+		return false
+	}
+	bound := volumeOf(r, volumes.ClaimOfTask(task))
+	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
+	return ok && (bound == name || volume.Annotations[object.EraseAnnotation] != "true" &&
+		task.Spec.Step == object.StepFinish && volumes.NewestCopy(r, volume).Name == bound)
+}
+
+// setSource describes the volume whose data a transfer takes. The volume may be nil.
+func (f *fork) setSource(t *plan.Transfer, volume *corev1.PersistentVolume) {
+	if volume == nil {
+		return
+	}
+	t.Volume, t.FromNode = volume.Name, object.VolumeNode(volume)
+	t.Capacity = volume.Spec.Capacity.Storage().String()
+	if ref := volume.Spec.ClaimRef; ref != nil && (ref.Namespace != t.Namespace || ref.Name != t.Claim) {
+		t.Source = ref.Namespace + "/" + ref.Name
+	}
+	if f.Usage == nil {
+		return
+	}
+	if used, ok := f.Usage.Get(t.FromNode).Volume(volume.Name); ok && !used.Shared {
+		t.Used = new(int64(used.Bytes.Used))
+	}
+}
+
+// backupFor returns the backup that a restore selects among those that the cluster knows, or nil.
+func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.RestoredBackup {
+	backup, ok := state.Get[*object.Backup](r, state.Key{Namespace: source.Namespace, Name: source.Claim})
+	if !ok {
+		return nil
+	}
+	for _, s := range backup.Status.Snapshots {
+		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
+		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
+			age := max(0, f.started.Sub(s.Time.Time))
+			return &plan.RestoredBackup{ID: s.ID, Time: s.Time.UTC(), AgeSeconds: int64(age.Seconds()), Bytes: s.Bytes}
+		}
+	}
+	return nil
+}
+
+// withoutReplaced omits the volumes that a transfer releases, unless their data is deleted. Their claims stay.
+func withoutReplaced(released []plan.VolumeChange, transfers []plan.Transfer) []plan.VolumeChange {
+	return slices.DeleteFunc(released, func(v plan.VolumeChange) bool {
+		return !v.Deleted && slices.ContainsFunc(transfers, func(t plan.Transfer) bool { return t.Released == v.Volume })
+	})
+}

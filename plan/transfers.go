@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// Transfer is a claim that gets another volume, or that needs one and cannot get it.
+type Transfer struct {
+	Type      object.TaskType `json:"type"`
+	Namespace string          `json:"namespace"`
+	Claim     string          `json:"claim"`
+	// Source is the claim, as namespace/name, whose data this one gets. It is "" if the data is the claim's own.
+	Source string `json:"source,omitempty"`
+	// Volume is the volume that is moved, cloned or rebound.
+	Volume   string `json:"volume,omitempty"`
+	FromNode string `json:"fromNode,omitempty"`
+	ToNode   string `json:"toNode,omitempty"`
+	Capacity string `json:"capacity,omitempty"`  // of Volume
+	Used     *int64 `json:"usedBytes,omitempty"` // of Volume; nil if unknown
+	// Backup is the backup that is restored. It is nil if the cluster knows none that matches.
+	Backup *RestoredBackup `json:"backup,omitempty"`
+	// Released is the volume that the claim has had. It is kept like any released volume.
+	Released string `json:"released,omitempty"`
+	Undo     string `json:"undo,omitempty"`     // the line of a commit message that brings Released back
+	Obstacle string `json:"obstacle,omitempty"` // why the transfer would not complete
+}
+
+// RestoredBackup describes the backup that a Transfer restores.
+type RestoredBackup struct {
+	ID         string    `json:"id"`
+	Time       time.Time `json:"time"`
+	AgeSeconds int64     `json:"ageSeconds"` // when the plan was computed
+	Bytes      int64     `json:"bytes,omitempty"`
+}
+
+// Name returns the claim as namespace/name.
+func (t *Transfer) Name() string { return t.Namespace + "/" + t.Claim }
+
+// Describe says what happens to the claim's data, such as "moves from node n1 to node n2 (1.5 GiB)".
+func (t *Transfer) Describe() string {
+	if t.Obstacle != "" {
+		return t.describeObstacle() + ": " + t.Obstacle
+	}
+	switch t.Type {
+	case object.TaskMove:
+		return fmt.Sprintf("moves from node %s to node %s (%s)", t.FromNode, t.ToNode, t.size())
+	case object.TaskClone:
+		return fmt.Sprintf("is cloned from %s to node %s (%s)", t.origin(), t.ToNode, t.size())
+	case object.TaskRebind:
+		return fmt.Sprintf("takes over %s (%s)", t.origin(), t.size())
+	}
+	return fmt.Sprintf("is restored on node %s from %s", t.ToNode, t.describeBackup())
+}
+
+func (t *Transfer) describeObstacle() string {
+	switch {
+	case t.Type == object.TaskMove:
+		return fmt.Sprintf("cannot move from node %s (%s)", t.FromNode, t.size())
+	case t.Type == object.TaskClone:
+		return "cannot be cloned from " + t.origin()
+	case t.Type == object.TaskRebind:
+		return "cannot take over " + t.origin()
+	}
+	return "cannot be restored"
+}
+
+func (t *Transfer) origin() string {
+	if t.Source == "" {
+		return "volume " + t.Volume
+	}
+	return "the volume of " + t.Source
+}
+
+func (t *Transfer) size() string {
+	if t.Used == nil {
+		return "up to " + t.Capacity
+	}
+	return volumes.FormatBytes(*t.Used)
+}
+
+func (t *Transfer) describeBackup() string {
+	of := ""
+	if t.Source != "" {
+		of = " of " + t.Source
+	}
+	b := t.Backup
+	if b == nil {
+		return "a backup" + of + ", if the repository has one; the cluster knows none that matches"
+	}
+	details := duration.HumanDuration(time.Duration(b.AgeSeconds)*time.Second) + " old"
+	if b.Bytes > 0 {
+		details += ", " + volumes.FormatBytes(b.Bytes)
+	}
+	return fmt.Sprintf("backup %s%s, taken at %s (%s)", b.ID, of, b.Time.UTC().Format(time.RFC3339), details)
+}
+
+// UndoLines returns the lines of a commit message that undo the restores of a report.
+func (r *Report) UndoLines() (lines []string) {
+	for i := range r.Transfers {
+		if line := r.Transfers[i].Undo; line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// addTransfer records a transfer. Its details may be about nodes, volumes, Pods, backups and other namespaces, so those
+// who may read only the claim get a summary (P14).
+func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
+	summary := map[object.TaskType]string{
+		object.TaskMove:    "moves to another node",
+		object.TaskClone:   "is cloned from another claim",
+		object.TaskRebind:  "takes over an existing volume",
+		object.TaskRestore: "is restored from a backup",
+	}[t.Type]
+	if t.Obstacle != "" {
+		summary = "needs another volume, but cannot get it"
+	}
+	r.warn(scopeOf(claims, t.Namespace), "Claim %s %s", t.Name(), summary)
+	details := t.Describe()
+	if t.Undo != "" {
+		details += "; to undo that, commit " + t.Undo
+	}
+	r.warn(wildcardScope, "Claim %s %s", t.Name(), details)
+}
