@@ -126,8 +126,8 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 		case !isAwaited(r, workload, pod):
 		case podcontrol.Active(pod) && object.PodReady(pod):
 			lastReady = later(lastReady, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
-		case !stalled || waitingSince(pod, now).Before(oldestProblem):
-			stalled, oldestProblem = true, waitingSince(pod, now)
+		case !stalled || waitingSince(r, pod, now).Before(oldestProblem):
+			stalled, oldestProblem = true, waitingSince(r, pod, now)
 		}
 	}
 	_, isDaemonSet := workload.(*appsv1.DaemonSet) // It names nodes that are down, but waits only briefly for them.
@@ -151,12 +151,12 @@ func isAwaited(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 // waitingSince returns since when a Pod has not been ready, or when it should have stopped. A crash-looping Pod may be
 // ready for a moment after each restart, which is no progress. The time that a Pod waits for a VolumeTask does not
 // count.
-func waitingSince(pod *corev1.Pod, now time.Time) time.Time {
+func waitingSince(r state.Reader, pod *corev1.Pod, now time.Time) time.Time {
 	start := later(pod.CreationTimestamp.Time, scheduledAt(pod))
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return pod.DeletionTimestamp.Time
-	case podcontrol.IsWaitingForVolume(pod):
+	case podcontrol.IsWaitingForVolume(pod) && !lacksSource(r, pod):
 		return now
 	case object.DiagnosePod(pod).CrashLooping:
 		return start
@@ -165,10 +165,10 @@ func waitingSince(pod *corev1.Pod, now time.Time) time.Time {
 }
 
 // withPodDeadline adds a deadline to the result of checkPod, which may be nil. No controller enforces one.
-func withPodDeadline(w *pendingWorkload, pod *corev1.Pod) *pendingWorkload {
+func withPodDeadline(r state.Reader, w *pendingWorkload, pod *corev1.Pod) *pendingWorkload {
 	if w != nil {
 		w.object = pod
-		w.progress = func(now time.Time) time.Time { return waitingSince(pod, now) }
+		w.progress = func(now time.Time) time.Time { return waitingSince(r, pod, now) }
 	}
 	return w
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -23,12 +24,12 @@ func (c *progressCheck) pendingTransfers() []pendingWorkload {
 			continue
 		}
 		w := pendingWorkload{
-			message:  func() string { return transferMessage(task) },
+			message:  func() string { return transferMessage(c, task) },
 			failed:   task.Status.NotFound,
 			object:   task,
 			progress: func(time.Time) time.Time { return c.transferProgress(task) },
 		}
-		if task.Spec.Waiting == "" {
+		if task.Spec.Waiting == "" || task.Status.Error != "" {
 			working = append(working, w)
 		} else {
 			waiting = append(waiting, w)
@@ -59,12 +60,28 @@ func podsOfTask(r state.Reader, task *object.VolumeTask) []*corev1.Pod {
 	return slices.Collect(state.ListBy(r, tables.PodsByClaim, volumes.ClaimOfTask(task).String()))
 }
 
-func transferMessage(task *object.VolumeTask) string {
+// lacksSource reports whether a claim of a Pod waits for data that no transfer is bringing.
+func lacksSource(r state.Reader, pod *corev1.Pod) bool {
+	for _, name := range object.Claims(pod) {
+		key := state.Key{Namespace: pod.Namespace, Name: name}
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+		if ok && tables.Transfer(r, key) == nil && volumes.AwaitedData(r, claim) != "" {
+			return true
+		}
+	}
+	return false
+}
+
+func transferMessage(r state.Reader, task *object.VolumeTask) string {
 	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), volumes.DescribeTask(task))
 	if status := &task.Status; status.TotalBytes > 0 {
 		text += fmt.Sprintf(" (%s of %s)", volumes.FormatBytes(status.DoneBytes), volumes.FormatBytes(status.TotalBytes))
 	}
-	return joinReason(text, volumes.TaskObstacle(task))
+	text = joinReason(text, volumes.TaskObstacle(task))
+	if advice := volumes.RestoreAdvice(r, task); advice != "" {
+		text = strings.TrimSuffix(text, ".") + ". " + advice
+	}
+	return text
 }
 
 // transferProgress returns when a transfer last advanced. A node that is Ready and reports no error is at work.
@@ -78,11 +95,11 @@ func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
 			return later(since, object.NodeCondition(node, corev1.NodeReady).LastTransitionTime.Time)
 		}
 	}
-	if task.Spec.Waiting == "" {
+	if isAtWork(task) {
 		return c.now
 	}
 	for other := range state.List[*object.VolumeTask](c, task.Namespace) { // They may share Pods, rollouts or budgets.
-		if other.Spec.Type.IsTransfer() && volumes.TaskObstacle(other) == "" || other.HoldsClaim() && other != task {
+		if isAtWork(other) && (other.Spec.Type.IsTransfer() || other.HoldsClaim()) {
 			return c.now
 		}
 		since = later(since, other.Spec.StepSince.Time)
@@ -91,6 +108,10 @@ func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
 		since = later(since, c.stopProgress(pod))
 	}
 	return since
+}
+
+func isAtWork(task *object.VolumeTask) bool {
+	return (task.Spec.Step == object.StepCopy || task.Spec.Step == object.StepFinish) && volumes.TaskObstacle(task) == ""
 }
 
 // stopProgress returns when a Pod last came closer to being stopped, or when it is due to stop.

@@ -82,7 +82,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 		case obj == nil:
 			found = pendingf("%s %s is being recreated", kind.Kind, keys[i])
 		case isPod:
-			found = withPodDeadline(checkPod(r, obj.(*corev1.Pod)), obj.(*corev1.Pod))
+			found = withPodDeadline(r, checkPod(r, obj.(*corev1.Pod)), obj.(*corev1.Pod))
 		default:
 			found = checkWorkload(r, obj)
 		}
