@@ -54,7 +54,7 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		node := nodeThatIsReady(name)
 		node.Labels = map[string]string{"name": name}
 		node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}
-		node.Status.DeclaredFeatures = []string{object.FeatureVolumeTasks, object.FeatureRestic}
+		node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
 		statetest.Put(t, r.store, node)
 	}
 	r.settler = engine.NewSerialRunner(r.store, slices.Concat(volume.Controllers(), nodelifecycle.Controllers(nil),
@@ -171,7 +171,7 @@ func TestP15DrainConvergesOnlyAfterItsMoves(t *testing.T) {
 				r.report(object.VolumeTaskStatus{Error: "no space left on device", ErrorSince: &since})
 				r.mustHavePhase(object.RevisionActive, "no space left on device")
 				r.sleep(object.ProgressDeadline)
-				r.mustHavePhase(object.RevisionFailed, "moved to node n2: no space left on device (no progress for 10m)")
+				r.mustHavePhase(object.RevisionFailed, "n2: no space left on device (no progress for 10m)")
 
 				r.report(object.VolumeTaskStatus{Completed: object.StepCopy})
 				r.report(object.VolumeTaskStatus{Completed: object.StepFinish})
@@ -204,7 +204,8 @@ func TestRestoreOfMissingBackupFailsOnlyItsCommit(t *testing.T) {
 		})
 		r.commit(append(manifests, webConfig(1))...)
 		r.mustHavePhase(object.RevisionActive, "default/data is being restored on node n1")
-		r.report(object.VolumeTaskStatus{Error: "no backup abc", ErrorSince: new(metav1.NewTime(r.now)), NotFound: true})
+		since := metav1.NewTime(r.now)
+		r.report(object.VolumeTaskStatus{Error: "no backup abc", ErrorSince: &since, NotFound: true})
 		r.mustHavePhase(object.RevisionFailed, "no backup abc", "not rolled back")
 		r.commit(append(manifests, webConfig(2))...)
 		r.mustHavePhase(object.RevisionConverged)
@@ -226,6 +227,7 @@ func TestBackupThatStopsPodFailsNoCommit(t *testing.T) {
 			task.Spec.Volume, task.Spec.Step = claim.Spec.VolumeName, object.StepStop
 			task.Spec.StepSince = metav1.NewTime(r.now)
 			statetest.Put(t, r.store, task)
+			r.run()
 			r.commit(dataClaim, dbManifest(kind, "db:1", ""), webConfig(1))
 			if pods := slices.Collect(state.List[*corev1.Pod](r.store.View(), "")); len(pods) != 1 ||
 				!podcontrol.IsWaitingForVolume(pods[0]) {

@@ -2,8 +2,8 @@ package sched
 
 import (
 	"fmt"
-	"strings"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -26,17 +27,22 @@ func aTransfer(taskType object.TaskType, claim, node string, step object.TaskSte
 	return task
 }
 
+func aCluster() *object.Cluster {
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
+	cluster.Status.Level = object.Level
+	return cluster
+}
+
 func oneCPU(name string, options ...nodeOption) *corev1.Node {
 	return aNode(name, append(options, allocatable("cpu", "1", "pods", "9"))...)
 }
 
 func TestPodWaitsForItsDataAndKeepsItsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
-		cluster.Status.Level = object.Level
 		db := aPod("db", mounts("data"), withRequests("cpu", "1"))
 		task := aTransfer(object.TaskRestore, "data", "a", object.StepCopy, db)
-		s := startScheduler(t, cluster, oneCPU("a"), aClaim("data", ""), task, aPod("older", withRequests("cpu", "1")))
+		older := aPod("older", withRequests("cpu", "1"))
+		s := startScheduler(t, aCluster(), oneCPU("a"), aClaim("data", ""), task, older)
 		time.Sleep(time.Second)
 		statetest.Put(t, s, db)
 		time.Sleep(time.Second)
@@ -128,7 +134,10 @@ func TestFindNodes(t *testing.T) {
 			want:     []string{"1 Insufficient cpu", "a"},
 		},
 		"another volume of the Pod stays": {
-			objects:  []object.Object{aClaim("logs", "disks"), aVolume("disk", "1Gi", "b")},
+			objects: []object.Object{
+				aClass("disks", object.NoProvisioner, storagev1.VolumeBindingWaitForFirstConsumer, nil),
+				aClaim("logs", "disks"), aVolume("disk", "1Gi", "b"),
+			},
 			requests: []volumes.NodeRequest{request("x", mounts("logs"))},
 			want:     []string{"b"},
 		},
@@ -146,7 +155,8 @@ func TestFindNodes(t *testing.T) {
 			want:     []string{"b", "a"},
 		},
 	} {
-		s := statetest.New(t, tc.objects...)
+		s := statetest.New(t, aCluster())
+		statetest.Put(t, s, tc.objects...)
 		for _, node := range []string{"a", "b"} {
 			if _, ok := state.Get[*corev1.Node](s.View(), state.Key{Name: node}); !ok {
 				statetest.Put(t, s, oneCPU(node))

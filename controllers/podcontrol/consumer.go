@@ -92,7 +92,9 @@ func isOutdated(r state.Reader, top, owner object.Object, pod *corev1.Pod) bool 
 	case !object.IsUpToDate(top, owner, pod):
 		return true
 	}
-	return !rollout.Observed && !SameTemplate(tables.TemplateOf(r, owner, pod), workload.Template(top))
+	// A Deployment that recreates its Pods gets its new ReplicaSet only after the old Pods have stopped.
+	mayLag := !rollout.Observed || owner.GetUID() != top.GetUID() && !rollout.Completed
+	return mayLag && !SameTemplate(tables.TemplateOf(r, owner, pod), workload.Template(top))
 }
 
 // declaredNodeName returns the nodeName with which Git declares a standalone Pod, or "".

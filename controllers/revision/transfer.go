@@ -75,7 +75,7 @@ func lacksSource(r state.Reader, pod *corev1.Pod) bool {
 func transferMessage(r state.Reader, task *object.VolumeTask) string {
 	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), volumes.DescribeTask(task))
 	if status := &task.Status; status.TotalBytes > 0 {
-		text += fmt.Sprintf(" (%s of %s)", volumes.FormatBytes(status.DoneBytes), volumes.FormatBytes(status.TotalBytes))
+		text += " (" + volumes.FormatBytes(status.DoneBytes) + " of " + volumes.FormatBytes(status.TotalBytes) + ")"
 	}
 	text = joinReason(text, volumes.TaskObstacle(task))
 	if advice := volumes.RestoreAdvice(r, task); advice != "" {
@@ -111,7 +111,8 @@ func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
 }
 
 func isAtWork(task *object.VolumeTask) bool {
-	return (task.Spec.Step == object.StepCopy || task.Spec.Step == object.StepFinish) && volumes.TaskObstacle(task) == ""
+	step := task.Spec.Step
+	return (step == object.StepCopy || step == object.StepFinish) && volumes.TaskObstacle(task) == ""
 }
 
 // stopProgress returns when a Pod last came closer to being stopped, or when it is due to stop.

@@ -90,7 +90,8 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 func isUnwanted(r state.Reader, task *object.VolumeTask) bool {
 	key := volumes.ClaimOfTask(task)
 	hasPod := func(c podcontrol.Consumer) bool { return c.Pod != nil }
-	return task.Spec.Commit == "" && volumeOf(r, key) == "" && !slices.ContainsFunc(podcontrol.Consumers(r, key), hasPod)
+	return task.Spec.Commit == "" && volumeOf(r, key) == "" &&
+		!slices.ContainsFunc(podcontrol.Consumers(r, key), hasPod)
 }
 
 // hasCompleted reports whether a task that is gone has given its claim a volume. Another task may have followed.
@@ -144,6 +145,7 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.Res
 // withoutReplaced omits the volumes that a transfer releases, unless their data is deleted. Their claims stay.
 func withoutReplaced(released []plan.VolumeChange, transfers []plan.Transfer) []plan.VolumeChange {
 	return slices.DeleteFunc(released, func(v plan.VolumeChange) bool {
-		return !v.Deleted && slices.ContainsFunc(transfers, func(t plan.Transfer) bool { return t.Released == v.Volume })
+		releases := func(t plan.Transfer) bool { return t.Released == v.Volume }
+		return !v.Deleted && slices.ContainsFunc(transfers, releases)
 	})
 }

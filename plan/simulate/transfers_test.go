@@ -30,7 +30,7 @@ func clusterThatTransfers(t *testing.T, objects []object.Object, manifests ...st
 	t.Helper()
 	for _, o := range objects {
 		if node, ok := o.(*corev1.Node); ok {
-			node.Status.DeclaredFeatures = []string{object.FeatureVolumeTasks, object.FeatureRestic}
+			node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
 		}
 	}
 	s := statetest.New(t, objects...)
@@ -97,7 +97,8 @@ func TestPlanShowsMoves(t *testing.T) {
 			tc.used.Name = dataVolume(s)
 			table.Put(&usage.Report{Node: "n1", Volumes: []usage.Volume{tc.used}})
 			declared := desired(t, tc.claim, database, drainedNode)
-			got, err := simulate.Run(t.Context(), s.View(), leader.MeasuredSimulation(table), declared, simulate.Commit{})
+			cluster := leader.MeasuredSimulation(table)
+			got, err := simulate.Run(t.Context(), s.View(), cluster, declared, simulate.Commit{})
 			mustTransfer(t, got, err, tc.want)
 			if got.Pods.Replaced != 1 || got.Pods.Unschedulable != tc.unschedulable {
 				t.Errorf("Pods: %+v", got.Pods)
