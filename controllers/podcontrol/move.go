@@ -87,7 +87,7 @@ func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 func (c *Consumer) whyLeave(r state.Reader, volume *corev1.PersistentVolume, node *corev1.Node) string {
 	running := c.Pod != nil && c.Pod.Spec.NodeName == node.Name
 	if c.Allows(node) {
-		if other := nodeOfNewerVolume(r, c.Next, volume); other != "" && !running {
+		if other := c.nodeOfNewerVolume(r, volume); other != "" && !running {
 			return fmt.Sprintf("another volume of Pod %s is on node %s", c.Next.Name, other)
 		}
 		return ""
@@ -105,17 +105,20 @@ func (c *Consumer) whyLeave(r state.Reader, volume *corev1.PersistentVolume, nod
 	return fmt.Sprintf("Pod %s may no longer run on node %s", c.Next.Name, node.Name)
 }
 
-// nodeOfNewerVolume returns the node of a Pod's newest volume, if that is not the node of the given volume. A rebuild
-// can interrupt a move between two volumes of one Pod.
-func nodeOfNewerVolume(r state.Reader, pod *corev1.Pod, volume *corev1.PersistentVolume) string {
+// nodeOfNewerVolume returns the node of the consumer's newest volume that stays where it is, unless the given volume is
+// there too. A rebuild can interrupt a move between two volumes of one Pod.
+func (c *Consumer) nodeOfNewerVolume(r state.Reader, volume *corev1.PersistentVolume) string {
 	newest := volume
-	for _, name := range object.Claims(pod) {
-		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: pod.Namespace, Name: name})
+	for _, name := range object.Claims(c.Next) {
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: c.Next.Namespace, Name: name})
 		if !ok {
 			continue
 		}
 		other := volumes.BoundVolume(r, claim)
-		if other != nil && volumes.IsLocal(other) && leads(r, other, newest) {
+		if other == nil || !volumes.IsLocal(other) || volumes.IsLost(r, other) || !leads(other, newest) {
+			continue
+		}
+		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(other)}); ok && c.Allows(node) {
 			newest = other
 		}
 	}
@@ -125,10 +128,10 @@ func nodeOfNewerVolume(r state.Reader, pod *corev1.Pod, volume *corev1.Persisten
 	return object.VolumeNode(newest)
 }
 
-// leads reports whether volume b should follow volume a to its node. a must have been transferred there. Generations
-// change while b moves, so the order does not depend on them.
-func leads(r state.Reader, a, b *corev1.PersistentVolume) bool {
-	if object.VolumeGeneration(a) == 0 || volumes.IsLost(r, a) {
+// leads reports whether volume b should follow volume a to its node. One of them must have been transferred.
+// Generations change while b moves, so they do not decide the order.
+func leads(a, b *corev1.PersistentVolume) bool {
+	if object.VolumeGeneration(a) == 0 && object.VolumeGeneration(b) == 0 {
 		return false
 	}
 	if a.CreationTimestamp.Equal(&b.CreationTimestamp) {

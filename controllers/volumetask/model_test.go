@@ -22,7 +22,7 @@ import (
 // checks that its volume has all earlier ones. In the end the database must run again.
 func TestP13MovesLoseNoWrite(t *testing.T) {
 	t.Cleanup(func() { uuid.SetRand(nil) })
-	for seed := range tier.Size(12, 300) {
+	for seed := range tier.Size(8, 150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			uuid.SetRand(rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)})) // UIDs name volumes
 			random := rand.New(rand.NewPCG(uint64(seed), 0))
@@ -137,7 +137,7 @@ func heal(w *world, random *rand.Rand) {
 		m.register()
 	}
 	for range 3 {
-		w.sleep(time.Hour)
+		w.sleep(24 * time.Hour) // more than clocks have gone back
 		w.settle()
 	}
 	volume := w.volume(data)

@@ -350,3 +350,23 @@ func TestPendingPodMovesVolume(t *testing.T) {
 	w.settle()
 	w.wantRunning("files", "n3")
 }
+
+func TestVolumesOfAPodReuniteAfterRebuildHasSplitThem(t *testing.T) {
+	for drained, want := range map[string]string{"": "", "n1": "n2", "n2": "n1"} {
+		w := newWorld(t, database())
+		w.sleep(time.Hour)
+		w.drain("n1")
+		w.reach(wal, object.StepFinish)
+		w.runUntil(func() bool { return len(w.machine("n2").disks) == 2 })
+		delete(w.machine("n2").disks, w.transfer(wal).Spec.NewVolume.Name) // as if it were not published yet
+		drainOnly(w, drained)
+		w.crashAndRebuild("n1", "n2", "n3")
+		w.sleep(time.Minute)
+		w.settle()
+		if drained == "" { // both were adopted in the same second
+			want = object.VolumeNode(w.volume(data))
+		}
+		w.wantRunning(data, want)
+		w.wantRunning(wal, want)
+	}
+}

@@ -56,6 +56,12 @@ func TestP13RestoreStaysOnItsNodeAndCanBeUndone(t *testing.T) {
 			old := w.volume("files")
 			w.snapshot = &backup{writes: 1000, time: w.now()}
 			w.start(restore("files", "c1"))
+			w.reach("files", object.StepFinish)
+			w.machine("n1").stalled = true
+			if w.settle(); len(w.machine("n1").pods) > 0 {
+				w.fatalf("a Pod has started with a claim that is held")
+			}
+			w.machine("n1").stalled = false
 			w.switchTo("files", 1000)
 			got := w.wantRunning("files", "n1").Annotations
 			if got[object.RestoredByAnnotation] != "c1" || got[object.RestoredFromAnnotation] != "past" ||
@@ -317,9 +323,12 @@ func TestP13SnapshotFromBeforeMoveFindsTheNewVolume(t *testing.T) {
 			volumes.ResetClaim(tx, stored)
 		})
 		w.settle()
-		for _, name := range order {
+		for i, name := range order {
 			w.join(w.machine(name))
 			w.settle()
+			if why := volumes.AwaitedVolume(w.store.View(), w.claim("files")); i == 0 && name == "n1" && why == "" {
+				t.Error("the claim does not wait for the node that the seal names")
+			}
 		}
 		w.wantRunning("files", "n2")
 	}
