@@ -10,6 +10,7 @@ import (
 // VolumeData gives the agent access to the files of volumes, for backups, restores and moves.
 //
 // A new volume is first staged. A staged volume survives a restart, but is not listed and cannot be mounted by a Pod.
+// If the kernel has lost a write to it, StageVolume or PublishVolume deletes it and returns an error.
 type VolumeData interface {
 	// OpenVolume returns the directory with the files of a volume. It never creates a volume. The directory stays
 	// available until release is called, even if the volume's Pods stop.

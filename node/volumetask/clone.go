@@ -16,10 +16,11 @@ func (j *Job) clone(ctx context.Context, dir string) (status object.VolumeTaskSt
 		}
 		j.cloned = &status
 	}
+	status = *j.cloned
 	if j.Task.Spec.Step == object.StepFinish {
-		err = j.Runtime.PublishVolume(ctx, j.Task.Spec.NewVolume)
+		err = j.publishCopy(ctx)
 	}
-	return *j.cloned, err
+	return status, err
 }
 
 // copyUntilQuiet repeats passes until the copy shows one instant of its source, or maxLivePasses is reached. It does if

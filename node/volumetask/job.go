@@ -56,12 +56,24 @@ func (j *Job) copyVolume(ctx context.Context) (object.VolumeTaskStatus, error) {
 	case errors.Is(err, runtime.ErrPublished): // before a restart
 		return j.sizes(), nil
 	case err != nil:
+		j.forgetCopy()
 		return j.sizes(), err
 	case j.Task.Spec.Type == object.TaskMove:
 		return j.move(ctx, dir)
 	}
 	return j.clone(ctx, dir)
 }
+
+func (j *Job) publishCopy(ctx context.Context) error {
+	err := j.Runtime.PublishVolume(ctx, j.Task.Spec.NewVolume)
+	if err != nil {
+		j.forgetCopy()
+	}
+	return err
+}
+
+// forgetCopy makes the next pass compare everything, because the runtime may have deleted the staged volume.
+func (j *Job) forgetCopy() { j.receiver, j.cloned = nil, nil }
 
 func (j *Job) unsupported() error {
 	return fmt.Errorf("this agent does not support tasks of type %s: upgrade it", j.Task.Spec.Type)

@@ -57,7 +57,7 @@ func (j *Job) copyRest(ctx context.Context, dir string) (object.VolumeTaskStatus
 		return j.sizes(), fmt.Errorf("volume %s changes although no Pod uses it: stop what writes to it on node %s",
 			spec.Volume, spec.SourceNode)
 	}
-	return p.status(), j.Runtime.PublishVolume(ctx, spec.NewVolume)
+	return p.status(), j.publishCopy(ctx)
 }
 
 // sizes returns a status with the sizes that were last reported.
