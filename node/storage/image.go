@@ -48,6 +48,7 @@ func createImage(ctx context.Context, dir string, size int64) error {
 	}
 	err = runE2fsprogs(ctx, "mkfs.ext4", "-q", "-F", // do not prompt
 		"-b", strconv.Itoa(blockSize),
+		"-I", "256", // smaller inodes store only whole seconds, and are the default of old versions for small images
 		"-m", "0", // nothing is reserved for root
 		"-E", "lazy_journal_init=1", // a new file is all zeros already
 		"-d", root, path)
