@@ -20,8 +20,12 @@ import (
 // unknownKindError is the error for an argument that matches no known kind.
 type unknownKindError struct{ error }
 
-// withCustomKinds parses arguments. If an argument names a kind that is not built in, withCustomKinds fetches the
-// custom kinds and parses again. If the fetch fails, it returns the original parse error.
+// yieldsToCustom reports whether a kind's names, unless they have a group, mean a custom kind if there is one.
+// Repositories could declare resources named "backups" before Mainstay had its own.
+func yieldsToCustom(k object.Kind) bool { return k.Since >= object.BackupsLevel }
+
+// withCustomKinds parses arguments. If an argument may name a custom kind, withCustomKinds fetches the custom kinds and
+// parses again. If the fetch fails, only built-in kinds are known.
 func withCustomKinds[A, T any](
 	parse func(args A, custom ...object.Kind) (T, error), args A, fetch func() ([]object.Kind, error),
 ) (T, error) {
@@ -29,11 +33,9 @@ func withCustomKinds[A, T any](
 	if !errors.As(err, new(unknownKindError)) {
 		return parsed, err
 	}
-	custom, fetchErr := fetch()
-	if fetchErr != nil {
-		return parsed, err
-	}
-	return parse(args, custom...)
+	custom, _ := fetch() // the command's next request reports the error
+	yielding := slices.DeleteFunc(object.Kinds(), func(k object.Kind) bool { return !yieldsToCustom(k) })
+	return parse(args, append(custom, yielding...)...)
 }
 
 const acceptDiscovery = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

@@ -81,7 +81,11 @@ func kindsNamed(word string, custom []object.Kind) ([]object.Kind, error) {
 }
 
 func kindNamed(word string, custom []object.Kind) (object.Kind, error) {
-	k, ok := object.FindKind(slices.Concat(object.Kinds(), custom), word)
+	builtIn := object.Kinds()
+	if !strings.Contains(word, ".") {
+		builtIn = slices.DeleteFunc(builtIn, yieldsToCustom)
+	}
+	k, ok := object.FindKind(slices.Concat(builtIn, custom), word)
 	if !ok {
 		if similar := similarKinds(strings.ToLower(word)); len(similar) > 0 {
 			const text = "unknown kind %q; did you mean %s?"

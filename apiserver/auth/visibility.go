@@ -75,6 +75,12 @@ func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
 		if f.Apply(catalog.ToCoreEvent(o)) == nil {
 			return nil
 		}
+	case *object.Backup:
+		if !f.authz.Allows(ListClusters) { // only the Cluster says where backups are stored
+			hidden := *o
+			hidden.Status.Repository = ""
+			obj = &hidden
+		}
 	case *object.Revision:
 		if !f.Unredacted {
 			return withoutDetails(o)
@@ -161,7 +167,11 @@ func Redact(k object.Kind, obj object.Object) object.Object {
 	if k.Redact != nil {
 		return k.Redact(obj)
 	}
-	switch obj.(type) {
+	switch o := obj.(type) {
+	case *object.VolumeTask: // Pods and PersistentVolumes need permissions of their own
+		task := *o
+		task.Spec.Pod, task.Spec.NewVolume = nil, nil
+		return &task
 	case *batchv1.CronJob:
 		return withoutAnnotation(obj, runsAnnotation)
 	case *batchv1.Job:

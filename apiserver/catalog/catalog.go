@@ -62,9 +62,18 @@ func storedKinds(s *state.Store) []object.Kind {
 	return slices.DeleteFunc(object.Kinds(), func(k object.Kind) bool { return !state.HasKind(view, k) })
 }
 
+// yieldsToCustom reports whether a name of a built-in kind means a custom kind if there is one, as "backups" does.
+func yieldsToCustom(name string) bool {
+	kind, ok := object.ByName(name)
+	return ok && kind.Since >= object.BackupsLevel
+}
+
 // ByName is like object.ByName, but also knows custom kinds.
 func ByName(view state.Reader, name string) (object.Kind, bool) {
 	custom := state.CustomKinds(view)
+	if kind, ok := object.FindKind(custom, name); ok && yieldsToCustom(name) {
+		return kind, true
+	}
 	if kind, ok := object.ByName(name); ok && !isShadowed(kind, custom) {
 		return kind, true
 	}

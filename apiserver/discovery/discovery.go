@@ -81,6 +81,15 @@ func reviewKinds() (kinds []object.Kind) {
 	return kinds
 }
 
+// singularOf returns the singular name that discovery lists. It is never also a short name of a built-in kind: kubectl
+// would then prefer it to a custom resource of that name.
+func singularOf(k object.Kind) string {
+	if !k.Custom && slices.Contains(k.ShortNames, k.Singular()) {
+		return strings.TrimSuffix(k.Resource, "s")
+	}
+	return k.Singular()
+}
+
 // verbsOf returns the verbs that discovery lists for a kind.
 func verbsOf(k object.Kind) metav1.Verbs {
 	switch k.Group {
@@ -201,7 +210,7 @@ func resourceList(kinds []object.Kind) metav1.APIResourceList {
 	for _, k := range kinds {
 		list.APIResources = append(list.APIResources, metav1.APIResource{
 			Name:         k.Resource,
-			SingularName: k.Singular(),
+			SingularName: singularOf(k),
 			Namespaced:   k.Namespaced,
 			Kind:         k.Kind,
 			Verbs:        verbsOf(k),
@@ -271,7 +280,7 @@ func aggregatedResource(k object.Kind) apidiscoveryv2.APIResourceDiscovery {
 		Resource:         k.Resource,
 		ResponseKind:     &gvk,
 		Scope:            apidiscoveryv2.ScopeCluster,
-		SingularResource: k.Singular(),
+		SingularResource: singularOf(k),
 		Verbs:            verbsOf(k),
 		ShortNames:       k.ShortNames,
 		Categories:       k.Categories,

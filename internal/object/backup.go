@@ -10,9 +10,12 @@ import (
 // BackupsLevel added Backups, VolumeTasks, and spec.backups of the Cluster.
 const BackupsLevel = 6
 
+// backupKind has "backups" only as a short name. Velero, Longhorn and CloudNativePG have resources of that name, and
+// clients prefer a resource to a short name.
 var backupKind = Kind{
 	GroupVersionKind: GroupVersion.WithKind("Backup"),
-	Resource:         "backups",
+	Resource:         "volumebackups",
+	ShortNames:       []string{"backups", "backup"},
 	Namespaced:       true,
 	New:              newObject[Backup],
 	Since:            BackupsLevel,
@@ -93,6 +96,27 @@ type Backup struct {
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	Status BackupStatus `json:"status"`
+}
+
+// LastGood returns the claim's newest backup, or nil. After a restore or a rebuild, it may be of an earlier volume.
+func (b *Backup) LastGood() *BackupSnapshot {
+	if b.Status.Backup.Snapshot == nil && len(b.Status.Snapshots) > 0 {
+		return &b.Status.Snapshots[0]
+	}
+	return b.Status.Backup.Snapshot
+}
+
+// Problem says which operation fails and why, or returns "".
+func (b *Backup) Problem() string {
+	switch s := &b.Status; {
+	case s.Backup.Error != "":
+		return "backup failed: " + s.Backup.Error
+	case s.Verify.Error != "":
+		return "verification failed: " + s.Verify.Error
+	case s.Prune.Error != "":
+		return "pruning failed: " + s.Prune.Error
+	}
+	return ""
 }
 
 // BackupStatus is what the cluster knows about a claim's restic repository.

@@ -173,3 +173,11 @@ type VolumeTaskStatus struct {
 
 // HoldsClaim reports whether no Pod may start with the task's claim.
 func (t *VolumeTask) HoldsClaim() bool { return t.Spec.Step == StepStop || t.Spec.Step == StepFinish }
+
+// Percent returns how much of the data has been copied. It is 0 if the total is unknown.
+func (t *VolumeTask) Percent() int {
+	if t.Status.TotalBytes <= 0 {
+		return 0
+	}
+	return int(100 * float64(min(t.Status.DoneBytes, t.Status.TotalBytes)) / float64(t.Status.TotalBytes))
+}

@@ -38,7 +38,7 @@ func podTemplate(t reflect.Type, path string) string {
 func TestKindsWithPodTemplatesAreWorkloads(t *testing.T) {
 	for _, k := range object.Kinds() {
 		template := podTemplate(reflect.TypeOf(k.New()).Elem(), "")
-		if template == "" || k.Kind == "PodTemplate" { // a PodTemplate runs nothing
+		if template == "" || k.Kind == "PodTemplate" || k.Kind == "VolumeTask" { // these run no Pods
 			if k.Workload != nil {
 				t.Errorf("%s has a Workload but no Pod template", k.Kind)
 			}

@@ -75,7 +75,7 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule(object.ExternalSecretsVersion.Group, "externalsecrets secretstores"),
 		readRule("gateway.networking.k8s.io",
 			withSubresources("status", "gateways grpcroutes httproutes")+" referencegrants"),
-		readRule(object.GroupVersion.Group, "clusters revisions servers sources"),
+		readRule(object.GroupVersion.Group, "clusters revisions servers sources volumebackups volumetasks"),
 		readRule("metrics.k8s.io", "nodes pods"),
 		readRule("networking.k8s.io", "ingresses ingresses/status networkpolicies"),
 		readRule("policy", withSubresources("status", "poddisruptionbudgets")),

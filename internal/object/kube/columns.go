@@ -258,7 +258,9 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Age", "Time since the object was first declared."),
 		wide(stringColumn("Now", "The file and line where the object is currently declared."))),
 
-	groupKind[*object.Inventory](): inventoryPrinter,
+	groupKind[*object.Inventory]():  inventoryPrinter,
+	groupKind[*object.Backup]():     backupPrinter,
+	groupKind[*object.VolumeTask](): volumeTaskPrinter,
 
 	groupKind[*object.Cluster](): newPrinter(func(c *object.Cluster) []any {
 		return []any{c.Name, c.Spec.PodCIDR, c.Spec.ServiceCIDR, age(c.CreationTimestamp)}
