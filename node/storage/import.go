@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/mainstay-cluster/mainstay/node/treesync"
 )
 
 // Import copies a directory of the host into a directory of a volume. It never overwrites a file. After a crash, Run
@@ -112,10 +114,10 @@ func (i Import) copy(from *os.Root) error {
 		return err
 	}
 	defer to.Close()
-	if err := copyTree(from, to); err != nil {
+	if err := treesync.Copy(from, to); err != nil {
 		return err
 	}
-	if err := errors.Join(copyAttributes(from, to, "."), syncAll(to)); err != nil {
+	if err := syncAll(to); err != nil {
 		return err
 	}
 	return i.Volume.Rename(i.partialPath(), i.completePath())
@@ -134,5 +136,5 @@ func (i Import) prepareDir(from *os.Root) error {
 		return err
 	}
 	defer dir.Close()
-	return copyAttributes(from, dir, ".")
+	return treesync.CopyAttributes(from, dir)
 }

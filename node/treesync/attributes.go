@@ -95,22 +95,8 @@ func (h *handle) setAttributes(want attributes, atime unix.Timespec) error {
 	if err != nil || have.difference(want) == "" {
 		return err
 	}
-	// The order matters: chown clears capabilities and the setuid bit, and an ACL changes the mode.
-	if have.uid != want.uid || have.gid != want.gid {
-		if err := unix.Fchownat(h.fd, "", int(want.uid), int(want.gid), unix.AT_EMPTY_PATH); err != nil {
-			return fmt.Errorf("owner: %w", err)
-		}
-	}
-	if err := h.replaceXattrs(have.xattrs, want.xattrs); err != nil {
-		return err
-	}
-	if h.kind() != unix.S_IFLNK {
-		if err := unix.Chmod(h.path(), want.mode); err != nil {
-			return fmt.Errorf("mode: %w", err)
-		}
-	}
-	if err := unix.UtimesNano(h.path(), []unix.Timespec{atime, want.mtime}); err != nil {
-		return fmt.Errorf("times: %w", err)
+	if errs := h.changeAttributes(have, want, atime); len(errs) > 0 {
+		return errs[0]
 	}
 	if have, err = h.currentAttributes(); err == nil && have.difference(want) != "" {
 		return fmt.Errorf("the destination's file system does not keep the %s", have.difference(want))
@@ -118,16 +104,26 @@ func (h *handle) setAttributes(want attributes, atime unix.Timespec) error {
 	return err
 }
 
-func (h *handle) replaceXattrs(have, want []xattr) error {
-	for _, x := range have {
-		if err := unix.Removexattr(h.path(), x.name); err != nil && !errors.Is(err, unix.ENODATA) {
-			return fmt.Errorf("%q: %w", x.name, err)
+// changeAttributes tries to set each attribute, and returns the failures. The order matters: chown clears capabilities
+// and the setuid bit, and an ACL changes the mode.
+func (h *handle) changeAttributes(have, want attributes, atime unix.Timespec) (errs []error) {
+	note := func(attribute string, err error) {
+		if err != nil && !errors.Is(err, unix.ENODATA) {
+			errs = append(errs, fmt.Errorf("%q: %w", attribute, err))
 		}
 	}
-	for _, x := range want {
-		if err := unix.Setxattr(h.path(), x.name, []byte(x.value), 0); err != nil {
-			return fmt.Errorf("%q: %w", x.name, err)
-		}
+	if have.uid != want.uid || have.gid != want.gid {
+		note("owner", unix.Fchownat(h.fd, "", int(want.uid), int(want.gid), unix.AT_EMPTY_PATH))
 	}
-	return nil
+	for _, x := range have.xattrs {
+		note(x.name, unix.Removexattr(h.path(), x.name))
+	}
+	for _, x := range want.xattrs {
+		note(x.name, unix.Setxattr(h.path(), x.name, []byte(x.value), 0))
+	}
+	if h.kind() != unix.S_IFLNK {
+		note("mode", unix.Chmod(h.path(), want.mode))
+	}
+	note("times", unix.UtimesNano(h.path(), []unix.Timespec{atime, want.mtime}))
+	return errs
 }

@@ -91,10 +91,15 @@ func (p *pair) sync() Result {
 	p.t.Helper()
 	result, err := p.try(Pass{Thorough: true})
 	check(p.t, err)
+	p.compare()
+	return result
+}
+
+func (p *pair) compare() {
+	p.t.Helper()
 	if diff := cmp.Diff(listing(p.t, p.src), listing(p.t, p.dst)); diff != "" {
 		p.t.Fatalf("the trees differ (-source +destination):\n%s", diff)
 	}
-	return result
 }
 
 func (p *pair) path(name string) string { return filepath.Join(p.src, name) }

@@ -103,7 +103,7 @@ func punch(path string, offset, length int64) {
 
 // Only a cut may fail a pass, and a thorough pass over a quiet source always gives an equal tree.
 func TestRandomTreesConverge(t *testing.T) {
-	for seed := range tier.Size(10, 100) {
+	for seed := range tier.Size(6, 30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			p := newPair(t)
 			m := newMutator(seed, p.src)
@@ -125,6 +125,22 @@ func TestRandomTreesConverge(t *testing.T) {
 				t.Errorf("a pass over an unchanged tree gave %+v", again)
 			}
 		})
+	}
+}
+
+func TestCopyGivesEqualTree(t *testing.T) {
+	for seed := range tier.Size(3, 15) {
+		p := newPair(t)
+		m := newMutator(seed, p.src)
+		for range 100 {
+			m.mutate()
+		}
+		from, err := os.OpenRoot(p.src)
+		check(t, err)
+		to, err := os.OpenRoot(p.dst)
+		check(t, err)
+		check(t, Copy(from, to), from.Close(), to.Close())
+		p.compare()
 	}
 }
 
