@@ -293,3 +293,14 @@ func TestCloneCopiesAgainAfterRestart(t *testing.T) {
 	r.perform(object.StepFinish)
 	r.wantPublished("data")
 }
+
+func TestCloneOnOneNode(t *testing.T) {
+	r := newCopyRig(t, object.TaskClone)
+	r.write("data")
+	r.details.Task.Spec.Node, r.destination = "n1", r.source.Fake
+	r.restart()
+	r.job.DialPeer = r.certificate("n1", pki.GroupNodes).DialNode
+	r.perform(object.StepCopy)
+	r.perform(object.StepFinish)
+	r.wantPublished("data")
+}
