@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -80,8 +81,8 @@ func (r *statefulSetSync) newClaim(template *corev1.PersistentVolumeClaim, ordin
 	return claim
 }
 
-// syncClaims updates the existing claims of all Pods: it sets the owners that the retention policy asks for, and grows
-// each claim to the size of its template. A claim whose Pod is missing is kept for that Pod.
+// syncClaims updates the existing claims of all Pods: it sets the owners that the retention policy asks for, and gives
+// each claim the size and the backup settings of its template. A claim whose Pod is missing is kept for that Pod.
 //
 // A deleted claim is recreated only for an unscheduled Pod, which cannot start without it. A running Pod would keep its
 // old volume anyway. The exception is when Pods were just adopted after a cluster rebuild. The new store has none of
@@ -111,6 +112,7 @@ func (r *statefulSetSync) syncClaimsOf(ordinal int, condemned *corev1.Pod) {
 		updated := claim.DeepCopy()
 		updated.OwnerReferences = r.claimOwners(claim.OwnerReferences, condemned)
 		expandClaim(updated, template)
+		kube.CopyClaimSettings(&updated.ObjectMeta, template.Annotations)
 		r.tx.Update(updated)
 	}
 }

@@ -37,6 +37,9 @@ func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 	if err := first.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
+	if err := l.checkBackupKey(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
 	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
 	if hasProblems(t) {
 		return l.finish(ctx, t)

@@ -154,6 +154,9 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []objec
 	if err := p.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
+	if err := l.checkBackupKey(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
 	if l.Server != nil {
 		t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), l.Server.Key)...)
 	} else {

@@ -105,6 +105,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	c.apps = t.applicationsOf(all)
 	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
+	c.checkBackups(all, &in.unparsed)
 	middlewares := c.checkMiddlewares(all, &in.unparsed)
 	blockers, blocked := c.blockStoredRoutes(all, custom.Objects)
 	withCustom = append(withCustom, blockers...)

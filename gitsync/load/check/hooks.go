@@ -56,6 +56,10 @@ func undeclaredDependencies(all []decode.Located) map[decode.Identity]bool {
 		for _, ref := range d.Facts.Volumes {
 			need(ref.Kind, ref.Name)
 		}
+		if c, ok := d.Object.(*object.Cluster); ok && c.Spec.Backups != nil && c.Spec.Backups.SecretRef != nil {
+			ref := c.Spec.Backups.SecretRef
+			needed[decode.Identity{Kind: "Secret", Namespace: ref.Namespace, Name: ref.Name}] = true
+		}
 		if ref, _ := bindingOf(d.Object); ref != (rbacv1.RoleRef{}) {
 			need(ref.Kind, ref.Name)
 		}

@@ -42,6 +42,7 @@ func defaultCluster(c *object.Cluster) {
 		c.Spec.EvictAfter = &metav1.Duration{Duration: DefaultEvictAfter}
 	}
 	defaultAlerts(c.Spec.Alerts)
+	defaultBackups(c.Spec.Backups)
 }
 
 // PodCIDR returns the range of a cluster's Pod addresses. c is nil while there is no Cluster.
@@ -98,6 +99,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	errs = append(errs, validatePrometheus(spec.Child("prometheus"), c.Spec.Prometheus)...)
 	errs = append(errs, validateSecretsSpec(spec.Child("secrets"), c.Spec.Secrets)...)
 	errs = append(errs, validateAlerts(spec.Child("alerts"), c.Spec.Alerts)...)
+	errs = append(errs, validateBackups(spec.Child("backups"), c.Spec.Backups)...)
 	errs = append(errs, validateLoadFields(spec, &c.Spec)...)
 	return append(errs, validateForge(c.Spec.Forge, spec.Child("forge"))...)
 }

@@ -32,15 +32,15 @@ func validateStatefulSetCreate(s *apps.StatefulSet) field.ErrorList {
 	return appsvalidation.ValidateStatefulSet(s, pod.GetValidationOptionsFromPodTemplate(&s.Spec.Template, nil))
 }
 
-// validateStatefulSetUpdate validates a change to a StatefulSet. It lets the size of claim templates change, unlike
-// Kubernetes, where users resize each claim by hand.
+// validateStatefulSetUpdate validates a change to a StatefulSet. It lets the size and the ClaimSettings of claim
+// templates change, unlike Kubernetes, where users edit each claim by hand.
 func validateStatefulSetUpdate(s, old *apps.StatefulSet) field.ErrorList {
 	opts := pod.GetValidationOptionsFromPodTemplate(&s.Spec.Template, &old.Spec.Template)
-	return appsvalidation.ValidateStatefulSetUpdate(s, withSizesOf(s, old), opts)
+	return appsvalidation.ValidateStatefulSetUpdate(s, withMutableFieldsOf(s, old), opts)
 }
 
-// withSizesOf returns old with the storage requests of the claim templates in s.
-func withSizesOf(s, old *apps.StatefulSet) *apps.StatefulSet {
+// withMutableFieldsOf returns old with the storage requests and the ClaimSettings of the claim templates in s.
+func withMutableFieldsOf(s, old *apps.StatefulSet) *apps.StatefulSet {
 	if len(old.Spec.VolumeClaimTemplates) != len(s.Spec.VolumeClaimTemplates) {
 		return old
 	}
@@ -48,6 +48,7 @@ func withSizesOf(s, old *apps.StatefulSet) *apps.StatefulSet {
 	for i := range sized.Spec.VolumeClaimTemplates {
 		wanted := s.Spec.VolumeClaimTemplates[i].Spec.Resources.Requests
 		copySize(sized.Spec.VolumeClaimTemplates[i].Spec.Resources.Requests, wanted)
+		CopyClaimSettings(&sized.Spec.VolumeClaimTemplates[i].ObjectMeta, s.Spec.VolumeClaimTemplates[i].Annotations)
 	}
 	return sized
 }
@@ -59,6 +60,10 @@ func strictStatefulSet(s *appsv1.StatefulSet) field.ErrorList {
 		detail := fmt.Sprintf("is too long: the hostname %s would exceed %d characters",
 			name, validation.DNS1123LabelMaxLength)
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), s.Name, detail))
+	}
+	for i := range s.Spec.VolumeClaimTemplates {
+		at := field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("metadata", "annotations")
+		errs = append(errs, validateClaimSettings(at, s.Spec.VolumeClaimTemplates[i].Annotations)...)
 	}
 	return append(errs, strictTemplate(&s.Spec.Template)...)
 }

@@ -27,7 +27,7 @@ func validateVolumeUpdate(v, old *core.PersistentVolume) field.ErrorList {
 func validateClaimCreate(c *core.PersistentVolumeClaim) field.ErrorList {
 	options := corevalidation.ValidationOptionsForPersistentVolumeClaimCreate()
 	errs := corevalidation.ValidatePersistentVolumeClaim(c, options)
-	return append(errs, validateReservedKeys(field.NewPath("metadata"), c.Labels, c.Annotations)...)
+	return append(errs, validateReservedKeys(field.NewPath("metadata"), c.Labels, withoutSettings(c.Annotations))...)
 }
 
 // validateClaimUpdate validates a change to a claim. Unlike Kubernetes, it lets the requested size shrink, so that a

@@ -58,6 +58,9 @@ func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.Error
 			if key == object.BeforeAnnotation {
 				detail = "is only valid in the metadata of a workload other than a CronJob: move it there, or remove it"
 			}
+			if slices.Contains(ClaimSettings, key) {
+				detail = "is only valid as an annotation of a PersistentVolumeClaim or a claim template: move it there"
+			}
 			errs = append(errs, field.Forbidden(at.Key(key), detail))
 		}
 		if key == corev1.LastAppliedConfigAnnotation {
@@ -140,6 +143,7 @@ func strictPodSpec(at *field.Path, spec *corev1.PodSpec) (errs field.ErrorList) 
 	errs = append(errs, strictSysctls(at, spec.SecurityContext)...)
 	errs = append(errs, strictHostPaths(at, spec)...)
 	errs = append(errs, strictHugePages(at, spec)...)
+	errs = append(errs, strictEphemeralClaims(at, spec)...)
 	for i := range spec.InitContainers {
 		errs = append(errs, strictContainer(at.Child("initContainers").Index(i), spec, &spec.InitContainers[i])...)
 	}

@@ -133,6 +133,7 @@ var validatorsByType = map[reflect.Type]validators{
 	reflect.TypeFor[*corev1.PersistentVolumeClaim](): {
 		create: onCreate(validateClaimCreate),
 		update: onUpdate(validateClaimUpdate),
+		strict: strictFor(strictClaim),
 	},
 	reflect.TypeFor[*appsv1.DaemonSet](): {
 		create: onCreate(validateDaemonSetCreate),

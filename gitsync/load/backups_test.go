@@ -1,0 +1,79 @@
+package load_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+)
+
+func TestP9BackupSettingsAreChecked(t *testing.T) {
+	key, _, err := agekey.Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	clusterKey, err := clusterkey.Generate(key.Recipients())
+	if err != nil {
+		t.Fatal(err)
+	}
+	const (
+		local     = "repository: /b"
+		s3        = "repository: 's3:host/b', secretRef: {name: s3}"
+		claimSpec = "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}"
+		podSpec   = "spec: {containers: [{name: db, image: db}]}"
+	)
+	claim := func(annotations string) string {
+		return "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata:\n  name: c\n  annotations: {" + annotations +
+			"}\n" + claimSpec
+	}
+	set := func(ofPod, ofClaim string) string {
+		return "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: db}\nspec:\n" +
+			"  selector: {matchLabels: {a: b}}\n" +
+			"  template: {metadata: {labels: {a: b}, annotations: {" + ofPod + "}}, " + podSpec + "}\n" +
+			"  volumeClaimTemplates: [{metadata: {name: c, annotations: {" + ofClaim + "}}, " + claimSpec + "}]"
+	}
+	secret := func(data string) string {
+		return "{apiVersion: v1, kind: Secret, metadata: {name: s3}, stringData: {" + data + "}}"
+	}
+	const badTimeout = `pre.hook.backup.velero.io/command: sync, pre.hook.backup.velero.io/timeout: "300"`
+	for _, tc := range []struct{ backups, manifest, at, want string }{
+		{local + ", schedule: '@every 5s', timeZone: Europe/Berlin, keep: {last: 1}", "", "", ""},
+		{s3, secret("AWS_ACCESS_KEY_ID: a, AWS_SECRET_ACCESS_KEY: b"), "", ""},
+		{local, claim(`mainstay.dev/backup-before: '[ -f a ] || sync', mainstay.dev/move: "false"`), "", ""},
+		{local, "no key", "mainstay.yaml:5", "`mainstay key create`"},
+		{"schedule: '@daily'", "", "mainstay.yaml:5", "name where backups are stored"},
+		{"repository: backups", "", "mainstay.yaml:5", "must be an absolute path"},
+		{"repository: 'rest:https://u:planted@host/'", "", "mainstay.yaml:5", "must not contain credentials"},
+		{local + ", schedule: daily", "", "mainstay.yaml:5", "must be a cron schedule"},
+		{local + ", schedule: '@every 0s'", "", "mainstay.yaml:5", "at least 1s"},
+		{local + ", verifySchedule: '0 0 30 2 *'", "", "mainstay.yaml:5", "does not exist"},
+		{local + ", timeZone: Berlin", "", "mainstay.yaml:5", "tz database"},
+		{local + ", keep: {last: 0}", "", "mainstay.yaml:5", "would keep no backup"},
+		{local + ", keep: {daily: -1}", "", "mainstay.yaml:5", "must not be negative"},
+		{s3, "", "mainstay.yaml:5", "`mainstay secret create s3 -n default"},
+		{s3, secret("AWS_ACCESS_KEY_ID: planted"), "mainstay.yaml:5", "needs the key AWS_SECRET_ACCESS_KEY"},
+		{s3, secret("LD_PRELOAD: planted"), "mainstay.yaml:5", `"LD_PRELOAD" is not supported`},
+		{local, claim(`mainstay.dev/backup: "no"`), "a.yaml:5", `must be "true" or "false"`},
+		{local, claim(`mainstay.dev/backup-shedule: x`), "a.yaml:5", "mainstay.dev/backup-schedule"},
+		{local, claim(`mainstay.dev/backup-dump: '["a", b]'`), "a.yaml:5", "valid JSON array"},
+		{local, set("", "mainstay.dev/backup-schedule: x"), "a.yaml:7", "must be a cron schedule"},
+		{local, set("mainstay.dev/backup-dump: x", ""), "a.yaml:6", "claim template: move it there"},
+		{local, set(badTimeout, ""), "a.yaml:6", "duration with a unit"},
+	} {
+		const cluster = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: home}\n" +
+			"spec:\n  backups: {%s}"
+		files := map[string]string{"mainstay.yaml": fmt.Sprintf(cluster, tc.backups)}
+		if tc.manifest != "no key" {
+			files["a.yaml"], files[clusterkey.Path] = tc.manifest, string(clusterKey)
+		}
+		_, problems, err := new(load.Loader).Load(t.Context(), treeOf(files))
+		got := fmt.Sprint(problems)
+		if err != nil || len(problems) != min(len(tc.want), 1) || !strings.HasPrefix(got, "["+tc.at) ||
+			!strings.Contains(got, tc.want) || strings.Contains(got, "planted") {
+			t.Errorf("%s with %q:\n%v, %v\nwant %s: %s", tc.backups, tc.manifest, got, err, tc.at, tc.want)
+		}
+	}
+}
