@@ -3,6 +3,8 @@ package gitsync
 import (
 	"context"
 
+	"github.com/go-git/go-git/v5/plumbing"
+
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -18,15 +20,52 @@ func (f *follower) checkClusterKey(ctx context.Context, tree load.Tree, c *loade
 	if err != nil {
 		return err
 	}
+	c.problems = append(f.openClusterKey(file), file.Check(ClusterKeyOf(f.store.View()), c.message)...)
+	c.clusterKey = file.Fingerprint
+	return nil
+}
+
+func (f *follower) openClusterKey(file clusterkey.File) []object.Problem {
 	var key *agekey.Key
 	if f.loader.Server != nil {
 		key = f.loader.Server.Key
 	}
 	opened, problems := file.Open(key)
 	f.ClusterKeys.Add(opened)
-	c.problems = append(problems, file.Check(ClusterKeyOf(f.store.View()), c.message)...)
-	c.clusterKey = file.Fingerprint
-	return nil
+	return problems
+}
+
+// recallClusterKey reads the cluster's key from the local copy of the repository, unless this server has it. So a new
+// leader has the key even if the Git host is down, or the newest commit is rejected. Any commit will do, because only a
+// key with the recorded fingerprint is used. Those who need the key report that it is missing.
+func (f *follower) recallClusterKey(ctx context.Context) {
+	view := f.store.View()
+	cluster := tables.Cluster(view)
+	isMissing := func() bool { return f.ClusterKeys.Get(cluster.Status.ClusterKey) == nil }
+	if f.ClusterKeys == nil || ClusterKeyOf(view) == "" || !isMissing() {
+		return
+	}
+	commits := []string{cluster.Status.Head}
+	for revision := range state.List[*object.Revision](view, "") {
+		commits = append(commits, revision.Spec.Commit)
+	}
+	for _, hash := range commits {
+		if isMissing() {
+			f.readClusterKey(ctx, head{branch: cluster.Status.Branch, hash: plumbing.NewHash(hash)})
+		}
+	}
+}
+
+func (f *follower) readClusterKey(ctx context.Context, tip head) {
+	objects, err := f.repository.objects(ctx, tip, cacheOnly)
+	if err != nil {
+		return
+	}
+	if tree, err := load.Git(objects, tip.hash, f.Path); err == nil {
+		if file, err := clusterkey.Read(ctx, tree); err == nil {
+			f.openClusterKey(file)
+		}
+	}
 }
 
 // ClusterKeyOf returns the fingerprint of the cluster key that a store has recorded, or "".

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -143,5 +144,22 @@ func TestClusterKeyIsNotRecordedWhileOlderServersRun(t *testing.T) {
 	head := r.commit("first")
 	if got := status(r.build(object.SecretsLevel-1, r.key).awaitActive(head)).ClusterKey; got != "" {
 		t.Errorf("fingerprint %q", got)
+	}
+}
+
+func TestNewLeaderHasClusterKeyWithoutAGoodHead(t *testing.T) {
+	t.Parallel()
+	r := newKeyedRepo(t)
+	first := r.commit("first")
+	c := r.build(object.Level, r.key)
+	c.awaitActive(first)
+	c.stop()
+
+	r.git("update-ref", "-d", "HEAD") // the head cannot be looked up, as if the Git host were down
+	config := r.config(r.key)
+	config.ClusterKeys = &clusterkey.Ring{}
+	follow(t, c.store, config).await("an error", func(r state.Reader) bool { return status(r).Error != "" })
+	if config.ClusterKeys.Get(r.clusterKey().Fingerprint()) == nil {
+		t.Error("the leader lacks the cluster key")
 	}
 }

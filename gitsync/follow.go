@@ -196,6 +196,7 @@ func (f *follower) run(ctx context.Context) error {
 
 // syncOnce looks up the head, processes it if it is new, and returns how long to wait for the next poll.
 func (f *follower) syncOnce(ctx context.Context) time.Duration {
+	f.recallClusterKey(ctx)
 	tip, err := f.repository.head(ctx, f.branch())
 	switch {
 	case err != nil:
