@@ -26,7 +26,7 @@ func namespaceGC() engine.Controller {
 		}),
 	}
 	for _, kind := range object.Kinds() {
-		if kind.Namespaced {
+		if isDeletedWithNamespace(kind) {
 			triggers = append(triggers, engine.EachKind(kind, addMissingNamespace))
 		}
 	}
@@ -36,6 +36,11 @@ func namespaceGC() engine.Controller {
 		Triggers:  triggers,
 		Reconcile: emptyNamespace,
 	}
+}
+
+// isDeletedWithNamespace is false for Backups, which outlive their claims as volumes do.
+func isDeletedWithNamespace(kind object.Kind) bool {
+	return kind.Namespaced && kind.GroupVersionKind != object.KindFor[*object.Backup]().GroupVersionKind
 }
 
 // addMissingNamespace adds the object's namespace if it does not exist.
@@ -60,7 +65,7 @@ func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 		return 0, nil
 	}
 	for _, kind := range object.Kinds() {
-		if !kind.Namespaced {
+		if !isDeletedWithNamespace(kind) {
 			continue
 		}
 		var contents []object.Object

@@ -138,6 +138,7 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 		remaining = recheckInterval
 	default:
 		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.EraseAnnotation, "true")
+		volumes.DiscardExpired(tx, volume)
 	}
 	tx.Update(changed)
 	volumes.SetPhase(tx, changed, corev1.VolumeReleased, now)

@@ -65,6 +65,7 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 			}
 		}
 	}
+	setDiscarded(tx, key) // even without a volume: the claim may be waiting for a restore
 	return found
 }
 
@@ -82,6 +83,9 @@ func CancelDeletions(tx *state.Txn, since time.Time) {
 		delete(updated.Annotations, object.PendingDeletionAnnotation)
 		delete(updated.Annotations, object.KeptUntilAnnotation)
 		tx.Update(updated)
+		if volume.Spec.ClaimRef != nil {
+			clearDiscarded(tx, claimKey(volume))
+		}
 	}
 }
 
