@@ -79,6 +79,8 @@ type Config struct {
 	Join nodeapi.JoinFunc
 	// Renew issues a new certificate for a node, for the same machine. If nil, certificates are not renewed.
 	Renew nodeapi.RenewFunc
+	// BackupPassword derives the passwords of restic repositories. If nil, nodes cannot back up or restore.
+	BackupPassword nodeapi.PasswordFunc
 	// Servers handles the requests of other servers, below request.ServerPrefix. If nil, they are rejected.
 	Servers http.Handler
 	// Members lists the servers without asking for a quorum. The result is sent as JSON. If nil, the path does not
@@ -187,6 +189,7 @@ func (a *API) addNodeHandlers(cfg Config, forwarder *forward.Forwarder) {
 		Renew:           cfg.Renew,
 		RecordHeartbeat: cfg.RecordHeartbeat,
 		CAFingerprint:   cfg.CAFingerprint,
+		BackupPassword:  cfg.BackupPassword,
 	})
 }
 

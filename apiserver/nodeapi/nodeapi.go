@@ -41,6 +41,7 @@ type Config struct {
 	Renew           RenewFunc
 	RecordHeartbeat func(node string)
 	CAFingerprint   func() string
+	BackupPassword  PasswordFunc
 }
 
 // JoinFunc admits a machine that has a join token. from is the address of its request.
@@ -74,6 +75,8 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(func() error { return notifyOnChanges(ctx, h, h.polls.reset, h.polls.podChanged) })
 	g.Go(notifier(ctx, h, nodeIfPullsChanged))
 	g.Go(notifier(ctx, h, nodesWithVolumeWork))
+	g.Go(notifier(ctx, h, nodesOfTask))
+	g.Go(notifier(ctx, h, nodeIfFeaturesChanged))
 	g.Go(notifier(ctx, h, nodesStoringResult))
 	g.Go(notifier(ctx, h, h.wakeAllForPins))
 	g.Go(notifier(ctx, h, nodesMounting[*corev1.ConfigMap](h.Store, "ConfigMap")))
@@ -167,6 +170,14 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, id auth.Ident
 		return respond.HandleJSON(w, r, func(_ context.Context, req nodeproto.ScrapeRequest) (any, error) {
 			return h.scrape(r, id, req)
 		})
+	case "volume-task":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.VolumeTaskRequest) (any, error) {
+			return h.volumeTask(ctx, id, req)
+		})
+	case "volume-task-report":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.VolumeTaskReport) (any, error) {
+			return nil, h.reportVolumeTask(ctx, id, req)
+		})
 	case "renew":
 		return h.serveRenew(w, r, id)
 	}
@@ -221,8 +232,8 @@ func (h *Handler) recordHeartbeat(node string) {
 	}
 }
 
-// writeEndpoints are the endpoints below node/ that write. Only the leader can serve them.
-var writeEndpoints = []string{"register", "report", "events", "renew"}
+// writeEndpoints are the endpoints below node/ that write, or need the cluster key. Only the leader can serve them.
+var writeEndpoints = []string{"register", "report", "events", "renew", "volume-task", "volume-task-report"}
 
 // isWriteEndpoint reports whether only the leader can serve an endpoint below node/.
 func isWriteEndpoint(endpoint string) bool { return slices.Contains(writeEndpoints, endpoint) }

@@ -205,6 +205,7 @@ func (h *Handler) waitForPods(
 		view := h.Store.View()
 		resp := h.podsUpdate(view, req)
 		changed := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
+		changed = changed || !slices.Equal(resp.Tasks, req.Tasks)
 		if changed || len(resp.Erase)+len(resp.Grow) > 0 && hasNewVolumeWork(view, req, resp) {
 			return resp, nil
 		}
@@ -220,7 +221,7 @@ func (h *Handler) waitForPods(
 }
 
 // podsUpdate returns what the node must receive: the Pods that it lacks or has in an old version, the Pods that are no
-// longer bound to it, the images to pull, and the volumes to erase or expand.
+// longer bound to it, the images to pull, the volumes to erase or expand, and its VolumeTasks.
 func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *nodeproto.PodsResponse {
 	resp := &nodeproto.PodsResponse{
 		Store:   replica.Cluster(view).Status.Store,
@@ -248,6 +249,7 @@ func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *
 	slices.Sort(resp.Gone)
 	if node, ok := state.Get[*corev1.Node](view, state.Key{Name: req.Node}); ok {
 		resp.Pull = object.WantedImages(node)
+		resp.Tasks = tasksOf(view, node)
 	}
 	return resp
 }

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 var record = flag.Bool("record-messages", false,
@@ -36,6 +37,7 @@ var goldenMessages = []string{
 	"testdata/messages6.json",
 	"testdata/messages7.json",
 	"testdata/messages8.json",
+	"testdata/messages9.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -73,7 +75,37 @@ func exampleMessages() map[string]any {
 		TLS:   &ingress.TLS{Certificates: certificates},
 		Rules: []ingress.Rule{rule},
 	}
+	task := TaskRef{Namespace: "a", Name: "backup.data", UID: "t1", Step: object.StepCopy}
+	command := BackupCommand{
+		Pod:         ref,
+		Container:   "app",
+		Command:     []string{"sync"},
+		Timeout:     metav1.Duration{Duration: time.Minute},
+		IgnoreError: true,
+	}
 	return map[string]any{
+		"VolumeTaskRequest": &VolumeTaskRequest{Node: "n1", Task: task},
+		"VolumeTaskResponse": &VolumeTaskResponse{
+			Task:          object.VolumeTask{ObjectMeta: meta, Spec: object.VolumeTaskSpec{Type: object.TaskBackup}},
+			Volume:        &volumes[0],
+			Cluster:       "home",
+			Store:         "s",
+			SourceAddress: "192.0.2.2:7444",
+			Repository: &Repository{
+				Target:      "/mnt/backups",
+				Path:        "home/a/data",
+				Password:    "text",
+				Credentials: map[string][]byte{"ca.crt": []byte("PEM")},
+			},
+			Keep:  object.BackupRetention{Last: 3},
+			Pods:  []PodRef{ref},
+			Hooks: BackupHooks{Before: []BackupCommand{command}, After: []BackupCommand{command}, Dump: &command},
+		},
+		"VolumeTaskReport": &VolumeTaskReport{
+			Node:   "n1",
+			Task:   task,
+			Status: object.VolumeTaskStatus{Completed: object.StepCopy, DoneBytes: 1, TotalBytes: 2},
+		},
 		"Registration": &Registration{
 			Cluster: "home",
 			Node:    &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}},
@@ -97,6 +129,7 @@ func exampleMessages() map[string]any {
 			Have:    map[types.UID]string{"u1": "7"},
 			Pull:    []string{"hello:1.0"},
 			Erase:   []string{"v1"},
+			Tasks:   []TaskRef{task},
 			Records: &StoredRecords{UIDs: []types.UID{"r1"}},
 			Wait:    metav1.Duration{Duration: 10 * time.Second},
 		},
@@ -110,6 +143,7 @@ func exampleMessages() map[string]any {
 			Grow:          map[string]resource.Quantity{"v3": resource.MustParse("2Gi")},
 			Servers:       []string{"192.0.2.9:7443"},
 			CAFingerprint: "mark",
+			Tasks:         []TaskRef{task},
 			Records:       &RecordChanges{Keep: map[types.UID]string{"r2": "text"}, Drop: []types.UID{"r1"}},
 		},
 		"Report": &Report{

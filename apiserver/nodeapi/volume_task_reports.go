@@ -1,0 +1,133 @@
+package nodeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// Limits on the text in a node's report, in characters.
+const (
+	maxTaskMessage = 1000
+	maxSnapshotID  = 64  // a SHA-256
+	maxHistory     = 253 // the name of a volume
+)
+
+// reportVolumeTask writes the status of one of the node's tasks. It ignores a report that comes too late.
+func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req nodeproto.VolumeTaskReport) error {
+	if err := checkOwnNode(id, req.Node); err != nil {
+		return err
+	}
+	if !canComplete(req.Task.Step, req.Status.Completed) {
+		return apierrors.NewBadRequest("the report completes a step that the task has not reached")
+	}
+	_, err := h.Store.Update(ctx, func(tx *state.Txn) error {
+		task := findTask(tx, req.Task)
+		if task == nil || task.Spec.Node != req.Node || !isCurrent(task, &req) {
+			return nil
+		}
+		reported := *task
+		reported.Status = cleanStatus(req.Status, h.secretsOfTask(tx, task), time.Now())
+		if reported.Status.Error != "" { // the node's clock may be wrong
+			reported.Status.ErrorSince = cmp.Or(task.Status.ErrorSince, reported.Status.ErrorSince)
+		}
+		tx.Require(task)
+		tx.SetStatus(&reported)
+		if task.Spec.Type != object.TaskMove && task.Spec.Type != object.TaskClone {
+			volumes.RecordSnapshots(tx, &reported)
+		}
+		return nil
+	})
+	return err
+}
+
+// canComplete reports whether a node can have completed a step while its task is in another.
+func canComplete(current, completed object.TaskStep) bool {
+	return completed == "" || completed == object.StepCopy ||
+		completed == object.StepFinish && current == object.StepFinish
+}
+
+// isCurrent reports whether a report is about a task's current step, and does not undo the result of that step.
+func isCurrent(task *object.VolumeTask, report *nodeproto.VolumeTaskReport) bool {
+	isBetween := func(step object.TaskStep) bool { return step == object.StepWait || step == object.StepStop }
+	switch step := task.Spec.Step; step {
+	case object.StepCopy, object.StepFinish:
+		return report.Task.Step == step && (task.Status.Completed != step || report.Status.Completed == step)
+	default: // a Move keeps copying
+		return task.Spec.Type.IsTransfer() && isBetween(step) && isBetween(report.Task.Step) &&
+			report.Status.Completed == object.StepCopy
+	}
+}
+
+// secretsOfTask returns the values that the output of restic or of a hook may contain.
+func (h *Handler) secretsOfTask(view state.Reader, task *object.VolumeTask) (values [][]byte) {
+	if repository, err := h.repositoryOf(view, task); err == nil {
+		values = slices.AppendSeq([][]byte{[]byte(repository.Password)}, maps.Values(repository.Credentials))
+	}
+	if task.Spec.Type == object.TaskBackup {
+		for _, pod := range volumes.PodsUsing(view, volumes.ClaimOfTask(task)) {
+			ofPod, _ := tables.SecretsOf(view, pod)
+			values = append(values, ofPod...)
+		}
+	}
+	return values
+}
+
+// cleanStatus returns a reported status that is bounded in size, printable, and free of secret values.
+func cleanStatus(s object.VolumeTaskStatus, secrets [][]byte, now time.Time) object.VolumeTaskStatus {
+	failed := s.Error != ""
+	s.Error = cleanText(object.RedactSecrets(s.Error, secrets), maxTaskMessage)
+	s.ErrorSince = nil
+	if failed {
+		s.Error = cmp.Or(s.Error, "the node gave no reason")
+		s.ErrorSince = new(metav1.NewTime(now.Truncate(time.Second)))
+	}
+	s.Skipped = cleanText(object.RedactSecrets(s.Skipped, secrets), maxTaskMessage)
+	s.DoneBytes, s.TotalBytes = max(s.DoneBytes, 0), max(s.TotalBytes, 0)
+	s.Consistency = cleanConsistency(s.Consistency)
+	if s.Snapshot != nil {
+		s.Snapshot = new(cleanSnapshot(*s.Snapshot))
+	}
+	reported := s.Snapshots[:min(len(s.Snapshots), object.MaxListedSnapshots)]
+	s.Snapshots = nil
+	for _, snapshot := range reported {
+		s.Snapshots = append(s.Snapshots, cleanSnapshot(snapshot))
+	}
+	return s
+}
+
+func cleanSnapshot(s object.BackupSnapshot) object.BackupSnapshot {
+	return object.BackupSnapshot{
+		ID:          cleanText(s.ID, maxSnapshotID),
+		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
+		Bytes:       max(s.Bytes, 0),
+		Consistency: cleanConsistency(s.Consistency),
+		Dump:        cleanText(s.Dump, maxSnapshotID),
+		History:     cleanText(s.History, maxHistory),
+	}
+}
+
+func cleanConsistency(c object.Consistency) object.Consistency {
+	switch c {
+	case object.ConsistencyStopped, object.ConsistencyHooks, object.ConsistencyPointInTime, object.ConsistencyLive:
+		return c
+	}
+	return ""
+}
+
+func cleanText(text string, limit int) string {
+	return fmt.Sprintf("%.*s", limit, object.OneLine(text))
+}

@@ -1,0 +1,153 @@
+package nodeapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/apiserver/replica"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// PasswordFunc returns the password of a cluster's restic repository at an object.RepositoryPath.
+type PasswordFunc = func(cluster *object.Cluster, path string) (string, error)
+
+// tasksOf returns the tasks in which a node takes part, sorted by UID. An older agent gets none: it would not repeat
+// them in its next request, so all its polls would return immediately.
+func tasksOf(view state.Reader, node *corev1.Node) (refs []nodeproto.TaskRef) {
+	if !object.HasFeature(node, object.FeatureVolumeTasks) {
+		return nil
+	}
+	for t := range state.ListBy(view, tables.TasksByNode, node.Name) {
+		refs = append(refs, nodeproto.TaskRef{Namespace: t.Namespace, Name: t.Name, UID: t.UID, Step: t.Spec.Step})
+	}
+	slices.SortFunc(refs, func(a, b nodeproto.TaskRef) int { return cmp.Compare(a.UID, b.UID) })
+	return refs
+}
+
+// nodesOfTask returns the nodes that take part in a task before a change and after it.
+func nodesOfTask(c state.Change[*object.VolumeTask]) (nodes []string) {
+	for _, task := range []*object.VolumeTask{c.Old, c.New} {
+		if task != nil && !c.StatusOnly() {
+			nodes = append(nodes, task.Spec.Node, task.Spec.SourceNode)
+		}
+	}
+	return nodes
+}
+
+// nodeIfFeaturesChanged returns the node's name if its declared features have changed.
+func nodeIfFeaturesChanged(c state.Change[*corev1.Node]) []string {
+	if c.Old == nil || c.New == nil || slices.Equal(c.Old.Status.DeclaredFeatures, c.New.Status.DeclaredFeatures) {
+		return nil
+	}
+	return []string{c.New.Name}
+}
+
+// findTask returns the task that ref names, or nil.
+func findTask(view state.Reader, ref nodeproto.TaskRef) *object.VolumeTask {
+	task, ok := state.Get[*object.VolumeTask](view, state.Key{Namespace: ref.Namespace, Name: ref.Name})
+	if !ok || task.UID != ref.UID {
+		return nil
+	}
+	return task
+}
+
+// volumeTask returns the details of one of the node's tasks. Another node's task gets the same error as none.
+func (h *Handler) volumeTask(
+	ctx context.Context, id auth.Identity, req nodeproto.VolumeTaskRequest,
+) (*nodeproto.VolumeTaskResponse, error) {
+	if err := checkOwnNode(id, req.Node); err != nil {
+		return nil, err
+	}
+	view, err := h.Replica.Consistent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	task := findTask(view, req.Task)
+	if task == nil || task.Spec.Node != req.Node && task.Spec.SourceNode != req.Node {
+		resource := object.GroupVersion.WithResource("volumetasks").GroupResource()
+		return nil, apierrors.NewNotFound(resource, req.Task.Name)
+	}
+	cluster := replica.Cluster(view)
+	resp := &nodeproto.VolumeTaskResponse{Task: *task, Cluster: cluster.Name, Store: cluster.Status.Store}
+	resp.Volume, _ = state.Get[*corev1.PersistentVolume](view, state.Key{Name: task.Spec.Volume})
+	if task.Spec.Node != req.Node {
+		return resp, nil
+	}
+	if err := h.addWork(view, resp); err != nil {
+		h.recordTaskError(ctx, req.Task, err)
+		status := metav1.Status{Status: metav1.StatusFailure, Code: http.StatusFailedDependency, Message: err.Error()}
+		return nil, &apierrors.StatusError{ErrStatus: status}
+	}
+	return resp, nil
+}
+
+// addWork adds what only the node that does the work may know. It gets a password only in the steps that need one.
+func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse) (err error) {
+	task := &resp.Task
+	switch spec := &task.Spec; {
+	case spec.Type == object.TaskMove, spec.Type == object.TaskClone:
+		if spec.SourceNode != spec.Node {
+			resp.SourceAddress, err = agentproxy.AgentAddress(view, spec.SourceNode)
+		}
+		return err
+	case spec.Type == object.TaskRebind, spec.Step != object.StepCopy && spec.Step != object.StepFinish:
+		return nil
+	case spec.Type == object.TaskBackup:
+		addHooks(view, resp)
+	}
+	if resp.Repository, err = h.repositoryOf(view, task); err == nil {
+		resp.Keep = tables.Backups(view).Retention()
+	}
+	return err
+}
+
+func (h *Handler) repositoryOf(view state.Reader, task *object.VolumeTask) (*nodeproto.Repository, error) {
+	cluster, claim := replica.Cluster(view), volumes.RepositoryOfTask(task)
+	switch {
+	case cluster.Spec.Backups == nil || h.BackupPassword == nil:
+		return nil, errors.New("mainstay.yaml has no spec.backups")
+	case claim == state.Key{Namespace: object.ClusterBackupNamespace, Name: object.ClusterBackupName}:
+		return nil, errors.New("the cluster's own snapshot is not a backup of a claim: name a claim")
+	}
+	path := object.RepositoryPath(cluster.Name, claim.Namespace, claim.Name)
+	password, err := h.BackupPassword(cluster, path)
+	if err != nil {
+		return nil, err
+	}
+	repository := &nodeproto.Repository{Target: cluster.Spec.Backups.Repository, Path: path, Password: password}
+	repository.Credentials, err = tables.BackupCredentials(view, cluster.Spec.Backups)
+	return repository, err
+}
+
+// recordTaskError shows users why a node cannot begin a step. The node's next request repeats a write that fails.
+func (h *Handler) recordTaskError(ctx context.Context, ref nodeproto.TaskRef, cause error) {
+	_, err := h.Store.Update(ctx, func(tx *state.Txn) error {
+		task := findTask(tx, ref)
+		if task == nil || task.Status.Completed == task.Spec.Step || task.Status.Error == cause.Error() {
+			return nil
+		}
+		failed := *task
+		failed.Status.Error = cause.Error()
+		failed.Status.ErrorSince = cmp.Or(task.Status.ErrorSince, new(metav1.NewTime(time.Now().Truncate(time.Second))))
+		tx.Require(task)
+		tx.SetStatus(&failed)
+		return nil
+	})
+	if err != nil {
+		h.Log.Debug("record the error of a volume task", "err", err)
+	}
+}
