@@ -186,6 +186,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	s.registry = newRegistry(s.store)
 	s.addComponents(identity, advertise)
 	s.runner.Issuers = issuers
+	s.runner.ClusterBackup = s.clusterBackupConfig()
 	s.runner.ExternalSecrets = externalsecret.Config{
 		Render:      gotemplate.InChild(cfg.Program),
 		AccountKeys: s.accountKeys,
@@ -325,6 +326,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		Join:            s.handleJoin,
 		Renew:           s.gate.Renew,
 		CAFingerprint:   s.ca.BundleHash,
+		BackupPassword:  s.backupPassword,
 		SignIn:          s.signInConfig(),
 		Servers:         s.peers.Requests(),
 		Members:         s.members.ListWithTimeout,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
+	"github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/builtinservices"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
@@ -56,6 +57,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/server/acme"
+	"github.com/mainstay-cluster/mainstay/server/clusterbackup"
 	"github.com/mainstay-cluster/mainstay/server/externalsecret"
 	"github.com/mainstay-cluster/mainstay/server/heartbeats"
 	"github.com/mainstay-cluster/mainstay/server/issuer"
@@ -74,9 +76,9 @@ const repositoryRetryInterval = 5 * time.Second
 // nil nodeHeartbeats.
 func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 	var rollBack revision.RollbackFunc
-	timed := []engine.Controller{cronjob.NonSchedulingController()} // a plan schedules and expires no Jobs
+	timed := []engine.Controller{cronjob.NonSchedulingController()} // a plan runs nothing on a schedule
 	if nodeHeartbeats != nil {
-		timed = []engine.Controller{cronjob.Controller(), job.TTLController()}
+		timed = []engine.Controller{cronjob.Controller(), job.TTLController(), backup.Controller()}
 		rollBack = gitsync.RollBack
 	}
 	return slices.Concat(
@@ -142,6 +144,7 @@ type Runner struct {
 
 	ExternalSecrets externalsecret.Config
 	Issuers         issuer.Config
+	ClusterBackup   clusterbackup.Config
 
 	Forge    *forge.Access     // its TokenFile may be ""
 	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
@@ -229,6 +232,7 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log}) })
 	g.Go(func() error { return externalsecret.Run(ctx, r.Store, r.ExternalSecrets, r.Log) })
 	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
+	g.Go(func() error { return clusterbackup.Run(ctx, r.Store, r.ClusterBackup, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {

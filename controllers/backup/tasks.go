@@ -1,0 +1,190 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+const (
+	// maxTasksPerNode spreads the runs that are due at the same time. It is as many as an agent runs at once.
+	maxTasksPerNode = 2
+	// queueCheckInterval is how often a run that is due checks whether it may start.
+	queueCheckInterval = 10 * time.Second
+	// emptyRetry is how soon a volume without files is looked at again.
+	emptyRetry = 15 * time.Minute
+
+	// progressAnnotation holds the bytes that a task had done at a Unix time.
+	progressAnnotation = "mainstay.dev/progress"
+	stallTimeout       = time.Hour
+	// silentTimeout replaces stallTimeout for the work that may report no progress: dumps and pruning.
+	silentTimeout = 6 * time.Hour
+)
+
+// startIfDue starts the task that is due, if any. It returns when to check again.
+func (s *claimSync) startIfDue() time.Duration {
+	node, obstacle := s.chooseNode()
+	s.SetObstacle(obstacle)
+	if s.isSettled() {
+		s.StartFirstBackup()
+	}
+	taskType, wait := s.Due()
+	if taskType == "" || obstacle != "" {
+		return cmp.Or(wait, clockCheckInterval)
+	}
+	if tables.HoldingTask(s.tx, s.key) != nil || s.mustQueue(node) {
+		return queueCheckInterval
+	}
+	volumes.StartTask(s.tx, s.key.Namespace, object.VolumeTaskSpec{
+		Type:     taskType,
+		Claim:    s.key.Name,
+		Node:     node,
+		Volume:   s.volume.Name,
+		StopPods: taskType == object.TaskBackup && s.stopsPods(),
+	}, s.now)
+	return clockCheckInterval
+}
+
+func (s *claimSync) stopsPods() bool {
+	return s.claim.Annotations[object.BackupStopAnnotation] == "true"
+}
+
+// isSettled reports whether a first backup may start outside the schedule: a Pod of the claim is Ready, or none is
+// about to use it. Pods are stopped only at the times that the schedule names.
+func (s *claimSync) isSettled() bool {
+	pods := slices.Collect(state.ListBy(s.tx, tables.PodsByClaim, s.key.String()))
+	pods = slices.DeleteFunc(pods, object.PodFinished)
+	return len(pods) == 0 || !s.stopsPods() && slices.ContainsFunc(pods, object.PodReady)
+}
+
+// chooseNode returns a node that can work on the claim, or else why there is none.
+func (s *claimSync) chooseNode() (node, obstacle string) {
+	if volumes.IsMissing(s.volume) {
+		return "", "the volume's data is missing from its node"
+	}
+	for _, node := range volumes.NodesOf(s.tx, s.claim) {
+		if obstacle = whyNodeCannot(s.tx, node); obstacle == "" {
+			return node, ""
+		}
+	}
+	return "", cmp.Or(obstacle, "no node has the volume")
+}
+
+// whyNodeCannot says why a node cannot make backups, or returns "".
+func whyNodeCannot(r state.Reader, name string) string {
+	switch node, ok := state.Get[*corev1.Node](r, state.Key{Name: name}); {
+	case !ok || !object.NodeJoined(node):
+		return "node " + name + " has not joined the cluster"
+	case object.NodeUnreachable(node):
+		return "node " + name + " is unreachable"
+	case !object.HasFeature(node, object.FeatureVolumeTasks):
+		return "the agent of node " + name + " cannot make backups: upgrade it"
+	case !object.HasFeature(node, object.FeatureRestic):
+		return "restic is not installed on node " + name + ": install it"
+	}
+	return ""
+}
+
+// mustQueue reports whether the node is busy with other claims. The claims of one Pod take turns, because their hooks
+// would undo each other.
+func (s *claimSync) mustQueue(node string) bool {
+	pods, working := volumes.PodsUsing(s.tx, s.key), 0
+	isShared := func(pod *corev1.Pod) bool {
+		return slices.ContainsFunc(pods, func(own *corev1.Pod) bool { return own.UID == pod.UID })
+	}
+	for task := range state.ListBy(s.tx, tables.TasksByNode, node) {
+		if task.Spec.Type.IsTransfer() || task.Spec.Step != object.StepCopy {
+			continue
+		}
+		working++
+		others := volumes.PodsUsing(s.tx, volumes.ClaimOfTask(task))
+		if task.Spec.Type == object.TaskBackup && slices.ContainsFunc(others, isShared) {
+			return true
+		}
+	}
+	return working >= maxTasksPerNode
+}
+
+// isTaskOutdated reports whether the claim's task was started for another volume, or with other settings.
+func (s *claimSync) isTaskOutdated() bool {
+	spec := &s.task.Spec
+	return spec.Volume != s.volume.Name || s.Status.History != object.HistoryOf(s.volume) ||
+		spec.Type == object.TaskBackup && spec.StopPods != s.stopsPods()
+}
+
+func (s *claimSync) deleteTask() {
+	if s.task != nil {
+		s.tx.Delete(s.task)
+		s.task = nil
+	}
+}
+
+// followTask records the result of the claim's task and deletes it, once it has one. A task gets one attempt, so that
+// hooks do not run at the pace of the node's retries.
+func (s *claimSync) followTask() {
+	switch spec, status := &s.task.Spec, &s.task.Status; {
+	case spec.Step == object.StepDone:
+		s.recordResult()
+	case spec.Step != object.StepCopy || status.Completed == object.StepCopy: // package volumetask continues
+		return
+	default:
+		failure := cmp.Or(status.Error, whyNodeCannot(s.tx, spec.Node))
+		if failure == "" {
+			failure = s.checkProgress()
+		}
+		if failure == "" {
+			return
+		}
+		s.Fail(spec.Type, failure)
+	}
+	s.deleteTask()
+}
+
+func (s *claimSync) recordResult() {
+	switch spec, status := &s.task.Spec, &s.task.Status; {
+	case spec.StopPods && status.Completed != object.StepFinish:
+		s.Fail(spec.Type, cmp.Or(status.Error, "the backup did not finish"))
+		s.Status.Backup.Next = s.scheduled(spec.Type) // a retry would stop the Pods again
+	case spec.Type == object.TaskBackup && status.Snapshot == nil:
+		runs := &s.Status.Backup
+		*runs = object.BackupRuns{LastSuccess: runs.LastSuccess, Snapshot: runs.Snapshot, Next: s.scheduled(spec.Type)}
+		s.Status.Skipped = cmp.Or(status.Skipped, "the node has created no snapshot")
+		if !spec.StopPods {
+			s.retryAfter(spec.Type, emptyRetry)
+		}
+	default:
+		s.Succeed(spec.Type, status.Snapshot)
+	}
+}
+
+// checkProgress returns an error message if the task has stalled. It takes one sample for each timeout.
+func (s *claimSync) checkProgress() string {
+	timeout := stallTimeout
+	if s.task.Spec.Type == object.TaskPrune || s.claim.Annotations[object.BackupDumpAnnotation] != "" {
+		timeout = silentTimeout
+	}
+	var done, since int64
+	if _, err := fmt.Sscan(s.task.Annotations[progressAnnotation], &done, &since); err != nil {
+		since = s.task.Spec.StepSince.Unix()
+	}
+	if s.now.Sub(time.Unix(since, 0)) < timeout {
+		return ""
+	}
+	if s.task.Status.DoneBytes == done {
+		return fmt.Sprintf("node %s has made no progress for %v: check the target", s.task.Spec.Node, timeout)
+	}
+	sampled := s.task.DeepCopy()
+	sample := fmt.Sprint(s.task.Status.DoneBytes, s.now.Unix())
+	metav1.SetMetaDataAnnotation(&sampled.ObjectMeta, progressAnnotation, sample)
+	s.tx.Update(sampled)
+	return ""
+}

@@ -1,0 +1,151 @@
+// Package clusterbackup saves snapshots of the cluster itself to the target in spec.backups, prunes them, and verifies
+// them. Only the leader runs it. Each store has a history of its own, so a rebuilt cluster never prunes the snapshots
+// of its predecessor. Start at Run.
+package clusterbackup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+const (
+	// retryInterval is how soon an obstacle, or a write to the store that has failed, is looked at again.
+	retryInterval = 5 * time.Second
+	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
+	runTimeout = time.Hour
+)
+
+// Config is what Run needs from its server.
+type Config struct {
+	Server   string      // the server's name
+	Version  string      // of Mainstay
+	DataDir  string      // holds a snapshot while it is verified
+	Key      *agekey.Key // encrypts the snapshots, as for `mainstay snapshot save`
+	ExportCA func() (cert, key []byte, err error)
+	Password func(cluster *object.Cluster, path string) (string, error)
+}
+
+// Run follows the schedules until ctx is done, and returns the cause.
+func Run(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) error {
+	for ctx.Err() == nil {
+		before := tables.Cluster(store.View())
+		wait, err := runIfDue(ctx, store, cfg, log)
+		if err != nil {
+			log.Debug("record the cluster's backup", "err", err)
+			wait = retryInterval
+		}
+		hasChanged := func(r state.Reader) bool { return tables.Cluster(r) != before }
+		if err := store.AwaitFor(ctx, wait, hasChanged); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// runIfDue performs at most one run, and returns when to call it again. The error is that of a write to the store.
+func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) (wait time.Duration, err error) {
+	var due *run
+	_, err = store.Update(ctx, func(tx *state.Txn) error {
+		due, wait = cfg.nextRun(tx, time.Now())
+		return nil
+	})
+	if err != nil || due == nil {
+		return wait, err
+	}
+	errTimeout := errors.New("no result after an hour: check the target")
+	bounded, cancel := context.WithTimeoutCause(ctx, runTimeout, errTimeout)
+	defer cancel()
+	failure := due.perform(bounded, store.View())
+	if ctx.Err() != nil {
+		return 0, nil // the next leader repeats the run
+	}
+	message := ""
+	if failure != nil {
+		secrets := slices.AppendSeq([][]byte{[]byte(due.repository.Password)}, maps.Values(due.repository.Credentials))
+		message = object.OneLine(object.RedactSecrets(failure.Error(), secrets))
+		log.Warn("a run on the cluster's snapshots has failed", "type", due.taskType, "err", message)
+	}
+	_, err = store.Update(ctx, func(tx *state.Txn) error {
+		due.record(tx, message, time.Now())
+		return nil
+	})
+	return 0, err
+}
+
+// nextRun updates the Backup, and returns the run that is due, or else how long to wait.
+func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Duration) {
+	const untilChanged = 24 * time.Hour
+	ledger := controller.OpenLedger(tx, controller.ClusterKey, now)
+	if tables.Backups(tx) == nil || tables.Level(tx) < object.BackupsLevel {
+		if ledger.UID != "" {
+			ledger.Skip("mainstay.yaml has no spec.backups")
+			ledger.Save()
+		}
+		return nil, untilChanged
+	}
+	defer ledger.Save()
+	cluster := tables.Cluster(tx)
+	repository, err := cfg.repository(tx, cluster)
+	if err = errors.Join(ledger.Schedule(cluster.Status.Store, ""), err); err != nil {
+		ledger.SetObstacle(object.OneLine(err.Error()))
+		return nil, retryInterval
+	}
+	ledger.SetObstacle("")
+	ledger.StartFirstBackup()
+	taskType, wait := ledger.Due()
+	if taskType == "" {
+		return nil, wait
+	}
+	return &run{
+		Config:     cfg,
+		taskType:   taskType,
+		repository: repository,
+		location:   ledger.Status.Repository,
+		keep:       restic.Retention(cluster.Spec.Backups.Retention()),
+	}, 0
+}
+
+func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.Config, err error) {
+	if !restic.Available() {
+		return c, errors.New("restic is not installed on server " + cfg.Server + ": install it on every server")
+	}
+	c.Target, c.Store = cluster.Spec.Backups.Repository, cluster.Status.Store
+	c.Path = object.RepositoryPath(cluster.Name, object.ClusterBackupNamespace, object.ClusterBackupName)
+	if c.Password, err = cfg.Password(cluster, c.Path); err != nil {
+		return c, err
+	}
+	c.Credentials, err = tables.BackupCredentials(r, cluster.Spec.Backups)
+	return c, err
+}
+
+// record writes the result of a run, unless the repository has changed meanwhile. failure is "" after a success.
+func (r *run) record(tx *state.Txn, failure string, now time.Time) {
+	ledger := controller.OpenLedger(tx, controller.ClusterKey, now)
+	if tables.Backups(tx) == nil || ledger.Status.Repository != r.location ||
+		ledger.Schedule(r.repository.Store, "") != nil {
+		return
+	}
+	if failure != "" {
+		ledger.Fail(r.taskType, failure)
+	} else {
+		ledger.Succeed(r.taskType, r.result)
+	}
+	if backups := restic.Backups(r.snapshots, r.repository.Store); len(backups) > 0 {
+		ledger.Status.Snapshots = nil
+		for _, s := range backups[:min(len(backups), object.MaxListedSnapshots)] {
+			ledger.Status.Snapshots = append(ledger.Status.Snapshots, *describe(s))
+		}
+	}
+	ledger.Save()
+}

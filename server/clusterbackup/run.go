@@ -1,0 +1,132 @@
+package clusterbackup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/server/backup"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// fileName is the only file in each restic snapshot.
+const fileName = "cluster.snapshot"
+
+// run is one backup, pruning or verification.
+type run struct {
+	Config
+	taskType   object.TaskType
+	repository restic.Config
+	location   string // as in the Backup's status
+	keep       restic.Retention
+
+	snapshots []restic.Snapshot      // all in the repository, newest first
+	result    *object.BackupSnapshot // the one that was created or verified
+}
+
+func (r *run) perform(ctx context.Context, view *state.Snapshot) error {
+	repo, err := restic.Open(r.repository)
+	if err != nil {
+		return err
+	}
+	defer repo.Close()
+	list := repo.Snapshots
+	if r.taskType == object.TaskBackup {
+		list = repo.Prepare
+	}
+	if r.snapshots, err = list(ctx); err != nil {
+		return err
+	}
+	switch r.taskType {
+	case object.TaskPrune:
+		return r.prune(ctx, repo)
+	case object.TaskVerify:
+		return r.verify(ctx, repo)
+	}
+	return r.save(ctx, repo, view)
+}
+
+func (r *run) save(ctx context.Context, repo *restic.Repo, view *state.Snapshot) error {
+	header, err := backup.Describe(view, r.Version, time.Now())
+	if err != nil {
+		return err
+	}
+	cert, key, err := r.ExportCA()
+	if err != nil {
+		return err
+	}
+	write := func(_ context.Context, w io.Writer) error {
+		file, err := r.Key.NewWriter(w)
+		if err != nil {
+			return err
+		}
+		return errors.Join(backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view), file.Close())
+	}
+	saved, err := repo.BackupStream(ctx, write, restic.Snapshot{
+		Kind:        restic.KindBackup,
+		History:     r.repository.Store,
+		Consistency: string(object.ConsistencyPointInTime),
+		File:        fileName,
+	})
+	if err == nil {
+		r.snapshots, r.result = slices.Insert(r.snapshots, 0, saved), describe(saved)
+	}
+	return err
+}
+
+func (r *run) prune(ctx context.Context, repo *restic.Repo) error {
+	expired := restic.Expired(r.snapshots, r.repository.Store, r.repository.Store, r.keep)
+	if len(expired) == 0 {
+		return nil
+	}
+	if err := repo.Forget(ctx, expired); err != nil {
+		return err
+	}
+	r.snapshots = slices.DeleteFunc(r.snapshots, func(s restic.Snapshot) bool { return slices.Contains(expired, s) })
+	return nil
+}
+
+// verify reads the newest snapshot back, and opens it as `mainstay snapshot restore` does.
+func (r *run) verify(ctx context.Context, repo *restic.Repo) error {
+	i := slices.IndexFunc(r.snapshots, func(s restic.Snapshot) bool {
+		return s.Kind == restic.KindBackup && s.History == r.repository.Store
+	})
+	if i < 0 {
+		return errors.New("the repository has no snapshot of this cluster")
+	}
+	newest := r.snapshots[i]
+	// The fixed name lets the next run replace the file of a server that was killed.
+	file, err := os.OpenFile(filepath.Join(r.DataDir, fileName+".verify"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(file.Name())
+	defer file.Close()
+	if err = repo.ReadBack(ctx, newest, file); err == nil {
+		_, err = backup.ReadFile(file, r.Key)
+	}
+	if err != nil {
+		return fmt.Errorf("read back snapshot %s: %w", newest.ShortID(), err)
+	}
+	r.result = describe(newest)
+	return nil
+}
+
+func describe(s restic.Snapshot) *object.BackupSnapshot {
+	return &object.BackupSnapshot{
+		ID:          s.ShortID(),
+		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
+		Bytes:       s.Bytes,
+		Consistency: object.Consistency(s.Consistency),
+		History:     s.History,
+	}
+}
