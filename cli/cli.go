@@ -47,7 +47,7 @@ func Commands() []*cobra.Command {
 		healthCommand(), initCommand(), renderCommand(),
 		topCommand(), openCommand(), execCommand(), portForwardCommand(), keyCommand(), secretCommand(),
 		restartCommand(), runCommand(), setCommand(),
-		lockCommand(),
+		lockCommand(), backupCommand(),
 	})
 }
 

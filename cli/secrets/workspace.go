@@ -1,5 +1,5 @@
-// Package secrets implements `mainstay key` and `mainstay secret`. It writes files in the user's working tree, never
-// contacts a cluster, and never prints a secret value, not even in an error. Start at Workspace.
+// Package secrets implements `mainstay key`, `mainstay secret` and `mainstay backup`. It writes files in the user's
+// working tree, never contacts a cluster, and never prints a Secret's value, not even in an error. Start at Workspace.
 package secrets
 
 import (
@@ -21,7 +21,7 @@ const clusterFile = "mainstay.yaml"
 // Workspace holds what the commands share. Its methods resolve relative paths against the current directory.
 type Workspace struct {
 	In  io.Reader
-	Out io.Writer // gets only keys, so that it can be redirected
+	Out io.Writer // gets only keys and other results, so that it can be redirected
 	Err io.Writer // gets reports and advice
 
 	KeyFile string // "" means the places where sops looks
