@@ -30,6 +30,10 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need kubectl kubernetes-client
 	need gcc "gcc libc6-dev"
 	need mkfs.ext4 e2fsprogs
+	need mkfs.xfs xfsprogs
+	need mkfs.btrfs btrfs-progs
+	need restic restic
+	need rsync rsync
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
 	need vde_switch vde-switch
 	need wirefilter vde-wirefilter

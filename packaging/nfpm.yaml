@@ -14,6 +14,7 @@ description: |-
   and serves the read-only part of the Kubernetes API. One binary is the control
   plane, the node agent and the CLI.
 depends: [nftables, e2fsprogs]
+recommends: [restic]
 rpm:
   buildhost: mainstay # the real host name would make two builds differ
 overrides:
