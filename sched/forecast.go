@@ -9,6 +9,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 )
 
 const (
@@ -154,7 +156,8 @@ func (t *forecastTracker) chooseNode(v *clusterView, p *corev1.Pod, in *incoming
 			return i
 		}
 	}
-	if (first != nil || t.unplaced[group] && t.hasPendingBindings()) && t.shouldWait(group, now) {
+	isPinned := podcontrol.IsWaitingForVolume(p) // Its data has just arrived on a node, so waiting changes nothing.
+	if !isPinned && (first != nil || t.unplaced[group] && t.hasPendingBindings()) && t.shouldWait(group, now) {
 		return -1
 	}
 	if first != nil {

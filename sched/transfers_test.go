@@ -73,6 +73,19 @@ func TestPodWaitsForItsDataAndKeepsItsRoom(t *testing.T) {
 	})
 }
 
+func TestPodWhoseDataHasArrivedIgnoresForecast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := aPod("p")
+		p.Status.Conditions = []corev1.PodCondition{
+			{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: podcontrol.ReasonWaitingForVolume},
+		}
+		s := startWithForecast(t, Forecast{Bindings: []Binding{{p, "b"}}}, aNode("a"), aNode("b", cordoned))
+		if got := createAndSchedule(t, s, p); got != "a" {
+			t.Errorf("node = %q, want a", got)
+		}
+	})
+}
+
 func TestPodIsNotBoundWhileItsClaimIsHeld(t *testing.T) {
 	for step, held := range map[object.TaskStep]bool{
 		object.StepCopy: false, object.StepWait: false, object.StepStop: true, object.StepFinish: true,

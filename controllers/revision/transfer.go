@@ -170,9 +170,9 @@ func (c *progressCheck) unstartedMoves() []pendingWorkload {
 	return nil
 }
 
-// skipReasonForTransfer is like skipReason for a transfer. Only a Move follows from what a rollback reverts.
+// skipReasonForTransfer is like skipReason for a transfer. A rollback cancels a move and reverts a rename.
 func (c rollbackCheck) skipReasonForTransfer(task *object.VolumeTask) (why string) {
-	if task.Spec.Type != object.TaskMove {
+	if task.Spec.Type == object.TaskRestore || task.Spec.Type == object.TaskClone {
 		return "a rollback would not bring the data of claim " + volumes.ClaimOfTask(task).String()
 	}
 	for _, node := range nodesOfTask(c, task) {

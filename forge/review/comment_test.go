@@ -196,6 +196,28 @@ func TestVerdictFailsOnlyHarmfulPlans(t *testing.T) {
 	}
 }
 
+func TestCommentNamesTransfers(t *testing.T) {
+	r := imageChangeReport()
+	r.Transfers = []plan.Transfer{
+		{Type: object.TaskMove, Namespace: "shop", Claim: "a", FromNode: "n1", ToNode: "n2", Capacity: "2Gi"},
+		{Type: object.TaskRestore, Namespace: "shop", Claim: "b", Undo: "Restore-Volume: shop/b@pvc-1"},
+	}
+	got := reviewOf(r).Comment(github)
+	for _, want := range []string{
+		"✅ 3 Pods restart, 1 volume moves, 1 claim gets other data",
+		"- `shop/a`: `moves from node n1 to node n2 (up to 2Gi)`",
+		"- `Restore-Volume: shop/b@pvc-1`",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the comment lacks %q:\n%s", want, got)
+		}
+	}
+	r.Transfers[1].Obstacle = "node n1 lacks restic"
+	if safe, reason := reviewOf(r).Verdict(); safe {
+		t.Errorf("a restore that cannot complete is safe: %s", reason)
+	}
+}
+
 func TestCommentNamesPreemptedAndGatedPods(t *testing.T) {
 	r := imageChangeReport()
 	by := plan.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
