@@ -33,6 +33,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need mkfs.xfs xfsprogs
 	need mkfs.btrfs btrfs-progs
 	need restic restic
+	need ssh openssh-client
 	need rsync rsync
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
 	need vde_switch vde-switch

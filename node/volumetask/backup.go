@@ -32,6 +32,9 @@ type backupRun struct {
 // backup backs up the task's volume. With StopPods, StepCopy creates only the dump and a warm-up snapshot, so that
 // little is left for StepFinish.
 func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.VolumeTaskStatus) error {
+	if err := j.pendingHooks().run(ctx); err != nil { // of an earlier attempt
+		return err
+	}
 	dir, release, err := j.Runtime.OpenVolume(ctx, j.Volume)
 	if errors.Is(err, runtime.ErrNoData) && j.Volume.Annotations[object.ProvisionedAnnotation] != "true" {
 		return j.skipEmpty(ctx, repo, status)
@@ -113,9 +116,6 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 
 // copy backs up a volume whose Pods may be running.
 func (b *backupRun) copy(ctx context.Context) error {
-	if err := b.pendingHooks().run(ctx); err != nil {
-		return err
-	}
 	if err := b.saveDump(ctx); err != nil { // first, since a hook may block writes
 		return err
 	}

@@ -100,7 +100,7 @@ func (h afterHooks) run(ctx context.Context) (failure error) {
 	return joinErrors(failure, h.set(left))
 }
 
-// resumeHooks runs the after hooks that backups have left, even if their tasks are gone. It returns when ctx is done.
+// resumeHooks runs the after hooks that backups have left, even if their tasks are gone. It returns when none is left.
 func (r *Runner) resumeHooks(ctx context.Context) {
 	if r.cfg.Dir == "" {
 		return
@@ -120,7 +120,7 @@ func (r *Runner) resumeHooks(ctx context.Context) {
 				r.cfg.Log.Warn("cannot complete an interrupted backup", "claim", claim, "err", err)
 			}
 		}
-		if !backoff.Sleep(ctx, hookRetryInterval) {
+		if len(files) == 0 || !backoff.Sleep(ctx, hookRetryInterval) {
 			return
 		}
 	}

@@ -142,15 +142,16 @@ func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, report
 		if r.tasks[ref.UID] != nil {
 			continue
 		}
-		ctx, cancel := context.WithCancelCause(ctx)
-		t := &task{ref: ref, cancel: cancel, gone: ctx.Done()}
+		taskCtx, cancel := context.WithCancelCause(ctx)
+		t := &task{ref: ref, cancel: cancel, gone: taskCtx.Done()}
 		r.tasks[ref.UID] = t
 		close(r.changed)
 		r.changed = make(chan struct{})
 		w := &worker{runner: r, task: t, job: r.newJob(ref), reportVolumes: reportVolumes}
 		workers.Go(func() {
-			w.run(ctx)
+			w.run(taskCtx)
 			r.forget(t)
+			r.resumeHooks(ctx)
 		})
 	}
 }
