@@ -299,7 +299,7 @@ func TestCloneOnOneNode(t *testing.T) {
 	r.write("data")
 	r.details.Task.Spec.Node, r.destination = "n1", r.source.Fake
 	r.restart()
-	r.job.DialPeer = r.certificate("n1", pki.GroupNodes).DialNode
+	r.details.SourceAddress = "" // the leader sends none
 	r.perform(object.StepCopy)
 	r.perform(object.StepFinish)
 	r.wantPublished("data")

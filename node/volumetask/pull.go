@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -45,8 +46,14 @@ func (j *Job) pull(ctx context.Context, pass treesync.Pass) (p pulled, err error
 			return p, err
 		}
 	}
+	var localSource sync.WaitGroup
+	defer localSource.Wait()
 	pass.Dial = func(ctx context.Context) (conn net.Conn, err error) {
-		conn, p.consistency, err = j.dialSource(ctx)
+		if spec.SourceNode == spec.Node {
+			conn, p.consistency, err = j.pipeSource(ctx, &localSource)
+		} else {
+			conn, p.consistency, err = j.dialSource(ctx)
+		}
 		return conn, err
 	}
 	start := time.Now()
@@ -64,6 +71,23 @@ func (j *Job) pull(ctx context.Context, pass treesync.Pass) (p pulled, err error
 	}
 	j.Log.Debug("volume pass completed", "sent", p.Sent, "changes", p.Changes, "took", time.Since(start))
 	return p, nil
+}
+
+// pipeSource is like dialSource for a volume of this node. Its goroutine returns after the connection is closed.
+func (j *Job) pipeSource(ctx context.Context, running *sync.WaitGroup) (net.Conn, object.Consistency, error) {
+	source, err := j.openSource(ctx, j.Task.Spec.Step)
+	if j.wasNeverCreated(err) {
+		err = errNeverCreated
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	near, far := net.Pipe()
+	running.Go(func() {
+		defer source.release()
+		_ = treesync.Send(ctx, far, source.dir) // the Receiver gets the error
+	})
+	return near, source.consistency, nil
 }
 
 // dialSource returns a connection on which the source serves a pass.

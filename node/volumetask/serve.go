@@ -65,7 +65,7 @@ func (j *Job) copiesTo(node string) bool {
 func (j *Job) servePass(ctx context.Context, w http.ResponseWriter, step object.TaskStep) {
 	source, err := j.openSource(ctx, step)
 	switch {
-	case errors.Is(err, runtime.ErrNoData) && j.sourceMayBeAbsent():
+	case j.wasNeverCreated(err):
 		w.WriteHeader(http.StatusNoContent)
 		return
 	case err != nil:
@@ -96,8 +96,11 @@ func upgradeConn(w http.ResponseWriter, consistency object.Consistency) (net.Con
 	return conn, nil
 }
 
-// sourceMayBeAbsent reports whether the task's volume is one that its first Pod creates, and none is known to have.
-func (j *Job) sourceMayBeAbsent() bool {
+// wasNeverCreated reports whether an error of openSource only means that no Pod has used the volume yet.
+func (j *Job) wasNeverCreated(err error) bool {
+	if !errors.Is(err, runtime.ErrNoData) {
+		return false
+	}
 	csi := j.Volume.Spec.CSI
 	return csi != nil && csi.Driver == object.LocalVolumes && j.Volume.Annotations[object.ProvisionedAnnotation] == ""
 }
