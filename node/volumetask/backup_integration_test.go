@@ -163,6 +163,11 @@ func TestBackupAndRestore(t *testing.T) {
 	r.wantBackup(r.step(object.StepCopy, ""), object.ConsistencyStopped, 2)
 	r.wantFiles(dir, "a=2 subpath=")
 	r.check(os.RemoveAll(dir))
+	target := r.job.Repository.Target
+	r.job.Repository.Target += "/unmounted"
+	r.step(object.StepFinish, "mount or create it")
+	r.write(dir, "a", "partial") // as if the repeated restore had been interrupted later
+	r.job.Repository.Target = target
 	r.step(object.StepFinish, "")
 	r.wantBackup(r.step(object.StepFinish, ""), object.ConsistencyStopped, 2)
 	r.wantFiles(dir, "a=2 subpath=")

@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -90,15 +91,36 @@ func (j *Job) publishRestored(ctx context.Context, repo *restic.Repo, status *ob
 		}
 		return j.Runtime.PublishVolume(ctx, volume)
 	}
-	lost, err := hasNoFiles(dir)
-	if err == nil && lost {
-		err = j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
-	}
-	if err != nil {
+	if err := j.restoreAgainIfLost(ctx, repo, dir, status); err != nil {
 		return err
 	}
 	if history := status.Snapshot.History; history != "" {
 		metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.RestoredFromAnnotation, history)
 	}
-	return j.Runtime.PublishVolume(ctx, volume)
+	if err := j.Runtime.PublishVolume(ctx, volume); err != nil {
+		return err
+	}
+	return os.RemoveAll(j.incompleteMarker())
+}
+
+// incompleteMarker returns the file that exists while the new volume may hold only a part of a repeated restore.
+func (j *Job) incompleteMarker() string {
+	return filepath.Join(j.Dir, "incomplete-"+j.Task.Spec.NewVolume.Name)
+}
+
+// restoreAgainIfLost repeats the restore if the staged volume is empty, or if an earlier repetition was interrupted.
+func (j *Job) restoreAgainIfLost(
+	ctx context.Context, repo *restic.Repo, dir string, status *object.VolumeTaskStatus,
+) error {
+	_, markerErr := os.Stat(j.incompleteMarker())
+	if lost, err := hasNoFiles(dir); err != nil || !lost && errors.Is(markerErr, os.ErrNotExist) {
+		return err
+	}
+	if err := os.MkdirAll(j.Dir, 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.ReplaceFile(j.incompleteMarker(), nil); err != nil {
+		return err
+	}
+	return j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
 }
