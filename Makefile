@@ -148,7 +148,7 @@ demo: build ## start Mainstay on this machine's Docker Engine with a Git copy of
 demo-stop: build ## stop the demo and remove everything it created
 	hack/demo.sh stop
 
-demo-cluster: build ## start three servers and three nodes on this machine, and kill one of each
+demo-cluster: build ## start three servers and three nodes on this machine, move a volume, and kill one of each
 	hack/demo-cluster.sh start
 
 demo-cluster-stop: build ## remove the cluster demo's hosts

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Starts or stops the cluster demo: three servers and three nodes on this machine. Each has its own network namespace,
-# and each node its own Docker Engine. The demo kills one node under load, and then the leader. It does not touch the
-# machine's own engine or firewall. Usage: hack/demo-cluster.sh start|stop
+# and each node its own Docker Engine. The demo moves a volume, kills one node under load, and then the leader. It does
+# not touch the machine's own engine or firewall. Usage: hack/demo-cluster.sh start|stop
 set -euo pipefail
 cd "$(dirname "$0")/.."
 demo=$PWD/.demo-cluster
@@ -181,13 +181,12 @@ start() {
 	for i in $nodes; do start_agent "$i"; done
 	await_nodes
 	say "Committing the shop: web, orders and payment"
-	git -C "$demo/repo" add -A
-	git -C "$demo/repo" commit -q -m "The shop"
-	"$mainstay" wait --commit "$(git -C "$demo/repo" rev-parse HEAD)" --timeout 3m
+	commit "The shop"
 	"$mainstay" get nodes
 	"$mainstay" get pods -A -o wide
 	say "The Service's node port works on every node: curl http://$net.12:30080/"
 	for _ in 1 2 3; do curl -s -m 2 "http://$net.12:30080/"; done
+	move_volume
 	kill_node
 	kill_leader
 	print_next_steps
@@ -195,6 +194,33 @@ start() {
 
 # The exit code of status does not tell, because a dead node degrades the cluster.
 has_converged() { [[ $("$mainstay" status -o json) == *'"converged": true'* ]]; }
+
+commit() { # MESSAGE
+	git -C "$demo/repo" add -A
+	git -C "$demo/repo" commit -q -m "$1"
+	"$mainstay" wait --commit "$(git -C "$demo/repo" rev-parse HEAD)" --timeout 3m
+}
+
+visit() { curl -sSf -m 2 --retry 10 --retry-delay 1 --retry-all-errors "http://$net.12:30081/visit"; }
+
+# Drains the node of a Pod that has a volume. The volume follows the Pod.
+move_volume() {
+	local node
+	say "Committing a counter that keeps its number on a volume"
+	cp hack/demo-counter.yaml "$demo/repo/apps/counter.yaml"
+	commit "Count visits"
+	for _ in 1 2 3; do visit; done
+	node=$("$mainstay" get pod counter-0 -n shop -o 'jsonpath={.spec.nodeName}')
+	say "Draining its node, $node, with a commit"
+	echo "{apiVersion: v1, kind: Node, metadata: {name: $node}, spec: {taints: [{key: repair, effect: NoExecute}]}}" \
+		>"$demo/repo/drained.yaml"
+	"$mainstay" plan "$demo/repo" || [ $? = 1 ] # something changes
+	commit "Drain $node"
+	"$mainstay" get pv
+	visit
+	rm "$demo/repo/drained.yaml"
+	commit "Use $node again"
+}
 
 kill_node() {
 	say "Killing node n3, while sending ten requests a second through n2"
@@ -222,8 +248,7 @@ kill_leader() {
 	say "Killing the leader, $leader, and immediately committing a change"
 	kill_host "$leader"
 	sed -i 's/^  replicas: 3/  replicas: 4/' "$demo/repo/apps/web.yaml"
-	git -C "$demo/repo" commit -qam "Scale web to 4 replicas"
-	"$mainstay" wait --commit "$(git -C "$demo/repo" rev-parse HEAD)" --timeout 3m
+	commit "Scale web to 4 replicas"
 	survivor=s1
 	[ "$leader" != s1 ] || survivor=s2
 	export MAINSTAY_DATA_DIR=$demo/$survivor

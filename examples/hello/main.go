@@ -1,10 +1,12 @@
 // Command hello is the application of examples/repo: a web server that responds with its Pod's name and its version,
-// serves a health endpoint, and shuts down gracefully.
+// counts visits in a file, serves a health endpoint, and shuts down gracefully.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log"
 	"net/http"
 	"os"
@@ -30,6 +32,7 @@ func main() {
 		log.Printf("%s %s from %s", r.Method, r.URL.Path, r.RemoteAddr)
 		fmt.Fprintf(w, "%s from %s, version %s\n", os.Getenv("GREETING"), host, version)
 	})
+	http.HandleFunc("/visit", countVisit)
 	server := &http.Server{Addr: ":8080", ReadHeaderTimeout: 5 * time.Second}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
@@ -43,4 +46,21 @@ func main() {
 	if err := server.Shutdown(context.Background()); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// countVisit appends one byte to a file, and responds with the file's size. The Pod needs a volume at /data.
+func countVisit(w http.ResponseWriter, _ *http.Request) {
+	file, err := os.OpenFile("/data/visits", os.O_CREATE|os.O_APPEND|os.O_WRONLY|os.O_SYNC, 0o644)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	defer file.Close()
+	_, writeErr := file.WriteString(".")
+	size, err := file.Seek(0, io.SeekCurrent)
+	if err := errors.Join(writeErr, err); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	fmt.Fprintln(w, "visit number", size)
 }

@@ -3,16 +3,12 @@
 package e2e
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -213,98 +209,4 @@ func (f *fleet) rebuildServer(t *testing.T) {
 	}
 	f.converge(t, f.head(t))
 	checkUntouched(t, before, f.containersOn(t, f.nodes...))
-}
-
-// ledger writes numbers to a database, one in each transaction, and remembers those that were acknowledged.
-type ledger struct {
-	fleet *fleet
-	node  *fleetNode
-	psql  string // the client program
-
-	mu    sync.Mutex
-	acked []string // guarded by mu
-}
-
-// openLedger writes until the test ends.
-func openLedger(t *testing.T, f *fleet, m *fleetNode) *ledger {
-	t.Helper()
-	t.Cleanup(func() {
-		if t.Failed() {
-			out, err := f.try("logs", "-l", "app=db", "--tail", "20")
-			t.Logf("the database's log: %s %v", out, err)
-		}
-	})
-	l := &ledger{fleet: f, node: m, psql: testhost.PostgresProgram(t, "psql")}
-	f.eventually(t, "the table is created", func() error {
-		_, err := l.query(t.Context(), "CREATE TABLE IF NOT EXISTS paid (number int)")
-		return err
-	})
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	var writer sync.WaitGroup
-	writer.Go(func() { l.write(ctx) })
-	t.Cleanup(func() {
-		cancel()
-		writer.Wait()
-	})
-	return l
-}
-
-// query runs an SQL statement and returns the result's lines.
-func (l *ledger) query(ctx context.Context, statement string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience/6) // connections to a dead machine hang
-	defer cancel()
-	address := fmt.Sprintf("host=%s port=%s user=postgres connect_timeout=10", l.node.host.IP, databasePort)
-	out, err := exec.CommandContext(ctx, l.psql, "-XqAt", "-d", address, "-c", statement).CombinedOutput()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", statement, err, out)
-	}
-	return strings.Fields(string(out)), nil
-}
-
-func (l *ledger) write(ctx context.Context) {
-	for number := 1; ctx.Err() == nil; number++ {
-		time.Sleep(50 * time.Millisecond) // each write starts two processes, and parallel tests need the CPU
-		if _, err := l.query(ctx, fmt.Sprintf("INSERT INTO paid VALUES (%d)", number)); err != nil {
-			continue // the database is down
-		}
-		l.mu.Lock()
-		l.acked = append(l.acked, fmt.Sprint(number))
-		l.mu.Unlock()
-	}
-}
-
-func (l *ledger) acknowledged() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.acked[:len(l.acked):len(l.acked)]
-}
-
-// checkComplete waits until the database has acknowledged another transaction, and fails the test if an earlier one is
-// missing.
-func (l *ledger) checkComplete(t *testing.T) {
-	t.Helper()
-	before := l.acknowledged()
-	l.fleet.eventually(t, "the database acknowledges transactions", func() error {
-		if len(l.acknowledged()) <= len(before) {
-			return errors.New("none yet")
-		}
-		return nil
-	})
-	found := map[string]bool{}
-	l.fleet.eventually(t, "the database responds", func() error {
-		numbers, err := l.query(t.Context(), "SELECT number FROM paid")
-		for _, number := range numbers {
-			found[number] = true
-		}
-		return err
-	})
-	missing := 0
-	for _, number := range before {
-		if !found[number] {
-			missing++
-		}
-	}
-	if missing > 0 {
-		t.Errorf("P13: %d of %d acknowledged transactions are missing", missing, len(before))
-	}
 }
