@@ -207,7 +207,7 @@ var components = []Component{
 		Operator: true,
 	}, {
 		Name:     "backup-operator",
-		Instead:  "back up from a Pod that mounts the volume, or on the node",
+		Instead:  "set spec.backups in mainstay.yaml",
 		charts:   "volsync velero k8up kopiur",
 		Operator: true,
 	}, {
