@@ -3,11 +3,13 @@ package simulate_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -105,4 +107,26 @@ func TestPlanShowsMoves(t *testing.T) {
 			}
 		})
 	}
+}
+
+// In a cluster with backups, each new claim first looks for one. That is no news, and its Pod is placed as before.
+func TestNewClaimThatLooksForBackupIsPlacedAndNotReported(t *testing.T) {
+	backups := "{apiVersion: " + object.GroupVersion.String() +
+		", kind: Cluster, metadata: {name: test}, spec: {backups: {repository: /backups}}}"
+	objects := nodes("n1")
+	kube.Default(objects[1])
+	s := clusterThatTransfers(t, objects, backups)
+	cluster, declared := leader.SimulationConfig(), desired(t, backups, dataClaim, database)
+	got, err := simulate.Run(t.Context(), s.View(), cluster, declared, simulate.Commit{})
+	mustTransfer(t, got, err)
+	if got.Pods.Created != 1 || got.Pods.Unschedulable != 0 {
+		t.Errorf("Pods: %+v", got.Pods)
+	}
+	synctest.Test(t, func(t *testing.T) { // so that the forecast's time limit does not depend on speed
+		p, _ := plan.Compute(declared, cluster.Rules, s.View())
+		forecast := simulate.Forecaster(s.View(), cluster, declared, &p)(t.Context())
+		if len(forecast.Bindings) != 1 || len(forecast.Unplaced) != 0 {
+			t.Errorf("the forecast binds %d Pods, and leaves %d", len(forecast.Bindings), len(forecast.Unplaced))
+		}
+	})
 }
