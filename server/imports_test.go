@@ -50,6 +50,8 @@ var foreign = map[string]string{
 	"github.com/miekg/dns":                     "node/network/dns",
 	"github.com/go-acme/lego/":                 "server/issuer/dnsprovider",
 	"github.com/aws/":                          "server/issuer/dnsprovider",
+	"github.com/aws/aws-sdk-go-v2/aws":         "internal/restic server/issuer/dnsprovider",
+	"github.com/pkg/sftp":                      "internal/restic",
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
 	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render gitsync/load/source/helm/engine",
