@@ -19,6 +19,7 @@ var (
 	// subjectKinds are the kinds whose objects are subjects, besides the workloads.
 	subjectKinds = []string{
 		kindService, kindClaim, kindNode, "ExternalSecret", "Certificate", kindRevision, "JoinToken",
+		kindBackup, kindTask,
 	}
 	// routeKinds define the hosts.
 	routeKinds = []string{
@@ -31,6 +32,12 @@ var (
 		kindPod, kindEvent, kindSecret, kindSource, kindCluster, kindUserToken,
 		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
 	}
+)
+
+// These parts of a claim are no subjects. Checks watch them.
+const (
+	partPods  = "pods"
+	partTasks = "tasks"
 )
 
 // changeSet collects what has changed since the last checks.
@@ -108,8 +115,14 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *corev1.Pod:
 		s.addWorkload(o)
 		for _, claim := range claimsOf(o) {
-			s.subjects[claim] = true
+			s.addClaim(claim, partPods)
 		}
+	case *object.VolumeTask:
+		s.subjects[RefOf(o)] = true
+		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
+	case *object.Backup:
+		s.subjects[RefOf(o)], s.subjects[allBackups] = true, true
+		s.read[Ref{Kind: kindBackup}] = true
 	case *discoveryv1.EndpointSlice:
 		s.subjects[Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}] = true
 	case *corev1.PersistentVolume:
@@ -127,7 +140,7 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: o.Spec.SecretName}] = true
 	case *corev1.Node:
 		s.subjects[RefOf(o)], s.read[RefOf(o)] = true, true
-		s.read[Ref{Kind: kindNode}] = true
+		s.subjects[resticOf(o.Name)], s.read[Ref{Kind: kindNode}] = true, true
 	case *object.Source:
 		declared := Ref{Kind: o.Spec.Kind, Namespace: namespace, Name: o.Spec.Name}
 		if declared.Kind == kindJob || dampsFlapping(declared) {
@@ -142,6 +155,13 @@ func (s *changeSet) addObject(obj object.Object) {
 	default:
 		s.addWorkload(obj)
 	}
+}
+
+// addClaim adds a claim, and the watchers of one of its parts.
+func (s *changeSet) addClaim(claim Ref, part string) {
+	s.subjects[claim] = true
+	claim.Part = part
+	s.read[claim] = true
 }
 
 // addWorkload adds an object, or the workload that owns it.
@@ -161,6 +181,7 @@ func (s *changeSet) addWorkload(obj object.Object) {
 }
 
 func (s *changeSet) addCluster() {
+	s.read[Ref{Kind: kindCluster}] = true
 	for _, subject := range clusterSubjects() {
 		s.subjects[subject] = true
 	}

@@ -1,6 +1,6 @@
 // Package health decides whether a cluster works. The CLI, the web UI, metrics and alerts all show its results.
 //
-// Each workload, Service, host, volume and node is a subject, and gets a Check from a pure function of a snapshot.
+// Each workload, Service, host, volume, backup and node is a subject. A pure function of a snapshot gives its Check.
 // A Monitor follows the store, and repeats only the checks that a change affects. Checks.Report then groups the checks
 // that a user may read into findings, one for each root cause.
 //
@@ -160,6 +160,7 @@ func (f Filter) allows(r Ref) bool { return f == nil || f(r) }
 
 // The kinds that have special rules.
 const (
+	kindBackup    = "Backup"
 	kindClaim     = "PersistentVolumeClaim"
 	kindCluster   = "Cluster"
 	kindDaemonSet = "DaemonSet"
@@ -173,4 +174,5 @@ const (
 	kindService   = "Service"
 	kindSource    = "Source"
 	kindUserToken = "UserToken"
+	kindTask      = "VolumeTask"
 )

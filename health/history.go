@@ -28,6 +28,8 @@ type history struct {
 	freesRoom   bool      // a Pod was terminating at the last check
 	roomFreedAt time.Time // when the last terminating Pod was gone
 
+	plannedStopEnd time.Time // see judge.plannedStopEnd
+
 	improvedAt   time.Time     // when it last improved from a failing state
 	stablePeriod time.Duration // how long an improvement must last; 0 unless it is flapping
 	betterSince  time.Time     // when the improvement began that does not count yet
@@ -80,7 +82,7 @@ func (h history) next(v verdict, now time.Time) history {
 	if h.freesRoom && !v.freesRoom {
 		h.roomFreedAt = now
 	}
-	h.freesRoom = v.freesRoom
+	h.freesRoom, h.plannedStopEnd = v.freesRoom, v.plannedStopEnd
 	if dampsFlapping(v.Subject) {
 		v = h.damp(v, now)
 	}
@@ -93,7 +95,7 @@ func (h history) next(v verdict, now time.Time) history {
 func dampsFlapping(subject Ref) bool {
 	w := kindsByName[subject.Kind].Workload
 	isTask := subject.Kind == kindJob || subject.Kind == "CronJob"
-	return w != nil && !isTask || subject.Kind == kindPod || subject.Kind == kindNode
+	return w != nil && !isTask || subject.Kind == kindPod || subject.Kind == kindNode && subject.Part == ""
 }
 
 // damp returns v, or the last result if the subject is flapping and v is an improvement that is still too young.

@@ -21,8 +21,9 @@ const (
 // verdict is a Check, and when it may change even if no object does. The zero value is Healthy.
 type verdict struct {
 	Check
-	recheckAt time.Time // zero for never
-	freesRoom bool      // a Pod of the subject is terminating
+	recheckAt      time.Time // zero for never
+	freesRoom      bool      // a Pod of the subject is terminating
+	plannedStopEnd time.Time // see judge.plannedStopEnd
 }
 
 // judge holds the inputs of one check. Its methods are pure functions of these inputs.
@@ -53,6 +54,10 @@ func (j *judge) judge(subject Ref) verdict {
 		return j.host(subject)
 	case subject.Kind == kindCluster:
 		return j.clusterPart(subject)
+	case subject == allBackups:
+		return j.failingBackups()
+	case subject.Kind == kindNode && subject.Part != "":
+		return j.restic(subject)
 	case subject.Kind == kindJob:
 		return j.job(subject)
 	case subject.Kind == kindUserToken:
@@ -77,6 +82,10 @@ func (j *judge) object(obj object.Object) verdict {
 		return j.claim(o)
 	case *corev1.Node:
 		return j.node(o)
+	case *object.Backup:
+		return j.backup(o)
+	case *object.VolumeTask:
+		return j.volumeTask(o)
 	case *object.ExternalSecret:
 		return j.externalSecret(o)
 	case *object.ManagedCertificate:
@@ -179,7 +188,11 @@ func newAdvisory(subject Ref, reason, text, command string) verdict {
 
 // describeCommand returns the command that describes an object.
 func describeCommand(ref Ref) string {
-	command := fmt.Sprintf("mainstay describe %s/%s", kindsByName[ref.Kind].Singular(), ref.Name)
+	kind := kindsByName[ref.Kind].Singular()
+	if ref.Kind == kindBackup {
+		kind += "." + object.GroupVersion.Group // a custom resource may have the same name
+	}
+	command := fmt.Sprintf("mainstay describe %s/%s", kind, ref.Name)
 	if ref.Namespace != "" {
 		command += " -n " + ref.Namespace
 	}

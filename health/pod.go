@@ -41,8 +41,9 @@ type podHealth struct {
 }
 
 // JudgePod returns the health of one Pod. It always has one Step.
-func JudgePod(pod *corev1.Pod, now time.Time) Check {
-	h := classifyPod(pod, now)
+func JudgePod(pod *corev1.Pod, now time.Time) Check { return podCheck(pod, classifyPod(pod, now)) }
+
+func podCheck(pod *corev1.Pod, h podHealth) Check {
 	return Check{
 		Subject: RefOf(pod),
 		State:   h.state,
@@ -236,6 +237,9 @@ func (s *Step) setLog(log Log) {
 // barePod checks a Pod that no workload owns.
 func (j *judge) barePod(pod *corev1.Pod) verdict {
 	h := classifyPod(pod, j.now)
+	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
+		h = task.podHealth(h)
+	}
 	switch deadline := j.updateDeadline(pod, h); {
 	case metav1.GetControllerOfNoCopy(pod) != nil:
 		return verdict{}
@@ -247,7 +251,7 @@ func (j *judge) barePod(pod *corev1.Pod) verdict {
 	case h.state == Healthy:
 		return verdict{}
 	}
-	v := verdict{Check: JudgePod(pod, j.now), recheckAt: h.deadline}
+	v := j.taskAwaitedBy(pod).explain(verdict{Check: podCheck(pod, h), recheckAt: h.deadline})
 	if h.state == Down {
 		v.Steps, v.DependsOn = j.explainPod(pod)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // eventUnhealthy is the reason of Events about failed probes.
@@ -17,6 +18,10 @@ const eventUnhealthy = "Unhealthy"
 func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	h := classifyPod(pod, j.now)
 	step := podStep(pod, h)
+	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
+		step.Text = "Pod " + pod.Name + " is waiting for its data"
+		return []Step{step}, []Ref{RefOf(task.VolumeTask)}
+	}
 	if h.problem.Severity == object.Unscheduled {
 		return j.explainUnscheduled(pod, step)
 	}
@@ -41,13 +46,27 @@ func (j *judge) explainUnscheduled(pod *corev1.Pod, step Step) (steps []Step, de
 	pending.Text = "Pod " + pod.Name + " is Pending"
 	for _, claim := range claimsOf(pod) {
 		if node := j.nodeNamed(j.volumeNode(claim)); node != nil && rejects(node, pod) {
-			return []Step{pending, {Ref: claim, Text: "its volume is on node " + node.Name}}, []Ref{RefOf(node)}
+			text := "its volume is on node " + node.Name + j.whyVolumeStays(claim, node)
+			return []Step{pending, {Ref: claim, Text: text}}, []Ref{RefOf(node)}
 		}
 	}
 	if node := j.onlyNodeFor(pod); node != nil && rejects(node, pod) {
 		return []Step{pending}, []Ref{RefOf(node)}
 	}
 	return []Step{step}, claimsOf(pod)
+}
+
+// whyVolumeStays completes a sentence about a local volume that a drain does not move. Otherwise it returns "".
+func (j *judge) whyVolumeStays(ref Ref, node *corev1.Node) string {
+	claim, ok := j.get(ref).(*corev1.PersistentVolumeClaim)
+	if !ok || !object.NodeReady(node) || !slices.ContainsFunc(node.Spec.Taints, isDrainTaint) {
+		return ""
+	}
+	volume := volumes.BoundVolume(j.view, claim)
+	if why := volumes.WhyNotMovable(j.view, claim); why != "" && volume != nil && volumes.IsLocal(volume) {
+		return ", and cannot be moved (" + why + ")"
+	}
+	return ""
 }
 
 // nodeNamed returns a node, or nil if there is none of that name.

@@ -151,7 +151,7 @@ func (c *Checks) causeOf(check *Check, visible Filter) *Check {
 // explains reports whether the problem of a dependency can be the cause of a check. A warning, such as a volume that is
 // nearly full, explains no failure of a workload.
 func explains(cause, check *Check) bool {
-	if check.Subject.Host != "" || check.Subject.Kind == kindService {
+	if check.Subject.Host != "" || check.Subject.Kind == kindService || check.Subject.Kind == kindBackup {
 		return true
 	}
 	return cause.State != Degraded || !cause.Advisory

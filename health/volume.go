@@ -32,7 +32,7 @@ func (j *judge) claim(c *corev1.PersistentVolumeClaim) verdict {
 	case c.DeletionTimestamp != nil:
 		return verdict{Check: healthyClaim(c)}
 	case c.Status.Phase == corev1.ClaimLost, volume != nil && volumes.IsMissing(volume):
-		return verdict{Check: lostClaim(c, volume)}
+		return verdict{Check: j.lostClaim(c, volume)}
 	case volume == nil:
 		return verdict{Check: j.unboundClaim(c), recheckAt: j.now.Add(claimRecheck)}
 	}
@@ -54,12 +54,17 @@ func claimCheck(c *corev1.PersistentVolumeClaim, s State, reason, problem string
 }
 
 // lostClaim describes a claim whose data is gone. volume is nil if the PersistentVolume is gone, too.
-func lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
+func (j *judge) lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
+	if task := tables.Transfer(j.view, state.KeyOf(c)); task != nil {
+		check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
+		check.DependsOn = []Ref{RefOf(task)}
+		return check
+	}
 	if volume == nil {
 		return claimCheck(c, Down, reasonVolumeMissing, "has lost its volume "+c.Spec.VolumeName)
 	}
 	check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
-	const format = "volume %s is gone from node %s: restore it, or discard it with the line " +
+	const format = "volume %s is gone from node %s: copy it back, or discard it with the line " +
 		"\"Delete-Volume: %s/%s\" in a commit message"
 	text := fmt.Sprintf(format, volume.Name, object.VolumeNode(volume), c.Namespace, c.Name)
 	check.Steps = append(check.Steps, Step{Ref: RefOf(volume), Text: text})
@@ -68,18 +73,24 @@ func lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume)
 
 // unboundClaim judges a claim without a volume. It is Down if a Pod needs it and nothing can bind it.
 func (j *judge) unboundClaim(c *corev1.PersistentVolumeClaim) Check {
+	if tables.Transfer(j.view, state.KeyOf(c)) != nil {
+		return healthyClaim(c) // the task is a subject itself
+	}
 	pods := livePodsOfClaim(j.view, c)
+	severity := Degraded
+	if len(pods) > 0 {
+		severity = Down
+	}
+	if why := volumes.AwaitedVolume(j.view, c); why != "" && !j.isRecovering() {
+		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
+	}
 	class, _, hasClass := volumes.ClassOf(j.view, c)
 	waitsForPod := len(pods) == 0 && hasClass && c.Spec.VolumeName == "" && !volumes.BindsImmediately(class)
 	if waitsForPod || volumes.ReservedVolume(j.view, c) != nil || volumes.BlockedVolume(j.view, c) != nil {
 		return healthyClaim(c)
 	}
-	if cluster := tables.Cluster(j.view); cluster != nil && object.IsRecovering(cluster) {
+	if j.isRecovering() {
 		return healthyClaim(c) // its node may be about to report the volume
-	}
-	severity := Degraded
-	if len(pods) > 0 {
-		severity = Down
 	}
 	if awaited := volumes.AwaitedNodes(j.view); len(awaited) > 0 {
 		return claimAwaitingNodes(c, severity, awaited)
@@ -87,12 +98,23 @@ func (j *judge) unboundClaim(c *corev1.PersistentVolumeClaim) Check {
 	if obstacle := j.bindingObstacle(c); obstacle != "" {
 		return claimCheck(c, severity, reasonVolumeUnbound, "cannot be bound: "+obstacle)
 	}
+	if j.now.Sub(c.CreationTimestamp.Time) < claimRecheck {
+		return healthyClaim(c)
+	}
+	if why := volumes.AwaitedData(j.view, c); why != "" {
+		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
+	}
 	// The scheduler binds a Pod and its claims together, so this Pod was adopted from a node that has lost the data.
-	if len(pods) > 0 && pods[0].Spec.NodeName != "" && j.now.Sub(c.CreationTimestamp.Time) >= claimRecheck {
+	if len(pods) > 0 && pods[0].Spec.NodeName != "" {
 		return claimCheck(c, Down, reasonVolumeMissing,
-			"has lost its volume: restore the node's volumes, or change its Pod to get an empty volume")
+			"has lost its volume: copy it back to its node, or change its Pod to get an empty volume")
 	}
 	return healthyClaim(c)
+}
+
+func (j *judge) isRecovering() bool {
+	cluster := tables.Cluster(j.view)
+	return cluster != nil && object.IsRecovering(cluster)
 }
 
 // livePodsOfClaim returns the Pods that use a claim or wait for it.

@@ -57,9 +57,13 @@ func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdic
 	} else if j.past.everComplete { // it worked before the commit
 		v.Steps[0].Commit = j.commitOf(obj)
 	}
+	v.plannedStopEnd = j.plannedStopEnd(pods.task)
 	switch {
 	case pods.health.state == Down:
 		v.Reason, v.Since = pods.health.reason, pods.health.since
+	case !isRollout && j.now.Before(v.plannedStopEnd):
+		v.Reason, v.recheckAt = reasonStoppedForTask, earliest(v.recheckAt, v.plannedStopEnd)
+		return pods.task.explain(v)
 	case r.WaitingFor != "" && j.cannotPrePull(obj):
 		v.Reason = reasonCannotPull
 		v.Steps[0].Text = withDetail(v.Steps[0].Text, r.WaitingFor)
@@ -78,7 +82,7 @@ func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdic
 		return j.failAfter(readinessGrace, v, withDetail(v.Steps[0].Text, r.Message))
 	default:
 		v.Steps[0].Text = progressText(subject, r)
-		return v
+		return pods.task.explain(v)
 	}
 	v.State = Degraded
 	if r.Ready == 0 && r.Desired > 0 {
@@ -87,8 +91,9 @@ func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdic
 	if pods.worst != nil {
 		steps, dependsOn := j.explainPod(pods.worst)
 		v.Steps, v.DependsOn = append(v.Steps, steps...), dependsOn
+		return v
 	}
-	return v
+	return pods.task.explain(v)
 }
 
 // cannotPrePull reports whether the node of an old Pod fails to pull an image of the workload's new template.
@@ -137,6 +142,7 @@ type podSurvey struct {
 	nextDeadline time.Time   // when the next starting Pod counts as Down
 	freesRoom    bool        // a Pod is terminating
 	running      int
+	task         awaitedTask // that a Pod waits for, or is stopped for
 }
 
 // surveyPods finds the Pod that explains best why a workload is not available.
@@ -149,11 +155,15 @@ func (j *judge) surveyPods(workload object.Object) (s podSurvey) {
 		if pod.Status.Phase == corev1.PodRunning {
 			s.running++
 		}
-		switch h := classifyPod(pod, j.now); h.reason {
-		case "":
-		case reasonTerminating:
+		task := j.taskAwaitedBy(pod)
+		s.task = s.task.worse(task)
+		switch h := classifyPod(pod, j.now); {
+		case h.reason == "":
+		case h.reason == reasonTerminating:
 			s.freesRoom = s.freesRoom || pod.Spec.NodeName != ""
-		case reasonUnschedulable:
+		case task.VolumeTask != nil && pod.Spec.NodeName == "":
+			s.add(pod, task.podHealth(h))
+		case h.reason == reasonUnschedulable:
 			unscheduled.add(pod, h)
 		default:
 			s.add(pod, h)

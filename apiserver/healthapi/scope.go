@@ -28,6 +28,8 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*corev1.Pod](),
 		object.KindFor[*corev1.Service](),
 		object.KindFor[*corev1.PersistentVolumeClaim](),
+		object.KindFor[*object.Backup](),
+		object.KindFor[*object.VolumeTask](),
 		object.KindFor[*networkingv1.Ingress](),
 		object.KindFor[*object.IngressRoute](),
 		object.KindFor[*gatewayv1.HTTPRoute](),

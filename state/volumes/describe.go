@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -54,4 +56,10 @@ func FormatBytes(bytes int64) string {
 		amount, unit = amount/1024, unit+1
 	}
 	return fmt.Sprintf("%s %s", strconv.FormatFloat(math.Round(amount*10)/10, 'f', -1, 64), units[unit])
+}
+
+// HasLastingData reports whether a claim has a volume that would be worth a backup.
+func HasLastingData(claim *corev1.PersistentVolumeClaim) bool {
+	return claim.Status.Phase == corev1.ClaimBound && claim.Annotations[object.EphemeralAnnotation] != "true" &&
+		claim.Annotations[object.BackupAnnotation] != "false"
 }

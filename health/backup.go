@@ -1,0 +1,163 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// backupGrace is how long a backup may take from when it is due. It may have to wait for the others on its node.
+const backupGrace = 6 * time.Hour
+
+const (
+	reasonBackupFailed       = "BackupFailed"
+	reasonBackupOverdue      = "BackupOverdue"
+	reasonVerificationFailed = "VerificationFailed"
+	reasonPruningFailed      = "PruningFailed"
+	reasonResticMissing      = "ResticMissing"
+)
+
+// allBackups is the common root of backups that fail together. Only users who may list all Backups see it.
+var allBackups = Ref{Kind: kindBackup, Part: "backups"}
+
+// resticOf returns the subject for a node's ability to make backups.
+func resticOf(node string) Ref {
+	return Ref{Kind: kindNode, Name: node, Part: "restic on node " + node}
+}
+
+// backup checks the backups of one claim, or those of the cluster itself. Their problems make no workload fail.
+func (j *judge) backup(b *object.Backup) verdict {
+	j.watch(Ref{Kind: kindCluster})
+	if tables.Backups(j.view) == nil {
+		return verdict{}
+	}
+	v := judgeRuns(b, j.now)
+	if !v.State.IsFailing() {
+		return v
+	}
+	if cause, ok := j.localCause(b); ok {
+		v.DependsOn = []Ref{cause}
+	} else if v.Reason == reasonBackupFailed {
+		v.DependsOn = []Ref{allBackups}
+	}
+	return v
+}
+
+func judgeRuns(b *object.Backup, now time.Time) verdict {
+	of := "claim " + b.Namespace + "/" + b.Name
+	if b.Namespace == object.ClusterBackupNamespace && b.Name == object.ClusterBackupName {
+		of = "the cluster's own state"
+	}
+	failed := func(reason, text, detail string, since *metav1.Time) verdict {
+		v := newAdvisory(RefOf(b), reason, withDetail(text, detail), describeCommand(RefOf(b)))
+		if since != nil {
+			v.Since = since.Time
+		}
+		return v
+	}
+	var v verdict
+	var deadline time.Time
+	if next := b.Status.Backup.Next; next != nil {
+		deadline = next.Add(backupGrace)
+	}
+	switch s := &b.Status; {
+	case s.Backup.Error != "":
+		return failed(reasonBackupFailed, of+" cannot be backed up", s.Backup.Error, s.Backup.ErrorSince)
+	case !deadline.IsZero() && !now.Before(deadline):
+		text := fmt.Sprintf("the backup of %s is more than %.0f hours late", of, backupGrace.Hours())
+		return failed(reasonBackupOverdue, text, "", &metav1.Time{Time: deadline})
+	case s.Verify.Error != "":
+		v = failed(reasonVerificationFailed, "the backup of "+of+" cannot be read back", s.Verify.Error,
+			s.Verify.ErrorSince)
+	case s.Prune.Error != "":
+		v = failed(reasonPruningFailed, "old backups of "+of+" cannot be pruned", s.Prune.Error, s.Prune.ErrorSince)
+	}
+	v.recheckAt = deadline
+	return v
+}
+
+// localCause returns the claim or the node that keeps a backup from being made, whatever the target does.
+func (j *judge) localCause(b *object.Backup) (cause Ref, ok bool) {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
+	if !ok {
+		return Ref{}, false
+	}
+	volume := volumes.BoundVolume(j.view, claim)
+	if volume == nil {
+		return Ref{}, false
+	}
+	switch node := j.nodeNamed(object.VolumeNode(volume)); {
+	case volumes.IsMissing(volume):
+		return RefOf(claim), true
+	case node == nil:
+	case !object.NodeReady(node):
+		return RefOf(node), true
+	case resticRemedy(node) != "":
+		return resticOf(node.Name), true
+	}
+	return Ref{}, false
+}
+
+// failingBackups checks whether several backups fail. They share a target, and a target that is down is one alert.
+func (j *judge) failingBackups() verdict {
+	j.watch(Ref{Kind: kindCluster})
+	if tables.Backups(j.view) == nil {
+		return verdict{}
+	}
+	failing := 0
+	for b := range state.List[*object.Backup](j.view, "") {
+		if b.Status.Backup.Error == "" {
+			continue
+		}
+		if _, explained := j.localCause(b); !explained {
+			failing++
+		}
+	}
+	if failing < 2 {
+		return verdict{}
+	}
+	text := fmt.Sprintf("%d backups are failing: check the repository and the Secret in spec.backups", failing)
+	return newAdvisory(allBackups, reasonBackupFailed, text, "mainstay get backups -A")
+}
+
+// restic checks whether a Ready node can back up its volumes.
+func (j *judge) restic(subject Ref) verdict {
+	node, ok := j.get(subject).(*corev1.Node)
+	if !ok || !object.NodeReady(node) || resticRemedy(node) == "" {
+		return verdict{}
+	}
+	j.watch(Ref{Kind: kindCluster})
+	if tables.Backups(j.view) == nil {
+		return verdict{}
+	}
+	j.watch(Ref{Kind: kindBackup})
+	for b := range state.List[*object.Backup](j.view, "") {
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
+		if !ok || b.Status.Backup.Next == nil {
+			continue
+		}
+		if volume := volumes.BoundVolume(j.view, claim); volume != nil && object.VolumeNode(volume) == node.Name {
+			text := "node " + node.Name + " cannot back up its volumes: " + resticRemedy(node)
+			return newAdvisory(subject, reasonResticMissing, text, "mainstay get backups -A")
+		}
+	}
+	return verdict{}
+}
+
+// resticRemedy says what a node needs to make backups, or returns "".
+func resticRemedy(node *corev1.Node) string {
+	switch {
+	case !object.HasFeature(node, object.FeatureVolumeTasks):
+		return "upgrade its agent"
+	case !object.HasFeature(node, object.FeatureRestic):
+		return "install restic there"
+	}
+	return ""
+}
