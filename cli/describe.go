@@ -189,6 +189,9 @@ func describeText(ctx context.Context, c *client, ref objectRef) (string, error)
 		obj:    obj,
 		now:    time.Now(),
 	}
+	if backup, ok := obj.(*object.Backup); ok {
+		return d.backup(backup)
+	}
 	if err := utiljson.Unmarshal(raw, &d.data); err != nil {
 		return "", fmt.Errorf("read %s %s: %w", ref.kind.Kind, ref.name, err)
 	}

@@ -43,6 +43,9 @@ func (d *description) write(ctx context.Context) (string, error) {
 	if err := d.noteIfForbidden("Used By", d.usedBy(ctx)); err != nil {
 		return "", err
 	}
+	if err := d.backupAndTransfer(ctx); err != nil {
+		return "", err
+	}
 	if err := d.noteIfForbidden("Workloads", d.application(ctx)); err != nil {
 		return "", err
 	}

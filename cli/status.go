@@ -83,6 +83,9 @@ type Status struct {
 	Paused     []string       `json:"paused,omitempty"` // which cluster activities are paused, and why
 	Servers    []Server       `json:"servers,omitempty"`
 
+	Backups   *BackupSummary `json:"backups,omitempty"`
+	Transfers []Transfer     `json:"transfers,omitempty"`
+
 	CustomResources []CustomResource `json:"customResources,omitempty"`
 
 	// Health is the output of `health -o json`. It is nil if the server is too old.
@@ -245,6 +248,7 @@ type statusInput struct {
 	events    []*corev1.Event
 	hosts     []ingress.Name
 
+	backupInput
 	secretIssues []SecretIssue
 
 	namespace string   // if not "", namespaced objects are from this namespace only
@@ -284,6 +288,7 @@ func (in *statusInput) status(now time.Time) Status {
 		Warnings: in.latestWarnings(now),
 		Paused:   pauseMessages(&in.cluster),
 	}
+	s.Backups, s.Transfers = in.backupSummary(), transfersOf(in.tasks)
 	for _, r := range in.revisions {
 		commit := commitOf(r, cl.Revision)
 		if commit.Active {

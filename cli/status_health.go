@@ -128,7 +128,7 @@ func (p *statusPrinter) withoutRepeats(s Status) Status {
 	s.Servers = without(s.Servers, func(m Server) bool {
 		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})
 	})
-	s.Volumes = p.withoutExplainedClaims(s.Volumes)
+	s.Volumes = p.withoutExplainedClaims(s.Volumes, s.Transfers)
 	if p.quoted(s.Repository.Error) {
 		s.Repository.Error = ""
 	}
@@ -138,7 +138,7 @@ func (p *statusPrinter) withoutRepeats(s Status) Status {
 	return s
 }
 
-func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary) *VolumeSummary {
+func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary, transfers []Transfer) *VolumeSummary {
 	if all == nil {
 		return nil
 	}
@@ -148,7 +148,10 @@ func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary) *VolumeSummar
 		})
 	}
 	rest := *all
-	rest.Missing = without(all.Missing, func(v MissingVolume) bool { return hasFinding(v.Claim, "VolumeMissing") })
+	rest.Missing = without(all.Missing, func(v MissingVolume) bool {
+		isRestoring := slices.ContainsFunc(transfers, func(t Transfer) bool { return t.Claim == v.Claim })
+		return isRestoring || hasFinding(v.Claim, "VolumeMissing")
+	})
 	rest.Oversized = without(all.Oversized, func(v plan.OversizedClaim) bool {
 		return hasFinding(v.Claim, "VolumeOversized")
 	})

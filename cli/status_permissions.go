@@ -48,6 +48,7 @@ func readStatusInput(ctx context.Context, c *client, query url.Values) (*statusI
 	g.Go(func() error { return readInto(ctx, r, &in.services) })
 	g.Go(func() error { return readInto(ctx, r, &in.events) })
 	g.Go(func() error { return r.readSecretIssues(ctx) })
+	g.Go(func() error { return r.readBackups(ctx) })
 	for _, kind := range object.Workloads() {
 		g.Go(func() error { return r.readWorkloads(ctx, kind) })
 	}

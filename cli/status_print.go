@@ -123,6 +123,7 @@ func (p *statusPrinter) summary(s Status) [][]cell {
 	}
 	rows = append(rows, p.label("Pods", podsText(s.Pods)))
 	rows = slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+	rows = slices.Concat(rows, p.backups(s.Backups), p.transfers(s.Transfers))
 	return slices.Concat(rows, p.secretIssues(s.Secrets), p.customResources(s.CustomResources))
 }
 

@@ -34,9 +34,9 @@ type MissingVolume struct {
 }
 
 func (v MissingVolume) String() string {
-	remedy := "restore volume " + v.Volume + " there, or discard it with " + plan.DeleteVolume + ": " + v.Claim
+	remedy := "copy volume " + v.Volume + " back, or discard it with " + plan.DeleteVolume + ": " + v.Claim
 	if v.Volume == "" {
-		remedy = "restore the node's volumes, or change the claim's Pod to get an empty volume"
+		remedy = "copy its volume back, or change the claim's Pod to get an empty volume"
 	}
 	return v.Claim + " is missing on " + v.Node + ": " + remedy
 }

@@ -98,8 +98,8 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 	p := &statusPrinter{w: &out}
 	p.grid("", p.volumes(volumeSummary(volumes, nil, []*corev1.Pod{db})))
 	const want = `Volumes   0 bound · 2 missing
-          shop/pruned is missing on n1: restore volume v-pruned there, or discard it with Delete-Volume: shop/pruned
-          shop/forgotten is missing on n2: restore the node's volumes, or change the claim's Pod to get an empty volume
+          shop/pruned is missing on n1: copy volume v-pruned back, or discard it with Delete-Volume: shop/pruned
+          shop/forgotten is missing on n2: copy its volume back, or change the claim's Pod to get an empty volume
 `
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
