@@ -41,8 +41,8 @@ var (
 		[]string{"kind", "namespace", "name"}, nil)
 )
 
-// ServeMetrics responds with the metrics of a gatherer, and those of health and workloads. The caller of r must have
-// permission to get /metrics.
+// ServeMetrics responds with the metrics of a gatherer, and those of health, workloads and backups. The caller of r
+// must have permission to get /metrics.
 func (h *Handler) ServeMetrics(w http.ResponseWriter, r *http.Request, others prometheus.Gatherer) {
 	own := prometheus.NewRegistry()
 	if h.Replica.HasCaughtUp() { // until then, the store has the cluster's past
@@ -79,6 +79,7 @@ func (*collector) Describe(out chan<- *prometheus.Desc) {
 	out <- subjectDesc
 	out <- desiredDesc
 	out <- readyDesc
+	describeBackups(out)
 }
 
 // Collect implements prometheus.Collector.
@@ -94,6 +95,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	c.collectSubjects(out)
 	c.collectReplicas(out)
+	c.collectBackups(out)
+	c.collectTransfers(out)
 }
 
 // collectTotals reports numbers about the whole cluster. Like the store's counts of objects, they name nothing.

@@ -94,6 +94,7 @@ type Home struct {
 	Applications List[Application] `json:"applications"`
 	Workloads    Counts            `json:"workloads"`
 	Nodes        Counts            `json:"nodes"`
+	NoBackups    bool              `json:"noBackups,omitempty"` // the cluster has data, but makes no backups
 }
 
 // Home returns the front page. It reads no Pod that has a visible owner.
@@ -106,6 +107,7 @@ func (v *Viewer) Home() Home {
 		Applications: firstOf(apps, maxHomeApplications),
 		Workloads:    Counts{},
 		Nodes:        Counts{},
+		NoBackups:    v.lacksBackups(),
 	}
 	for _, app := range apps {
 		for s, n := range app.Workloads {

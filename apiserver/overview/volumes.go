@@ -22,6 +22,9 @@ type Volume struct {
 	Class string       `json:"class,omitempty"`
 	Node  string       `json:"node,omitempty"` // where its data is; needs permission to list PersistentVolumes
 	Pods  List[string] `json:"pods"`
+
+	Backup   *Backup   `json:"backup,omitempty"`   // needs permission to list Backups
+	Transfer *Transfer `json:"transfer,omitempty"` // needs permission to list VolumeTasks
 }
 
 // Volumes is the view of many volumes.
@@ -53,6 +56,7 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 			volume.Item = node
 		}
 	}
+	v.addBackupAndTransfer(&volume)
 	var pods []string
 	for pod := range listBy(v, tables.PodsByClaim, state.KeyOf(claim).String()) {
 		pods = append(pods, pod.Name)

@@ -78,6 +78,20 @@ func demo(t testing.TB, mood string) []object.Object {
 		database("shop", "db", node("node-1")), database("wiki", "wiki", lostNode))
 }
 
+// backupAndMove returns the backups of the shop's database, and a task that moves it.
+func backupAndMove() []object.Object {
+	backup := &object.Backup{ObjectMeta: meta("shop", "data-db-0", nil)}
+	backup.UID += "-backup"
+	backup.Status.Backup.Snapshot = &object.BackupSnapshot{
+		ID: "4f2a91c0", Time: minutesAgo(300), Bytes: 12 << 30, Consistency: object.ConsistencyPointInTime,
+	}
+	backup.Status.Verify.Snapshot = &object.BackupSnapshot{ID: "9be01d77", Time: minutesAgo(3 * 24 * 60)}
+	move := &object.VolumeTask{ObjectMeta: meta("shop", "transfer.data-db-0", nil)}
+	move.Spec = object.VolumeTaskSpec{Type: object.TaskMove, Claim: "data-db-0", Step: object.StepCopy, Node: "node-2"}
+	move.Status = object.VolumeTaskStatus{DoneBytes: 5 << 30, TotalBytes: 13 << 30}
+	return []object.Object{backup, move}
+}
+
 // startUpgraded is like start, for objects that need the newest storage format level and include no Cluster.
 func startUpgraded(t testing.TB, objects ...object.Object) *cluster {
 	settings := &object.Cluster{ObjectMeta: meta("", "other", nil), Status: object.ClusterStatus{Level: object.Level}}

@@ -130,6 +130,18 @@ func TestBrowserShowsApplicationsOfHelmFluxAndArgoCD(t *testing.T) {
 	s.waitForText("Logs for Deployment checkout")
 }
 
+func TestBrowserShowsBackupsAndTransfers(t *testing.T) {
+	s := startDemo(t, "healthy", backupAndMove()...)
+	s.show("volumes", "65 %")
+	s.waitForText("Move to node-2")
+	for _, text := range []string{"5 h ago", "PointInTime", "verified: 3 days ago", "5 GiB of 13 GiB"} {
+		s.waitForText(text)
+	}
+	s.inspectEverywhere("backups-volumes")
+	s.show("home", "The volumes are not backed up")
+	s.inspectEverywhere("backups-home")
+}
+
 func TestBrowserLeadsFromFindingToLog(t *testing.T) {
 	s := startDemo(t, "broken")
 	s.show("workload/Deployment/shop/checkout", "ran out of memory")

@@ -87,6 +87,22 @@ func TestP14PodsOfHiddenWorkloadsStandAlone(t *testing.T) {
 	}
 }
 
+func TestP14BackupsAndTransfersNeedTheirPermissions(t *testing.T) {
+	c := start(t, slices.Concat(demo(t, "healthy"), backupAndMove(),
+		grant("bob", "shop", "*"), grant("eve", "shop", "persistentvolumeclaims"))...)
+	for user, want := range map[string]bool{"bob": true, "eve": false} {
+		got := read[overview.Volumes](c, user, "volumes").Volumes.Items[0]
+		if (got.Backup != nil) != want || (got.Transfer != nil) != want || (got.State == health.Progressing) != want {
+			t.Errorf("%s sees %+v", user, got)
+		}
+	}
+	for user, want := range map[string]bool{"ada": true, "bob": false} { // only the Cluster has the settings
+		if got := read[overview.Home](c, user, "home").NoBackups; got != want {
+			t.Errorf("%s: noBackups is %v", user, got)
+		}
+	}
+}
+
 func TestP14ContainerOutputNeedsPermissionForLogs(t *testing.T) {
 	objects := webApp("shop", "checkout", "2.4", crashing)
 	objects = append(objects, event(objects[2], "Warning", "Unhealthy", "Readiness probe failed: probe output"))

@@ -89,6 +89,16 @@ groups:
         annotations:
           summary: Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} will be full within a day
           description: Raise its request in Git, or delete data.
+      # Health knows only the schedule. Set this limit to what you can afford to lose.
+      - alert: MainstayBackupTooOld
+        expr: |
+          time() - max by (namespace, persistentvolumeclaim) (mainstay_backup_last_success_timestamp_seconds)
+          > 48 * 3600
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has no recent backup
+          description: Run `mainstay get backups -n {{ $labels.namespace }}`.
       - alert: MainstayContainerThrottled
         expr: |
           sum by (namespace, pod, container) (rate(container_cpu_cfs_throttled_periods_total[5m]))

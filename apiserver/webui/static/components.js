@@ -92,7 +92,7 @@ export function linkTo({kind, namespace, name, host}) {
     case 'Deployment': case 'StatefulSet': case 'DaemonSet': case 'ReplicaSet': case 'Job': case 'CronJob': case 'Pod':
       return link('workload', kind, namespace, name);
     case 'Service': case 'Ingress': case 'HTTPRoute': case 'GRPCRoute': return link('network', namespace);
-    case 'PersistentVolumeClaim': return link('volumes', namespace);
+    case 'PersistentVolumeClaim': case 'Backup': case 'VolumeTask': return link('volumes', namespace);
     case 'Node': return link('nodes', name);
     case 'Server': return link('nodes');
     case 'Revision': return link('commits', name);

@@ -54,7 +54,7 @@ const tabs = {
   apps: ['Applications'],
   workloads: ['Workloads', 'Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'Job', 'CronJob', 'Pod'],
   network: ['Network', 'Ingress', 'HTTPRoute', 'GRPCRoute', 'Service'],
-  volumes: ['Volumes', 'PersistentVolumeClaim'],
+  volumes: ['Volumes', 'PersistentVolumeClaim', 'Backup', 'VolumeTask'],
   cronjobs: ['CronJobs', 'CronJob'],
   nodes: ['Nodes', 'Node', 'Server'],
   events: ['Events'],

@@ -25,7 +25,9 @@ function homeView(state) {
         data.commits && section('Newest commit', h('a', {class: 'all', href: link('commits')}, 'All commits'),
           commitCard(state, data.commits[0])),
         data.hosts.items.length > 0 && section('Hosts', allLink('network', data.hosts),
-          h('ul', {class: 'card rows', role: 'list'}, data.hosts.items.map(siteRow))))),
+          h('ul', {class: 'card rows', role: 'list'}, data.hosts.items.map(siteRow))),
+        data.noBackups && section('Backups', null,
+          empty('The volumes are not backed up. To change that, set spec.backups in mainstay.yaml.')))),
   ];
 }
 

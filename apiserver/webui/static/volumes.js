@@ -1,6 +1,6 @@
 // Volumes and their use.
 import {h} from './dom.js';
-import {formatBytes, link, metaLine, note, objectLink, toneOf, withQuery} from './components.js';
+import {formatBytes, link, metaLine, note, objectLink, timeAgo, toneOf, withQuery} from './components.js';
 import {views} from './frame.js';
 import {appLink, listHeader, subjectCell, table} from './tables.js';
 
@@ -20,6 +20,23 @@ const volumeUsers = ({namespace, pods}) => [
   pods.omitted > 0 && metaLine(`and ${pods.omitted} more`),
 ];
 
+// volumeBackup shows the last good backup, and the last one that was read back.
+const volumeBackup = ({backup}) => backup && [
+  backup.last ? h('div', {}, timeAgo(backup.last)) : !backup.skipped && h('div', {}, 'None yet'),
+  backup.last && metaLine(formatBytes(backup.bytes ?? 0), backup.consistency),
+  backup.last && metaLine(backup.verified ? ['verified: ', timeAgo(backup.verified)] : 'not verified yet'),
+  backup.skipped && metaLine(`Skipped: ${backup.skipped}`),
+];
+
+const volumeNodeLink = node => node && h('a', {class: 'quiet', href: link('nodes', node)}, node);
+
+// volumeTransfer shows where a volume is going, and how much of it has arrived.
+const volumeTransfer = ({name, transfer}) => transfer && h('div', {class: 'use progressing'},
+  transfer.totalBytes > 0 &&
+    h('progress', {max: transfer.totalBytes, value: transfer.doneBytes, 'aria-label': `Transfer of ${name}`}),
+  metaLine([transfer.type, transfer.node && ` to ${transfer.node}`],
+    transfer.totalBytes > 0 && `${formatBytes(transfer.doneBytes)} of ${formatBytes(transfer.totalBytes)}`));
+
 views.volumes = {
   data: app => withQuery('data/volumes', {app}),
   extra: (state, app) => withQuery('data/volume-usage', {app}),
@@ -32,7 +49,8 @@ views.volumes = {
         Claim: item =>
           subjectCell(item, [appLink(item.namespace), item.status, item.class], h('span', {class: 'name'}, item.name)),
         Use: item => volumeUse(item, state.extra?.[`${item.namespace}/${item.name}`]),
-        Node: item => item.node && h('a', {class: 'quiet', href: link('nodes', item.node)}, item.node),
+        ...state.data.volumes.items.some(item => item.backup) && {'Last backup': volumeBackup},
+        Node: item => [volumeNodeLink(item.node), volumeTransfer(item)],
         Pods: volumeUsers,
       },
     }),

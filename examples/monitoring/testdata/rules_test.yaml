@@ -77,3 +77,20 @@ tests:
           - {labels: '{alertname="MainstayVolumeFillingUp"}', value: 1}
           - {labels: '{alertname="MainstayContainerThrottled"}', value: 1}
           - {labels: '{alertname="MainstayNodeEvictsPods"}', value: 1}
+
+  - name: a claim whose last backup is two days old is an alert
+    interval: 1m
+    input_series:
+      - series: 'mainstay_backup_last_success_timestamp_seconds{instance="s1",namespace="shop",persistentvolumeclaim="db"}'
+        values: 0x3400
+      - series: 'mainstay_backup_last_success_timestamp_seconds{instance="s1",namespace="shop",persistentvolumeclaim="ok"}'
+        values: 0+60x3400
+    alert_rule_test:
+      - {alertname: MainstayBackupTooOld, eval_time: 47h, exp_alerts: []}
+      - alertname: MainstayBackupTooOld
+        eval_time: 55h
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, persistentvolumeclaim: db}
+            exp_annotations:
+              summary: Claim shop/db has no recent backup
+              description: Run `mainstay get backups -n shop`.
