@@ -26,6 +26,8 @@ type PlanRequest struct {
 	Below string `json:"below,omitempty"`
 	// Deletes lists the claims, as namespace/name, whose data the commit message asks to delete.
 	Deletes []string `json:"deletes,omitempty"`
+	// Transfers lists the Restore-Volume and Rename-Volume lines of the commit message.
+	Transfers []string `json:"transfers,omitempty"`
 	// Unrelated is the active revision if it shares no history with the planned commit. Otherwise it is "".
 	Unrelated string `json:"unrelated,omitempty"`
 	// ChangedSecrets lists the Secrets that differ from the active commit, by namespace/name, each with the keys whose

@@ -286,7 +286,11 @@ func (o *planOptions) requestPlan(
 			Deletes   []string            `json:"deletes,omitempty"`
 			Unrelated string              `json:"unrelated,omitempty"`
 			Secrets   map[string][]string `json:"changedSecrets,omitempty"`
-		}{input.tree.Prefix(), files, subdir, sources, input.claimsToDelete(target), input.unrelated, secrets.keys}
+			Transfers []string            `json:"transfers,omitempty"`
+		}{
+			input.tree.Prefix(), files, subdir, sources, input.claimsToDelete(target), input.unrelated, secrets.keys,
+			input.transfers(target),
+		}
 		if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
 			return nil, err
 		}

@@ -58,14 +58,24 @@ func (in planInput) message() string {
 // claimsToDelete returns the claims whose data would be deleted by the commit message of in.head, as namespace/name.
 // Uncommitted changes do not cancel the deletion, because those changes would not be pushed.
 func (in planInput) claimsToDelete(target *planTarget) []string {
+	return plan.DeletedVolumes(in.newMessage(target))
+}
+
+// transfers returns the lines in the commit message of in.head that would restore or rename volumes.
+func (in planInput) transfers(target *planTarget) []string {
+	return plan.TransferTrailers(in.newMessage(target))
+}
+
+// newMessage returns the commit message of in.head, or "" if it may have taken effect before.
+func (in planInput) newMessage(target *planTarget) string {
 	if in.head == nil {
-		return nil
+		return ""
 	}
 	headRevision := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == in.head.Hash.String() })
 	if !plan.MayDeleteData(in.head.Committer.When, headRevision, target.active()) {
-		return nil
+		return ""
 	}
-	return plan.DeletedVolumes(in.head.Message)
+	return in.head.Message
 }
 
 // applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects

@@ -52,6 +52,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	if err := printVolumes(w, r.Volumes); err != nil {
 		return err
 	}
+	printRenames(w, r.Renames)
 	printRequestedDeletions(w, r.RequestedDeletions())
 	if r.Held == nil {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -76,6 +77,14 @@ func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 		fmt.Fprintf(w, "%s: %s\n", plan.DeleteVolume, claim)
 	}
 	return nil
+}
+
+// printRenames prints the commit message lines that would give new claims the data of old ones.
+func printRenames(w io.Writer, lines []string) {
+	if len(lines) > 0 {
+		const text = "\nIf this is a rename, the new claims need the old data. Add to the commit message:\n\n%s\n"
+		fmt.Fprintf(w, text, strings.Join(lines, "\n"))
+	}
 }
 
 func volumeLocation(v plan.VolumeChange) string {

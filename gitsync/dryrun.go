@@ -36,6 +36,7 @@ type DryRunResult struct {
 	RolledBack bool       // the commit was rolled back earlier, and would not be retried
 	Desired    []plan.Desired
 	Deletes    []string        // the claims whose data the commit message would delete, as namespace/name
+	Transfers  []string        // the lines of the commit message that would restore or rename volumes
 	NewCluster *object.Cluster // the new Cluster, if the store has none
 	// Unchecked means that an input was not available, so only Notes and NewCluster are set.
 	Unchecked bool
@@ -83,7 +84,10 @@ func (p Proposal) DryRun(
 			outcome.Deletes = slices.DeleteFunc(slices.Clone(loaded.deletes), kept)
 		}
 		outcome.Problems, outcome.Hold = result.problems, result.hold
-		outcome.RolledBack = result.skipped
+		outcome.RolledBack, outcome.Transfers = result.skipped, result.transfers
+		if result.notes != nil {
+			outcome.Notes = result.notes
+		}
 		return errDryRun
 	})
 	if !errors.Is(err, errDryRun) {

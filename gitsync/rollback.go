@@ -43,6 +43,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 	} else if since := cmp.Or(fallback.Status.EndedAt, fallback.Status.ActivatedAt); since != nil {
 		volumes.CancelDeletions(tx, since.Time)
 	}
+	cancelTransfersAfter(tx, fallback, now)
 	target := fallback.DeepCopy()
 	target.SetRequestedDeletions(object.RequestedDeletions{}) // a commit message takes effect only once
 	target.SetBaseline(plan.RollbackBaseline(tx, failed))

@@ -134,7 +134,8 @@ func (c *loadedCommit) rejectAsUntrusted(message string) {
 
 // ignoreTrailers drops the message of a merge that no trusted key has signed, and adds a note if that has an effect.
 func (c *loadedCommit) ignoreTrailers() {
-	trailers := len(c.deletes) + plan.AllowedDeletions(c.message) + len(plan.ReplacedCommits(c.message))
+	trailers := len(c.deletes) + plan.AllowedDeletions(c.message) + len(plan.ReplacedCommits(c.message)) +
+		len(plan.TransferTrailers(c.message))
 	if trailers > 0 || strings.Contains(c.message, clusterkey.Trailer+":") {
 		c.ignored = []object.Problem{{
 			Code: object.CodeUntrustedCommit,

@@ -184,6 +184,8 @@ type syncResult struct {
 	problems   []object.Problem
 	hold       *plan.Hold
 	keptClaims []string // claims that the commit's message names, but whose data is not deleted
+	transfers  []string // the lines of the commit's message that restore or rename volumes
+	notes      []object.Problem
 	version    state.Version
 	effect     *effectJob // nil if there is nothing to simulate
 	// skipped means that the commit was rolled back earlier, so it is not tried again.
@@ -222,6 +224,11 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	if len(result.problems) == 0 {
 		p, result.problems = plan.Compute(c.desired, PlanRules, tx)
 	}
+	if len(result.problems) == 0 {
+		result.problems = requestTransfers(tx, &c, &p)
+	}
+	result.transfers = p.TransferTrailers()
+	result.notes = c.notes
 	if len(result.problems) > 0 {
 		f.recordRejected(tx, c, result.problems, now)
 		return result

@@ -14,15 +14,20 @@ import (
 // allowedDeletes splits the claims that a commit message names. The commit may delete the data of the claims in
 // allowed, but not of the claims in kept. Call it before the commit's new Revision is stored.
 func allowedDeletes(r state.Reader, c loadedCommit) (allowed, kept []string) {
+	if isNewCommit(r, c) {
+		return c.deletes, nil
+	}
+	return nil, c.deletes
+}
+
+// isNewCommit reports whether it is certain that a commit's message has not taken effect before.
+func isNewCommit(r state.Reader, c loadedCommit) bool {
 	var active *object.Revision
 	if cluster := tables.Cluster(r); cluster != nil {
 		active, _ = state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
 	}
 	ownRevision, _ := state.Get[*object.Revision](r, state.Key{Name: RevisionName(c.hash.String())})
-	if plan.MayDeleteData(c.committedAt, ownRevision, active) {
-		return c.deletes, nil
-	}
-	return nil, c.deletes
+	return plan.MayDeleteData(c.committedAt, ownRevision, active)
 }
 
 // deleteVolumes requests deletion of the data of the claims that a commit message names. kept are the claims whose data

@@ -41,6 +41,7 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	if newVolumes {
 		volumes.ReserveReported(tx)
 	}
+	p.startTransfers(tx, commit.Hash, now)
 }
 
 // write writes the object of a change. The retained cache is shared by all changes of a plan.

@@ -79,7 +79,9 @@ type Change struct {
 type Plan struct {
 	Changes []Change
 	Counts  Counts
+
+	transfers []transferRequest // see RequestTransfers
 }
 
 // Empty reports whether applying the plan writes nothing.
-func (p *Plan) Empty() bool { return len(p.Changes) == 0 }
+func (p *Plan) Empty() bool { return len(p.Changes)+len(p.transfers) == 0 }

@@ -61,6 +61,8 @@ type Report struct {
 	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
 	// Transfers are the claims that get another volume, or need one in vain, ordered by namespace and name.
 	Transfers []Transfer `json:"transfers,omitempty"`
+	// Renames are the RenameVolume lines that the commit may lack: new claims look like old ones under other names.
+	Renames []string `json:"renames,omitempty"`
 	// Stopped is how many running workloads the commit message allows a recovering cluster to stop.
 	Stopped int `json:"stopped,omitempty"`
 	// UnpulledImages are the images of new Pods that no node has yet.

@@ -40,7 +40,7 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
 	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
-	commit := simulate.Commit{Deletes: req.Deletes, Unrelated: req.Unrelated}
+	commit := simulate.Commit{Deletes: req.Deletes, Transfers: req.Transfers, Unrelated: req.Unrelated}
 	report, err := simulate.Run(ctx, view, leader.MeasuredSimulation(&s.usage), desired, commit)
 	report.Notes = append(report.Notes, violationNotes(set.Notes)...)
 	return report, err

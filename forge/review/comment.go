@@ -34,6 +34,8 @@ func (r *Review) Comment(limits CommentLimits) string {
 	r.writePods(b)
 	r.writeTransfers(b)
 	r.writeReleasedVolumes(b)
+	b.list("If these claims are renamed, add these lines to the commit message; otherwise the new ones start empty",
+		codeItems(r.Report.Renames))
 	b.list("Add these lines to the merge commit message; they take effect only there", codeItems(r.Trailers))
 	r.writeSignature(b)
 	b.list("Volumes larger than their disk", codeItems(oversizedClaims(&r.Report)))

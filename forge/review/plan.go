@@ -142,6 +142,7 @@ func (r *reviewer) plan(
 	desired = plan.KeepUnrendered(desired, r.Cluster.Rules, snap)
 	plan.MaskEncrypted(desired, r.Cluster.Rules, snap)
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
+	commit.Transfers = plan.TransferTrailers(message)
 	report, err = simulate.Run(ctx, snap, r.Cluster, desired, commit)
 	report.Notes = set.Notes
 	return report, err

@@ -29,6 +29,9 @@ func (r *Review) applyTrailers(message string) {
 	if n := r.Report.Stopped; n > 0 && len(r.Trailers) == 0 {
 		r.Trailers = append(r.Trailers, fmt.Sprintf("%s: %d", plan.DeleteObjects, n))
 	}
+	if len(r.Report.Problems) == 0 {
+		r.Trailers = append(r.Trailers, plan.TransferTrailers(message)...)
+	}
 	for _, claim := range plan.DeletedVolumes(message) {
 		for i := range r.Report.Volumes {
 			if v := &r.Report.Volumes[i]; v.Deleted && claim == v.Namespace+"/"+v.Claim {

@@ -22,11 +22,12 @@ func Effect(
 	snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) func(context.Context) (plan.Report, error) {
 	deletes = undeclaredClaims(deletes, desired)
+	commit := Commit{Deletes: deletes, Transfers: p.TransferTrailers()}
 	skipped := func(reason string) func(context.Context) (plan.Report, error) {
 		return func(context.Context) (plan.Report, error) { return reportWithoutSimulation(snap, deletes, reason), nil }
 	}
 	switch n := p.Counts; {
-	case n.Created+n.Changed+n.Replaced+n.Deleted == 0:
+	case n.Created+n.Changed+n.Replaced+n.Deleted+len(commit.Transfers) == 0:
 		return skipped("")
 	case estimateWork(p) > maxEffectWork:
 		return skipped(fmt.Sprintf("it changes more than %d objects and Pods", maxEffectWork))
@@ -40,7 +41,7 @@ func Effect(
 			if controllersRunning(snap) {
 				f.resume()
 			}
-			return f.reportEffects(ctx, desired, Commit{Deletes: deletes}, &report)
+			return f.reportEffects(ctx, desired, commit, &report)
 		})
 		if err != nil && limited.Err() != nil && ctx.Err() == nil {
 			reason := fmt.Sprintf("the simulation took longer than %s", maxEffectTime)

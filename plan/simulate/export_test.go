@@ -18,8 +18,13 @@ func Activate(ctx context.Context, s *state.Store, cluster Cluster, desired []pl
 // ApplyAndConverge is like Activate, but then also runs controllers, scheduler and simulated nodes until nothing
 // changes.
 func ApplyAndConverge(ctx context.Context, s *state.Store, cluster Cluster, desired []plan.Desired) error {
+	return CommitAndConverge(ctx, s, cluster, desired, Commit{})
+}
+
+// CommitAndConverge is like ApplyAndConverge, for a commit with a message.
+func CommitAndConverge(ctx context.Context, s *state.Store, cluster Cluster, desired []plan.Desired, c Commit) error {
 	f := fork{Cluster: cluster, store: s, now: time.Now()}
-	if err := f.activate(ctx, desired, Commit{}); err != nil {
+	if err := f.activate(ctx, desired, c); err != nil {
 		return err
 	}
 	return f.converge(ctx)

@@ -34,12 +34,13 @@ func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p
 		estimateWork(p) > maxForecastWork || podCount(snap) > maxForecastPods {
 		return nil
 	}
+	commit := Commit{Transfers: p.TransferTrailers()}
 	return func(ctx context.Context) sched.Forecast {
 		ctx, cancel := context.WithTimeout(ctx, MaxForecastTime)
 		defer cancel()
 		var forecast sched.Forecast
 		err := runOnFork(ctx, snap, cluster, func(ctx context.Context, f *fork) (err error) {
-			forecast, err = f.forecast(ctx, desired)
+			forecast, err = f.forecast(ctx, desired, commit)
 			return err
 		})
 		if err != nil {
@@ -82,12 +83,12 @@ func (f *fork) resume() {
 }
 
 // forecast takes the same steps as reportEffects.
-func (f *fork) forecast(ctx context.Context, desired []plan.Desired) (sched.Forecast, error) {
+func (f *fork) forecast(ctx context.Context, desired []plan.Desired, commit Commit) (sched.Forecast, error) {
 	f.resume()
 	if err := f.converge(ctx); err != nil {
 		return sched.Forecast{}, err
 	}
-	if err := f.activate(ctx, desired, Commit{}); err != nil {
+	if err := f.activate(ctx, desired, commit); err != nil {
 		return sched.Forecast{}, err
 	}
 	if err := f.converge(ctx); err != nil {

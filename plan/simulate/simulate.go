@@ -37,7 +37,16 @@ type Cluster struct {
 type Commit struct {
 	Hash, Author, Subject string
 	Deletes               []string // the claims whose data the commit message asks to delete, as namespace/name
+	Transfers             []string // the plan.TransferTrailers of the commit message
 	Unrelated             string   // the active revision, if it has no common ancestor with the commit
+}
+
+func (c Commit) plan(r state.Reader, rules plan.Rules, desired []plan.Desired) (plan.Plan, []object.Problem) {
+	p, problems := plan.Compute(desired, rules, r)
+	if len(problems) == 0 {
+		problems = p.RequestTransfers(r, desired, c.Transfers, c.Deletes)
+	}
+	return p, problems
 }
 
 // Run reports what activating desired would do to the cluster in snap, compared with what would happen anyway. It
@@ -52,7 +61,7 @@ func Run(
 		Objects: []plan.ObjectChange{},
 		Pods:    plan.PodReport{Workloads: []plan.Workload{}},
 	}
-	p, problems := plan.Compute(desired, cluster.Rules, snap)
+	p, problems := commit.plan(snap, cluster.Rules, desired)
 	if len(problems) > 0 {
 		report.Problems = problems
 		return report, nil
@@ -169,6 +178,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Volumes = releasedVolumes(before, after, undeclaredClaims(commit.Deletes, desired))
 	report.Transfers = f.reportTransfers(before, after)
 	report.Volumes = withoutReplaced(report.Volumes, report.Transfers)
+	report.Renames = likelyRenames(before, after, commit.Deletes)
 	markRetained(report.Objects, after)
 	report.Oversized = oversizedClaims(before, after)
 	report.UnpulledImages = plan.WithoutEncryptedImages(unpulledImages(before, after), desired)
@@ -178,7 +188,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 
 func (f *fork) activate(ctx context.Context, desired []plan.Desired, commit Commit) error {
 	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		p, problems := plan.Compute(desired, f.Rules, tx)
+		p, problems := commit.plan(tx, f.Rules, desired)
 		if len(problems) > 0 {
 			return fmt.Errorf("%s:%d: %s", problems[0].Path, problems[0].Line, problems[0].Message)
 		}

@@ -4,9 +4,12 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // taskSimulator simulates the work of Ready nodes on VolumeTasks: each step succeeds immediately. It passes every
@@ -23,6 +26,9 @@ func taskSimulator(observe func(*object.VolumeTask)) engine.Controller {
 				completed := task.DeepCopy()
 				completed.Status.Completed = task.Spec.Step
 				completed.Status.Error, completed.Status.ErrorSince = "", nil
+				if fallsBackToSource(tx, task) {
+					completed.Status = object.VolumeTaskStatus{NotFound: true, Error: "there is no backup"}
+				}
 				tx.SetStatus(completed)
 			}
 			return 0, nil
@@ -39,6 +45,15 @@ func (f *fork) recordTransfer(task *object.VolumeTask) {
 	} else {
 		f.transfers = append(f.transfers, task)
 	}
+}
+
+// fallsBackToSource reports whether a task looks for a backup that is not known to exist, before its claim's dataSource
+// is used.
+func fallsBackToSource(r state.Reader, task *object.VolumeTask) bool {
+	key := volumes.ClaimOfTask(task)
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	return ok && claim.Spec.VolumeName == "" && task.Spec.Commit == "" && volumes.IsOwnRestore(task) &&
+		!task.Spec.Restore.AllowEmpty && len(volumes.ListedBackups(r, key)) == 0
 }
 
 func canWorkOn(r state.Reader, task *object.VolumeTask) bool {

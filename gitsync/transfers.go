@@ -1,0 +1,75 @@
+package gitsync
+
+import (
+	"slices"
+	"time"
+
+	gitobject "github.com/go-git/go-git/v5/plumbing/object"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// requestTransfers adds the restores and renames of a commit message to the commit's plan. It returns the problems of
+// invalid lines, and adds a note for each line that has no effect. Call it before the commit's new Revision is stored.
+func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Problem {
+	lines := slices.DeleteFunc(plan.TransferTrailers(c.message), func(line string) bool {
+		return plan.WasApplied(r, line, c.hash.String())
+	})
+	c.notes = slices.Clip(c.notes)
+	if !isNewCommit(r, *c) {
+		for _, line := range lines {
+			c.notes = append(c.notes, plan.IgnoredTrailer(line, "it may have been applied before"))
+		}
+		return nil
+	}
+	c.notes = append(c.notes, skippedTransfers(r, c)...)
+	return p.RequestTransfers(r, c.desired, lines, c.deletes)
+}
+
+// skippedTransfers returns a note for each restore or rename in the commits that a head has brought along: earlier
+// commits of its push, the heads of merged branches, and commits that were rejected or held.
+func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) {
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)})
+	if !ok {
+		return nil
+	}
+	known := plan.TransferTrailers(c.message)
+	corrects := len(known) > 0
+	queue := slices.Clone(c.parents)
+	for i := 0; i < min(len(queue), maxSkipped); i++ {
+		revision, seen := state.Get[*object.Revision](r, state.Key{Name: RevisionName(queue[i].String())})
+		earlier, err := gitobject.GetCommit(c.objects, queue[i])
+		if err != nil || seen && !revision.IsRejectedOrHeld() {
+			continue // A shallow history ends here, or the commit has been active.
+		}
+		isMerged := i > 0 && i < len(c.parents)
+		if !isMerged && earlier.Committer.When.Before(active.Spec.CommitTime.Time) {
+			continue
+		}
+		queue = append(queue, earlier.ParentHashes[:min(1, len(earlier.ParentHashes))]...)
+		if corrects && seen && revision.Status.Phase == object.RevisionRejected {
+			continue
+		}
+		for _, line := range plan.TransferTrailers(earlier.Message) {
+			if !slices.Contains(known, line) && !plan.WasApplied(r, line, earlier.Hash.String()) {
+				known = append(known, line)
+				why := "commit " + shortHash(earlier.Hash) + " was never the active one"
+				notes = append(notes, plan.IgnoredTrailer(line, why))
+			}
+		}
+	}
+	return notes
+}
+
+// cancelTransfersAfter cancels the unfinished restores and renames of the commits after a revision, because they are
+// being rolled back.
+func cancelTransfersAfter(tx *state.Txn, fallback *object.Revision, now time.Time) {
+	volumes.CancelRequested(tx, now, func(task *object.VolumeTask) bool {
+		revision, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(task.Spec.Commit)})
+		return ok && revision.Name != fallback.Name &&
+			(fallback.IsRejectedOrHeld() || revision.Spec.Sequence > fallback.Spec.Sequence)
+	})
+}

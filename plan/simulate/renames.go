@@ -1,0 +1,92 @@
+package simulate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// likeness tells whether a new claim may be an old one under another name. The first rule is the strongest.
+var likeness = []func(old, fresh state.Key) bool{
+	func(old, fresh state.Key) bool { return old.Name == fresh.Name },
+	func(old, fresh state.Key) bool {
+		return isSibling(old, fresh) && firstWord(old.Name) == firstWord(fresh.Name)
+	},
+	isSibling,
+}
+
+// likelyRenames returns a plan.RenameVolume line for each abandoned claim that has exactly one likely successor.
+func likelyRenames(before, after state.Reader, deletes []string) (lines []string) {
+	gone := slices.DeleteFunc(abandonedClaims(before, after), func(key state.Key) bool {
+		return slices.Contains(deletes, key.String())
+	})
+	if len(gone) == 0 {
+		return nil
+	}
+	fresh := emptyClaims(before, after)
+	for _, isLike := range likeness {
+		for _, old := range gone {
+			matches := filter(fresh, func(key state.Key) bool { return isLike(old, key) })
+			isRival := func(key state.Key) bool { return key != old && isLike(key, matches[0]) }
+			if len(matches) != 1 || slices.ContainsFunc(gone, isRival) {
+				continue
+			}
+			lines = append(lines, fmt.Sprintf("%s: %s %s", plan.RenameVolume, old, matches[0]))
+			gone = filter(gone, func(key state.Key) bool { return key != old })
+			fresh = filter(fresh, func(key state.Key) bool { return key != matches[0] })
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func filter(all []state.Key, keep func(state.Key) bool) []state.Key {
+	return slices.DeleteFunc(slices.Clone(all), func(key state.Key) bool { return !keep(key) })
+}
+
+// abandonedClaims returns the claims that the repository stops using, and whose volumes no other claim gets.
+func abandonedClaims(before, after state.Reader) (keys []state.Key) {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](before, "") {
+		key := state.KeyOf(claim)
+		if claim.Spec.VolumeName == "" || !volumes.IsExpected(before, key) || volumes.IsExpected(after, key) {
+			continue
+		}
+		if holder := volumes.BoundClaim(after, claim.Spec.VolumeName); holder == nil || holder.UID == claim.UID {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// emptyClaims returns the new claims that get no volume that exists.
+func emptyClaims(before, after state.Reader) (keys []state.Key) {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
+		_, existed := state.Get[*corev1.PersistentVolumeClaim](before, state.KeyOf(claim))
+		_, hasOldVolume := state.Get[*corev1.PersistentVolume](before, state.Key{Name: claim.Spec.VolumeName})
+		if !existed && !hasOldVolume && volumes.BlockedVolume(after, claim) == nil &&
+			claim.Annotations[object.EphemeralAnnotation] != "true" {
+			keys = append(keys, state.KeyOf(claim))
+		}
+	}
+	return keys
+}
+
+// isSibling reports whether two claims have the same namespace, and the same ordinal or none.
+func isSibling(a, b state.Key) bool {
+	_, ordinalA, okA := object.SplitOrdinal(a.Name)
+	_, ordinalB, okB := object.SplitOrdinal(b.Name)
+	return a.Namespace == b.Namespace && okA == okB && (!okA || ordinalA == ordinalB)
+}
+
+// firstWord returns a name up to its first hyphen. A StatefulSet's claims begin with the name of their template.
+func firstWord(name string) string {
+	word, _, _ := strings.Cut(name, "-")
+	return word
+}

@@ -1,0 +1,237 @@
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// transferRequest is a transfer that a commit message requests.
+type transferRequest struct {
+	transferTrailer
+	line string
+	spec object.VolumeTaskSpec
+}
+
+// RequestTransfers adds the lines of TransferTrailers to a plan that was computed from desired and r. deletes are the
+// commit's DeletedVolumes. It returns a problem for each line that cannot be carried out.
+func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, deletes []string) (all []object.Problem) {
+	if len(lines) == 0 {
+		return nil
+	}
+	q := requestChecker{r: r, desired: desired, named: slices.Clone(deletes)}
+	for _, line := range lines {
+		request, err := q.check(line)
+		if err != nil {
+			message := fmt.Sprintf("%s in the commit message: %s", quoteTrailer(line), err)
+			all = append(all, object.Problem{Code: object.CodeInvalidValue, Message: message})
+			continue
+		}
+		p.transfers = append(p.transfers, *request)
+	}
+	return all
+}
+
+// TransferTrailers returns the lines that RequestTransfers has added.
+func (p *Plan) TransferTrailers() (lines []string) {
+	for i := range p.transfers {
+		lines = append(lines, p.transfers[i].line)
+	}
+	return lines
+}
+
+// WasApplied reports whether a volume records that a commit's line of TransferTrailers has been carried out.
+func WasApplied(r state.Reader, line, commit string) bool {
+	t, err := parseTransferTrailer(line)
+	return err == nil && volumes.WasRestoredBy(r, t.claim, commit)
+}
+
+// startTransfers starts the transfers of a plan, and cancels those of earlier commits that cannot succeed.
+func (p *Plan) startTransfers(tx *state.Txn, commit string, now time.Time) {
+	volumes.CancelRequested(tx, now, func(task *object.VolumeTask) bool {
+		isGone := task.Spec.Type == object.TaskRebind &&
+			volumes.OwnVolume(tx, volumes.ClaimOfTask(task), task.Spec.Volume) == nil
+		return task.Spec.Commit != commit && (task.Status.NotFound || isGone)
+	})
+	for i := range p.transfers {
+		request := &p.transfers[i]
+		if claim := volumes.BoundClaim(tx, request.spec.Volume); claim != nil && state.KeyOf(claim) == request.claim {
+			if task := tables.Transfer(tx, request.claim); task != nil && task.Spec.Commit != "" {
+				volumes.CancelTask(tx, task, now) // The claim is to keep its volume.
+			}
+			continue
+		}
+		volumes.Promise(tx, request.spec.Volume, request.claim, now)
+		spec := request.spec
+		spec.Commit = cmp.Or(commit, "planned")
+		volumes.StartTask(tx, request.claim.Namespace, spec, now)
+	}
+}
+
+// requestChecker checks the lines of one commit.
+type requestChecker struct {
+	r       state.Reader
+	desired []Desired
+	named   []string // the claims of the lines so far
+}
+
+func (q *requestChecker) check(line string) (*transferRequest, error) {
+	t, err := parseTransferTrailer(line)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range []state.Key{t.claim, t.from} {
+		if key.Name != "" && slices.Contains(q.named, key.String()) {
+			return nil, fmt.Errorf("another line also names claim %s: remove one", key)
+		}
+		q.named = append(q.named, key.String())
+	}
+	claim, _ := q.declaration(t.claim)
+	switch {
+	case tables.Level(q.r) < object.BackupsLevel:
+		return nil, errors.New("not all servers support it: upgrade the older ones")
+	case claim == nil:
+		return nil, fmt.Errorf("the repository declares neither claim %s nor a StatefulSet that creates it", t.claim)
+	}
+	request := &transferRequest{transferTrailer: t, line: line}
+	switch {
+	case t.isRename():
+		request.spec, err = q.rename(t, claim)
+	case t.volume != "":
+		request.spec, err = q.rebind(t, claim)
+	default:
+		request.spec, err = q.restore(t, claim)
+	}
+	request.spec.Claim = t.claim.Name
+	return request, err
+}
+
+// declaration returns a declared claim, or the template from which a StatefulSet would create it, or nil. isNeeded is
+// false if the StatefulSet has too few replicas for that.
+func (q *requestChecker) declaration(key state.Key) (claim *corev1.PersistentVolumeClaim, isNeeded bool) {
+	prefix, ordinal, hasOrdinal := object.SplitOrdinal(key.Name)
+	for i := range q.desired {
+		switch o := q.desired[i].Object.(type) {
+		case *corev1.PersistentVolumeClaim:
+			if state.KeyOf(o) == key {
+				return o, true
+			}
+		case *appsv1.StatefulSet:
+			for j := range o.Spec.VolumeClaimTemplates {
+				template := &o.Spec.VolumeClaimTemplates[j]
+				if hasOrdinal && o.Namespace == key.Namespace && template.Name+"-"+o.Name == prefix {
+					index := ordinal - object.FirstOrdinal(o)
+					claim, isNeeded = template, index >= 0 && index < int(ptr.Deref(o.Spec.Replicas, 1))
+				}
+			}
+		}
+	}
+	return claim, isNeeded
+}
+
+func (q *requestChecker) rename(
+	t transferTrailer, claim *corev1.PersistentVolumeClaim,
+) (spec object.VolumeTaskSpec, err error) {
+	if _, isNeeded := q.declaration(t.from); isNeeded {
+		return spec, fmt.Errorf("claim %s is still declared: remove it, or copy its data with a dataSource", t.from)
+	}
+	volume := volumes.LastVolume(q.r, t.from)
+	if own := volumes.LastVolume(q.r, t.claim); volume == nil && own != nil &&
+		slices.Contains(tables.FormerClaims(own), t.from) {
+		volume = own // The line is repeated.
+	}
+	if volume == nil {
+		const text = "claim %s has no volume: see `mainstay get pv`, or name its Backup in the new claim's dataSourceRef"
+		return spec, fmt.Errorf(text, t.from)
+	}
+	spec = object.VolumeTaskSpec{Type: object.TaskRebind, Volume: volume.Name}
+	spec.Reason = "claim " + t.from.String() + " was renamed"
+	return spec, q.checkVolume(volume, claim)
+}
+
+func (q *requestChecker) rebind(
+	t transferTrailer, claim *corev1.PersistentVolumeClaim,
+) (spec object.VolumeTaskSpec, err error) {
+	volume := volumes.OwnVolume(q.r, t.claim, t.volume)
+	if volume == nil {
+		const text = "%s is neither a date nor a volume of claim %s: see `mainstay get pv`, and %w"
+		return spec, fmt.Errorf(text, t.volume, t.claim, errRestoreSyntax)
+	}
+	spec = object.VolumeTaskSpec{Type: object.TaskRebind, Volume: volume.Name, Reason: "a commit requests it"}
+	if holder := volumes.BoundClaim(q.r, volume.Name); holder != nil {
+		if state.KeyOf(holder) == t.claim {
+			return spec, nil
+		}
+		if _, isNeeded := q.declaration(state.KeyOf(holder)); isNeeded {
+			return spec, fmt.Errorf("claim %s has volume %s: remove that claim", state.KeyOf(holder), volume.Name)
+		}
+	}
+	return spec, q.checkVolume(volume, claim)
+}
+
+// checkVolume returns why a declared claim cannot get a volume that exists.
+func (q *requestChecker) checkVolume(volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) error {
+	switch class, hasClass := object.ClaimClass(claim); {
+	case object.IsProvisionedVolume(volume) && volumes.IsLost(q.r, volume):
+		return fmt.Errorf("the data of volume %s is lost: restore a backup", volume.Name)
+	case hasClass && class != object.VolumeClass(volume):
+		const text = "volume %s has the class %q: request that class in the claim"
+		return fmt.Errorf(text, volume.Name, object.VolumeClass(volume))
+	}
+	return nil
+}
+
+func (q *requestChecker) restore(
+	t transferTrailer, claim *corev1.PersistentVolumeClaim,
+) (spec object.VolumeTaskSpec, err error) {
+	if !q.hasBackups() {
+		return spec, errors.New("the cluster has no backups: set spec.backups in mainstay.yaml")
+	}
+	if !q.isLocal(t.claim, claim) {
+		return spec, errors.New("only volumes of the provisioner " + object.LocalVolumes + " can be restored")
+	}
+	from := &object.RestoreSource{Namespace: t.claim.Namespace, Claim: t.claim.Name, At: t.at, ID: t.id}
+	spec = object.VolumeTaskSpec{Type: object.TaskRestore, Reason: "a commit requests it", Restore: from}
+	listed := volumes.ListedBackups(q.r, t.claim)
+	if t.id != "" || len(listed) == 0 {
+		return spec, nil // Only the repository can tell.
+	}
+	for _, backup := range listed {
+		if t.at == nil || backup.Time.Unix() <= t.at.Unix() {
+			from.At, from.ID = nil, backup.ID // A backup that is made in the meantime must not change the choice.
+			return spec, nil
+		}
+	}
+	if len(listed) < object.MaxListedSnapshots {
+		oldest := listed[len(listed)-1].Time.UTC().Format(time.RFC3339)
+		return spec, fmt.Errorf("the oldest backup of claim %s is from %s: choose a later time", t.claim, oldest)
+	}
+	return spec, nil
+}
+
+func (q *requestChecker) hasBackups() bool {
+	return slices.ContainsFunc(q.desired, func(d Desired) bool {
+		cluster, ok := d.Object.(*object.Cluster)
+		return ok && cluster.Spec.Backups != nil
+	})
+}
+
+// isLocal reports whether a claim has a local volume, or may get one.
+func (q *requestChecker) isLocal(key state.Key, declared *corev1.PersistentVolumeClaim) bool {
+	if volume := volumes.LastVolume(q.r, key); volume != nil {
+		return volumes.IsLocal(volume)
+	}
+	class, _, ok := volumes.ClassOf(q.r, declared)
+	return !ok || object.Provisioner(class.Provisioner) == object.LocalVolumes // the commit may add the class
+}

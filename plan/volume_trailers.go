@@ -1,0 +1,116 @@
+package plan
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// Keys of the commit message trailers that give a claim another volume. Like DeleteVolume, they take effect only once:
+// see MayDeleteData.
+const (
+	RestoreVolume = "Restore-Volume" // NAMESPACE/CLAIM@WHEN
+	RenameVolume  = "Rename-Volume"  // OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM
+)
+
+// TransferTrailers returns the RestoreVolume and RenameVolume lines of a commit message, valid or not.
+func TransferTrailers(message string) (lines []string) {
+	for _, key := range []string{RestoreVolume, RenameVolume} {
+		for _, value := range trailerValues(key, message) {
+			if line := key + ": " + strings.Join(strings.Fields(value), " "); !slices.Contains(lines, line) {
+				lines = append(lines, line)
+			}
+		}
+	}
+	return lines
+}
+
+// transferTrailer is a parsed line of TransferTrailers.
+type transferTrailer struct {
+	claim state.Key
+	from  state.Key // the old claim of a rename
+
+	// A restore has at most one of these. Without any, it restores the newest backup.
+	at     *metav1.Time
+	id     string
+	volume string
+}
+
+func (t transferTrailer) isRename() bool { return t.from != state.Key{} }
+
+// backupID matches restic's short and full IDs.
+var backupID = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
+
+var (
+	errRenameSyntax  = errors.New("write " + RenameVolume + ": OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM")
+	errRestoreSyntax = errors.New("write " + RestoreVolume + ": NAMESPACE/CLAIM@WHEN, where WHEN is latest, " +
+		"a date such as 2026-03-01, a time such as 2026-03-01T10:00:00Z, a backup's ID, or a released volume")
+)
+
+func parseTransferTrailer(line string) (t transferTrailer, err error) {
+	key, value, _ := strings.Cut(line, ": ")
+	if key == RenameVolume {
+		from, to, _ := strings.Cut(value, " ")
+		t.from, t.claim = parseClaim(from), parseClaim(to)
+		if t.from.Name == "" || t.claim.Name == "" || t.from == t.claim {
+			return t, errRenameSyntax
+		}
+		return t, nil
+	}
+	claim, when, _ := strings.Cut(value, "@")
+	t.claim = parseClaim(claim)
+	switch t.at = parseWhen(when); {
+	case t.claim.Name == "":
+		return t, errRestoreSyntax
+	case t.at != nil, when == "latest":
+	case backupID.MatchString(when):
+		t.id = when
+	case len(validation.IsDNS1123Subdomain(when)) == 0:
+		t.volume = when
+	default:
+		return t, errRestoreSyntax
+	}
+	return t, nil
+}
+
+// parseClaim returns the key in namespace/name, or the zero Key if it is invalid.
+func parseClaim(text string) state.Key {
+	namespace, name, _ := strings.Cut(text, "/")
+	if len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return state.Key{}
+	}
+	return state.Key{Namespace: namespace, Name: name}
+}
+
+// parseWhen returns a time, or the last second of a date in UTC, or nil.
+func parseWhen(text string) *metav1.Time {
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return &metav1.Time{Time: at.UTC().Truncate(time.Second)}
+	}
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return &metav1.Time{Time: day.AddDate(0, 0, 1).Add(-time.Second)}
+	}
+	return nil
+}
+
+// IgnoredTrailer returns the note on a line of TransferTrailers that has no effect.
+func IgnoredTrailer(line, why string) object.Problem {
+	return object.Problem{
+		Code:    object.CodeRecommendation,
+		Message: quoteTrailer(line) + " has no effect, because " + why + ": to apply it, repeat it in a new commit",
+	}
+}
+
+// quoteTrailer returns a line in quotes. Any text may follow a key.
+func quoteTrailer(line string) string {
+	const maxBytes = 700 // two claims with the longest names
+	return `"` + strings.ToValidUTF8(line[:min(len(line), maxBytes)], "") + `"`
+}
