@@ -196,6 +196,7 @@ func (c *checker) notes(all, custom []decode.Located) []object.Problem {
 	operators := operatorNotes(custom, clients) // must run before writeNotes, which skips clients with a note
 	return slices.Concat(
 		c.storageNotes(all),
+		dataSourceNotes(all),
 		c.loadBalancerNotes(all),
 		c.ingressNotes(all),
 		c.gatewayNotes(all),

@@ -156,7 +156,9 @@ func validateGrantCreate(grant *gatewayv1.ReferenceGrant) field.ErrorList {
 		c.add(field.Required(from, ""))
 	}
 	for i, f := range grant.Spec.From {
-		c.checkPattern(from.Index(i).Child("group"), string(f.Group), nonEmpty, "")
+		if f.Kind != "PersistentVolumeClaim" { // it is in the core group
+			c.checkPattern(from.Index(i).Child("group"), string(f.Group), nonEmpty, "")
+		}
 		c.checkPattern(from.Index(i).Child("kind"), string(f.Kind), nonEmpty, "")
 		c.checkPattern(from.Index(i).Child("namespace"), string(f.Namespace), sectionPattern, nameDetail)
 	}

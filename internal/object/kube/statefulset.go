@@ -49,6 +49,7 @@ func withMutableFieldsOf(s, old *apps.StatefulSet) *apps.StatefulSet {
 		wanted := s.Spec.VolumeClaimTemplates[i].Spec.Resources.Requests
 		copySize(sized.Spec.VolumeClaimTemplates[i].Spec.Resources.Requests, wanted)
 		CopyClaimSettings(&sized.Spec.VolumeClaimTemplates[i].ObjectMeta, s.Spec.VolumeClaimTemplates[i].Annotations)
+		copyDataSource(&sized.Spec.VolumeClaimTemplates[i].Spec, &s.Spec.VolumeClaimTemplates[i].Spec)
 	}
 	return sized
 }

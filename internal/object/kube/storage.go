@@ -31,7 +31,8 @@ func validateClaimCreate(c *core.PersistentVolumeClaim) field.ErrorList {
 }
 
 // validateClaimUpdate validates a change to a claim. Unlike Kubernetes, it lets the requested size shrink, so that a
-// commit that grew the claim can be reverted; the volume keeps its size. An unbound claim may change freely.
+// commit that grew the claim can be reverted; the volume keeps its size. The data source, which has been used, may
+// change too. An unbound claim may change freely.
 func validateClaimUpdate(c, old *core.PersistentVolumeClaim) field.ErrorList {
 	options := corevalidation.ValidationOptionsForPersistentVolumeClaim(c, old)
 	if old.Spec.VolumeName == "" {
@@ -40,7 +41,12 @@ func validateClaimUpdate(c, old *core.PersistentVolumeClaim) field.ErrorList {
 	}
 	sized := old.DeepCopy()
 	copySize(sized.Spec.Resources.Requests, c.Spec.Resources.Requests)
+	copyDataSource(&sized.Spec, &c.Spec)
 	return corevalidation.ValidatePersistentVolumeClaimUpdate(c, sized, options)
+}
+
+func copyDataSource(spec, source *core.PersistentVolumeClaimSpec) {
+	spec.DataSource, spec.DataSourceRef = source.DataSource, source.DataSourceRef
 }
 
 // copySize copies the storage size from source to requests. It does nothing if requests has no storage size.
