@@ -18,14 +18,13 @@ func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Pr
 	lines := slices.DeleteFunc(plan.TransferTrailers(c.message), func(line string) bool {
 		return plan.WasApplied(r, line, c.hash.String())
 	})
-	c.notes = slices.Clip(c.notes)
 	if !isNewCommit(r, *c) {
 		for _, line := range lines {
-			c.notes = append(c.notes, plan.IgnoredTrailer(line, "it may have been applied before"))
+			c.notes = append([]object.Problem{plan.IgnoredTrailer(line, "it may have been applied before")}, c.notes...)
 		}
 		return nil
 	}
-	c.notes = append(c.notes, skippedTransfers(r, c)...)
+	c.notes = append(skippedTransfers(r, c), c.notes...) // A Revision keeps only the first notes.
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)
 }
 

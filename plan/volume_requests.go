@@ -152,7 +152,7 @@ func (q *requestChecker) rename(
 		volume = own // The line is repeated.
 	}
 	if volume == nil {
-		const text = "claim %s has no volume: see `mainstay get pv`, or name its Backup in the new claim's dataSourceRef"
+		const text = "claim %s has no volume: see `mainstay get pv`, or use its Backup as a dataSource"
 		return spec, fmt.Errorf(text, t.from)
 	}
 	spec = object.VolumeTaskSpec{Type: object.TaskRebind, Volume: volume.Name}

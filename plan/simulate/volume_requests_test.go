@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/restore"
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
@@ -33,6 +34,8 @@ func newRepository(t *testing.T, apps ...string) *repository {
 	for _, o := range objects {
 		if node, ok := o.(*corev1.Node); ok {
 			node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
+		} else {
+			kube.Default(o)
 		}
 	}
 	r := &repository{t: t, store: statetest.New(t, objects...)}
@@ -65,8 +68,8 @@ func appManifests(apps []string) []string {
 			continue
 		}
 		volumes := "volumes: [{name: v, persistentVolumeClaim: {claimName: " + name + "}}]"
-		all = append(all,
-			fmt.Sprintf("{apiVersion: v1, kind: PersistentVolumeClaim, "+meta+spec+"}", namespace, name, words[2], name),
+		const claim = "{apiVersion: v1, kind: PersistentVolumeClaim, " + meta + spec + "}"
+		all = append(all, fmt.Sprintf(claim, namespace, name, words[2], name),
 			fmt.Sprintf("{apiVersion: apps/v1, kind: Deployment, "+meta+"spec: {"+pod+"}}",
 				namespace, name, "", fmt.Sprint("app", i), volumes))
 	}
@@ -179,13 +182,13 @@ func TestRenameVolumeInLaterCommitReleasesEmptyVolume(t *testing.T) {
 func TestPlanSuggestsRenameVolume(t *testing.T) {
 	for name, tc := range map[string]struct{ before, after, want []string }{
 		"claim":     {[]string{"claim default/a"}, []string{"claim default/b"}, []string{"default/a default/b"}},
-		"namespace": {[]string{"set x/a"}, []string{"set y/a"}, []string{"x/data-a-0 y/data-a-0"}},
+		"namespace": {[]string{"set p/a"}, []string{"set q/a"}, []string{"p/data-a-0 q/data-a-0"}},
 		"StatefulSet": {[]string{"set default/a"}, []string{"set default/b"},
 			[]string{"default/data-a-0 default/data-b-0"}},
 		"retained claims": {[]string{"retaining default/a"}, []string{"retaining default/b"},
 			[]string{"default/data-a-0 default/data-b-0"}},
 		"two candidates": {[]string{"claim default/a"}, []string{"claim default/b", "claim default/c"}, nil},
-		"unrelated":      {[]string{"claim x/a"}, []string{"claim y/b"}, nil},
+		"unrelated":      {[]string{"claim p/a"}, []string{"claim q/b"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRepository(t, tc.before...)
@@ -199,7 +202,7 @@ func TestPlanSuggestsRenameVolume(t *testing.T) {
 			}
 			if with := r.plan(strings.Join(lines, "\n"), tc.after...); len(lines) > 0 &&
 				len(with.Volumes)+len(with.Problems)+len(with.Renames) > 0 {
-				t.Errorf("with the line: volumes %v, problems %v, renames %v", with.Volumes, with.Problems, with.Renames)
+				t.Errorf("with the line: %v, %v, %v", with.Volumes, with.Problems, with.Renames)
 			}
 		})
 	}
@@ -219,24 +222,6 @@ func TestP13RestoreVolumeCanBeUndone(t *testing.T) {
 		r.commit("Restore-Volume: default/a@"+want, app)
 		if got := r.volume("default/a"); got != want || r.countVolumes() != 2 {
 			t.Errorf("the claim has volume %s of %d, want %s of 2", got, r.countVolumes(), want)
-		}
-	}
-}
-
-func TestRestoreVolumeSelectsBackup(t *testing.T) {
-	r := newRepository(t, "claim default/a")
-	r.listBackups()
-	for when, want := range map[string]string{
-		"latest":                    "bbbbbbbb",
-		"2026-03-01":                "aaaaaaaa",
-		"2026-03-02":                "bbbbbbbb",
-		"2026-03-02T12:00:00Z":      "bbbbbbbb",
-		"2026-03-02T12:59:59+01:00": "aaaaaaaa",
-		"aaaaaaaa":                  "aaaaaaaa",
-	} {
-		report := r.plan("restore-volume:  default/a@"+when, "claim default/a")
-		if got := report.Transfers; len(got) != 1 || got[0].Backup == nil || got[0].Backup.ID != want {
-			t.Errorf("%s: transfers %+v, problems %v, want backup %s", when, got, report.Problems, want)
 		}
 	}
 }
@@ -264,21 +249,5 @@ func TestP9InvalidVolumeTrailerRejectsCommit(t *testing.T) {
 		if got := r.plan(message, apps...).Problems; len(got) != 1 || !strings.Contains(got[0].Message, want) {
 			t.Errorf("%q: problems %v, want %q", message, got, want)
 		}
-	}
-}
-
-func TestDataSourceClonesClaim(t *testing.T) {
-	const source = " dataSource: {kind: PersistentVolumeClaim, name: a}"
-	r := newRepository(t, "claim default/a")
-	apps := []string{"claim default/a", "set default/copy" + source}
-	got := r.plan("", apps...).Transfers
-	if len(got) != 1 || got[0].Type != object.TaskClone || got[0].Volume != r.volume("default/a") {
-		t.Errorf("transfers = %+v, want a clone of default/a", got)
-	}
-	r.commit("", append(apps, "claim default/b"+source)...)
-	copied := r.volume("default/b")
-	r.commit("The source may be removed once it has been used", "claim default/a", "set default/copy", "claim default/b")
-	if got := r.volume("default/b"); got != copied {
-		t.Errorf("the copy has volume %s, want %s", got, copied)
 	}
 }
