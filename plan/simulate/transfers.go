@@ -68,7 +68,7 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 		return t, false
 	}
 	if task.Spec.Commit != "" && t.Released != "" {
-		t.Undo = "Restore-Volume: " + t.Name() + "@" + t.Released
+		t.Undo = plan.RestoreVolume + ": " + t.Name() + "@" + t.Released
 	}
 	source := task.Spec.Restore
 	if source == nil {

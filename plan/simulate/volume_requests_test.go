@@ -251,3 +251,37 @@ func TestP9InvalidVolumeTrailerRejectsCommit(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreVolumeSelectsBackup(t *testing.T) {
+	r := newRepository(t, "claim default/a")
+	r.listBackups()
+	for when, want := range map[string]string{
+		"latest":                    "bbbbbbbb",
+		"2026-03-01":                "aaaaaaaa",
+		"2026-03-02":                "bbbbbbbb",
+		"2026-03-02T12:00:00Z":      "bbbbbbbb",
+		"2026-03-02T12:59:59+01:00": "aaaaaaaa",
+		"aaaaaaaa":                  "aaaaaaaa",
+	} {
+		report := r.plan("restore-volume:  default/a@"+when, "claim default/a")
+		if got := report.Transfers; len(got) != 1 || got[0].Backup == nil || got[0].Backup.ID != want {
+			t.Errorf("%s: transfers %+v, problems %v, want backup %s", when, got, report.Problems, want)
+		}
+	}
+}
+
+func TestDataSourceClonesClaim(t *testing.T) {
+	const source = " dataSource: {kind: PersistentVolumeClaim, name: a}"
+	r := newRepository(t, "claim default/a")
+	apps := []string{"claim default/a", "set default/copy" + source}
+	got := r.plan("", apps...).Transfers
+	if len(got) != 1 || got[0].Type != object.TaskClone || got[0].Volume != r.volume("default/a") {
+		t.Errorf("transfers = %+v, want a clone of default/a", got)
+	}
+	r.commit("", append(apps, "claim default/b"+source)...)
+	copied := r.volume("default/b")
+	r.commit("Remove the sources", "claim default/a", "set default/copy", "claim default/b")
+	if got := r.volume("default/b"); got != copied {
+		t.Errorf("the copy has volume %s, want %s", got, copied)
+	}
+}
