@@ -39,9 +39,13 @@ func holdOf(tx *state.Txn, c loadedCommit, p *plan.Plan) *plan.Hold {
 // recordHeld records what a commit would delete and how to confirm it, and changes nothing else.
 func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold *plan.Hold, now time.Time) {
 	deletions := p.Deletions()
+	message := hold.Reason()
+	if len(p.TransferTrailers()) > 0 {
+		message += "; the confirming commit must repeat the lines that restore or rename volumes"
+	}
 	f.recordNotApplied(tx, c, lastGoodRevision(tx), object.RevisionStatus{
 		Phase:         object.RevisionHeld,
-		Message:       hold.Reason(),
+		Message:       message,
 		Confirm:       hold.Confirm,
 		FetchedAt:     timestamp(c.fetchedAt),
 		EndedAt:       timestamp(now),

@@ -112,6 +112,9 @@ func (r *statefulSetSync) syncClaimsOf(ordinal int, condemned *corev1.Pod) {
 		updated := claim.DeepCopy()
 		updated.OwnerReferences = r.claimOwners(claim.OwnerReferences, condemned)
 		expandClaim(updated, template)
+		if claim.Spec.VolumeName == "" { // It may be waiting for a source that will never have data.
+			updated.Spec.DataSource, updated.Spec.DataSourceRef = template.Spec.DataSource, template.Spec.DataSourceRef
+		}
 		kube.CopyClaimSettings(&updated.ObjectMeta, template.Annotations)
 		r.tx.Update(updated)
 	}

@@ -285,3 +285,15 @@ func TestDataSourceClonesClaim(t *testing.T) {
 		t.Errorf("the copy has volume %s, want %s", got, copied)
 	}
 }
+
+func TestP16StatefulSetCanDropItsDataSource(t *testing.T) {
+	r := newRepository(t)
+	cluster, wanted, commit := r.input("", []string{"set default/b dataSource: {kind: PersistentVolumeClaim, name: a}"})
+	if err := simulate.CommitAndConverge(t.Context(), r.store, cluster, wanted, commit); err != nil {
+		t.Fatal(err)
+	}
+	if r.countVolumes() != 0 {
+		t.Fatal("the claim has a volume, although its source has none")
+	}
+	r.commit("", "set default/b")
+}

@@ -90,8 +90,7 @@ func sourceOf(claim *corev1.PersistentVolumeClaim) datasource.Source {
 // restoresBackup reports whether a claim that lacks data gets its own newest backup.
 func restoresBackup(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	backup, ok := state.Get[*object.Backup](r, state.KeyOf(claim))
-	return tables.Backups(r) != nil && tables.Level(r) >= object.BackupsLevel && !(ok && backup.Status.Discarded) &&
-		claim.Annotations[object.BackupAnnotation] != "false" && claim.Annotations[object.EphemeralAnnotation] != "true"
+	return BackupSkipped(r, claim) == "" && !(ok && backup.Status.Discarded)
 }
 
 // ListedBackups returns the backups that a claim is known to have, newest first.
