@@ -168,6 +168,7 @@ func dropObservedState(tx *state.Txn, now time.Time) error {
 		for _, obj := range slices.Collect(state.ListKind(tx, kind, "")) {
 			node, isNode := obj.(*corev1.Node)
 			volume, isVolume := obj.(*corev1.PersistentVolume)
+			_, isBackup := obj.(*object.Backup)
 			switch {
 			case isDerived(obj):
 				tx.Delete(obj)
@@ -175,6 +176,8 @@ func dropObservedState(tx *state.Txn, now time.Time) error {
 				markNodeAwaited(tx, node, now)
 			case isVolume:
 				volumes.ResetClaim(tx, volume)
+			case isBackup: // the claim may have got new data and backups since
+				volumes.ClearDiscarded(tx, state.KeyOf(obj))
 			case kind.Declarable && !kind.Singleton:
 				bumpGeneration(tx, obj)
 			}

@@ -84,7 +84,8 @@ func setDiscarded(tx *state.Txn, claim state.Key) {
 	updateBackup(tx, claim, func(s *object.BackupStatus) { s.Discarded = true })
 }
 
-func clearDiscarded(tx *state.Txn, claim state.Key) {
+// ClearDiscarded lets a new claim get the backups of its name again.
+func ClearDiscarded(tx *state.Txn, claim state.Key) {
 	updateBackup(tx, claim, func(s *object.BackupStatus) { s.Discarded = false })
 }
 

@@ -84,7 +84,7 @@ func CancelDeletions(tx *state.Txn, since time.Time) {
 		delete(updated.Annotations, object.KeptUntilAnnotation)
 		tx.Update(updated)
 		if volume.Spec.ClaimRef != nil {
-			clearDiscarded(tx, claimKey(volume))
+			ClearDiscarded(tx, claimKey(volume))
 		}
 	}
 }
