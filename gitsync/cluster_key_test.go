@@ -2,6 +2,7 @@ package gitsync_test
 
 import (
 	"bytes"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -147,18 +148,29 @@ func TestClusterKeyIsNotRecordedWhileOlderServersRun(t *testing.T) {
 	}
 }
 
-func TestNewLeaderHasClusterKeyWithoutAGoodHead(t *testing.T) {
+func TestNewLeaderHasClusterKeyWhileGitHostIsDown(t *testing.T) {
 	t.Parallel()
 	r := newKeyedRepo(t)
 	first := r.commit("first")
+	bare, _ := newBareAndClone(t)
+	r.git("push", "-q", bare.dir, "HEAD:refs/heads/main")
+	host := serveHTTP(t, bare)
+	config := remoteConfig(t, host.url(bare, ""))
+	config.Path, config.Loader = "prod", r.config(r.key).Loader
 	c := r.build(object.Level, r.key)
-	c.awaitActive(first)
+	c.stop()
+	c = follow(t, c.store, config)
+	c.await("the remote's commit is active", func(r state.Reader) bool {
+		return status(r).Head == first && strings.HasPrefix(status(r).Repo, "http") && status(r).ClusterKey != ""
+	})
 	c.stop()
 
-	r.git("update-ref", "-d", "HEAD") // the head cannot be looked up, as if the Git host were down
-	config := r.config(r.key)
+	host.set("", func(w http.ResponseWriter, _ *http.Request) bool {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
 	config.ClusterKeys = &clusterkey.Ring{}
-	follow(t, c.store, config).await("an error", func(r state.Reader) bool { return status(r).Error != "" })
+	follow(t, c.store, config).awaitError("503")
 	if config.ClusterKeys.Get(r.clusterKey().Fingerprint()) == nil {
 		t.Error("the leader lacks the cluster key")
 	}

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/garbagecollector"
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -335,4 +336,31 @@ func TestBackupOutlivesItsClaimAndItsVolume(t *testing.T) {
 	w.expect("skipped", w.status().Skipped, "no longer exists")
 	w.after(time.Second, "")
 	w.expect("skipped", w.status().Skipped, "no Backup")
+}
+
+func TestBackupOutlivesItsNamespace(t *testing.T) {
+	w := newWorld(t, garbagecollector.Controllers()...)
+	edit(w, home, func(c *object.Cluster) { c.Status.Revision = "r" })
+	meta := metav1.ObjectMeta{Namespace: "removed", Name: "data"}
+	backup := &object.Backup{ObjectMeta: meta, Status: object.BackupStatus{Discarded: true}}
+	statetest.Put(t, w.store, backup, &corev1.ConfigMap{ObjectMeta: meta})
+	w.after(0, object.TaskBackup)
+	_, kept := state.Get[*object.Backup](w.store.View(), state.KeyOf(backup))
+	if others := state.Len[*corev1.ConfigMap](w.store.View()); !kept || others > 0 {
+		t.Errorf("the Backup is kept: %v; ConfigMaps: %d", kept, others)
+	}
+}
+
+func TestVeleroAnnotationExcludesVolume(t *testing.T) {
+	w := newWorld(t)
+	source := &object.Source{}
+	source.Namespace, source.Name = data.Namespace, object.SourceName(object.KindFor[*corev1.Pod](), "db")
+	source.Spec.Declared = []byte(`{"metadata":{"annotations":{"backup.velero.io/backup-volumes-excludes":"a, data"}}}`)
+	statetest.Put(t, w.store, source)
+	w.addPod(data.Name)
+	w.makePodReady()
+	w.after(0, "")
+	w.expect("skipped", w.status().Skipped, "backup-volumes-excludes")
+	w.annotate(object.BackupAnnotation, "true")
+	w.after(0, object.TaskBackup)
 }
