@@ -31,7 +31,7 @@ const (
 
 // volumeTask checks a transfer, or a backup that has stopped its Pods. The Backup has the results of other tasks.
 func (j *judge) volumeTask(task *object.VolumeTask) verdict {
-	if !task.Spec.Type.IsTransfer() && !task.HoldsClaim() {
+	if !task.Spec.Type.IsTransfer() && !task.HoldsClaim() || j.waitsForFirstPod(task) {
 		return verdict{}
 	}
 	subject := RefOf(task)
@@ -87,6 +87,13 @@ func DescribeTask(task *object.VolumeTask) string {
 		return withDetail(text+", but has to wait", task.Spec.Waiting)
 	}
 	return text
+}
+
+// waitsForFirstPod reports whether a transfer has not begun only because no Pod needs its unbound claim.
+func (j *judge) waitsForFirstPod(task *object.VolumeTask) bool {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, volumes.ClaimOfTask(task))
+	return ok && claim.Spec.VolumeName == "" && task.Spec.Step == object.StepPending && task.Spec.Commit == "" &&
+		!j.hasUnscheduledPod(task)
 }
 
 func (j *judge) hasUnscheduledPod(task *object.VolumeTask) bool {

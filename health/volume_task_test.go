@@ -138,3 +138,16 @@ func TestFailingCopyIsAdvisoryWhileItsPodRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestTransferWithoutNodeFailsOnlyIfItIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		change(s, "data", func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeName = "" })
+		s.startTransfer(object.TaskRestore)
+		change(s, transferName, func(task *object.VolumeTask) { task.Spec.Step = object.StepPending })
+		time.Sleep(taskGrace)
+		s.expect(Healthy)
+		s.replacePod("db-0", podIsUnschedulable)
+		s.expectCause(Down, "Pod db-0 is waiting for its data → claim shop/data is being restored on node n2")
+	})
+}

@@ -28,8 +28,6 @@ const volumeBackup = ({backup}) => backup && [
   backup.skipped && metaLine(`Skipped: ${backup.skipped}`),
 ];
 
-const volumeNodeLink = node => node && h('a', {class: 'quiet', href: link('nodes', node)}, node);
-
 // volumeTransfer shows where a volume is going, and how much of it has arrived.
 const volumeTransfer = ({name, transfer}) => transfer && h('div', {class: 'use progressing'},
   transfer.totalBytes > 0 &&
@@ -48,9 +46,9 @@ views.volumes = {
       columns: {
         Claim: item =>
           subjectCell(item, [appLink(item.namespace), item.status, item.class], h('span', {class: 'name'}, item.name)),
-        Use: item => volumeUse(item, state.extra?.[`${item.namespace}/${item.name}`]),
+        Use: item => [volumeUse(item, state.extra?.[`${item.namespace}/${item.name}`]), volumeTransfer(item)],
         ...state.data.volumes.items.some(item => item.backup) && {'Last backup': volumeBackup},
-        Node: item => [volumeNodeLink(item.node), volumeTransfer(item)],
+        Node: item => item.node && h('a', {class: 'quiet', href: link('nodes', item.node)}, item.node),
         Pods: volumeUsers,
       },
     }),
