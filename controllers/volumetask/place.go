@@ -51,11 +51,20 @@ func (p *pass) place(findNodes volumes.FindNodesFunc) {
 				p.assign(s.group, p.restart(task, s.problem, s.failed), choice.Node)
 			case choice.Node != "":
 				p.assign(s.group, task, choice.Node)
+			case task.Annotations[failedNodesAnnotation] != "" && !p.isReady(task.Spec.Node):
+				p.forgetFailures(task)
 			case s.problem == "":
 				p.wait("no node fits: "+choice.Why, task)
 			}
 		}
 	}
+}
+
+// forgetFailures lets the next search try the nodes that have failed at a task. They may have been repaired.
+func (p *pass) forgetFailures(task *object.VolumeTask) {
+	updated := task.DeepCopy()
+	delete(updated.Annotations, failedNodesAnnotation)
+	p.tx.Update(updated)
 }
 
 // searchFor returns what a group has to search a node for. It places the tasks whose node is certain. A node that is

@@ -64,7 +64,7 @@ func (p *pass) whyOutdated(g *group, task *object.VolumeTask) string {
 		return "the volume could not stay there"
 	case task.Spec.Type == object.TaskClone && source != nil && source.Name != task.Spec.Volume:
 		return "its source has moved"
-	case err == nil && !task.HoldsClaim() &&
+	case err == nil && (!task.HoldsClaim() || task.Status.Error != "") &&
 		wanted.Spec.Capacity.Storage().Cmp(*task.Spec.NewVolume.Spec.Capacity.Storage()) > 0:
 		return "the claim has grown"
 	}
