@@ -42,16 +42,17 @@ type Result struct {
 type Receiver struct {
 	request request
 	hasher  *hasher
-	tree    *inode             // the destination after the last pass; nil if that has failed
-	files   map[uint64]content // by inode number
-	full    bool               // the destination has been full since the last complete pass
+	tree    *inode              // the destination after the last pass; nil if that has failed
+	files   map[uint64]content  // by inode number
+	full    bool                // the destination has been full since the last complete pass
+	sync    func(*handle) error // syncFileSystem, except in tests
 }
 
 // NewReceiver returns a Receiver for a tree of up to about capacity bytes. A larger one only needs more memory.
 func NewReceiver(capacity int64) (*Receiver, error) {
 	key := make([]byte, keySize)
 	rand.Read(key)
-	r := &Receiver{request: request{key: string(key), blockSize: blockSizeFor(capacity)}}
+	r := &Receiver{request: request{key: string(key), blockSize: blockSizeFor(capacity)}, sync: syncFileSystem}
 	var err error
 	r.hasher, err = newHasher(r.request)
 	return r, err
@@ -109,7 +110,22 @@ func (r *Receiver) receive(ctx context.Context, root *handle, pass Pass) (Result
 	if a.result.Sent < writebackSize {
 		return a.result, nil
 	}
-	return a.result, syncFileSystem(root) // so that little is left to write after the last pass
+	return a.result, r.flush(root) // so that little is left to write after the last pass
+}
+
+// flush writes the destination to disk, or empties it if that fails. The kernel reports a failed write only once, and
+// the file looks complete until it leaves the cache.
+func (r *Receiver) flush(root *handle) error {
+	failure := r.sync(root)
+	if failure == nil {
+		return nil
+	}
+	r.tree, r.files = nil, nil
+	names, err := root.names()
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = root.remove(names[i])
+	}
+	return errors.Join(failure, err)
 }
 
 func (r *Receiver) flagsFor(pass Pass) (flags int64) {

@@ -265,3 +265,17 @@ func writeRequest(e encoder, blockSize int64, tree *inode) {
 	e.int(blockSize, 0)
 	e.tree(tree, map[*inode]int64{})
 }
+
+// After a failed sync, files still look complete in the kernel's cache, and the next sync succeeds.
+func TestP13FailedSyncSendsEverythingAgain(t *testing.T) {
+	p := newPair(t)
+	p.writeAt("large", 0, make([]byte, writebackSize))
+	p.receiver.sync = func(*handle) error { return unix.EIO }
+	if _, err := p.try(Pass{}); !errors.Is(err, unix.EIO) {
+		t.Fatalf("error %v, want %v", err, unix.EIO)
+	}
+	p.restart()
+	if sent := p.sync().Sent; sent != writebackSize {
+		t.Errorf("the next pass sends %d bytes, want all %d", sent, writebackSize)
+	}
+}
