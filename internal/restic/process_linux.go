@@ -89,17 +89,17 @@ func yield(pid int) {
 	joinBackgroundCgroup(cgroupRoot, pid)
 }
 
-// joinBackgroundCgroup moves a process into a cgroup with 1 % of the default weight. A nice value counts only within a
-// cgroup, and containers have cgroups of their own. The weight is not zero, so that backups finish on a busy node.
+// joinBackgroundCgroup moves a process into a cgroup with 10 % of the default weight. A nice value counts only within a
+// cgroup, and containers have cgroups of their own. The weight is not lower, so that backups finish on a busy node.
 func joinBackgroundCgroup(root string, pid int) {
 	controllers, err := os.ReadFile(filepath.Join(root, "cgroup.subtree_control"))
 	if err != nil { // cgroup v1
-		joinCgroup(filepath.Join(root, "cpu"), pid, map[string]string{"cpu.shares": "10"})
-		joinCgroup(filepath.Join(root, "blkio"), pid, map[string]string{"blkio.bfq.weight": "1"})
+		joinCgroup(filepath.Join(root, "cpu"), pid, map[string]string{"cpu.shares": "102"})
+		joinCgroup(filepath.Join(root, "blkio"), pid, map[string]string{"blkio.bfq.weight": "10"})
 		return
 	}
 	if strings.TrimSpace(string(controllers)) != "" {
-		joinCgroup(root, pid, map[string]string{"cpu.weight": "1", "io.weight": "1", "io.bfq.weight": "1"})
+		joinCgroup(root, pid, map[string]string{"cpu.weight": "10", "io.weight": "10", "io.bfq.weight": "10"})
 	}
 }
 

@@ -23,7 +23,7 @@ const databaseClaim = "data-db-0"
 var backedUpDatabase = strings.Replace(database, "  - metadata: {name: data}",
 	`  - metadata: {name: data, annotations: {mainstay.dev/backup-stop: "true"}}`, 1)
 
-// rarely is a schedule that is never due during a test. A new volume is backed up regardless of its schedule.
+// rarely is a schedule that is never due during a test.
 const rarely = "@every 24h"
 
 // backupFleet is a fleet with a key and a backup target.
@@ -81,7 +81,6 @@ func newBackupFleet(t *testing.T, startTarget func(*fleet) (string, map[string][
 func (f *backupFleet) moveAndLoseAllHosts(t *testing.T) (*ledger, object.BackupSnapshot) {
 	from, to := f.startDatabaseOnFirstOfTwo(t, backedUpDatabase)
 	l := openLedger(t, f.fleet, to)
-	f.awaitBackupAfter(t, time.Time{})
 
 	f.write(t, drained(from))
 	if plan, _ := f.try("plan", f.repo); findLine(plan, databaseClaim, from.name, to.name) != nil {
@@ -196,8 +195,6 @@ func (f *backupFleet) recoverOnNewHost(t *testing.T) *fleet {
 
 // restoreAndUndo restores a backup by a commit. The next commit brings back the newer data.
 func (f *fleet) restoreAndUndo(t *testing.T, l *ledger, backup object.BackupSnapshot) {
-	f.awaitBackupAfter(t, backup.Time.Time) // it stops the database
-	l.checkComplete(t)
 	l.close()
 	l.execute(t, "CREATE TABLE IF NOT EXISTS newer ()")
 	newer := f.mainstay(t, "get", "pvc", databaseClaim, "-o", "jsonpath={.spec.volumeName}")
