@@ -151,7 +151,7 @@ func (s *claimSync) followTask() {
 
 func (s *claimSync) recordResult() {
 	switch spec, status := &s.task.Spec, &s.task.Status; {
-	case spec.StopPods && status.Completed != object.StepFinish:
+	case spec.StopPods && status.Completed != object.StepFinish && status.Skipped == "":
 		s.Fail(spec.Type, cmp.Or(status.Error, "the backup did not finish"))
 		s.Status.Backup.Next = s.scheduled(spec.Type) // a retry would stop the Pods again
 	case spec.Type == object.TaskBackup && status.Snapshot == nil:

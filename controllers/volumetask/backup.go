@@ -27,7 +27,7 @@ func (p *pass) advanceBackup(task *object.VolumeTask) {
 	switch step := task.Spec.Step; {
 	case step == object.StepDone:
 	case step == object.StepCopy && task.Status.Completed != object.StepCopy:
-	case !task.Spec.StopPods || task.Status.Completed == object.StepFinish:
+	case !task.Spec.StopPods || task.Status.Skipped != "" || task.Status.Completed == object.StepFinish:
 		p.enter(task, object.StepDone)
 	case step == object.StepCopy:
 		p.enter(task, object.StepWait)

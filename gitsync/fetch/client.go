@@ -107,7 +107,8 @@ func (s *session) newest(versions []string, wanted string) (string, error) {
 		return "", remote.Failf(object.CodeInvalidValue, "%s: that is neither a version nor a range", s.Ref)
 	}
 	if best == nil {
-		return "", remote.Failf(object.CodeUndeclaredReference, "%s: no version matches%s", s.Ref, nameHighest(versions))
+		const format = "%s: no version matches%s"
+		return "", remote.Failf(object.CodeUndeclaredReference, format, s.Ref, nameHighest(versions))
 	}
 	return best.Original(), nil
 }

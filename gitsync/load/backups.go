@@ -12,18 +12,14 @@ import (
 )
 
 // checkBackupKey adds a problem to t if the Cluster has spec.backups, but the tree has no cluster key.
-func (l *Loader) checkBackupKey(ctx context.Context, tree Tree, t check.Tree) error {
+func (l *Loader) checkBackupKey(ctx context.Context, p *pass, tree Tree, t check.Tree) error {
 	cluster, ok := clusterWithBackups(t)
 	if !ok || l.Part || l.Recorded != nil {
 		return nil
 	}
-	file, err := clusterkey.Read(ctx, tree)
-	if err == nil && file.Fingerprint == "" {
-		t.Listing.Problems = append(t.Listing.Problems, cluster.FieldProblem(object.CodeMissingKey, "spec.backups",
-			"backups are encrypted with passwords that derive from the cluster key, but the repository has none: "+
-				"run `mainstay key create`, and commit %s", clusterkey.Path))
-	}
-	return err
+	return p.requireKey(ctx, tree, t, cluster.FieldProblem(object.CodeMissingKey, "spec.backups",
+		"backups are encrypted with passwords that derive from the cluster key, but the repository has none: "+
+			"run `mainstay key create`, and commit %s", clusterkey.Path))
 }
 
 func clusterWithBackups(t check.Tree) (decode.Located, bool) {

@@ -37,7 +37,7 @@ func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 	if err := first.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
-	if err := l.checkBackupKey(ctx, tree, t); err != nil {
+	if err := l.checkBackupKey(ctx, first, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
@@ -95,12 +95,17 @@ func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t check.Tree) erro
 	if len(needy) == 0 {
 		return nil
 	}
+	return p.requireKey(ctx, tree, t, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+}
+
+// requireKey makes the cluster key an input of t, so that a plan sends it along. Without a key, it adds a problem.
+func (p *pass) requireKey(ctx context.Context, tree Tree, t check.Tree, ifMissing object.Problem) error {
 	file, err := clusterkey.Read(ctx, tree)
 	if err != nil {
 		return err
 	}
 	if file.Fingerprint == "" {
-		t.Listing.Problems = append(t.Listing.Problems, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+		t.Listing.Problems = append(t.Listing.Problems, ifMissing)
 		return nil
 	}
 	entry, err := p.scope.Repository.Find(ctx, path.Join(p.scope.Repository.Subdir(), clusterkey.Path))

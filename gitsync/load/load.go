@@ -154,7 +154,7 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []objec
 	if err := p.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
-	if err := l.checkBackupKey(ctx, tree, t); err != nil {
+	if err := l.checkBackupKey(ctx, p, tree, t); err != nil {
 		return Set{}, nil, err
 	}
 	if l.Server != nil {

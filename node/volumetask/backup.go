@@ -171,6 +171,7 @@ func (b *backupRun) pointInTimeCopy(ctx context.Context) (dir string, release fu
 
 // finish backs up a volume whose Pods are stopped.
 func (b *backupRun) finish(ctx context.Context, snapshots []restic.Snapshot) error {
+	b.awaitRelease(ctx)
 	if err := b.checkUnused(ctx); err != nil {
 		return err
 	}

@@ -127,6 +127,7 @@ func (j *Job) openSource(ctx context.Context, step object.TaskStep) (source sour
 	case step == object.StepFinish && spec.Step != object.StepFinish:
 		return source, fmt.Errorf("the task is in step %s, so Pods may still use the volume", spec.Step)
 	case step == object.StepFinish:
+		j.awaitRelease(ctx)
 		if err := j.Runtime.SealVolume(ctx, j.Volume, spec.Node+"/"+spec.NewVolume.Name); err != nil {
 			return source, err
 		}
