@@ -210,7 +210,7 @@ move_volume() {
 	cp hack/demo-counter.yaml "$demo/repo/apps/counter.yaml"
 	commit "Count visits"
 	for _ in 1 2 3; do visit; done
-	node=$("$mainstay" get pod counter-0 -n shop -o 'jsonpath={.spec.nodeName}')
+	node=$("$mainstay" get pod counter-0 -n shop -o wide | awk 'NR == 2 { print $7 }')
 	say "Draining its node, $node, with a commit"
 	echo "{apiVersion: v1, kind: Node, metadata: {name: $node}, spec: {taints: [{key: repair, effect: NoExecute}]}}" \
 		>"$demo/repo/drained.yaml"

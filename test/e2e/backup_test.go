@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -197,7 +198,7 @@ func (f *backupFleet) recoverOnNewHost(t *testing.T) *fleet {
 func (f *fleet) restoreAndUndo(t *testing.T, l *ledger, backup object.BackupSnapshot) {
 	l.close()
 	l.execute(t, "CREATE TABLE IF NOT EXISTS newer ()")
-	newer := f.mainstay(t, "get", "pvc", databaseClaim, "-o", "jsonpath={.spec.volumeName}")
+	newer := strings.TrimSpace(path.Base(f.mainstay(t, "get", "pv", "-o", "name"))) // there is only one
 	restore := "Restore-Volume: default/" + databaseClaim + "@"
 
 	f.converge(t, f.commit(t, "go back\n\n"+restore+backup.ID, nil))
