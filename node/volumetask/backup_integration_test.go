@@ -201,8 +201,7 @@ func TestBackupWithHooksDumpsAndStoppedPods(t *testing.T) {
 	if status := r.step(object.StepCopy, ""); status.Snapshot != nil || len(status.Snapshots) != 1 {
 		t.Errorf("the warm-up counts as a backup: %+v", status)
 	}
-	r.step(object.StepFinish, "a Pod uses the volume")
-	r.rt.inUse = false
+	r.rt.inUse, r.rt.cleanupChecks = false, 3
 	stopped := r.step(object.StepFinish, "")
 	r.wantBackup(stopped, object.ConsistencyStopped, 2)
 

@@ -20,10 +20,12 @@ import (
 // hookRuntime has one Pod. A command there prints its arguments. "fail" then fails, and "hang" hangs.
 type hookRuntime struct {
 	*runtimetest.Fake
-	log      []string // commands and snapshots
-	inUse    bool
-	downTill time.Time
-	onExec   func(name string)
+	log   []string // commands and snapshots
+	inUse bool
+	// cleanupChecks is how many more calls of VolumeInUse find a stopped Pod that has not released the volume.
+	cleanupChecks int
+	downTill      time.Time
+	onExec        func(name string)
 }
 
 func (h *hookRuntime) Pods(context.Context) ([]runtime.Pod, error) {
@@ -57,7 +59,10 @@ func (h *hookRuntime) ExecSession(ctx context.Context, _ string, command []strin
 	return 0, err
 }
 
-func (h *hookRuntime) VolumeInUse(context.Context, string) (bool, error) { return h.inUse, nil }
+func (h *hookRuntime) VolumeInUse(context.Context, string) (bool, error) {
+	h.cleanupChecks--
+	return h.inUse || h.cleanupChecks >= 0, nil
+}
 
 func (h *hookRuntime) wantLog(t testing.TB, want string) {
 	t.Helper()
