@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
@@ -13,6 +14,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +32,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
 var lifeNodes = []string{"n1", "n2"}
@@ -43,6 +46,7 @@ type lifeCluster struct {
 	server  atomic.Pointer[server] // nil while it is stopped
 	stop    func()
 	nodes   map[string]*lifeNode
+	peers   sync.WaitGroup // requests between agents
 	forge   forgetest.Fake
 	output  lockedBuffer // logs, webhooks, plans and health reports
 	outages lockedBuffer // the failures that health has reported
@@ -52,6 +56,8 @@ type lifeCluster struct {
 type lifeNode struct {
 	engine   *runtimetest.Fake
 	dataDir  string
+	volumes  string                            // has a directory for each volume
+	tasks    atomic.Pointer[volumetask.Runner] // nil while the agent is stopped
 	shutdown node.Shutdown
 	stop     func()
 }
@@ -70,7 +76,8 @@ func newLifeCluster(t *testing.T, repo string, key *lifeKey) *lifeCluster {
 			engine.SetRegistry("app:"+tag, nil)
 		}
 		engine.OnExec(probeResult)
-		c.nodes[name] = &lifeNode{engine: engine, dataDir: t.TempDir()}
+		c.nodes[name] = &lifeNode{engine: engine, dataDir: t.TempDir(), volumes: t.TempDir()}
+		engine.SetVolumeDir(c.nodes[name].volumes)
 	}
 	return c
 }
@@ -102,6 +109,7 @@ func behaviourOf(c runtime.ContainerConfig) runtimetest.Behaviour {
 
 // start starts the server and all agents. They stop when the test ends.
 func (c *lifeCluster) start() {
+	c.t.Cleanup(c.peers.Wait)
 	c.startServer()
 	c.t.Cleanup(func() { c.stop() })
 	for _, name := range lifeNodes {
@@ -150,11 +158,13 @@ func (c *lifeCluster) startServer() {
 
 func (c *lifeCluster) startAgent(name string) {
 	n := c.nodes[name]
+	ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(lifeNodes, name))})
 	cfg := node.Config{
 		Name:    name,
 		Cluster: "lives",
 		Version: "test",
-		NodeIP:  netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(lifeNodes, name))}),
+		NodeIP:  ip,
+		Address: netip.AddrPortFrom(ip, 7444).String(),
 		DataDir: n.dataDir,
 		Client:  nodeproto.NewWithTransport(c.transport(name, pki.GroupNodes), "server"),
 		Runtime: n.engine,
@@ -162,7 +172,19 @@ func (c *lifeCluster) startAgent(name string) {
 
 		Shutdown: &n.shutdown,
 	}
-	n.stop = c.run(func(ctx context.Context) error { return node.Run(ctx, cfg) })
+	cfg.Tasks = volumetask.New(volumetask.Config{
+		Node:     name,
+		Servers:  cfg.Client,
+		Runtime:  n.engine,
+		Dir:      filepath.Join(n.dataDir, "tasks"),
+		DialPeer: c.dialPeerAs(name),
+		Log:      cfg.Log,
+	})
+	n.tasks.Store(cfg.Tasks)
+	n.stop = c.run(func(ctx context.Context) error {
+		defer n.tasks.Store(nil)
+		return node.Run(ctx, cfg)
+	})
 }
 
 // run runs parts until stop is called. A part that fails earlier fails the test.
@@ -190,12 +212,52 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// transport calls the API of the running server, as the holder of a certificate.
-func (c *lifeCluster) transport(name, group string) http.RoundTripper {
+// connectionOf returns a connection as a server sees it, if its client has a certificate.
+func connectionOf(name, group string) *tls.ConnectionState {
 	leaf := &x509.Certificate{
 		Subject:  pkix.Name{CommonName: name, SerialNumber: name, Organization: []string{group}},
 		NotAfter: time.Now().AddDate(1, 0, 0),
 	}
+	return &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf}}}
+}
+
+// peerLatency makes a move take long enough to be interrupted.
+const peerLatency = time.Second
+
+// dialPeerAs lets the agent of a node send one request to another agent.
+func (c *lifeCluster) dialPeerAs(name string) volumetask.DialPeer {
+	return func(_ context.Context, peer, _ string) (net.Conn, error) {
+		time.Sleep(peerLatency)
+		tasks := c.nodes[peer].tasks.Load()
+		if tasks == nil {
+			return nil, errors.New("connection refused")
+		}
+		near, far := net.Pipe()
+		c.peers.Go(func() {
+			defer far.Close()
+			r, err := http.ReadRequest(bufio.NewReader(far))
+			if err != nil {
+				return
+			}
+			r.TLS = connectionOf(name, pki.GroupNodes)
+			w := hijackable{httptest.NewRecorder(), far}
+			tasks.ServeHTTP(w, r.WithContext(c.t.Context()))
+			_ = w.Result().Write(far) // after an upgrade, the connection is closed
+		})
+		return near, nil
+	}
+}
+
+type hijackable struct {
+	*httptest.ResponseRecorder
+	conn net.Conn
+}
+
+func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) { return h.conn, nil, nil }
+
+// transport calls the API of the running server, as the holder of a certificate.
+func (c *lifeCluster) transport(name, group string) http.RoundTripper {
+	peer := connectionOf(name, group)
 	return roundTripper(func(r *http.Request) (*http.Response, error) {
 		s := c.server.Load()
 		if s == nil {
@@ -203,7 +265,7 @@ func (c *lifeCluster) transport(name, group string) http.RoundTripper {
 		}
 		w := httptest.NewRecorder()
 		r = r.Clone(r.Context())
-		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf}}}
+		r.TLS = peer
 		s.api.ServeHTTP(w, r)
 		if err := r.Context().Err(); err != nil {
 			return nil, err

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,16 +20,18 @@ import (
 )
 
 // observer watches the engines of a life. It fails the test if a healthy container is stopped without need (P4), or if
-// an application gets another volume than the one with its data (P13), or another generated password.
+// an application gets a volume that lacks one of its writes (P13), or another generated password.
 type observer struct {
 	t       *testing.T
 	cluster *lifeCluster
 
 	mu         sync.Mutex
-	mayRestart map[string]bool       // the applications that commits have changed since everything last ran
-	minWeb     int                   // how many Pods of web must keep running; it has maxUnavailable: 0
-	lostConfig bool                  // the store was lost while old Pods may have needed a removed ConfigMap
-	data       map[string]nodeVolume // by claim, or by application if its claim can be renamed
+	mayRestart map[string]bool        // the applications that commits have changed since everything last ran
+	minWeb     int                    // how many Pods of web must keep running; it has maxUnavailable: 0
+	lostConfig bool                   // the store was lost while old Pods may have needed a removed ConfigMap
+	data       map[string]nodeVolume  // by claim, or by application if its claim can be renamed
+	writes     map[string]string      // what each of these volumes must hold
+	writers    map[types.UID][]string // the keys of data that each Pod has used
 	lastBackup time.Time
 	generated  string // the chart's password, as a variable of the environment
 	goingDown  string // the node that shuts down, if any
@@ -43,6 +47,7 @@ type container struct {
 
 func newObserver(t *testing.T, cluster *lifeCluster) *observer {
 	o := &observer{t: t, cluster: cluster, mayRestart: map[string]bool{}, data: map[string]nodeVolume{}}
+	o.writes, o.writers = map[string]string{}, map[types.UID][]string{}
 	for name, n := range cluster.nodes {
 		n.engine.Behave(func(c runtime.ContainerConfig) runtimetest.Behaviour {
 			o.starting(name, c)
@@ -129,11 +134,28 @@ func (o *observer) starting(node string, c runtime.ContainerConfig) {
 		if app == "files" {
 			owner = app
 		}
-		got := nodeVolume{node, volume.Name}
-		if want, ok := o.data[owner]; ok && got != want {
-			o.t.Errorf("Pod %s starts with volume %v, but its data is on %v", c.Pod.Name, got, want)
+		o.data[owner] = nodeVolume{node, volume.Name}
+		if got, _ := os.ReadFile(o.fileOf(owner)); string(got) != o.writes[owner] {
+			o.t.Errorf("Pod %s finds %q in volume %v, want %q", c.Pod.Name, got, o.data[owner], o.writes[owner])
 		}
-		o.data[owner] = got
+		o.writers[c.Pod.UID] = append(o.writers[c.Pod.UID], owner)
+		o.write(owner)
+	}
+}
+
+func (o *observer) fileOf(owner string) string {
+	volume := o.data[owner]
+	return filepath.Join(o.cluster.nodes[volume.node].volumes, volume.name, "writes")
+}
+
+// write changes the data of an owner. Pods do so when they start and when they stop. The caller holds mu.
+func (o *observer) write(owner string) {
+	if _, exists := o.data[owner]; !exists {
+		return
+	}
+	o.writes[owner] += "x"
+	if err := os.WriteFile(o.fileOf(owner), []byte(o.writes[owner]), 0o600); err != nil {
+		o.t.Error(err)
 	}
 }
 
@@ -147,6 +169,9 @@ func (o *observer) stopping(pod types.UID) {
 	left := len(o.healthyContainers(app)) - 1
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	for _, owner := range o.writers[pod] {
+		o.write(owner)
+	}
 	switch {
 	case healthy[i].node == o.goingDown:
 	case !o.mayRestart[app]:
@@ -195,17 +220,12 @@ func (o *observer) forget(owner string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.data, owner)
+	delete(o.writes, owner)
 }
 
 func (o *observer) exists(volume nodeVolume) bool {
 	all, _ := o.cluster.nodes[volume.node].engine.Volumes(context.Background()) // it cannot fail
 	return slices.ContainsFunc(all, func(v corev1.PersistentVolume) bool { return v.Name == volume.name })
-}
-
-// drainsData reports whether v drains a node that has data. The Pods of that data then cannot run.
-func (o *observer) drainsData(v variables) bool {
-	onDrainedNode := func(volume nodeVolume) bool { return v.drains(volume.node) }
-	return slices.ContainsFunc(slices.Collect(maps.Values(o.volumes())), onDrainedNode)
 }
 
 func (o *observer) checkDataIsKept() {

@@ -30,6 +30,7 @@ func (l *life) pickStep() lifeStep {
 		{4, (*life).revert},
 		{2, (*life).removeOrAdd},
 		{2, (*life).drain},
+		{3, (*life).interruptMove},
 		{2, (*life).renameClaim},
 		{1, (*life).runBackup},
 		{1, (*life).deleteData},
@@ -107,8 +108,24 @@ func (l *life) drain() func() {
 	if i := slices.IndexFunc(lifeNodes, l.current.drains); i >= 0 {
 		return l.commit(l.current.with(lifeNodes[i], ""), "end the drain")
 	}
-	const drained = "unschedulable: true, taints: [{key: repair, effect: NoExecute}]"
-	return l.commit(l.current.with(pick(l, lifeNodes...), drained), "drain")
+	return l.commit(l.current.with(pick(l, lifeNodes...), drainedSpec), "drain")
+}
+
+const drainedSpec = "unschedulable: true, taints: [{key: repair, effect: NoExecute}]"
+
+// interruptMove drains the node of a volume, and takes another step while the volume moves.
+func (l *life) interruptMove() func() {
+	volume, ok := l.observer.volumeOf(pick(l, "files", "data-db-0"))
+	if !ok || slices.ContainsFunc(lifeNodes, l.current.drains) {
+		return l.drain()
+	}
+	l.commit(l.current.with(volume.node, drainedSpec), "drain")
+	l.healthy = false
+	time.Sleep(time.Duration(l.random.Int64N(int64(4 * peerLatency))))
+	step := pick(l, (*life).drain, (*life).edit, (*life).restartServer, (*life).restartAgent, (*life).reboot,
+		(*life).rebuild)
+	step(l)
+	return nil
 }
 
 // runBackup does what `mainstay run` does.

@@ -121,7 +121,7 @@ const (
 
 // settle waits until the cluster has come to rest. If nothing stands in the way, everything must run by then.
 func (l *life) settle() {
-	if l.rejected || l.current.isBroken() || l.observer.drainsData(l.current) {
+	if l.rejected || l.current.isBroken() {
 		time.Sleep(failureTime)
 		return
 	}
@@ -168,6 +168,10 @@ func (l *life) check() {
 	for pod := range state.List[*corev1.Pod](l.view(), "") {
 		l.t.Logf("pod %s on %s: %s, %s, ready: %t %s", pod.Name, pod.Spec.NodeName, pod.Spec.Containers[0].Image,
 			pod.Status.Phase, object.PodReady(pod), waitingReason(pod))
+	}
+	for task := range state.List[*object.VolumeTask](l.view(), "") {
+		l.t.Logf("task %s: %s on %s: %s %s", task.Name, task.Spec.Step, task.Spec.Node, task.Spec.Waiting,
+			task.Status.Error)
 	}
 	if testing.Verbose() {
 		l.t.Logf("output:\n%s", &l.output)
