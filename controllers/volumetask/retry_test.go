@@ -123,3 +123,13 @@ func TestBackupWaitsUntilBatchPodHasFinished(t *testing.T) {
 		t.Errorf("status %+v, want a complete backup", status)
 	}
 }
+
+// A node retries failed mounts when its tasks change.
+func TestNodeLearnsOfRebind(t *testing.T) {
+	w := newWorld(t, testClaim("files"), testDeployment("a", "files"), testClaim("renamed"))
+	w.start(rebind("renamed", w.volume("files").Name))
+	m := w.machine("n1")
+	if m.poll(); m.job(w.transfer("renamed").UID) == nil {
+		t.Error("the volume's node does not get the task")
+	}
+}

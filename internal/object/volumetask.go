@@ -126,7 +126,7 @@ type VolumeTaskSpec struct {
 	Node string `json:"node,omitempty"` // does the work, and gets the new volume of a transfer
 	// Volume is the volume that is backed up, moved, cloned or rebound. It is "" for a Restore.
 	Volume     string `json:"volume,omitempty"`
-	SourceNode string `json:"sourceNode,omitempty"` // has Volume, in a Move or a Clone; it may be Node in a Clone
+	SourceNode string `json:"sourceNode,omitempty"` // has Volume, in a transfer; it may be Node in a Clone
 	// NewVolume is the volume that a Move, a Clone or a Restore creates. It is set together with Node.
 	NewVolume *corev1.PersistentVolume `json:"newVolume,omitempty"`
 	// Pod is the Pod for which the scheduler keeps room on Node during a transfer. It has no status.

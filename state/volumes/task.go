@@ -22,6 +22,10 @@ func StartTask(tx *state.Txn, namespace string, spec object.VolumeTaskSpec, now 
 	switch {
 	case spec.Type == object.TaskRebind:
 		spec.Step = object.StepWait
+		// This node sees the task end, and then lets waiting Pods mount the volume without a back-off.
+		if target, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: spec.Volume}); ok {
+			spec.SourceNode = object.VolumeNode(target)
+		}
 	case spec.Type.IsTransfer():
 		spec.Step = object.StepPending
 	default:
