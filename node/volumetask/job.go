@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"syscall"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -58,10 +59,20 @@ func (j *Job) copyVolume(ctx context.Context) (object.VolumeTaskStatus, error) {
 	case err != nil:
 		j.forgetCopy()
 		return j.sizes(), err
-	case j.Task.Spec.Type == object.TaskMove:
-		return j.move(ctx, dir)
 	}
-	return j.clone(ctx, dir)
+	step := j.clone
+	if j.Task.Spec.Type == object.TaskMove {
+		step = j.move
+	}
+	status, err := step(ctx, dir)
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, treesync.ErrFull) {
+		// If the node's disk is full, the runtime says so, and deletes the damaged volume to free the space.
+		if _, damage := j.Runtime.StageVolume(ctx, j.Task.Spec.NewVolume); damage != nil {
+			j.forgetCopy()
+			err = damage
+		}
+	}
+	return status, err
 }
 
 func (j *Job) publishCopy(ctx context.Context) error {
