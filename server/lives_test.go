@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -40,6 +41,7 @@ func TestRandomLives(t *testing.T) {
 					l.randomStep()
 				}
 				l.finish()
+				l.retireNode()
 			})
 		})
 	}
@@ -108,6 +110,20 @@ func (l *life) finish() {
 		if !l.await(2*maxBackupMinutes*time.Minute, func() bool { return l.observer.backedUpSince(since) }) {
 			l.t.Error("the CronJob no longer runs")
 		}
+	}
+	l.check()
+}
+
+// retireNode drains the node of the database, so that each life moves a volume.
+func (l *life) retireNode() {
+	old, ok := l.observer.volumeOf("data-db-0")
+	if !ok || !l.current.has("db") || slices.ContainsFunc(lifeNodes, l.current.drains) {
+		return
+	}
+	l.commit(l.current.with(old.node, drainedSpec), "retire the database's node")
+	l.settle()
+	if now, _ := l.observer.volumeOf("data-db-0"); now.node == old.node || !l.observer.exists(old) {
+		l.t.Errorf("the database is on %v, want it on the other node, and %v kept", now, old)
 	}
 	l.check()
 }
