@@ -160,6 +160,15 @@ func TestBackupsFollowTheSchedule(t *testing.T) {
 	w.expect("the verified backup", w.status().Verify.Snapshot.ID, "abc")
 }
 
+func TestFirstBackupWaitsForThePodOfARestoredVolume(t *testing.T) {
+	w := newWorld(t)
+	edit(w, state.Key{Name: data.Name}, func(v *corev1.PersistentVolume) {
+		v.Status.LastPhaseTransitionTime = &metav1.Time{Time: w.now}
+	})
+	w.after(0, "")
+	w.after(time.Minute, object.TaskBackup)
+}
+
 func TestChangedScheduleCountsFromNow(t *testing.T) {
 	w := newWorld(t)
 	w.backUp()
@@ -321,6 +330,8 @@ func (w *world) deleteVolume() {
 
 func TestBackupOutlivesItsClaimAndItsVolume(t *testing.T) {
 	w := newWorld(t, volume.Controllers()...)
+	w.after(0, "")
+	w.after(podDelay, object.TaskBackup)
 	w.backUp()
 	statetest.Update(t, w.store, func(tx *state.Txn) {
 		claim, _ := state.Get[*corev1.PersistentVolumeClaim](tx, data)

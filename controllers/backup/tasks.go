@@ -22,6 +22,8 @@ const (
 	queueCheckInterval = 10 * time.Second
 	// emptyRetry is how soon a volume without files is looked at again.
 	emptyRetry = 15 * time.Minute
+	// podDelay is how long a volume may still get a Pod after it was bound, as it does after a restore or a rename.
+	podDelay = time.Minute
 
 	// progressAnnotation holds the bytes that a task had done at a Unix time.
 	progressAnnotation = "mainstay.dev/progress"
@@ -63,7 +65,11 @@ func (s *claimSync) stopsPods() bool {
 func (s *claimSync) isSettled() bool {
 	pods := slices.Collect(state.ListBy(s.tx, tables.PodsByClaim, s.key.String()))
 	pods = slices.DeleteFunc(pods, object.PodFinished)
-	return len(pods) == 0 || !s.stopsPods() && slices.ContainsFunc(pods, object.PodReady)
+	if len(pods) == 0 {
+		bound := s.volume.Status.LastPhaseTransitionTime
+		return bound == nil || s.now.Sub(bound.Time).Abs() >= podDelay
+	}
+	return !s.stopsPods() && slices.ContainsFunc(pods, object.PodReady)
 }
 
 // chooseNode returns a node that can work on the claim, or else why there is none.
