@@ -106,7 +106,7 @@ func TestSFTPRoundTrip(t *testing.T) {
 	target, credentials := startSFTP(t)
 	roundTrip(t, target, credentials)
 	_, err := openRepo(t, target+"/missing", credentials).Snapshots(t.Context())
-	wantError(t, err, "mount or create it")
+	wantError(t, err, "mount it")
 	credentials[keyKnownHosts] = []byte("# no host")
 	_, err = openRepo(t, target, credentials).Snapshots(t.Context())
 	wantError(t, err, "Host key verification failed")

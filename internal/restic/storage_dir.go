@@ -32,7 +32,8 @@ func (d *directory) hasConfig(context.Context) (bool, error) {
 	}
 	info, err := d.stat(d.target)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-		return false, fmt.Errorf("the directory %s does not exist: mount or create it", d.target)
+		const text = "the directory %s does not exist: mount it, or create it if there are no backups yet"
+		return false, fmt.Errorf(text, d.target)
 	}
 	return false, err
 }

@@ -77,7 +77,7 @@ func TestNoBackupOnlyIfCertain(t *testing.T) {
 	for name, tc := range map[string]struct{ target, want string }{
 		"empty directory":       {t.TempDir(), ""},
 		"interrupted init":      {dirWith("keys/" + someID), ""},
-		"missing directory":     {t.TempDir() + "/unmounted", "mount or create it"},
+		"missing directory":     {t.TempDir() + "/unmounted", "mount it"},
 		"directory, no config":  {dirWith("data/ab/" + someID), "no config file"},
 		"empty bucket":          {s3.Target(), ""},
 		"missing bucket":        {s3.Target() + "-typo", "the bucket does not exist"},

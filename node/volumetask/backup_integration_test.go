@@ -131,7 +131,7 @@ func TestRestoreGivesAnEmptyVolumeOnlyIfThereIsNoBackup(t *testing.T) {
 
 	r.check(os.Remove(r.job.Repository.Target))
 	r.startRestore(object.RestoreSource{AllowEmpty: true})
-	if status := r.step(object.StepCopy, "mount or create it"); status.NotFound || status.Listed {
+	if status := r.step(object.StepCopy, "mount it"); status.NotFound || status.Listed {
 		t.Errorf("status = %+v", status)
 	}
 }
@@ -165,7 +165,7 @@ func TestBackupAndRestore(t *testing.T) {
 	r.check(os.RemoveAll(dir))
 	target := r.job.Repository.Target
 	r.job.Repository.Target += "/unmounted"
-	r.step(object.StepFinish, "mount or create it")
+	r.step(object.StepFinish, "mount it")
 	r.write(dir, "a", "partial") // as if the repeated restore had been interrupted later
 	r.job.Repository.Target = target
 	r.step(object.StepFinish, "")
