@@ -93,7 +93,7 @@ func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, targ
 	requested := report.RequestedDeletions()
 	for _, claim := range deletes {
 		if requested == nil || !slices.Contains(requested.Claims, claim) {
-			const format = "%s: %s in the commit message has no effect: " +
+			const format = "%s: %s in the commit message deletes no volume: " +
 				"the claim is still declared, or has no data that Mainstay provisioned"
 			report.Notes = append(report.Notes, object.Problem{
 				Code:    object.CodeRecommendation,

@@ -46,7 +46,7 @@ func TestPlanWarnsOfDataThatAMessageDeletes(t *testing.T) {
 	for _, command := range []string{"plan", "plan HEAD", "plan ."} {
 		got := c.run(t, strings.Fields(command)...)
 		if got.code != 1 || !strings.Contains(got.out, "DELETES THE DATA of claim shop/db") ||
-			!strings.Contains(got.err, "shop/typo in the commit message has no effect") {
+			!strings.Contains(got.err, "shop/typo in the commit message deletes no volume") {
 			t.Errorf("%s: %+v", command, got)
 		}
 		if sent := c.planRequest(t).Deletes; len(sent) != 2 {
@@ -60,6 +60,25 @@ func TestPlanWarnsOfDataThatAMessageDeletes(t *testing.T) {
 	}
 	statetest.Put(t, c.store, revision(head, 2, object.RevisionConverged))
 	if c.run(t, "plan", "HEAD"); len(c.planRequest(t).Deletes) > 0 {
+		t.Error("the plan obeys a message that has taken effect before")
+	}
+}
+
+func TestPlanSendsRestoresOnceAndPrintsRenames(t *testing.T) {
+	const restore, rename = "Restore-Volume: shop/db@latest", "Rename-Volume: shop/old shop/new"
+	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
+	c := clusterAtHead(t)
+	head := commitMessage(t, repo, "Go back\n\n"+restore)
+	c.plan.Volumes, c.plan.Renames = []plan.VolumeChange{{Namespace: "shop", Claim: "old"}}, []string{rename}
+	c.plan.Counts.Deleted = 1
+	if got := c.run(t, "plan"); !strings.Contains(got.out, "\n"+rename+"\n") {
+		t.Errorf("the plan does not print the line: %+v", got)
+	}
+	if sent := c.planRequest(t).Transfers; len(sent) != 1 || sent[0] != restore {
+		t.Errorf("the plan asks about %q", sent)
+	}
+	statetest.Put(t, c.store, revision(head, 2, object.RevisionConverged))
+	if c.run(t, "plan", "HEAD"); len(c.planRequest(t).Transfers) > 0 {
 		t.Error("the plan obeys a message that has taken effect before")
 	}
 }

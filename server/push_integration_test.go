@@ -106,7 +106,7 @@ func TestPushOfDeletionRequiresConfirmation(t *testing.T) {
 	until(t, running, "3 Pods are left", converged(3))
 }
 
-func TestPushReportsVolumeDeletion(t *testing.T) {
+func TestPushChecksLinesOnVolumes(t *testing.T) {
 	t.Parallel()
 	s := newHostedRepoFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
@@ -119,6 +119,8 @@ func TestPushReportsVolumeDeletion(t *testing.T) {
 	statetest.Put(t, running.store, disk)
 	ada.must(t, []string{"commit", "-q", "--allow-empty", "-m", "tidy up\n\nDelete-Volume: default/old"})
 	ada.must(t, words("push CLUSTER main"), "1 volume loses its data.")
+	ada.must(t, []string{"commit", "-q", "--allow-empty", "-m", "go back\n\nRestore-Volume: default/old@latest"})
+	ada.mustFail(t, words("push CLUSTER main"), "declares neither claim default/old")
 }
 
 // A cluster that followed another repository continues with the same history.

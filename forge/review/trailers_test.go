@@ -31,3 +31,16 @@ func TestTrailersOfPullRequestApplyToMerge(t *testing.T) {
 		t.Errorf("the comment:\n%s", comment)
 	}
 }
+
+func TestCommentRepeatsRestoresAndSuggestsRenames(t *testing.T) {
+	const restore, rename = "Restore-Volume: shop/db@latest", "Rename-Volume: shop/old shop/new"
+	report := imageChangeReport()
+	report.Renames = []string{rename}
+	r := reviewOf(report)
+	r.applyTrailers("Go back\n\n" + restore)
+	for _, line := range []string{restore, rename} {
+		if comment := r.Comment(github); !strings.Contains(comment, "- `"+line+"`") {
+			t.Errorf("the comment lacks %q:\n%s", line, comment)
+		}
+	}
+}
