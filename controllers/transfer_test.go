@@ -212,6 +212,22 @@ func TestRestoreOfMissingBackupFailsOnlyItsCommit(t *testing.T) {
 	})
 }
 
+func TestClaimWithSourceAndNoBackupFailsNoCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newVolumeRepo(t, object.ClusterSpec{})
+		const source = "spec: {dataSource: {kind: PersistentVolumeClaim, name: original}, "
+		r.commit(strings.Replace(dataClaim, "spec: {", source, 1), dbManifest("StatefulSet", "db:1", ""))
+		statetest.Update(t, r.store, func(tx *state.Txn) {
+			own := &object.RestoreSource{Namespace: "default", Claim: "data"}
+			spec := object.VolumeTaskSpec{Type: object.TaskRestore, Claim: "data", Restore: own}
+			volumes.StartTask(tx, "default", spec, r.now)
+		})
+		r.run()
+		r.report(object.VolumeTaskStatus{Error: "there is no backup", NotFound: true})
+		r.mustHavePhase(object.RevisionActive)
+	})
+}
+
 func webConfig(n int) string {
 	return fmt.Sprintf("{apiVersion: v1, kind: ConfigMap, metadata: {name: c%d, namespace: default}}", n)
 }

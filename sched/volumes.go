@@ -255,10 +255,19 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 		if node != "" {
 			problem := v.describeNodeProblem(node)
 			text := fmt.Sprintf(" The data of claim %s is on node %s%s.", c.claim.Name, node, problem)
-			return text + v.describeMove(c.claim)
+			return text + cmp.Or(v.describeMove(c.claim), v.adviseRestore(c, node))
 		}
 	}
 	return ""
+}
+
+// adviseRestore returns a sentence on how a claim gets its backup if its node is away, or "".
+func (v *clusterView) adviseRestore(c *claimInfo, node string) string {
+	if i, known := v.byName[node]; known && !object.NodeUnreachable(v.nodes[i].object) ||
+		c.volume == nil || !volumes.IsLocal(c.volume) || volumes.BackupSkipped(v.current, c.claim) != "" {
+		return ""
+	}
+	return " If the node is permanently down, declare it out of service to restore the newest backup."
 }
 
 // describeMove returns a sentence about a volume that should leave its node, or "" if it should not.

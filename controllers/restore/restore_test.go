@@ -211,6 +211,12 @@ func nodeDeleted(w *world) {
 	})
 }
 
+func declaredOutOfService(w *world) {
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	node.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Effect: corev1.TaintEffectNoExecute}}
+	statetest.Put(w.t, w.store, node)
+}
+
 func missing(w *world) {
 	edit(w, state.Key{Name: w.claim().Spec.VolumeName}, func(v *corev1.PersistentVolume) {
 		metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.MissingAnnotation, "true")
@@ -255,7 +261,8 @@ func TestClaimGetsDataBeforeItsPodStarts(t *testing.T) {
 		"node is unreachable":    {[]step{bound, unreachable}, "waits"},
 		"node is out of service": {[]step{bound, outOfService}, orEmpty},
 		"node returns":           {[]step{bound, outOfService, settled, nodeBack}, "runs"},
-		"node has left":          {[]step{bound, nodeDeleted, listed}, "restore data"},
+		"node has left":          {[]step{bound, nodeDeleted, listed}, "waits"},
+		"left node is given up":  {[]step{bound, nodeDeleted, listed, declaredOutOfService}, "restore data"},
 		"data is missing":        {[]step{bound, missing, listed}, "restore data"},
 		"lost, node is awaited":  {[]step{bound, outOfService, nodeAwaited}, "waits"},
 		"lost without backups":   {[]step{bound, outOfService, withoutBackups}, "waits"},
@@ -331,6 +338,29 @@ func TestP16FailingRestoreNamesWayForward(t *testing.T) {
 		if got := w.warnings(); !strings.Contains(got, want) {
 			t.Errorf("the claim's Events say %q, want %q", got, want)
 		}
+	}
+}
+
+func TestP16PodOfLeftNodeNamesWayForward(t *testing.T) {
+	w := newWorld(t)
+	bound(w)
+	nodeDeleted(w)
+	w.settle()
+	if got, want := w.pod().Status.Conditions[0].Message, "declare it out of service"; !strings.Contains(got, want) {
+		t.Errorf("the Pod says %q, want %q", got, want)
+	}
+}
+
+func TestWaitingForSourceIsNoFailure(t *testing.T) {
+	w := newWorld(t)
+	fromClaim(w)
+	w.settle()
+	notFound(w)
+	if task := tables.Transfer(w.store.View(), data); !volumes.AwaitsSource(w.store.View(), task) {
+		t.Errorf("the task does not await the source: %+v", task)
+	}
+	if got := w.warnings(); strings.Contains(got, "Cannot restore") {
+		t.Errorf("warnings: %s", got)
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *progressCheck) pendingTransfers() []pendingWorkload {
 		}
 		w := pendingWorkload{
 			message:  func() string { return transferMessage(c, task) },
-			failed:   task.Status.NotFound,
+			failed:   task.Status.NotFound && !volumes.AwaitsSource(c, task),
 			object:   task,
 			progress: func(time.Time) time.Time { return c.transferProgress(task) },
 		}

@@ -43,11 +43,11 @@ func WantedTransfer(
 	if !lacksData(r, claim) || LeftoverHolder(r, claim) != nil {
 		return nil
 	}
-	hasNoBackup := current != nil && (current.Status.NotFound || !IsOwnRestore(current)) &&
-		len(ListedBackups(r, state.KeyOf(claim))) == 0
 	if !restoresBackup(r, claim) {
 		return sourceTransfer(r, claim)
 	}
+	hasNoBackup := current != nil && (current.Status.NotFound || !IsOwnRestore(current)) &&
+		len(ListedBackups(r, state.KeyOf(claim))) == 0
 	if spec := sourceTransfer(r, claim); spec != nil && hasNoBackup {
 		return spec
 	}
@@ -60,13 +60,21 @@ func IsOwnRestore(task *object.VolumeTask) bool {
 	return from != nil && from.Namespace == task.Namespace && from.Claim == task.Spec.Claim
 }
 
+// AwaitsSource reports whether a task has found that its claim has no backup, and the claim's dataSource is next. That
+// is not a failure.
+func AwaitsSource(r state.Reader, task *object.VolumeTask) bool {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, ClaimOfTask(task))
+	return ok && task.Status.NotFound && task.Spec.Commit == "" && IsOwnRestore(task) && sourceOf(claim).HasData() &&
+		len(ListedBackups(r, ClaimOfTask(task))) == 0
+}
+
 // lacksData reports whether a claim needs a new local volume, and no node that is awaited may have its data.
 func lacksData(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	if claim.DeletionTimestamp != nil || !sourceOf(claim).HasData() && tables.Backups(r) == nil {
 		return false
 	}
 	if volume := BoundVolume(r, claim); volume != nil {
-		return IsLocal(volume) && IsLost(r, volume) && !isMarkedForDeletion(volume) && len(AwaitedNodes(r)) == 0
+		return IsLocal(volume) && isGivenUp(r, volume) && !isMarkedForDeletion(volume) && len(AwaitedNodes(r)) == 0
 	}
 	if reservedFor(r, claim) != nil || claim.Spec.Selector != nil {
 		return false
@@ -77,6 +85,13 @@ func lacksData(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	class, _, ok := ClassOf(r, claim)
 	return ok && object.Provisioner(class.Provisioner) == object.LocalVolumes && len(AwaitedNodes(r)) == 0 &&
 		(sourceOf(claim).HasData() || len(AvailableVolumes(r, claim)) == 0)
+}
+
+// isGivenUp reports whether a volume's data is missing, or Git declares its node out of service. A node that has only
+// dropped out of the cluster may return, with writes that no backup has.
+func isGivenUp(r state.Reader, volume *corev1.PersistentVolume) bool {
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	return IsMissing(volume) || ok && IsOutOfService(node)
 }
 
 // sourceOf returns the dataSource of a claim that has never had a volume. Later, the source has no effect.
