@@ -120,7 +120,8 @@ func hasPod(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 // reportFailure writes an Event that names the way forward if a claim's Restore fails.
 func reportFailure(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	task := tables.Transfer(tx, state.KeyOf(claim))
-	if task == nil || task.Spec.Type != object.TaskRestore || task.Status.Error == "" || volumes.AwaitsSource(tx, task) {
+	if task == nil || task.Spec.Type != object.TaskRestore || task.Status.Error == "" ||
+		volumes.AwaitsSource(tx, task) {
 		return
 	}
 	for e := range state.ListBy(tx, tables.EventsByObject, string(claim.UID)) {

@@ -364,6 +364,16 @@ func TestWaitingForSourceIsNoFailure(t *testing.T) {
 	}
 }
 
+func TestP13AdoptedPodStopsBeforeItsClaimIsRestored(t *testing.T) {
+	w := newWorld(t)
+	edit(w, state.KeyOf(w.pod()), func(p *corev1.Pod) { p.Spec.NodeName, p.Status.Phase = "n1", corev1.PodRunning })
+	w.settle()
+	w.report(object.VolumeTaskStatus{Completed: object.StepCopy})
+	if pod := w.pod(); pod.DeletionTimestamp == nil {
+		t.Error("the Pod keeps running, although it does not have the new volume")
+	}
+}
+
 func declared(w *world) {
 	name := object.SourceName(object.KindFor[*corev1.PersistentVolumeClaim](), data.Name)
 	statetest.Put(w.t, w.store, &object.Source{ObjectMeta: metav1.ObjectMeta{Namespace: data.Namespace, Name: name}})

@@ -26,6 +26,12 @@ func (p *pass) users(task *object.VolumeTask) []*corev1.Pod {
 		return nil
 	}
 	volume := volumes.BoundVolume(p.tx, claim)
+	if volume == nil && task.Spec.Type == object.TaskRestore {
+		// A rebuilt cluster may adopt a Pod whose node reports no volume. It must not go on with its old directory.
+		return slices.DeleteFunc(volumes.PodsUsing(p.tx, state.KeyOf(claim)), func(pod *corev1.Pod) bool {
+			return pod.Status.Phase != corev1.PodRunning
+		})
+	}
 	if volume == nil || task.Spec.Type == object.TaskRebind && volume.Name == task.Spec.Volume {
 		return nil
 	}
@@ -45,7 +51,8 @@ func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 	var counted []*corev1.Pod
 	for _, task := range tasks {
 		for _, pod := range p.users(task) {
-			if slices.Contains(counted, pod) || volumes.IsLost(p.tx, volumes.BoundVolume(p.tx, p.claim(task))) {
+			volume := volumes.BoundVolume(p.tx, p.claim(task))
+			if slices.Contains(counted, pod) || volume != nil && volumes.IsLost(p.tx, volume) {
 				continue
 			}
 			if budget := budgets.TryEvict(pod); budget != "" {
