@@ -54,7 +54,7 @@ func Controller() engine.Controller {
 			if tables.Level(tx) < object.BackupsLevel || key == ClusterKey || !exists && tables.Backups(tx) == nil {
 				return 0, nil
 			}
-			s := &claimSync{Ledger: OpenLedger(tx, key, now), key: key, task: tables.BackupTask(tx, key)}
+			s := &claimSync{Editor: Edit(tx, key, now), key: key, task: tables.BackupTask(tx, key)}
 			return s.reconcile(), nil
 		},
 	}
@@ -89,7 +89,7 @@ func addAllClaims(r state.Reader, add func(state.Key)) {
 
 // claimSync is one reconcile of a claim.
 type claimSync struct {
-	*Ledger
+	*Editor
 	key    state.Key
 	claim  *corev1.PersistentVolumeClaim // nil if it is gone
 	volume *corev1.PersistentVolume      // nil if the claim is not bound
@@ -115,7 +115,7 @@ func (s *claimSync) reconcile() (again time.Duration) {
 	err := s.Schedule(object.HistoryOf(s.volume), s.claim.Annotations[object.BackupScheduleAnnotation])
 	if err != nil { // an older server has accepted the annotation
 		s.deleteTask()
-		s.SetObstacle(err.Error())
+		s.SetBlocked(err.Error())
 		return 0
 	}
 	if s.task != nil {

@@ -222,7 +222,7 @@ func TestPodsAreStoppedOnlyOnSchedule(t *testing.T) {
 	w.after(time.Second, object.TaskBackup)
 }
 
-func TestEmptyVolumeIsLookedAtAgain(t *testing.T) {
+func TestEmptyVolumeIsCheckedAgain(t *testing.T) {
 	w := newWorld(t)
 	w.after(0, object.TaskBackup)
 	w.report(object.StepDone, object.VolumeTaskStatus{Completed: object.StepCopy, Skipped: "empty"})

@@ -20,7 +20,7 @@ const (
 	maxTasksPerNode = 2
 	// queueCheckInterval is how often a run that is due checks whether it may start.
 	queueCheckInterval = 10 * time.Second
-	// emptyRetry is how soon a volume without files is looked at again.
+	// emptyRetry is how soon a volume without files is checked again.
 	emptyRetry = 15 * time.Minute
 	// podDelay is how long a volume may still get a Pod after it was bound, as it does after a restore or a rename.
 	podDelay = time.Minute
@@ -34,13 +34,13 @@ const (
 
 // startIfDue starts the task that is due, if any. It returns when to check again.
 func (s *claimSync) startIfDue() time.Duration {
-	node, obstacle := s.chooseNode()
-	s.SetObstacle(obstacle)
-	if s.isSettled() {
+	node, whyNot := s.chooseNode()
+	s.SetBlocked(whyNot)
+	if s.canBackUpEarly() {
 		s.StartFirstBackup()
 	}
 	taskType, wait := s.Due()
-	if taskType == "" || obstacle != "" {
+	if taskType == "" || whyNot != "" {
 		return cmp.Or(wait, clockCheckInterval)
 	}
 	if tables.HoldingTask(s.tx, s.key) != nil || s.mustQueue(node) {
@@ -60,9 +60,9 @@ func (s *claimSync) stopsPods() bool {
 	return s.claim.Annotations[object.BackupStopAnnotation] == "true"
 }
 
-// isSettled reports whether a first backup may start outside the schedule: a Pod of the claim is Ready, or none is
-// about to use it. Pods are stopped only at the times that the schedule names.
-func (s *claimSync) isSettled() bool {
+// canBackUpEarly reports whether a first backup may start outside the schedule: a Pod of the claim is Ready, or none
+// is about to use it. Pods are stopped only at the times that the schedule names.
+func (s *claimSync) canBackUpEarly() bool {
 	pods := slices.Collect(state.ListBy(s.tx, tables.PodsByClaim, s.key.String()))
 	pods = slices.DeleteFunc(pods, object.PodFinished)
 	if len(pods) == 0 {
@@ -73,16 +73,16 @@ func (s *claimSync) isSettled() bool {
 }
 
 // chooseNode returns a node that can work on the claim, or else why there is none.
-func (s *claimSync) chooseNode() (node, obstacle string) {
+func (s *claimSync) chooseNode() (node, whyNot string) {
 	if volumes.IsMissing(s.volume) {
 		return "", "the volume's data is missing from its node"
 	}
 	for _, node := range volumes.NodesOf(s.tx, s.claim) {
-		if obstacle = whyNodeCannot(s.tx, node); obstacle == "" {
+		if whyNot = whyNodeCannot(s.tx, node); whyNot == "" {
 			return node, ""
 		}
 	}
-	return "", cmp.Or(obstacle, "no node has the volume")
+	return "", cmp.Or(whyNot, "no node has the volume")
 }
 
 // whyNodeCannot says why a node cannot make backups, or returns "".

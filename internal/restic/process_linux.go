@@ -82,8 +82,8 @@ const (
 	backgroundCgroup = "mainstay-backups"
 )
 
-// yield gives the leader of a process group the lowest priority, as far as the system allows.
-func yield(pid int) {
+// lowerPriority gives the leader of a process group the lowest priority that the system allows.
+func lowerPriority(pid int) {
 	_ = unix.Setpriority(unix.PRIO_PGRP, pid, lowestNice)
 	_, _, _ = unix.Syscall(unix.SYS_IOPRIO_SET, ioprioWhoGroup, uintptr(pid), ioprioIdle)
 	joinBackgroundCgroup(cgroupRoot, pid)

@@ -37,7 +37,7 @@ func runProcess(cmd *exec.Cmd, _ string, started func(pid int)) error {
 
 // Only nodes need these, and nodes run Linux.
 
-func yield(int)                                             {}
+func lowerPriority(int)                                     {}
 func bytesWritten(int) int64                                { return 0 }
 func replacedSince(string, time.Time) bool                  { return false }
 func measure(context.Context, string) (int64, int64, error) { return 0, 0, errors.ErrUnsupported }

@@ -76,7 +76,7 @@ func (r *Repo) run(ctx context.Context, c command) error {
 	var helpers sync.WaitGroup
 	err := runProcess(cmd, r.lockHost(), func(pid int) {
 		if r.Background {
-			yield(pid)
+			lowerPriority(pid)
 		}
 		helpers.Go(func() { r.watch(ctx, abort, pid, c.tick) })
 		if c.input != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// retryInterval is how soon an obstacle, or a write to the store that has failed, is looked at again.
+	// retryInterval is how soon a run that cannot start, or a failed write to the store, is tried again.
 	retryInterval = 5 * time.Second
 	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
 	runTimeout = time.Hour
@@ -74,7 +74,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 	if failure != nil {
 		secrets := slices.AppendSeq([][]byte{[]byte(due.repository.Password)}, maps.Values(due.repository.Credentials))
 		message = object.OneLine(object.RedactSecrets(failure.Error(), secrets))
-		log.Warn("a run on the cluster's snapshots has failed", "type", due.taskType, "err", message)
+		log.Warn("the backup of the cluster's state has failed", "type", due.taskType, "err", message)
 	}
 	_, err = store.Update(ctx, func(tx *state.Txn) error {
 		due.record(tx, message, time.Now())
@@ -86,24 +86,24 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 // nextRun updates the Backup, and returns the run that is due, or else how long to wait.
 func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Duration) {
 	const untilChanged = 24 * time.Hour
-	ledger := controller.OpenLedger(tx, controller.ClusterKey, now)
+	editor := controller.Edit(tx, controller.ClusterKey, now)
 	if tables.Backups(tx) == nil || tables.Level(tx) < object.BackupsLevel {
-		if ledger.UID != "" {
-			ledger.Skip("mainstay.yaml has no spec.backups")
-			ledger.Save()
+		if editor.UID != "" {
+			editor.Skip("mainstay.yaml has no spec.backups")
+			editor.Save()
 		}
 		return nil, untilChanged
 	}
-	defer ledger.Save()
+	defer editor.Save()
 	cluster := tables.Cluster(tx)
 	repository, err := cfg.repository(tx, cluster)
-	if err = errors.Join(ledger.Schedule(cluster.Status.Store, ""), err); err != nil {
-		ledger.SetObstacle(object.OneLine(err.Error()))
+	if err = errors.Join(editor.Schedule(cluster.Status.Store, ""), err); err != nil {
+		editor.SetBlocked(object.OneLine(err.Error()))
 		return nil, retryInterval
 	}
-	ledger.SetObstacle("")
-	ledger.StartFirstBackup()
-	taskType, wait := ledger.Due()
+	editor.SetBlocked("")
+	editor.StartFirstBackup()
+	taskType, wait := editor.Due()
 	if taskType == "" {
 		return nil, wait
 	}
@@ -111,7 +111,7 @@ func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Dur
 		Config:     cfg,
 		taskType:   taskType,
 		repository: repository,
-		location:   ledger.Status.Repository,
+		location:   editor.Status.Repository,
 		keep:       restic.Retention(cluster.Spec.Backups.Retention()),
 	}, 0
 }
@@ -131,21 +131,21 @@ func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.
 
 // record writes the result of a run, unless the repository has changed meanwhile. failure is "" after a success.
 func (r *run) record(tx *state.Txn, failure string, now time.Time) {
-	ledger := controller.OpenLedger(tx, controller.ClusterKey, now)
-	if tables.Backups(tx) == nil || ledger.Status.Repository != r.location ||
-		ledger.Schedule(r.repository.Store, "") != nil {
+	editor := controller.Edit(tx, controller.ClusterKey, now)
+	if tables.Backups(tx) == nil || editor.Status.Repository != r.location ||
+		editor.Schedule(r.repository.Store, "") != nil {
 		return
 	}
 	if failure != "" {
-		ledger.Fail(r.taskType, failure)
+		editor.Fail(r.taskType, failure)
 	} else {
-		ledger.Succeed(r.taskType, r.result)
+		editor.Succeed(r.taskType, r.result)
 	}
 	if backups := restic.Backups(r.snapshots, r.repository.Store); len(backups) > 0 {
-		ledger.Status.Snapshots = nil
+		editor.Status.Snapshots = nil
 		for _, s := range backups[:min(len(backups), object.MaxListedSnapshots)] {
-			ledger.Status.Snapshots = append(ledger.Status.Snapshots, *describe(s))
+			editor.Status.Snapshots = append(editor.Status.Snapshots, *describe(s))
 		}
 	}
-	ledger.Save()
+	editor.Save()
 }

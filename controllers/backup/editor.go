@@ -26,8 +26,8 @@ const clockCheckInterval = time.Minute
 // retryBackoff delays a run after a failure, but never beyond the next scheduled one.
 var retryBackoff = backoff.Exponential{First: 15 * time.Second, Max: time.Hour}
 
-// Ledger edits one Backup within a transaction: when its runs are due, and what came of them.
-type Ledger struct {
+// Editor edits one Backup within a transaction: when its runs are due, and their results.
+type Editor struct {
 	*object.Backup
 
 	tx     *state.Txn
@@ -37,56 +37,56 @@ type Ledger struct {
 	backups, verifications cron.Schedule // set by Schedule
 }
 
-// OpenLedger returns the Ledger of a Backup, which need not exist. A changed repository starts afresh.
-func OpenLedger(tx *state.Txn, key state.Key, now time.Time) *Ledger {
-	l := &Ledger{Backup: &object.Backup{}, tx: tx, now: now}
-	l.Namespace, l.Name = key.Namespace, key.Name
+// Edit returns an Editor for a Backup, which need not exist. A changed repository starts afresh.
+func Edit(tx *state.Txn, key state.Key, now time.Time) *Editor {
+	e := &Editor{Backup: &object.Backup{}, tx: tx, now: now}
+	e.Namespace, e.Name = key.Namespace, key.Name
 	if stored, ok := state.Get[*object.Backup](tx, key); ok {
-		l.stored, l.Backup = stored, stored.DeepCopy()
+		e.stored, e.Backup = stored, stored.DeepCopy()
 	}
 	if spec := tables.Backups(tx); spec != nil {
 		path := object.RepositoryPath(tables.Cluster(tx).Name, key.Namespace, key.Name)
-		if repository := restic.Redact(restic.Join(spec.Repository, path)); l.Status.Repository != repository {
-			l.Status = object.BackupStatus{Repository: repository, Discarded: l.Status.Discarded}
+		if repository := restic.Redact(restic.Join(spec.Repository, path)); e.Status.Repository != repository {
+			e.Status = object.BackupStatus{Repository: repository, Discarded: e.Status.Discarded}
 		}
 	}
-	return l
+	return e
 }
 
 // Save writes the Backup, if it has changed.
-func (l *Ledger) Save() {
+func (e *Editor) Save() {
 	switch {
-	case l.stored == nil:
-		l.tx.Create(l.Backup)
-	case !apiequality.Semantic.DeepEqual(l.stored, l.Backup):
-		l.tx.Require(l.stored) // commits and nodes write parts of the status too
-		l.tx.Update(l.Backup)
-		l.tx.SetStatus(l.Backup)
+	case e.stored == nil:
+		e.tx.Create(e.Backup)
+	case !apiequality.Semantic.DeepEqual(e.stored, e.Backup):
+		e.tx.Require(e.stored) // commits and nodes write parts of the status too
+		e.tx.Update(e.Backup)
+		e.tx.SetStatus(e.Backup)
 	}
 }
 
 // Skip ends all runs. They resume with the next call of Schedule.
-func (l *Ledger) Skip(why string) {
-	l.Status.Skipped = why
+func (e *Editor) Skip(why string) {
+	e.Status.Skipped = why
 	for _, taskType := range taskTypes {
-		runs := l.runs(taskType)
+		runs := e.runs(taskType)
 		*runs = object.BackupRuns{LastSuccess: runs.LastSuccess, Snapshot: runs.Snapshot}
 	}
 }
 
 // Schedule makes sure that the next runs for a history are set. schedule replaces that of spec.backups, unless it is
 // "". The cluster must have spec.backups.
-func (l *Ledger) Schedule(history, schedule string) (err error) {
-	spec := tables.Backups(l.tx)
+func (e *Editor) Schedule(history, schedule string) (err error) {
+	spec := tables.Backups(e.tx)
 	schedule = cmp.Or(schedule, spec.Schedule, object.DefaultBackupSchedule)
 	verifySchedule := cmp.Or(spec.VerifySchedule, object.DefaultVerifySchedule)
-	if l.backups, err = kube.BackupSchedule(schedule, spec.TimeZone); err != nil {
+	if e.backups, err = kube.BackupSchedule(schedule, spec.TimeZone); err != nil {
 		return fmt.Errorf("the schedule %w", err)
 	}
-	if l.verifications, err = kube.BackupSchedule(verifySchedule, spec.TimeZone); err != nil {
+	if e.verifications, err = kube.BackupSchedule(verifySchedule, spec.TimeZone); err != nil {
 		return fmt.Errorf("the verifySchedule %w", err)
 	}
-	s := &l.Status
+	s := &e.Status
 	if s.History != history {
 		s.History = history
 		s.Backup, s.Prune, s.Verify = object.BackupRuns{}, object.BackupRuns{}, object.BackupRuns{}
@@ -95,49 +95,49 @@ func (l *Ledger) Schedule(history, schedule string) (err error) {
 		s.Skipped = ""
 	}
 	schedules := fmt.Sprintf("%s; %s; %s", schedule, verifySchedule, cmp.Or(spec.TimeZone, "UTC"))
-	if l.Annotations[schedulesAnnotation] != schedules {
-		metav1.SetMetaDataAnnotation(&l.ObjectMeta, schedulesAnnotation, schedules)
-		l.reschedule(&s.Backup, l.backups)
-		l.reschedule(&s.Verify, l.verifications)
+	if e.Annotations[schedulesAnnotation] != schedules {
+		metav1.SetMetaDataAnnotation(&e.ObjectMeta, schedulesAnnotation, schedules)
+		e.reschedule(&s.Backup, e.backups)
+		e.reschedule(&s.Verify, e.verifications)
 	}
-	l.ensureNext(&s.Backup, l.backups)
+	e.ensureNext(&s.Backup, e.backups)
 	if s.Backup.LastSuccess != nil {
-		l.ensureNext(&s.Verify, l.verifications)
+		e.ensureNext(&s.Verify, e.verifications)
 	}
 	return nil
 }
 
 // reschedule moves a run to a changed schedule, unless it is due or is a retry.
-func (l *Ledger) reschedule(runs *object.BackupRuns, schedule cron.Schedule) {
-	if runs.Next != nil && runs.Next.After(l.now) && runs.Failures == 0 {
-		runs.Next = timeOf(schedule.Next(l.now))
+func (e *Editor) reschedule(runs *object.BackupRuns, schedule cron.Schedule) {
+	if runs.Next != nil && runs.Next.After(e.now) && runs.Failures == 0 {
+		runs.Next = timeOf(schedule.Next(e.now))
 	}
 }
 
 // ensureNext sets the next run if there is none, so that missed runs are made up once. It also corrects one that was
 // set while the clock was ahead.
-func (l *Ledger) ensureNext(runs *object.BackupRuns, schedule cron.Schedule) {
+func (e *Editor) ensureNext(runs *object.BackupRuns, schedule cron.Schedule) {
 	if runs.Next == nil && runs.LastSuccess != nil {
 		runs.Next = timeOf(schedule.Next(runs.LastSuccess.Time))
 	}
-	if latest := schedule.Next(l.now); runs.Next == nil || runs.Next.After(latest) {
+	if latest := schedule.Next(e.now); runs.Next == nil || runs.Next.After(latest) {
 		runs.Next = timeOf(latest)
 	}
 }
 
 // StartFirstBackup makes a backup due, if none has been attempted for the history.
-func (l *Ledger) StartFirstBackup() {
-	runs := &l.Status.Backup
-	if runs.LastSuccess == nil && runs.Failures == 0 && l.Status.Skipped == "" && runs.Next.After(l.now) {
-		runs.Next = timeOf(l.now)
+func (e *Editor) StartFirstBackup() {
+	runs := &e.Status.Backup
+	if runs.LastSuccess == nil && runs.Failures == 0 && e.Status.Skipped == "" && runs.Next.After(e.now) {
+		runs.Next = timeOf(e.now)
 	}
 }
 
-// SetObstacle records why no run can start, or with "" that one can.
-func (l *Ledger) SetObstacle(why string) {
-	switch runs := &l.Status.Backup; {
+// SetBlocked records why no run can start, or with "" that one can.
+func (e *Editor) SetBlocked(why string) {
+	switch runs := &e.Status.Backup; {
 	case why != "":
-		runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(l.now))
+		runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(e.now))
 	case runs.Failures == 0:
 		runs.Error, runs.ErrorSince = "", nil
 	}
@@ -146,22 +146,22 @@ func (l *Ledger) SetObstacle(why string) {
 // taskTypes are the runs of a Backup. Of those that are due at the same time, the first goes first.
 var taskTypes = []object.TaskType{object.TaskPrune, object.TaskBackup, object.TaskVerify}
 
-func (l *Ledger) runs(taskType object.TaskType) *object.BackupRuns {
+func (e *Editor) runs(taskType object.TaskType) *object.BackupRuns {
 	switch taskType {
 	case object.TaskPrune:
-		return &l.Status.Prune
+		return &e.Status.Prune
 	case object.TaskVerify:
-		return &l.Status.Verify
+		return &e.Status.Verify
 	}
-	return &l.Status.Backup
+	return &e.Status.Backup
 }
 
 // Due returns the run that has been due the longest. If none is due, it returns "" and when to ask again.
-func (l *Ledger) Due() (due object.TaskType, wait time.Duration) {
+func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
 	wait = clockCheckInterval
 	for _, taskType := range taskTypes {
-		if next := l.runs(taskType).Next; next != nil && next.Sub(l.now) < wait {
-			due, wait = taskType, next.Sub(l.now)
+		if next := e.runs(taskType).Next; next != nil && next.Sub(e.now) < wait {
+			due, wait = taskType, next.Sub(e.now)
 		}
 	}
 	if wait > 0 {
@@ -171,42 +171,42 @@ func (l *Ledger) Due() (due object.TaskType, wait time.Duration) {
 }
 
 // Succeed records a run that has succeeded. Each backup is followed by pruning.
-func (l *Ledger) Succeed(taskType object.TaskType, snapshot *object.BackupSnapshot) {
-	*l.runs(taskType) = object.BackupRuns{Next: l.scheduled(taskType), LastSuccess: timeOf(l.now), Snapshot: snapshot}
+func (e *Editor) Succeed(taskType object.TaskType, snapshot *object.BackupSnapshot) {
+	*e.runs(taskType) = object.BackupRuns{Next: e.scheduled(taskType), LastSuccess: timeOf(e.now), Snapshot: snapshot}
 	if taskType == object.TaskBackup {
-		l.Status.Skipped, l.Status.Discarded = "", false
-		l.Status.Prune.Next = cmp.Or(l.Status.Prune.Next, timeOf(l.now))
-		l.ensureNext(&l.Status.Verify, l.verifications)
+		e.Status.Skipped, e.Status.Discarded = "", false
+		e.Status.Prune.Next = cmp.Or(e.Status.Prune.Next, timeOf(e.now))
+		e.ensureNext(&e.Status.Verify, e.verifications)
 	}
 }
 
 // Fail records a run that has failed, and sets its retry.
-func (l *Ledger) Fail(taskType object.TaskType, why string) {
-	runs := l.runs(taskType)
+func (e *Editor) Fail(taskType object.TaskType, why string) {
+	runs := e.runs(taskType)
 	runs.Failures++
-	runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(l.now))
-	l.retryAfter(taskType, retryBackoff.Delay(runs.Failures))
+	runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(e.now))
+	e.retryAfter(taskType, retryBackoff.Delay(runs.Failures))
 	if taskType == object.TaskBackup {
-		l.Status.Skipped = ""
+		e.Status.Skipped = ""
 	}
 }
 
 // retryAfter sets the next run to after a delay, or to its scheduled time if that is earlier.
-func (l *Ledger) retryAfter(taskType object.TaskType, delay time.Duration) {
-	next := timeOf(l.now.Add(delay))
-	if scheduled := l.scheduled(taskType); scheduled != nil && scheduled.Before(next) {
+func (e *Editor) retryAfter(taskType object.TaskType, delay time.Duration) {
+	next := timeOf(e.now.Add(delay))
+	if scheduled := e.scheduled(taskType); scheduled != nil && scheduled.Before(next) {
 		next = scheduled
 	}
-	l.runs(taskType).Next = next
+	e.runs(taskType).Next = next
 }
 
 // scheduled returns the next scheduled time of a run. Pruning has none.
-func (l *Ledger) scheduled(taskType object.TaskType) *metav1.Time {
+func (e *Editor) scheduled(taskType object.TaskType) *metav1.Time {
 	switch taskType {
 	case object.TaskBackup:
-		return timeOf(l.backups.Next(l.now))
+		return timeOf(e.backups.Next(e.now))
 	case object.TaskVerify:
-		return timeOf(l.verifications.Next(l.now))
+		return timeOf(e.verifications.Next(e.now))
 	}
 	return nil
 }
