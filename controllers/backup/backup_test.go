@@ -208,6 +208,20 @@ func TestFailedBackupIsRetriedWithBackoff(t *testing.T) {
 	w.expect("the error", w.status().Backup.Error, "")
 }
 
+func TestP13NothingIsPrunedWhileVerificationFails(t *testing.T) {
+	w := newWorld(t)
+	w.backUp()
+	edit(w, data, func(b *object.Backup) {
+		b.Status.Verify = object.BackupRuns{Failures: 1, Error: "damaged", Next: timeOf(w.now.Add(day))}
+	})
+	w.after(15*time.Hour, object.TaskBackup)
+	w.report(object.StepDone, copied)
+	w.after(0, "")
+	w.after(9*time.Hour, object.TaskVerify)
+	w.report(object.StepDone, copied)
+	w.after(0, object.TaskPrune)
+}
+
 func TestPodsAreStoppedOnlyOnSchedule(t *testing.T) {
 	w := newWorld(t)
 	w.annotate(object.BackupStopAnnotation, "true")

@@ -160,6 +160,9 @@ func (e *Editor) runs(taskType object.TaskType) *object.BackupRuns {
 func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
 	wait = clockCheckInterval
 	for _, taskType := range taskTypes {
+		if taskType == object.TaskPrune && e.Status.Verify.Failures > 0 {
+			continue // older backups may be the only ones that are intact
+		}
 		if next := e.runs(taskType).Next; next != nil && next.Sub(e.now) < wait {
 			due, wait = taskType, next.Sub(e.now)
 		}
