@@ -9,6 +9,7 @@ import (
 	"io"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -27,6 +28,18 @@ type Source struct {
 //
 // A file that vanishes meanwhile is skipped. If any other cannot be read, there is no snapshot.
 func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+	saved, err := r.backupFiles(ctx, source, snapshot)
+	if errors.Is(err, errUnreadableFile) && source.Parent != "" {
+		// restic reports the same error for a file whose data in the parent is lost, as it is after a repair.
+		source.Parent = ""
+		return r.backupFiles(ctx, source, snapshot)
+	}
+	return saved, err
+}
+
+var errUnreadableFile = errors.New("cannot back up")
+
+func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
 	args := []string{".", "--force"}
 	if source.Parent != "" {
 		args = []string{".", "--parent=" + source.Parent}
@@ -93,7 +106,8 @@ func fileError(m message, dir string, start time.Time) error {
 	if vanished.MatchString(details.Message) || details.Message == "" && replacedSince(path, start) {
 		return nil
 	}
-	return fmt.Errorf("cannot back up %s: %s", shorten(m.Item), shorten(cmp.Or(details.Message, "it cannot be read")))
+	name, reason := strings.TrimPrefix(m.Item, dir+"/"), cmp.Or(details.Message, "it cannot be read")
+	return fmt.Errorf("%w %s: %s", errUnreadableFile, shorten(name), shorten(reason))
 }
 
 // BackupStream stores what write writes as the only file of a new snapshot. It returns snapshot with its ID, Time and

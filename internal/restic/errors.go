@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -111,9 +110,9 @@ func (r *Repo) explain(verb string, err error, output *errorOutput) error {
 	case exit.ExitCode() == exitIncomplete && verb == "backup":
 		return errIncomplete
 	case exit.ExitCode() == exitWrongPassword, strings.Contains(output.fatal, "wrong password or no key found"):
-		return fmt.Errorf("%s: %w", r.location, errWrongPassword)
+		return errWrongPassword
 	case exit.ExitCode() == exitLocked, output.locked:
-		return fmt.Errorf("%s: %w", r.location, errLocked)
+		return errLocked
 	}
 	return fmt.Errorf("restic %s: %s", verb, shorten(reason))
 }
@@ -124,20 +123,3 @@ func shorten(text string) string {
 	}
 	return strings.ToValidUTF8(text[:maxReason/2]+" ... "+text[len(text)-maxReason/2:], "")
 }
-
-// scrub removes the password and the credentials from a message of restic or of the target.
-func (r *Repo) scrub(text string) string {
-	secrets := []string{r.cfg.Password}
-	for _, key := range []string{keyS3Token, keyS3Secret, keyS3ID, keyRESTPassword} {
-		secrets = append(secrets, r.cfg.credential(key))
-	}
-	text = userInURL.ReplaceAllString(text, "://")
-	for _, secret := range secrets {
-		if secret != "" {
-			text = strings.NewReplacer(secret, "***", url.QueryEscape(secret), "***").Replace(text)
-		}
-	}
-	return text
-}
-
-var userInURL = regexp.MustCompile(`://[^/@\s]*:[^/@\s]*@`)

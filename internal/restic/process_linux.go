@@ -103,6 +103,13 @@ func joinBackgroundCgroup(root string, pid int) {
 	}
 }
 
+// Cleanup removes the cgroup of backups from this host, unless another cluster's backup is running in it.
+func Cleanup() {
+	for _, hierarchy := range []string{"", "cpu", "blkio"} {
+		_ = unix.Rmdir(filepath.Join(cgroupRoot, hierarchy, backgroundCgroup))
+	}
+}
+
 // joinCgroup moves a process only if the cgroup supports one of the settings.
 func joinCgroup(hierarchy string, pid int, settings map[string]string) {
 	dir := filepath.Join(hierarchy, backgroundCgroup)

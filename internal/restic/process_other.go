@@ -35,6 +35,9 @@ func runProcess(cmd *exec.Cmd, _ string, started func(pid int)) error {
 	return cmd.Wait()
 }
 
+// Cleanup does nothing: only Linux has cgroups.
+func Cleanup() {}
+
 // Only nodes need these, and nodes run Linux.
 
 func lowerPriority(int)                                     {}

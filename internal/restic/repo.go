@@ -31,13 +31,14 @@ type Repo struct {
 	// Background makes restic yield CPU and disk to everything else. Leave it off while a Pod waits for the result.
 	Background bool
 
-	cfg      Config
-	location string
-	storage  storage
-	cache    cache
-	env      []string
-	flags    []string
-	files    []secretFile
+	cfg         Config
+	location    string
+	localTarget string // the target's directory, if it is on this machine
+	storage     storage
+	cache       cache
+	env         []string
+	flags       []string
+	files       []secretFile
 }
 
 // Open checks cfg, and returns its repository. It does not contact the target. The caller must call Close.
@@ -97,6 +98,7 @@ func (r *Repo) configure() (err error) {
 	switch own.backend {
 	case backendLocal:
 		r.storage = localStorage(base.url.Path, own.url.Path)
+		r.localTarget, location = base.url.Path, Join(openTargetPath, r.cfg.Path)
 	case backendSFTP:
 		r.storage, err = r.configureSFTP(base.url, own.url)
 	case backendS3:

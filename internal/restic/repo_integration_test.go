@@ -298,3 +298,33 @@ func testDamage(t *testing.T, repo *Repo) {
 	}
 	wantError(t, err, saved.ShortID())
 }
+
+func TestP15TargetThatDisappearsIsNotRecreated(t *testing.T) {
+	target := filepath.Join(t.TempDir(), "target")
+	must(t, os.Mkdir(target, 0o700))
+	repo := openRepo(t, target, nil)
+	_, err := repo.Prepare(t.Context())
+	must(t, err)
+	_, err = repo.BackupStream(t.Context(), func(_ context.Context, w io.Writer) error {
+		_, err := w.Write(make([]byte, 1<<20)) // more than a pipe holds, so restic has opened the repository
+		return errors.Join(err, os.Rename(target, target+"-away"))
+	}, Snapshot{Kind: KindDump, File: "dump"})
+	must(t, err)
+	_, err = repo.Snapshots(t.Context())
+	wantError(t, err, "mount it")
+}
+
+func TestP16BackupWorksAfterARepair(t *testing.T) {
+	repo, source := openRepo(t, t.TempDir(), nil), Source{Dir: t.TempDir()}
+	shell(t, source.Dir, "head -c 200000 /dev/urandom > file")
+	_, err := repo.Prepare(t.Context())
+	must(t, err)
+	parent, err := repo.Backup(t.Context(), source, aBackup)
+	must(t, err)
+	shell(t, repo.location, "find data -type f -size +100k -delete")
+	must(t, repo.run(t.Context(), command{args: []string{"rebuild-index"}}))
+	source.Parent = parent.ID
+	saved, err := repo.Backup(t.Context(), source, aBackup)
+	must(t, err)
+	must(t, repo.ReadBack(t.Context(), saved, io.Discard))
+}

@@ -66,6 +66,14 @@ func (r *Repo) run(ctx context.Context, c command) error {
 	output := errorOutput{abort: abort, inspect: c.onError}
 	cmd := r.newCmd(ctx, c)
 	cmd.Stderr = &lineWriter{line: output.add}
+	if r.localTarget != "" {
+		dir, err := r.openTarget()
+		if err != nil {
+			return err
+		}
+		defer dir.Close()
+		cmd.ExtraFiles = []*os.File{dir}
+	}
 	var stdin io.WriteCloser
 	if c.input != nil {
 		var err error

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// probeTimeout bounds a look at the target.
+// probeTimeout bounds a request to the target.
 const probeTimeout = 30 * time.Second
 
 // storage connects to the files of a repository, without restic. That is needed because restic reports a missing
@@ -109,5 +109,9 @@ func (r *Repo) withFiles(ctx context.Context, use func(context.Context, files) e
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return fmt.Errorf("%s: %s", r.location, r.scrub(err.Error()))
+	return r.targetError(err)
+}
+
+func (r *Repo) targetError(err error) error {
+	return fmt.Errorf("backup target: %s", r.scrub(err.Error()))
 }

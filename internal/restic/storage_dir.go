@@ -16,6 +16,25 @@ import (
 	"github.com/pkg/sftp"
 )
 
+// openTargetPath is where restic finds the directory that openTarget returns. restic creates missing directories. With
+// the target's own path, it would continue on the node's disk after an unmount, and later backups would follow it.
+const openTargetPath = "/proc/self/fd/3"
+
+var errNoDirectory = errors.New("the directory in spec.backups.repository does not exist: " +
+	"mount it, or create it if there are no backups yet")
+
+// openTarget opens the directory of a local target.
+func (r *Repo) openTarget() (*os.File, error) {
+	dir, err := os.Open(r.localTarget)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errNoDirectory
+	}
+	if err != nil {
+		return nil, r.targetError(err)
+	}
+	return dir, nil
+}
+
 // directory is a repository in a file system, on this machine or behind SFTP.
 type directory struct {
 	target, path string
@@ -32,8 +51,7 @@ func (d *directory) hasConfig(context.Context) (bool, error) {
 	}
 	info, err := d.stat(d.target)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-		const text = "the directory %s does not exist: mount it, or create it if there are no backups yet"
-		return false, fmt.Errorf(text, d.target)
+		return false, errNoDirectory
 	}
 	return false, err
 }

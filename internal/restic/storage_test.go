@@ -82,7 +82,7 @@ func TestNoBackupOnlyIfCertain(t *testing.T) {
 		"empty bucket":          {s3.Target(), ""},
 		"missing bucket":        {s3.Target() + "-typo", "the bucket does not exist"},
 		"bucket, no config":     {s3.Target() + "/broken", "no config file"},
-		"S3 is down":            {down.Target(), down.Target()},
+		"S3 is down":            {down.Target(), "backup target: "},
 		"S3 denies":             {"s3:" + web(403, "") + "/b", "check the keys"},
 		"proxy without S3":      {"s3:" + web(404, "") + "/b", "404"},
 		"web page, not S3":      {"s3:" + web(200, "<html></html>") + "/b", "no list of objects"},
@@ -127,6 +127,26 @@ func TestP11SecretsAreOnlyInResticsEnvironment(t *testing.T) {
 	}
 	if strings.Contains(fmt.Sprint(cmd.Env), "inherited") {
 		t.Error("restic inherits the environment")
+	}
+}
+
+func TestP14ErrorsDoNotNameTheTarget(t *testing.T) {
+	const s3, sftp = "s3:https://nas.example.com:9000/vault", "sftp:ada@nas:/srv/vault"
+	for _, tc := range []struct{ target, text, want string }{
+		{"/mnt/vault/", "write /mnt/vault/a/locks/1: no space", "write <target>/a/locks/1: no space"},
+		{"/data", "open /database/data/a: denied", "open /database/data/a: denied"},
+		{s3, "create " + s3 + "/a: denied", "create <target>: denied"},
+		{s3, `Get "https://nas.example.com:9000/vault/?location=": EOF`, `Get "<target>": EOF`},
+		{s3, "lookup vault.nas.example.com on 192.0.2.1:53: no such host", "lookup <target> on <target>: no such host"},
+		{s3, "dial tcp [2001:db8::1]:9000: refused", "dial tcp <target>: refused"},
+		{s3, "certificate is valid for a, b, not nas.example.com", "certificate is not valid for <target>"},
+		{sftp, "ada@nas: Permission denied", "<target>: Permission denied"},
+		{sftp, "create " + sftp + "/a failed: mkdir /srv/vault/a", "create <target>/a failed: mkdir <target>/a"},
+	} {
+		repo := Repo{cfg: Config{Target: tc.target}}
+		if got := repo.scrub(tc.text); got != tc.want {
+			t.Errorf("%s became %s, want %s", tc.text, got, tc.want)
+		}
 	}
 }
 

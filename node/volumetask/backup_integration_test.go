@@ -224,7 +224,7 @@ func TestBackupWithHooksDumpsAndStoppedPods(t *testing.T) {
 		r.check(err)
 		r.write(filepath.Dir(pack), filepath.Base(pack), strings.Repeat("x", len(content)))
 	}
-	r.do(object.TaskVerify, "read back snapshot")
+	r.do(object.TaskVerify, "restic check --read-data")
 }
 
 // BenchmarkBackup alternates between the task and restic by hand. Both use copies of one repository, so that the key

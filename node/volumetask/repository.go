@@ -135,7 +135,7 @@ func (j *Job) verify(ctx context.Context, repo *restic.Repo, status *object.Volu
 			continue
 		}
 		if err := repo.ReadBack(ctx, snapshot, progress); err != nil {
-			return fmt.Errorf("read back snapshot %s: %w (if the target works, run restic check --read-data)",
+			return fmt.Errorf("snapshot %s: %w (if the target works, run restic check --read-data)",
 				snapshot.ShortID(), err)
 		}
 	}

@@ -115,7 +115,7 @@ func (r *run) verify(ctx context.Context, repo *restic.Repo) error {
 		_, err = backup.ReadFile(file, r.Key)
 	}
 	if err != nil {
-		return fmt.Errorf("read back snapshot %s: %w", newest.ShortID(), err)
+		return fmt.Errorf("snapshot %s: %w", newest.ShortID(), err)
 	}
 	r.result = describe(newest)
 	return nil
