@@ -128,12 +128,15 @@ func (b *backupRun) copy(ctx context.Context) error {
 	}
 	release := func() {}
 	defer func() { release() }()
-	err = b.betweenHooks(ctx, func() error {
+	err = b.betweenHooks(ctx, func(prepared bool) error {
+		if prepared {
+			consistency = object.ConsistencyHooks
+		}
 		if dir, remove := b.pointInTimeCopy(ctx); dir != "" {
 			b.source.Dir, release = dir, remove
 			return nil
 		}
-		b.repo.Background = b.repo.Background && consistency != object.ConsistencyHooks // the Pod may be blocked
+		b.repo.Background = b.repo.Background && len(b.Hooks.Before) == 0 // a hook may have blocked the Pod
 		return b.save(ctx, consistency)
 	})
 	if err != nil || b.snapshot.ID != "" {
@@ -145,11 +148,8 @@ func (b *backupRun) copy(ctx context.Context) error {
 	return b.save(ctx, consistency)
 }
 
-// liveConsistency returns the consistency of a backup without a point-in-time copy.
+// liveConsistency returns the consistency of a backup without hooks or a point-in-time copy.
 func (b *backupRun) liveConsistency(ctx context.Context) (object.Consistency, error) {
-	if len(b.Hooks.Before) > 0 {
-		return object.ConsistencyHooks, nil
-	}
 	inUse, err := b.Runtime.VolumeInUse(ctx, b.Volume.Name)
 	if inUse || len(b.Pods) > 0 || b.Task.Spec.StopPods {
 		return object.ConsistencyLive, err

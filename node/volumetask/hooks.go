@@ -34,19 +34,22 @@ var (
 )
 
 // betweenHooks runs the before hooks, work, and then the after hooks, whatever has failed. If the agent dies meanwhile,
-// resumeHooks runs the after hooks.
-func (j *Job) betweenHooks(ctx context.Context, work func() error) (err error) {
+// resumeHooks runs the after hooks. prepared tells work that there are before hooks, and that all have succeeded.
+func (j *Job) betweenHooks(ctx context.Context, work func(prepared bool) error) (err error) {
 	after := j.pendingHooks()
 	if err := after.set(j.Hooks.After); err != nil {
 		return fmt.Errorf("record the commands to run after the backup: %w", err)
 	}
 	defer func() { err = joinErrors(err, after.run(context.WithoutCancel(ctx))) }()
+	prepared := len(j.Hooks.Before) > 0
 	for _, command := range j.Hooks.Before {
-		if err := runHook(ctx, j.Runtime, command); err != nil && !command.IgnoreError {
+		err := runHook(ctx, j.Runtime, command)
+		if err != nil && !command.IgnoreError {
 			return fmt.Errorf("the command before the backup %w", err)
 		}
+		prepared = prepared && err == nil
 	}
-	return work()
+	return work(prepared)
 }
 
 // joinErrors is like errors.Join, but the message is one line.

@@ -100,7 +100,7 @@ func TestAfterHooksRunWhateverFails(t *testing.T) {
 				job.Hooks.Before, job.Hooks.After = hookCommands(tc.before), hookCommands(tc.after, "unlock")
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				err := job.betweenHooks(ctx, func() error {
+				err := job.betweenHooks(ctx, func(bool) error {
 					if rt.log = append(rt.log, "work"); tc.work == "cancel" {
 						cancel()
 					}
@@ -116,13 +116,26 @@ func TestAfterHooksRunWhateverFails(t *testing.T) {
 	}
 }
 
+func TestP15IgnoredFailureOfAHookPreparesNothing(t *testing.T) {
+	for before, want := range map[string]bool{"lock": true, "fail": false} {
+		job, _ := newHookJob(t)
+		job.Hooks.Before = hookCommands(before, "note")
+		job.Hooks.Before[0].IgnoreError = true
+		var got bool
+		err := job.betweenHooks(t.Context(), func(prepared bool) error { got = prepared; return nil })
+		if err != nil || got != want {
+			t.Errorf("after %s: prepared = %v, error = %v", before, got, err)
+		}
+	}
+}
+
 func TestAfterHooksRunAfterACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		job, rt := newHookJob(t)
 		job.Hooks.Before, job.Hooks.After = hookCommands("lock"), hookCommands("unlock")
 		crashed := make(chan struct{})
 		defer close(crashed)
-		go job.betweenHooks(t.Context(), func() error { <-crashed; return nil })
+		go job.betweenHooks(t.Context(), func(bool) error { <-crashed; return nil })
 		synctest.Wait()
 		rt.downTill = time.Now().Add(time.Minute)
 
