@@ -19,12 +19,13 @@ rpm:
   buildhost: mainstay # the real host name would make two builds differ
 overrides:
   deb:
-    suggests: [docker.io | docker-ce]
+    suggests: [docker.io | docker-ce, openssh-client] # ssh is for backups over SFTP
     scripts:
       postinstall: packaging/debian/postinst
       preremove: packaging/debian/prerm
       postremove: packaging/debian/postrm
   rpm:
+    suggests: [openssh-clients]
     scripts:
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
@@ -41,6 +42,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		return fmt.Errorf("connect to the Docker Engine: %w", err)
 	}
 	defer rt.Close()
+	restic.Cleanup()
 	err = errors.Join(
 		rt.Cleanup(ctx),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
