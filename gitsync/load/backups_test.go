@@ -43,7 +43,9 @@ func TestP9BackupSettingsAreChecked(t *testing.T) {
 		{local + ", schedule: '@every 5s', timeZone: Europe/Berlin, keep: {last: 1}", "", "", ""},
 		{s3, secret("AWS_ACCESS_KEY_ID: a, AWS_SECRET_ACCESS_KEY: b"), "", ""},
 		{local, claim(`mainstay.dev/backup-before: '[ -f a ] || sync', mainstay.dev/move: "false"`), "", ""},
+		{local, set("pre.hook.backup.velero.io/command: sync", ""), "", ""},
 		{local, "no key", "mainstay.yaml:5", "`mainstay key create`"},
+		{"", "", "mainstay.yaml:5", "name where backups are stored"},
 		{"schedule: '@daily'", "", "mainstay.yaml:5", "name where backups are stored"},
 		{"repository: backups", "", "mainstay.yaml:5", "must be an absolute path"},
 		{"repository: 'rest:https://u:planted@host/'", "", "mainstay.yaml:5", "must not contain credentials"},
@@ -69,7 +71,10 @@ func TestP9BackupSettingsAreChecked(t *testing.T) {
 		if tc.manifest != "no key" {
 			files["a.yaml"], files[clusterkey.Path] = tc.manifest, string(clusterKey)
 		}
-		_, problems, err := new(load.Loader).Load(t.Context(), treeOf(files))
+		tree, problems, err := new(load.Loader).Load(t.Context(), treeOf(files))
+		if len(problems) == 0 && err == nil && strings.Contains(fmt.Sprint(tree.Notes), "no backup") {
+			t.Errorf("%s with %q has the notes %v", tc.backups, tc.manifest, tree.Notes)
+		}
 		got := fmt.Sprint(problems)
 		if err != nil || len(problems) != min(len(tc.want), 1) || !strings.HasPrefix(got, "["+tc.at) ||
 			!strings.Contains(got, tc.want) || strings.Contains(got, "planted") {

@@ -70,10 +70,16 @@ var toolFeatures = []toolFeature{
 			"sidecar.jaegertracing.io/inject admission.datadoghq.com/enabled telegraf.influxdata.com/",
 		effect: "no sidecar or agent is injected into Pods; declare it as a container",
 	}, {
-		keys: "backup.velero.io/backup-volumes pre.hook.backup.velero.io/ post.hook.backup.velero.io/ " +
-			"init.hook.restore.velero.io/ post.hook.restore.velero.io/ k8up.io/backup k8up.io/backupcommand " +
+		keys: "backup.velero.io/backup-volumes pre.hook.backup.velero.io/ post.hook.backup.velero.io/ k8up.io/backup " +
 			"stash.appscode.com/ recurring-job.longhorn.io/ recurring-job-group.longhorn.io/",
-		effect: "no backup is made; back up from a Pod that mounts the volume, or on the node",
+		effect:  "no backup is made; set spec.backups in " + source.ClusterFile,
+		applies: func(m metadataEntry) bool { return m.isEnabled() && !m.tree.hasBackups },
+	}, {
+		keys:   "k8up.io/backupcommand",
+		effect: "no dump is made; annotate the claim with " + object.BackupDumpAnnotation,
+	}, {
+		keys:   "init.hook.restore.velero.io/ post.hook.restore.velero.io/",
+		effect: "no command runs after a restore; use an init container",
 	}, {
 		keys: "keel.sh/policy keel.sh/trigger keel.sh/pollSchedule argocd-image-updater.argoproj.io/image-list " +
 			"fluxcd.io/automated flux.weave.works/automated image.openshift.io/triggers",

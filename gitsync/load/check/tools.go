@@ -33,6 +33,7 @@ type metadataEntry struct {
 // toolFacts records which features a tree provides in another way.
 type toolFacts struct {
 	hasCA          bool // the Cluster has a CA for its hosts
+	hasBackups     bool // the Cluster has spec.backups
 	hasExternalDNS bool // external-dns runs in the cluster. It only reads the API, so it works
 
 	issuers          map[decode.Identity]bool // the declared Issuers and ClusterIssuers
@@ -45,6 +46,9 @@ func toolFactsOf(all []decode.Located) *toolFacts {
 	for _, d := range all {
 		if object.AsIssuer(d.Object) != nil {
 			tree.issuers[d.ID] = true
+		}
+		if cluster, ok := d.Object.(*object.Cluster); ok && cluster.Spec.Backups != nil {
+			tree.hasBackups = true
 		}
 		tree.hasExternalDNS = tree.hasExternalDNS || runsExternalDNS(d)
 		if d.ID.Kind == "Job" && object.OrderOf(d.Object).Staged {

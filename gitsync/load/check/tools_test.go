@@ -47,6 +47,8 @@ template | dapr.io/enabled: "true" | no sidecar
 template | instrumentation.opentelemetry.io/inject-java: "true" | no sidecar
 template | backup.velero.io/backup-volumes: data | no backup
 template | pre.hook.backup.velero.io/command: sync | no backup
+template | post.hook.restore.velero.io/command: sync | no command runs after a restore
+template | k8up.io/backupcommand: pg_dump | mainstay.dev/backup-dump
 Pod | keel.sh/policy: minor | no image is updated
 Pod | keel.sh/policy: never |
 Pod | fluxcd.io/automated: "true" | no image is updated

@@ -19,7 +19,7 @@ var kindAlternatives = sync.OnceValue(func() map[string]string {
 })
 
 const kindAlternativesText = `
-VolumeSnapshot VolumeSnapshotClass: back up from a Pod that mounts the volume, or on the node
+VolumeSnapshot VolumeSnapshotClass: use spec.backups in mainstay.yaml
 VolumeAttributesClass: use a StorageClass with the parameters
 TCPRoute TLSRoute UDPRoute: use a Service of type LoadBalancer
 ListenerSet XListenerSet: add its listeners to the Gateway

@@ -49,7 +49,7 @@ var operators = []operator{
 	{"keda.sh", "", "nothing is scaled; use a HorizontalPodAutoscaler"},
 	{"autoscaling.k8s.io", "VerticalPodAutoscaler", "no Pod is resized; set resources in each container"},
 	{"velero.io k8up.io volsync.backube kopiur.home-operations.com snapshot.storage.k8s.io", "",
-		"no backup is made; back up from a Pod that mounts the volume, or on the node"},
+		"it makes no backup; use spec.backups in " + source.ClusterFile},
 	{"metallb.io", "",
 		"no address is assigned; list the addresses in spec.loadBalancer.addresses of " + source.ClusterFile},
 	{"istio.io linkerd.io", "", "there is no service mesh; use the Gateway API and NetworkPolicies"},
