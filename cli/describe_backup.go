@@ -61,8 +61,10 @@ func (d *description) backupRuns(label string, runs *object.BackupRuns) {
 	} else if runs.Error != "" {
 		d.row("", "failing: %s", runs.Error)
 	}
-	if runs.Next != nil {
+	if runs.Next != nil && runs.Next.After(d.now) {
 		d.row("", "due %s", ago(runs.Next.Time, d.now))
+	} else if runs.Next != nil {
+		d.row("", "running or waiting for %s", ageText(runs.Next, d.now))
 	}
 }
 

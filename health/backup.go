@@ -24,8 +24,8 @@ const (
 	reasonResticMissing      = "ResticMissing"
 )
 
-// allBackups is the common root of backups that fail together. Only users who may list all Backups see it.
-var allBackups = Ref{Kind: kindBackup, Part: "backups"}
+// AllBackups is the common root of backups that fail together. Only users who may list all Backups see it.
+var AllBackups = Ref{Kind: kindBackup, Part: "backups"}
 
 // resticOf returns the subject for a node's ability to make backups.
 func resticOf(node string) Ref {
@@ -45,7 +45,7 @@ func (j *judge) backup(b *object.Backup) verdict {
 	if cause, ok := j.localCause(b); ok {
 		v.DependsOn = []Ref{cause}
 	} else if v.Reason == reasonBackupFailed {
-		v.DependsOn = []Ref{allBackups}
+		v.DependsOn = []Ref{AllBackups}
 	}
 	return v
 }
@@ -124,7 +124,7 @@ func (j *judge) failingBackups() verdict {
 		return verdict{}
 	}
 	text := fmt.Sprintf("%d backups are failing: check the repository and the Secret in spec.backups", failing)
-	return newAdvisory(allBackups, reasonBackupFailed, text, "mainstay get backups -A")
+	return newAdvisory(AllBackups, reasonBackupFailed, text, "mainstay get backups -A")
 }
 
 // restic checks whether a Ready node can back up its volumes.

@@ -121,7 +121,7 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.subjects[RefOf(o)] = true
 		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
 	case *object.Backup:
-		s.subjects[RefOf(o)], s.subjects[allBackups] = true, true
+		s.subjects[RefOf(o)], s.subjects[AllBackups] = true, true
 		s.read[Ref{Kind: kindBackup}] = true
 	case *discoveryv1.EndpointSlice:
 		s.subjects[Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}] = true

@@ -54,7 +54,7 @@ func (j *judge) judge(subject Ref) verdict {
 		return j.host(subject)
 	case subject.Kind == kindCluster:
 		return j.clusterPart(subject)
-	case subject == allBackups:
+	case subject == AllBackups:
 		return j.failingBackups()
 	case subject.Kind == kindNode && subject.Part != "":
 		return j.restic(subject)

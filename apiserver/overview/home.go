@@ -38,7 +38,7 @@ func (v *Viewer) Frame(user string) Frame {
 		Failing: map[string]int{},
 	}
 	for check := range v.Checks.All() {
-		if check.State.IsFailing() && v.shows(check.Subject) {
+		if check.State.IsFailing() && v.shows(check.Subject) && check.Subject != health.AllBackups {
 			f.Failing[check.Subject.Kind]++
 		}
 	}

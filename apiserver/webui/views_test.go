@@ -79,6 +79,22 @@ func TestP15PageOpensWithoutQuorumAndSaysSo(t *testing.T) {
 	})
 }
 
+func TestBackupsThatFailTogetherCountOnceEach(t *testing.T) {
+	objects := demo(t, "healthy")
+	for _, o := range objects {
+		if cluster, ok := o.(*object.Cluster); ok {
+			cluster.Spec.Backups = &object.BackupsSpec{Repository: "/backups"}
+		}
+	}
+	for _, claim := range []string{"one", "two"} {
+		backup := &object.Backup{ObjectMeta: meta("shop", claim, nil)}
+		backup.Status.Backup.Error = "refused"
+		objects = append(objects, backup)
+	}
+	got := read[struct{ Frame overview.Frame }](start(t, objects...), "ada", "volumes")
+	wantEqual(t, "failing Backups", got.Frame.Failing["Backup"], 2)
+}
+
 // readIndex waits for a quorum.
 func (c *cluster) readIndex(ctx context.Context) error {
 	if !c.noQuorum.Load() {
