@@ -133,6 +133,27 @@ func TestTaskSaysWhyItsNodeGetsNoPassword(t *testing.T) {
 	}
 }
 
+// In a rebuilt cluster, restores begin before the first ExternalSecret is fetched.
+func TestRestoreWaitsForAnExternalSecret(t *testing.T) {
+	s := serveTasks(t)
+	meta := metav1.ObjectMeta{Namespace: "default", Name: "s3"}
+	statetest.Update(t, s.store, func(tx *state.Txn) {
+		secret, _ := state.Get[*corev1.Secret](tx, state.Key{Namespace: meta.Namespace, Name: meta.Name})
+		tx.Delete(secret)
+		tx.Create(&object.ExternalSecret{ObjectMeta: meta})
+	})
+	source := &object.RestoreSource{Namespace: "a", Claim: "data", AllowEmpty: true}
+	ref := s.putTask(object.VolumeTaskSpec{Type: object.TaskRestore, Step: object.StepCopy, Restore: source})
+	_, err := s.fetch("n1", ref)
+	if err == nil || !strings.Contains(s.taskStatus().Error, "waiting for ExternalSecret") {
+		t.Errorf("error %v, status %+v", err, s.taskStatus())
+	}
+	statetest.Put(t, s.store, &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"ca.crt": []byte("fetched")}})
+	if resp, err := s.fetch("n1", ref); err != nil || string(resp.Repository.Credentials["ca.crt"]) != "fetched" {
+		t.Errorf("after the fetch: %+v, %v", resp.Repository, err)
+	}
+}
+
 func TestTaskReportsAreChecked(t *testing.T) {
 	s := serveTasks(t)
 	type status = object.VolumeTaskStatus
