@@ -55,9 +55,9 @@ test-all: ## run the full test suite, as root; installs what it needs
 # Many of these tests wait for engines and timers, so more packages run at once than there are cores.
 PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 # The race detector needs cgo. With cgo, kustomize would import the package plugin, which makes linking far slower.
-# The detector would also sleep for a second whenever a process exits.
+# The detector would also sleep for a second whenever a process exits. Its reports need no debug information.
 RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
-RACE_FLAGS := -race -tags integration,kustomize_disable_go_plugin_support
+RACE_FLAGS := -race -gcflags=all=-dwarf=false -tags integration,kustomize_disable_go_plugin_support
 RACE_PACKAGES = $$($(GO) list -tags integration ./... | grep -vE '/test/(e2e|compat|gettingstarted)$$')
 # These mostly wait, so they start first.
 SLOW := ./node/docker ./server ./node/network/...
