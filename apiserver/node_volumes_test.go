@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // volumeCluster returns a cluster that may store volumes.
@@ -252,5 +253,27 @@ func TestPodsPollReturnsForVolumeToExpand(t *testing.T) {
 	})
 	if size := (<-answer).Grow["v1"]; size.String() != "7Gi" {
 		t.Errorf("the node is asked to expand the volume to %s, want 7Gi", size.String())
+	}
+}
+
+func TestJoinedNodeCannotReplaceAnotherNodesVolume(t *testing.T) {
+	s := serve(t, apiserver.Config{}, volumeCluster(),
+		provisionedVolume("current", "data", "n2"), provisionedVolume("old", "data", "n1"))
+	req := registration("n1")
+	if _, err := s.agent("n1").Register(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"old", "invented"} {
+		v := provisionedVolume(name, "data", "n1")
+		v.Annotations = map[string]string{object.GenerationAnnotation: "99", object.ReplacesAnnotation: "current"}
+		req.Volumes = append(req.Volumes, *v)
+	}
+	if _, err := s.agent("n1").Register(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	view := s.store.View()
+	current, _ := state.Get[*corev1.PersistentVolume](view, state.Key{Name: "current"})
+	if newer := volumes.Replacement(view, current); newer != nil {
+		t.Errorf("volume %s replaces it", newer.Name)
 	}
 }

@@ -25,7 +25,7 @@ type transferRequest struct {
 }
 
 // RequestTransfers adds the lines of TransferTrailers to a plan that was computed from desired and r. deletes are the
-// commit's DeletedVolumes. It returns a problem for each line that cannot be carried out.
+// commit's DeletedVolumes. It returns a problem for each line that cannot be applied.
 func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, deletes []string) (all []object.Problem) {
 	if len(lines) == 0 {
 		return nil
@@ -51,7 +51,7 @@ func (p *Plan) TransferTrailers() (lines []string) {
 	return lines
 }
 
-// WasApplied reports whether a volume records that a commit's line of TransferTrailers has been carried out.
+// WasApplied reports whether a volume records that a commit's line of TransferTrailers has been applied.
 func WasApplied(r state.Reader, line, commit string) bool {
 	t, err := parseTransferTrailer(line)
 	return err == nil && volumes.WasRestoredBy(r, t.claim, commit)

@@ -1,5 +1,5 @@
 // Package restore starts a Restore or a Clone for each claim that lacks its data, and cancels it when the claim needs
-// something else. volumes.WantedTransfer decides, and controllers/volumetask carries out the tasks. It never touches a
+// something else. volumes.WantedTransfer decides, and controllers/volumetask runs the tasks. It never touches a
 // transfer that a commit has requested. Start at reconcile.
 package restore
 

@@ -10,11 +10,16 @@ import (
 )
 
 // Adopt stores the reported volumes that this server does not know. A volume is unknown if the server has lost
-// its data or has given up on the node. Claims find their volumes again by name.
+// its data or has given up on the node. Claims find their volumes again by name. Call it before the node is stored.
+//
+// Only a node that joins this store for the first time may say that its volume has replaced another. Otherwise any node
+// could take over a claim, with its Pod and that Pod's Secrets.
 func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 	if tables.Level(tx) < object.KindFor[*corev1.PersistentVolume]().Since {
 		return
 	}
+	known, ok := state.Get[*corev1.Node](tx, state.Key{Name: node})
+	isFirstJoin := !ok || !object.NodeJoined(known)
 	for i := range reported {
 		volume := &reported[i]
 		stored, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: volume.Name})
@@ -22,13 +27,19 @@ func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 		case !object.IsProvisionedVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
 		case isNewVolume(tx, node, volume.Name): // its transfer stores it
 		case !ok:
-			tx.Create(adoptedVolume(volume, node))
+			adopted := adoptedVolume(volume, node)
+			if !isFirstJoin {
+				delete(adopted.Annotations, object.ReplacesAnnotation)
+			}
+			tx.Create(adopted)
 		case nodeWasRenamed(tx, stored, node):
 			updated := stored.DeepCopy()
 			updated.Spec.NodeAffinity = object.VolumeAffinityFor(node)
 			tx.Update(updated)
 		case object.VolumeNode(stored) == node:
-			updateLineage(tx, stored, volume)
+			if isFirstJoin || isClaimed(tx, stored) {
+				updateLineage(tx, stored, volume)
+			}
 		default:
 			RecordNodeUse(tx, volume.Name, node)
 		}
