@@ -84,7 +84,7 @@ func TestInitSetsUpAnArgoCDRepository(t *testing.T) {
 	wantParts(t, run(t, "lint", "--offline").err, "Check it with `mainstay lint root`")
 	settings := textOfFile(t, "root/mainstay.yaml")
 	wantParts(t, settings, "- https://example.com/ops.git", "ceph: local", "- 192.0.2.8/29", "- web\n",
-		"kind: ReplicationSource} # no backup")
+		"kind: ReplicationSource} # it makes no backup")
 	wantParts(t, textOfFile(t, "root/.mainstayignore"), "/renovate.json")
 
 	wantParts(t, run(t, "init").out, "is up to date")
