@@ -269,10 +269,15 @@ func (j *judge) updateDeadline(pod *corev1.Pod, h podHealth) time.Time {
 	switch {
 	case !isUpdating || object.PodFinished(pod):
 		return time.Time{}
-	case h.state == Healthy && (object.OutdatedContainer(pod) != "" || object.ResizeMessage(pod) != ""):
+	case h.state == Healthy && hasPendingUpdate(pod):
 		return j.now.Add(creationGrace) // the old container still serves
 	case isRestarting:
 		return latest(readinessDeadline(pod), h.since.Add(readinessGrace))
 	}
 	return time.Time{}
+}
+
+// hasPendingUpdate reports whether a Pod waits for new images or a resize, or still runs an old image.
+func hasPendingUpdate(pod *corev1.Pod) bool {
+	return object.NewImages(pod) != nil || object.OutdatedContainer(pod) != "" || object.ResizeMessage(pod) != ""
 }

@@ -223,7 +223,9 @@ func TestBarePodMayRestartForANewImage(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		s.declare(tool, "05148cb")
-		change(s, "tool", func(pod *corev1.Pod) { pod.Spec.Containers[0].Image = "app:2" })
+		change(s, "tool", func(pod *corev1.Pod) { object.SetNewImages(pod, object.Images{"app": {}}) })
+		s.expect(Progressing, "Pod tool is being updated") // while the image is pulled
+		change(s, "tool", func(pod *corev1.Pod) { pod.Annotations, pod.Spec.Containers[0].Image = nil, "app:2" })
 		s.expect(Progressing, "Pod tool is being updated")
 		change(s, "tool", podIsNotReady)
 		s.expect(Progressing, "Pod tool is being updated")
