@@ -97,8 +97,12 @@ var (
 // helpFacts returns the subcommands in a command's help, and its flags with their shorthands, choices and defaults.
 func helpFacts(help []byte) (facts []string) {
 	_, usage, _ := strings.Cut(string(help), "Usage:\n")
+	inExamples := false
 	for _, line := range strings.Split(usage, "\n") {
-		if m := helpCommand.FindStringSubmatch(line); m != nil && m[1] != "mainstay" {
+		if line != "" && line[0] != ' ' {
+			inExamples = line == "Examples:"
+		}
+		if m := helpCommand.FindStringSubmatch(line); m != nil && m[1] != "mainstay" && !inExamples {
 			facts = append(facts, "command "+m[1])
 		}
 		m := helpFlag.FindStringSubmatch(line)

@@ -33,6 +33,10 @@ spec:
           ` + probeTimeout + `
 `
 
+// pinnedDatabase goes down if its node is drained.
+var pinnedDatabase = strings.Replace(database, "  - metadata: {name: data}",
+	`  - metadata: {name: data, annotations: {mainstay.dev/move: "false"}}`, 1)
+
 // healthBackup runs only on request: its schedule is the 29th of February.
 const healthBackup = `apiVersion: batch/v1
 kind: CronJob
@@ -76,7 +80,7 @@ func TestP15OutagesAreSeenAndResolved(t *testing.T) {
 	f := newServer(t, defaultSettings())
 	w := &watchers{fleet: f, alerts: newAlertReceiver(t, f.network.Gateway())}
 	f.addNode(t).host.PostgresImage(t, "postgres:15")
-	f.deploy(t, map[string]string{"db.yaml": database})
+	f.deploy(t, map[string]string{"db.yaml": pinnedDatabase})
 	f.addNode(t).host.PostgresImage(t, "postgres:15")
 	f.deploy(t, w.alerts.settings())
 	w.page = f.signIn(t)
@@ -158,7 +162,8 @@ func (w *watchers) drainDatabase(t *testing.T) {
 	drain := w.commit(t, "drain n1", map[string]string{"n1.yaml": strings.Replace(drainedN2, "n2", "n1", 1)})
 	w.expect(t, "Down",
 		"shop.example.com is down → Deployment default/web has 0 of 2 Pods ready",
-		"Pod db-0 is Pending → its volume is on node n1 → node n1 is drained (commit "+drain[:7]+")")
+		"Pod db-0 is Pending → its volume is on node n1, and cannot be moved",
+		"→ node n1 is drained (commit "+drain[:7]+")")
 	if out, err := w.try("wait", "--commit", drain, "--timeout", "1s"); err == nil {
 		t.Errorf("the commit has converged: %s", out)
 	}
