@@ -64,7 +64,7 @@ func parseTarget(location string) (target, error) {
 	case "b2", "gs", "azure", "swift":
 		return target{}, fmt.Errorf("%s: is not supported: use the provider's S3 endpoint, or a mount", scheme)
 	}
-	return target{}, errors.New("must be an absolute path, or begin with s3:, sftp: or rest:")
+	return target{}, errors.New(`must be an absolute path, or begin with "s3:", "sftp:" or "rest:"`)
 }
 
 func parseS3(rest string) (target, error) {
