@@ -87,7 +87,7 @@ func TestMissingTargetIsAnError(t *testing.T) {
 	if _, err := runIfDue(t.Context(), store, newConfig(t), slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	if runs := statusOf(store).Backup; runs.Failures != 1 || !strings.Contains(runs.Error, target) {
+	if runs := statusOf(store).Backup; runs.Failures != 1 || !strings.Contains(runs.Error, "does not exist") {
 		t.Errorf("runs %+v", runs)
 	}
 }
