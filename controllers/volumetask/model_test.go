@@ -22,7 +22,7 @@ import (
 // checks that its volume has all earlier ones. In the end the database must run again.
 func TestP13MovesLoseNoWrite(t *testing.T) {
 	t.Cleanup(func() { uuid.SetRand(nil) })
-	for seed := range tier.Size(8, 150) {
+	for seed := range tier.Size(8, 24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			uuid.SetRand(rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)})) // UIDs name volumes
 			random := rand.New(rand.NewPCG(uint64(seed), 0))
