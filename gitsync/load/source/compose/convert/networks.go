@@ -1,0 +1,4 @@
+package convert
+
+// addNetworks converts networks, names and ports.
+func (c *converter) addNetworks() {}

@@ -1,0 +1,4 @@
+package convert
+
+// addPlacement keeps a project on its node.
+func (c *converter) addPlacement() {}

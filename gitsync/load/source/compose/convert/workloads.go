@@ -1,0 +1,4 @@
+package convert
+
+// addWorkloads adds the workload of each Pod.
+func (c *converter) addWorkloads() {}

@@ -1,0 +1,43 @@
+package project
+
+import "encoding/json"
+
+// ExtensionKey is the key of Mainstay's own settings, in a project and in a service.
+const ExtensionKey = "x-mainstay"
+
+// Settings are the x-mainstay of a project.
+type Settings struct {
+	// Adopt uses the volumes that Compose has created, in place.
+	Adopt bool `json:"adopt,omitempty"`
+	// Node is the node that runs all services.
+	Node string `json:"node,omitempty"`
+	// Directory is the project's directory on that node. Relative paths that Git does not have are mounted from there.
+	Directory string `json:"directory,omitempty"`
+
+	// Profiles are enabled, like those of COMPOSE_PROFILES.
+	Profiles []string `json:"profiles,omitempty"`
+	// EnvFile lists files with variables for interpolation. They take precedence over .env.
+	EnvFile []string `json:"env_file,omitempty"`
+}
+
+// ServiceSettings are the x-mainstay of a service.
+type ServiceSettings struct {
+	// Host is the host name under which the routers serve the service.
+	Host string `json:"host,omitempty"`
+	// Port is the container's port for Host. It may be omitted if the service lists only one.
+	Port int `json:"port,omitempty"`
+}
+
+// Settings returns the project's x-mainstay. Reading the project has validated it.
+func (p *Project) Settings() Settings { return decodeExtension[Settings](p.Extensions) }
+
+// ServiceSettings returns the x-mainstay of a service.
+func (p *Project) ServiceSettings(service string) ServiceSettings {
+	return decodeExtension[ServiceSettings](p.Services[service].Extensions)
+}
+
+func decodeExtension[T any](extensions map[string]any) (settings T) {
+	text, _ := json.Marshal(extensions[ExtensionKey])
+	_ = json.Unmarshal(text, &settings)
+	return settings
+}
