@@ -26,8 +26,67 @@ type PodOptions struct {
 
 // ContainerOptions are the Docker options of a container.
 type ContainerOptions struct {
-	Init bool   `json:"init,omitempty"`
-	User string `json:"user,omitempty"` // USER[:GROUP], by name or number
+	// Plain removes what Kubernetes adds to a container: the variables of Services, /dev/termination-log, and the
+	// node's default limit on open files. Every Compose service has it.
+	Plain bool `json:"plain,omitempty"`
+
+	Init   bool     `json:"init,omitempty"`
+	User   string   `json:"user,omitempty"`   // USER[:GROUP], by name or number; instead of runAsUser and runAsGroup
+	Groups []string `json:"groups,omitempty"` // further groups, by name or number
+
+	// NoEntrypoint drops the image's ENTRYPOINT and CMD, so that args is the whole command. NoCommand drops the image's
+	// CMD. In a Pod, an empty command or args means the image's.
+	NoEntrypoint bool `json:"noEntrypoint,omitempty"`
+	NoCommand    bool `json:"noCommand,omitempty"`
+
+	// HiddenEnv names entries of env that the container's environment does not get. Command, args, later entries of
+	// env, and exec probes and hooks can refer to them as $(NAME). In probes and hooks, $$ is then a literal $, and
+	// other references are expanded as without this option.
+	HiddenEnv []string `json:"hiddenEnv,omitempty"`
+
+	// Restart is RestartNo, RestartOnFailure or "on-failure:RETRIES", for a Pod whose restartPolicy is Always. A
+	// container that is not restarted stays exited in its Pod, and counts as down.
+	Restart string `json:"restart,omitempty"`
+	// OneShot makes such a container count as completed if it exits with 0. See IsCompleted.
+	OneShot bool `json:"oneShot,omitempty"`
+
+	StopSignal string `json:"stopSignal,omitempty"` // a name, with or without SIG, or a number
+	// StopSeconds shortens the Pod's grace period for this container. The Pod needs the longest of its containers'.
+	StopSeconds *int64 `json:"stopSeconds,omitempty"`
+
+	// HealthCheck makes the image's HEALTHCHECK, if it has one, the readiness probe; the empty value {} is enough. If
+	// the container has a readinessProbe, that is used instead, with its own timing: only the start fields apply.
+	// Either way the check runs more often until its first success.
+	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
+
+	// Tmpfs maps absolute paths to mount options such as "size=64m,mode=1777", or to "". Unlike an emptyDir, a tmpfs is
+	// noexec by default, and empty after each restart.
+	Tmpfs   map[string]string `json:"tmpfs,omitempty"`
+	ShmSize int64             `json:"shmSize,omitempty"` // bytes; the containers of a Pod share the largest /dev/shm
+
+	Devices           []Device        `json:"devices,omitempty"`
+	DeviceCgroupRules []string        `json:"deviceCgroupRules,omitempty"` // such as "c 189:* rmw"
+	DeviceRequests    []DeviceRequest `json:"deviceRequests,omitempty"`
+
+	// Sysctls may be any that Docker allows. They apply to the whole Pod, whose containers share the namespaces.
+	Sysctls    map[string]string `json:"sysctls,omitempty"`
+	Domainname string            `json:"domainname,omitempty"`
+
+	Ulimits   map[string]Ulimit `json:"ulimits,omitempty"`   // by name, such as "nofile"
+	PidsLimit int64             `json:"pidsLimit,omitempty"` // -1 is unlimited
+
+	// MemorySwap limits memory and swap together, in bytes, and needs a memory limit. -1 is unlimited. Without it, a
+	// container with a memory limit gets no swap; Docker's default is twice the limit.
+	MemorySwap        int64  `json:"memorySwap,omitempty"`
+	MemoryReservation int64  `json:"memoryReservation,omitempty"` // the soft limit, in bytes; not used for scheduling
+	MemorySwappiness  *int64 `json:"memorySwappiness,omitempty"`  // 0 to 100
+	CPUShares         int64  `json:"cpuShares,omitempty"`         // instead of the weight of the CPU request
+	CPUSet            string `json:"cpuSet,omitempty"`            // such as "0-2,4"
+	OOMScoreAdj       *int   `json:"oomScoreAdj,omitempty"`       // -1000 to 1000
+
+	// LogMaxSize, in bytes, and LogMaxFiles limit the container's log. The driver is always one that writes files.
+	LogMaxSize  int64 `json:"logMaxSize,omitempty"`
+	LogMaxFiles int   `json:"logMaxFiles,omitempty"`
 }
 
 // PodOptionsOf returns the options in a Pod's annotations.
