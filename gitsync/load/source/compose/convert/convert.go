@@ -4,9 +4,6 @@ package convert
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
@@ -67,6 +64,7 @@ type pod struct {
 func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec) (Result, error) {
 	c := &converter{project: p, cluster: cluster}
 	c.Namespace = objectName(p.Name)
+	c.addNamespace()
 	c.listServices()
 	if err := c.addMounts(ctx); err != nil {
 		return Result{}, err
@@ -78,26 +76,17 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	return c.Result, nil
 }
 
-// listServices sets c.services, and gives each service its Pod.
-func (c *converter) listServices() {
-	for _, name := range slices.Sorted(maps.Keys(c.project.Services)) {
-		s := &service{ServiceConfig: c.project.Services[name], key: project.Key{"services", name}}
-		s.name, s.origins = objectName(name), map[string]project.Key{}
-		s.pod = &pod{owner: s, services: []*service{s}}
-		s.pod.annotations, s.pod.origins = map[string]string{}, map[string]project.Key{}
-		s.pod.template.Labels, s.pod.template.Annotations = c.selector(s), map[string]string{}
-		c.services = append(c.services, s)
-	}
-}
-
 // selector returns the labels that select the Pods of a service.
 func (c *converter) selector(s *service) map[string]string {
-	return map[string]string{object.ComposeProjectLabel: c.project.Name, object.ComposeServiceLabel: s.pod.owner.Name}
+	return map[string]string{
+		object.ComposeProjectLabel: labelValue(c.project.Name),
+		object.ComposeServiceLabel: labelValue(s.pod.owner.Name),
+	}
 }
 
 // meta returns the metadata of a generated object.
 func (c *converter) meta(name string) metav1.ObjectMeta {
-	labels := map[string]string{object.ComposeProjectLabel: c.project.Name}
+	labels := map[string]string{object.ComposeProjectLabel: labelValue(c.project.Name)}
 	return metav1.ObjectMeta{Namespace: c.Namespace, Name: name, Labels: labels}
 }
 
@@ -119,9 +108,4 @@ func (c *converter) note(code object.ProblemCode, key project.Key, format string
 	text := fmt.Sprintf(format, args...)
 	note := c.project.Place(key).Problem(code, "%s: %s", key, text)
 	c.Notes = append(c.Notes, source.Finding{Note: note, Cause: text})
-}
-
-// objectName returns a name of Compose as a DNS label.
-func objectName(name string) string {
-	return strings.Trim(strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(name)), "-")
 }
