@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/argo"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/flux"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -99,6 +100,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err
 	}
+	p.rootUnits = append(p.rootUnits, compose.Units(&p.scope, p.listing)...)
 	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,37 @@
+// Package projecttest reads Compose projects from maps of files, for tests.
+package projecttest
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+)
+
+// Read returns the project in files, which are given by their paths, such as shop/compose.yaml. If there are several
+// projects, it returns the one with the shortest path.
+func Read(t testing.TB, files map[string]string) *project.Project {
+	t.Helper()
+	p, err := TryRead(t, files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// TryRead is like Read for a project that may be invalid.
+func TryRead(t testing.TB, files map[string]string) (*project.Project, error) {
+	main, content := "", map[string][]byte{}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		content[name] = []byte(files[name])
+		if slices.Contains(project.FileNames, path.Base(name)) && (main == "" || len(name) < len(main)) {
+			main = name
+		}
+	}
+	repository := source.NewRepository(filetree.Files(content, ""), new(filetree.DirCache))
+	return project.Read(t.Context(), repository, main)
+}
