@@ -210,6 +210,9 @@ const (
 	Recovering = "Recovering"
 )
 
+// DefaultPodCIDR is the range of Pod addresses in a cluster without spec.podCIDR.
+const DefaultPodCIDR = "10.244.0.0/16"
+
 // IsRecovering reports whether a server has lost its store and is still waiting for nodes to report their Pods.
 func IsRecovering(c *Cluster) bool {
 	return apimeta.IsStatusConditionTrue(c.Status.Conditions, Recovering)

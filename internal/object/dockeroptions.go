@@ -50,6 +50,10 @@ type ContainerOptions struct {
 	// OneShot makes such a container count as completed if it exits with 0. See IsCompleted.
 	OneShot bool `json:"oneShot,omitempty"`
 
+	// ImageVolumes names a volume of the Pod, with a claim. It keeps each VOLUME of the image that no mount covers. In
+	// a Deployment the claim need not be declared: it is created when a node finds such a VOLUME.
+	ImageVolumes string `json:"imageVolumes,omitempty"`
+
 	StopSignal string `json:"stopSignal,omitempty"` // a name, with or without SIG, or a number
 	// StopSeconds shortens the Pod's grace period for this container. The Pod needs the longest of its containers'.
 	StopSeconds *int64 `json:"stopSeconds,omitempty"`

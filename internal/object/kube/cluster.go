@@ -18,7 +18,7 @@ import (
 
 // The default address ranges. They match kubeadm with flannel, so that examples written for such clusters work.
 const (
-	DefaultPodCIDR     = "10.244.0.0/16"
+	DefaultPodCIDR     = object.DefaultPodCIDR
 	DefaultServiceCIDR = "10.96.0.0/16"
 )
 

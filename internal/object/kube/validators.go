@@ -45,7 +45,7 @@ var validatorsByType = map[reflect.Type]validators{
 	reflect.TypeFor[*corev1.Namespace](): {
 		create: onCreate(corevalidation.ValidateNamespace),
 		update: onUpdate(corevalidation.ValidateNamespaceUpdate),
-		strict: strictFor(strictMeta[*corev1.Namespace]),
+		strict: strictFor(strictNamespace),
 	},
 	reflect.TypeFor[*corev1.ConfigMap](): {
 		create: onCreate(corevalidation.ValidateConfigMap),

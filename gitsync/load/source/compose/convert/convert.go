@@ -36,6 +36,9 @@ type converter struct {
 	project  *project.Project
 	cluster  object.ClusterSpec
 	services []*service // sorted by name
+
+	namespace     *Object
+	dockerVolumes map[string]object.DockerVolume // by claim
 }
 
 // service is a Compose service, and the container that it becomes.

@@ -17,7 +17,7 @@ func (c *converter) addNamespace() {
 	namespace := &corev1.Namespace{ObjectMeta: c.meta(c.Namespace)}
 	namespace.APIVersion, namespace.Kind = "v1", "Namespace"
 	namespace.Namespace = ""
-	c.add(namespace, nil)
+	c.namespace = c.add(namespace, nil)
 }
 
 // addWorkloads adds the workload of each Pod.

@@ -1,0 +1,43 @@
+package kube
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// dockerVolumeName matches the names that the engine accepts for a volume.
+var dockerVolumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
+
+// strictNamespace also checks the annotations of a Compose project.
+func strictNamespace(namespace *corev1.Namespace) field.ErrorList {
+	errs := strictMeta(namespace)
+	invalid := func(key, value, detail string) {
+		errs = append(errs, field.Invalid(field.NewPath("metadata", "annotations").Key(key), value, detail))
+	}
+	for _, key := range []string{object.AdoptAnnotation, object.SingleNodeAnnotation} {
+		if value, ok := namespace.Annotations[key]; ok && value != "true" && value != "false" {
+			invalid(key, value, `must be "true" or "false"`)
+		}
+	}
+	node, ok := namespace.Annotations[object.ProjectNodeAnnotation]
+	if ok && len(validation.IsDNS1123Subdomain(node)) > 0 {
+		invalid(object.ProjectNodeAnnotation, node, "must be the name of a node, as `mainstay get nodes` shows it")
+	}
+	volumes, err := object.DockerVolumesOf(namespace)
+	if err != nil {
+		invalid(object.DockerVolumesAnnotation, "", `must be JSON such as {"data": {"name": "shop_data"}}`)
+	}
+	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
+		if name := volumes[claim].Name; !dockerVolumeName.MatchString(name) {
+			invalid(object.DockerVolumesAnnotation, name, "must name a Docker volume: use letters, digits and _.-")
+		}
+	}
+	return errs
+}

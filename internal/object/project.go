@@ -1,0 +1,122 @@
+package object
+
+import (
+	"encoding/json"
+	"iter"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// Annotations of the Namespace of a Compose project. They are not in the Pods, so changing one restarts nothing, and
+// only those who may declare Namespaces can reach a node's Docker volumes.
+const (
+	// ProjectNodeAnnotation names the node of all Pods with ComposeProjectLabel, except for those of DaemonSets.
+	ProjectNodeAnnotation = "compose.mainstay.dev/node"
+	// SingleNodeAnnotation is "true" if these Pods have data that only one node has.
+	SingleNodeAnnotation = "compose.mainstay.dev/single-node"
+	// AssignedNodeAnnotation is that node. The cluster writes it.
+	AssignedNodeAnnotation = "mainstay.dev/assigned-node"
+	// AdoptAnnotation is "true" if claims use the volumes that Compose has created.
+	AdoptAnnotation = "compose.mainstay.dev/adopt"
+	// DockerVolumesAnnotation holds a DockerVolume for each claim of a named volume, as a JSON object.
+	DockerVolumesAnnotation = "compose.mainstay.dev/volumes"
+)
+
+// DockerVolume is the Docker volume that Compose would use in place of a claim.
+type DockerVolume struct {
+	Name     string `json:"name,omitempty"`
+	External bool   `json:"external,omitempty"` // it is always adopted, and must exist
+}
+
+// DockerVolumesOf returns the content of a Namespace's DockerVolumesAnnotation.
+func DockerVolumesOf(namespace *corev1.Namespace) (byClaim map[string]DockerVolume, err error) {
+	if text, ok := namespace.Annotations[DockerVolumesAnnotation]; ok {
+		err = json.Unmarshal([]byte(text), &byClaim)
+	}
+	return byClaim, err
+}
+
+// LacksNode reports whether a project must stay on one node, and does not name it.
+func LacksNode(namespace *corev1.Namespace) bool {
+	return namespace.Annotations[SingleNodeAnnotation] == "true" && namespace.Annotations[ProjectNodeAnnotation] == ""
+}
+
+// NodeAdvice returns the remedy for a project that lacks its node. node is the likely one, or "".
+func NodeAdvice(node string) string {
+	if node == "" {
+		return "add `x-mainstay: {node: NAME}` to its Compose file, with the node that has its data"
+	}
+	return "add `x-mainstay: {node: " + node + "}` to its Compose file"
+}
+
+// TakeoverAnnotation holds a Takeover, as JSON. Servers add it to the volumes that they send with a project's Pods.
+const TakeoverAnnotation = "mainstay.dev/takeover"
+
+// Takeover tells a node where Compose may have left the data of a volume, and whether to use it.
+type Takeover struct {
+	DockerVolume        // without a name, the data is what the service's old container has mounted at the same path
+	Project      string `json:"project"`
+	Adopt        bool   `json:"adopt,omitempty"`
+}
+
+// TakeoverOf returns the content of a volume's TakeoverAnnotation. ok is false if there is none.
+func TakeoverOf(volume *corev1.PersistentVolume) (t Takeover, ok bool) {
+	text, ok := volume.Annotations[TakeoverAnnotation]
+	return t, ok && json.Unmarshal([]byte(text), &t) == nil
+}
+
+// Reasons for which a container of a project waits.
+const (
+	// WaitingForTakeover means that containers or volumes of Compose are in the way. The message says what to do.
+	WaitingForTakeover = "WaitingForTakeover"
+	// RequestingVolume means that the image has a VOLUME, and asks the servers for the container's image claim.
+	RequestingVolume = "RequestingVolume"
+)
+
+// ImageVolume returns the volume of a Pod that keeps the VOLUMEs of a container's image, or "". It is faster than
+// ContainerOptionsOf.
+func ImageVolume(annotations map[string]string, container string) string {
+	return annotations[ContainerOptionKey(container, "imageVolumes")]
+}
+
+// ImageClaims yields the name of each container that keeps its image's VOLUMEs, and the claim for them. Such a claim
+// may exist only once a node has requested it.
+func ImageClaims(annotations map[string]string, spec *corev1.PodSpec) iter.Seq2[string, string] {
+	return func(yield func(container, claim string) bool) {
+		for i := range spec.Volumes {
+			v := &spec.Volumes[i]
+			if v.PersistentVolumeClaim == nil {
+				continue
+			}
+			for j := range spec.Containers {
+				name := spec.Containers[j].Name
+				if ImageVolume(annotations, name) == v.Name && !yield(name, v.PersistentVolumeClaim.ClaimName) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// IsImageClaim reports whether ImageClaims yields a claim.
+func IsImageClaim(annotations map[string]string, spec *corev1.PodSpec, claim string) bool {
+	for _, name := range ImageClaims(annotations, spec) {
+		if name == claim {
+			return true
+		}
+	}
+	return false
+}
+
+// RequestsClaim reports whether a container of a Pod is waiting for an image claim.
+func RequestsClaim(pod *corev1.Pod, claim string) bool {
+	for container, name := range ImageClaims(pod.Annotations, &pod.Spec) {
+		if name == claim && slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
+			return s.Name == container && s.State.Waiting != nil && s.State.Waiting.Reason == RequestingVolume
+		}) {
+			return true
+		}
+	}
+	return false
+}
