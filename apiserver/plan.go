@@ -22,6 +22,9 @@ type PlanRequest struct {
 	Files map[string][]byte `json:"files"`
 	// Sources are the files that kustomizations use, relative to the repository's root. Some may be in Files, too.
 	Sources map[string][]byte `json:"sources,omitempty"`
+	// Executables and Links list those of Sources that are executable, or symbolic links.
+	Executables []string `json:"executables,omitempty"`
+	Links       []string `json:"links,omitempty"`
 	// Below is the directory of Files within the repository. It differs from Path when another directory is planned.
 	Below string `json:"below,omitempty"`
 	// Deletes lists the claims, as namespace/name, whose data the commit message asks to delete.

@@ -287,9 +287,10 @@ func (o *planOptions) requestPlan(
 			Unrelated string              `json:"unrelated,omitempty"`
 			Secrets   map[string][]string `json:"changedSecrets,omitempty"`
 			Transfers []string            `json:"transfers,omitempty"`
+			load.Modes
 		}{
 			input.tree.Prefix(), files, subdir, sources, input.claimsToDelete(target), input.unrelated, secrets.keys,
-			input.transfers(target),
+			input.transfers(target), load.ModesOf(set.Sources),
 		}
 		if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
 			return nil, err

@@ -79,6 +79,7 @@ type nextCommit struct {
 	ignore          *gitIgnore
 	eol             *lineEndings
 	symlinksAsFiles bool // Git checks out symbolic links as plain files
+	ignoresModes    bool // Git does not trust the executable bit on disk
 }
 
 func newNextCommit(c *clone) (*nextCommit, error) {
@@ -99,6 +100,7 @@ func newNextCommit(c *clone) (*nextCommit, error) {
 		ignore:          newGitIgnore(c, settings),
 		eol:             newLineEndings(c, settings),
 		symlinksAsFiles: settings["symlinks"] == "false",
+		ignoresModes:    settings["filemode"] == "false",
 	}, nil
 }
 
@@ -126,7 +128,9 @@ func (n *nextCommit) list(ctx context.Context, dir load.Entry) ([]load.Entry, er
 	}
 	for _, name := range n.index.children[dir.Path] {
 		if e := n.index.entries[name]; e != nil && e.SkipWorktree {
-			entries[name] = load.Entry{Path: name, Mode: load.ModeOf(e.Mode), ID: e.Hash.String()}
+			entry := load.Entry{Path: name, Mode: load.ModeOf(e.Mode), ID: e.Hash.String()}
+			entry.Executable = e.Mode == filemode.Executable
+			entries[name] = entry
 		} else if _, exists := entries[name]; !exists && n.index.skipsWorktree(name) {
 			entries[name] = load.Entry{Path: name, Mode: load.ModeDir}
 		}
@@ -138,6 +142,9 @@ func (n *nextCommit) list(ctx context.Context, dir load.Entry) ([]load.Entry, er
 // asCommitted returns an entry on disk with the mode that Git would give it.
 func (n *nextCommit) asCommitted(e load.Entry) load.Entry {
 	tracked := n.index.entries[e.Path]
+	if n.ignoresModes {
+		e.Executable = tracked != nil && tracked.Mode == filemode.Executable
+	}
 	switch {
 	case n.skips(e.Path, e.Mode == load.ModeDir):
 		e.Mode = load.ModeIgnored

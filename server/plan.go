@@ -55,5 +55,5 @@ func uploadedTree(req apiserver.PlanRequest, prefix string) load.Tree {
 	for name, text := range req.Files {
 		files[path.Join(req.Below, name)] = text
 	}
-	return load.FilesBelow(files, req.Below, prefix)
+	return load.WithModes(files, load.Modes{Executables: req.Executables, Links: req.Links}, req.Below, prefix)
 }

@@ -20,6 +20,7 @@ type (
 	Tree   = filetree.Tree
 	Entry  = filetree.Entry
 	Mode   = filetree.Mode
+	Modes  = filetree.Modes
 	Object = decode.Object
 )
 
@@ -63,6 +64,14 @@ func Files(files map[string][]byte, prefix string) Tree { return filetree.Files(
 // FilesBelow returns a part of an uploaded repository; see filetree.FilesBelow.
 func FilesBelow(files map[string][]byte, subdir, prefix string) Tree {
 	return filetree.FilesBelow(files, subdir, prefix)
+}
+
+// ModesOf returns the modes of files for an upload.
+func ModesOf(entries []Entry) Modes { return filetree.ModesOf(entries) }
+
+// WithModes returns a part of an uploaded repository; see filetree.WithModes.
+func WithModes(files map[string][]byte, modes Modes, subdir, prefix string) Tree {
+	return filetree.WithModes(files, modes, subdir, prefix)
 }
 
 // withRemoteFailure turns an error into a problem if the files of a remote input have caused it.

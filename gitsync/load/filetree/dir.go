@@ -56,6 +56,9 @@ func (t *dirTree) List(_ context.Context, dir Entry) ([]Entry, error) {
 	entries := make([]Entry, len(names))
 	for i, e := range names {
 		entries[i] = Entry{Path: path.Join(dir.Path, e.Name()), Mode: modeOnDisk(e.Type())}
+		if info, err := e.Info(); err == nil && e.Type().IsRegular() { // a file that is gone fails when it is read
+			entries[i].Executable = info.Mode()&0o100 != 0
+		}
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Path, b.Path) })
 	return entries, nil

@@ -96,6 +96,7 @@ func (t *gitTree) list(hash plumbing.Hash, dir string) ([]Entry, error) {
 			name = dir + "/" + e.Name
 		}
 		entries[i] = Entry{Path: name, Mode: ModeOf(e.Mode), ID: e.Hash.String()}
+		entries[i].Executable = e.Mode == filemode.Executable
 	}
 	return entries, nil
 }

@@ -31,12 +31,14 @@ type Entry struct {
 	Path string // the slash-separated path, relative to the tree's root
 	Mode Mode
 	ID   string // a content id, such as a Git hash; "" if the id is known only after reading
+	// Executable is the only permission of a file that Git stores. ID does not cover it.
+	Executable bool
 }
 
 // Mode is the type of an Entry.
 type Mode uint8
 
-// The modes that package load distinguishes. The executable bit is ignored.
+// The modes that package load distinguishes.
 const (
 	ModeOther Mode = iota // something that Git does not store, such as a device or a socket
 	ModeFile
