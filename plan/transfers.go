@@ -21,7 +21,7 @@ type Transfer struct {
 	Volume   string `json:"volume,omitempty"`
 	FromNode string `json:"fromNode,omitempty"`
 	ToNode   string `json:"toNode,omitempty"`
-	Capacity string `json:"capacity,omitempty"`  // of Volume
+	Capacity string `json:"capacity,omitempty"`  // of Volume, if it is enforced
 	Used     *int64 `json:"usedBytes,omitempty"` // of Volume; nil if unknown
 	// Backup is the backup that is restored. It is nil if the cluster knows none that matches.
 	Backup *RestoredBackup `json:"backup,omitempty"`
@@ -78,6 +78,9 @@ func (t *Transfer) origin() string {
 }
 
 func (t *Transfer) size() string {
+	if t.Used == nil && t.Capacity == "" {
+		return "size unknown"
+	}
 	if t.Used == nil {
 		return "up to " + t.Capacity
 	}

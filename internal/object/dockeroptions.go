@@ -17,6 +17,9 @@ const FeatureDockerOptions = "DockerOptions"
 
 // PodOptions are the Docker options of a Pod.
 type PodOptions struct {
+	// Files has the options of projected volumes, by name.
+	Files map[string]FileOptions `json:"files,omitempty"`
+
 	// Networks lists the Compose networks that the Pod is on.
 	Networks []string `json:"networks,omitempty"`
 
@@ -67,6 +70,9 @@ type ContainerOptions struct {
 	// noexec by default, and empty after each restart.
 	Tmpfs   map[string]string `json:"tmpfs,omitempty"`
 	ShmSize int64             `json:"shmSize,omitempty"` // bytes; the containers of a Pod share the largest /dev/shm
+
+	// Mounts has the options of volumeMounts, by mountPath.
+	Mounts map[string]MountOptions `json:"mounts,omitempty"`
 
 	Devices           []Device        `json:"devices,omitempty"`
 	DeviceCgroupRules []string        `json:"deviceCgroupRules,omitempty"` // such as "c 189:* rmw"

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
@@ -173,7 +175,7 @@ func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir str
 		return err
 	}
 	data := filepath.Join(next, dataDir)
-	err := errors.Join(os.Mkdir(data, worldWritable), os.Chmod(data, worldWritable))
+	err := errors.Join(os.Mkdir(data, worldWritable), os.Chmod(data, rootMode(pv)))
 	if err == nil && !isUnlimited(pv) {
 		err = s.limitNewVolume(ctx, next, capacity(pv))
 	}
@@ -187,6 +189,16 @@ func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir str
 		return errors.Join(err, s.removeDir(next))
 	}
 	return atomicfile.SyncDir(s.dir)
+}
+
+// rootMode returns the mode of a new volume's root directory.
+func rootMode(pv *corev1.PersistentVolume) fs.FileMode {
+	if pv.Spec.CSI != nil {
+		if mode, err := strconv.ParseUint(pv.Spec.CSI.VolumeAttributes[object.RootModeAttribute], 8, 9); err == nil {
+			return fs.FileMode(mode)
+		}
+	}
+	return worldWritable
 }
 
 // Has reports whether there is a volume of that name.

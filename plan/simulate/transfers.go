@@ -114,7 +114,9 @@ func (f *fork) setSource(t *plan.Transfer, volume *corev1.PersistentVolume) {
 		return
 	}
 	t.Volume, t.FromNode = volume.Name, object.VolumeNode(volume)
-	t.Capacity = volume.Spec.Capacity.Storage().String()
+	if csi := volume.Spec.CSI; csi == nil || csi.VolumeAttributes[object.SizeAttribute] != object.OpenSize {
+		t.Capacity = volume.Spec.Capacity.Storage().String()
+	}
 	if ref := volume.Spec.ClaimRef; ref != nil && (ref.Namespace != t.Namespace || ref.Name != t.Claim) {
 		t.Source = ref.Namespace + "/" + ref.Name
 	}

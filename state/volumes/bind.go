@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -68,7 +69,7 @@ func newVolume(
 	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{
 		Driver:           object.Provisioner(class.Provisioner),
 		VolumeHandle:     volume.Name,
-		VolumeAttributes: class.Parameters,
+		VolumeAttributes: attributesFor(claim, class),
 	}
 	switch {
 	case isNodeLocal(class):
@@ -77,6 +78,23 @@ func newVolume(
 		volume.Annotations = map[string]string{object.NodesAnnotation: node}
 	}
 	return volume
+}
+
+// attributesFor returns the parameters of a class, with those that a claim sets for a local volume.
+func attributesFor(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) map[string]string {
+	attributes := class.Parameters
+	if object.Provisioner(class.Provisioner) != object.LocalVolumes {
+		return attributes
+	}
+	for annotation, attribute := range map[string]string{
+		object.SizeAnnotation:     object.SizeAttribute,
+		object.RootModeAnnotation: object.RootModeAttribute,
+	} {
+		if value := claim.Annotations[annotation]; value != "" {
+			attributes = labels.Merge(attributes, labels.Set{attribute: value})
+		}
+	}
+	return attributes
 }
 
 func claimRefTo(claim *corev1.PersistentVolumeClaim) *corev1.ObjectReference {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,7 +19,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// ClaimSettings are the annotations of a claim that configure its backups and moves. A StatefulSet keeps them the same
+// ClaimSettings are the annotations of a claim that configure its volume, backups and moves. A StatefulSet keeps them
+// the same
 // on its claims as on their templates.
 var ClaimSettings = []string{
 	object.BackupAnnotation,
@@ -29,6 +31,8 @@ var ClaimSettings = []string{
 	object.BackupContainerAnnotation,
 	object.BackupStopAnnotation,
 	object.MoveAnnotation,
+	object.SizeAnnotation,
+	object.RootModeAnnotation,
 }
 
 // CopyClaimSettings gives a claim the ClaimSettings among a template's annotations, and removes the others.
@@ -129,7 +133,7 @@ func strictClaim(claim *corev1.PersistentVolumeClaim) field.ErrorList {
 func withoutSettings(annotations map[string]string) map[string]string {
 	others := maps.Clone(annotations)
 	maps.DeleteFunc(others, func(key, _ string) bool {
-		return key == object.MoveAnnotation || strings.HasPrefix(key, object.BackupAnnotation)
+		return slices.Contains(ClaimSettings, key) || strings.HasPrefix(key, object.BackupAnnotation)
 	})
 	return others
 }
@@ -142,6 +146,14 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 		case object.BackupAnnotation, object.BackupStopAnnotation, object.MoveAnnotation:
 			if value != "true" && value != "false" {
 				errs = append(errs, field.Invalid(at.Key(key), value, `must be "true" or "false"`))
+			}
+		case object.SizeAnnotation:
+			if value != object.OpenSize {
+				errs = append(errs, field.NotSupported(at.Key(key), value, []string{object.OpenSize}))
+			}
+		case object.RootModeAnnotation:
+			if _, err := strconv.ParseUint(value, 8, 9); err != nil {
+				errs = append(errs, field.Invalid(at.Key(key), value, `must be an octal mode, such as "0755"`))
 			}
 		case object.BackupScheduleAnnotation:
 			errs = append(errs, validateBackupSchedule(at.Key(key), value)...)
@@ -171,7 +183,8 @@ func strictEphemeralClaims(at *field.Path, spec *corev1.PodSpec) (errs field.Err
 		}
 		at := at.Child("volumes").Index(i).Child("ephemeral", "volumeClaimTemplate", "metadata", "annotations")
 		for _, key := range ClaimSettings {
-			if value, set := source.VolumeClaimTemplate.Annotations[key]; set && value != "false" {
+			isForCreation := key == object.SizeAnnotation || key == object.RootModeAnnotation
+			if value, set := source.VolumeClaimTemplate.Annotations[key]; set && value != "false" && !isForCreation {
 				errs = append(errs, field.Forbidden(at.Key(key),
 					"ephemeral volumes are never backed up or moved: remove it, or use a PersistentVolumeClaim"))
 			}

@@ -39,6 +39,10 @@ func validateClaimUpdate(c, old *core.PersistentVolumeClaim) field.ErrorList {
 		errs := corevalidation.ValidateObjectMetaUpdate(&c.ObjectMeta, &old.ObjectMeta, field.NewPath("metadata"))
 		return append(errs, corevalidation.ValidatePersistentVolumeClaim(c, options)...)
 	}
+	if c.Annotations[object.SizeAnnotation] != old.Annotations[object.SizeAnnotation] {
+		return field.ErrorList{field.Forbidden(field.NewPath("metadata", "annotations").Key(object.SizeAnnotation),
+			"an existing volume can neither get nor lose a size limit: undo the change, or use a new volume")}
+	}
 	sized := old.DeepCopy()
 	copySize(sized.Spec.Resources.Requests, c.Spec.Resources.Requests)
 	copyDataSource(&sized.Spec, &c.Spec)

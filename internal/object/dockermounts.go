@@ -1,0 +1,86 @@
+package object
+
+import "encoding/json"
+
+// MountOptions are the Docker options of one volumeMount.
+type MountOptions struct {
+	// Fill copies the image's files at the mount's path into the volume, if that is empty.
+	Fill bool `json:"fill,omitempty"`
+	// Relabel lets the engine change the SELinux label of the files: z to share them, Z for this Pod alone.
+	Relabel string `json:"relabel,omitempty"`
+	// Share makes the engine mount a file system instead. The volumeMount's file holds the mount options.
+	Share *Share `json:"share,omitempty"`
+
+	// The rest applies to a hostPath.
+	MustExist   bool   `json:"mustExist,omitempty"`   // a missing path is an error, and is not created
+	Propagation string `json:"propagation,omitempty"` // one of Propagations
+	Recursive   string `json:"recursive,omitempty"`   // one of RecursiveModes
+}
+
+// Share is a file system that the engine's local volume driver mounts.
+type Share struct {
+	Type    string `json:"type"` // one of ShareTypes
+	Device  string `json:"device"`
+	SubPath string `json:"subPath,omitempty"`
+}
+
+// The values of MountOptions, in Docker's words. No share type gives access to the node's files.
+var (
+	Propagations   = []string{"private", "rprivate", "shared", "rshared", "slave", "rslave"}
+	RecursiveModes = []string{"enabled", "disabled", "writable", "readonly"}
+	ShareTypes     = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "tmpfs"}
+)
+
+// FileOptions are the Docker options of a projected volume. The files of a volume that has options, even empty ones,
+// are written once for each Pod and never updated. Paths are relative to the volume.
+type FileOptions struct {
+	UID int32 `json:"uid,omitempty"` // the owner of all files
+	GID int32 `json:"gid,omitempty"`
+	// Links maps the paths of symbolic links to their targets.
+	Links map[string]string `json:"links,omitempty"`
+	// Joined maps the path of a file that is too large for a ConfigMap to the paths of its parts.
+	Joined map[string][]string `json:"joined,omitempty"`
+}
+
+// Annotations of a PersistentVolumeClaim that decide how its local volume is created.
+const (
+	// SizeAnnotation is OpenSize if the requested size is not enforced.
+	SizeAnnotation = "mainstay.dev/size"
+	// RootModeAnnotation is the octal mode of the volume's root directory. The default is 0777.
+	RootModeAnnotation = "mainstay.dev/root-mode"
+)
+
+// The attributes of a local volume that these annotations set.
+const (
+	SizeAttribute     = "size"
+	OpenSize          = "open"
+	RootModeAttribute = "rootMode"
+)
+
+// Labels of the objects of a Compose project's top-level volumes, secrets and configs.
+const (
+	ComposeVolumeLabel = "compose.mainstay.dev/volume"
+	ComposeSecretLabel = "compose.mainstay.dev/secret"
+	ComposeConfigLabel = "compose.mainstay.dev/config"
+)
+
+// Annotations that say what an object stands for in its Compose project.
+const (
+	// ComposeSourceAnnotation of a claim is a directory relative to the project, such as ./data. For an anonymous
+	// volume, it is the path in the container.
+	ComposeSourceAnnotation = "compose.mainstay.dev/source"
+	// ComposeNameAnnotation of a claim is the name that Compose gives the Docker volume.
+	ComposeNameAnnotation = "compose.mainstay.dev/name"
+	// ComposeFilesAnnotation of a ConfigMap or Secret holds MountedFiles as JSON.
+	ComposeFilesAnnotation = "compose.mainstay.dev/files"
+)
+
+// ComposeDirectoryPrefix begins the name of each Pod's volume that stands for a relative path that Git does not have.
+const ComposeDirectoryPrefix = "dir--"
+
+// MountedFiles returns the path of the file that each key of a ConfigMap or Secret holds, relative to its Compose
+// project. It returns nil for any other object.
+func MountedFiles(annotations map[string]string) (paths map[string]string) {
+	_ = json.Unmarshal([]byte(annotations[ComposeFilesAnnotation]), &paths)
+	return paths
+}
