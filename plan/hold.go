@@ -36,6 +36,7 @@ type Hold struct {
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
 	Passwords  []string `json:"passwords,omitempty"`  // Secrets in which generated values would change
+	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which a directory's content would be hidden
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
 	// Requested is set only in the JSON of `mainstay plan`, if the commit's message requests deletions. CI pipelines
 	// stop if a plan has a Hold, and they must also stop for requested deletions. If Confirm is "", the cluster would
@@ -55,6 +56,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  p.protectedDeletions(r),
 		Passwords:  p.changedGeneratedValues(),
+		Mounts:     p.replacedMounts(),
 	}
 	enabled := p.holdsDeletions(r)
 	if enabled && unrelated != "" && p.changesObjects() {
@@ -72,6 +74,9 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	if len(h.Passwords) > 0 {
 		trailers = append(trailers, ChangePassword+": "+strings.Join(h.Passwords, ", "))
 	}
+	if len(h.Mounts) > 0 {
+		trailers = append(trailers, ReplaceMounts+": "+strings.Join(h.Mounts, ", "))
+	}
 	if h.Confirm = strings.Join(trailers, "\n"); h.Confirm == "" {
 		return nil
 	}
@@ -80,14 +85,19 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 
 // Trailers returns each trailer of Confirm.
 func (h *Hold) Trailers() []string {
-	if deletions, passwords, ok := strings.Cut(h.Confirm, "\n"+ChangePassword); ok {
-		return []string{deletions, ChangePassword + passwords}
+	trailers, rest := []string{}, h.Confirm
+	for _, key := range []string{ChangePassword, ReplaceMounts} {
+		if first, values, ok := strings.Cut(rest, "\n"+key); ok {
+			trailers, rest = append(trailers, first), key+values
+		}
 	}
-	return []string{h.Confirm}
+	return append(trailers, rest)
 }
 
-// onlyPasswords reports whether the commit's deletions need no confirmation.
-func (h *Hold) onlyPasswords() bool { return strings.HasPrefix(h.Confirm, ChangePassword) }
+// allowsDeletions reports whether the commit's deletions need no confirmation.
+func (h *Hold) allowsDeletions() bool {
+	return strings.HasPrefix(h.Confirm, ChangePassword) || strings.HasPrefix(h.Confirm, ReplaceMounts)
+}
 
 // ExceedsDeleteLimit reports whether the number of deleted objects, out of total, requires confirmation.
 func ExceedsDeleteLimit(deleted, total int) bool {
@@ -181,15 +191,19 @@ func (p *Plan) Deletions() []object.Problem {
 
 // Reason describes why the commit is held, as a clause that can end a sentence.
 func (h *Hold) Reason() string {
-	if len(h.Passwords) == 0 {
-		return h.deletionReason()
+	var reasons []string
+	if !h.allowsDeletions() {
+		reasons = append(reasons, h.deletionReason())
 	}
-	text := "it would change a generated password or key in the Secret " + object.FirstFew(h.Passwords) +
-		", but a database keeps its first password"
-	if h.onlyPasswords() {
-		return text
+	if len(h.Passwords) > 0 {
+		reasons = append(reasons, "it would change a generated password or key in the Secret "+
+			object.FirstFew(h.Passwords)+", but a database keeps its first password")
 	}
-	return h.deletionReason() + "; " + text
+	if len(h.Mounts) > 0 {
+		reasons = append(reasons, "it would switch a directory of the service "+object.FirstFew(h.Mounts)+
+			" between files of Git and data on the node, which hides what the service has there now")
+	}
+	return strings.Join(reasons, "; ")
 }
 
 func (h *Hold) deletionReason() string {
@@ -213,11 +227,10 @@ func (h *Hold) deletionReason() string {
 // ConfirmedBy reports whether a commit message confirms the held commit. The message may allow more deletions than the
 // plan has, but not fewer. A lower number means that the author does not know about some of the deletions.
 func (h *Hold) ConfirmedBy(message string) bool {
-	confirmed := object.SplitList(strings.Join(trailerValues(ChangePassword, message), ","))
-	if slices.ContainsFunc(h.Passwords, func(secret string) bool { return !slices.Contains(confirmed, secret) }) {
+	if !namesAll(ChangePassword, message, h.Passwords) || !namesAll(ReplaceMounts, message, h.Mounts) {
 		return false
 	}
-	if h.onlyPasswords() {
+	if h.allowsDeletions() {
 		return true
 	}
 	if h.Unrelated == "" {
@@ -225,6 +238,12 @@ func (h *Hold) ConfirmedBy(message string) bool {
 	}
 	namesActive := func(commit string) bool { return strings.HasPrefix(commit, h.Unrelated) }
 	return slices.ContainsFunc(ReplacedCommits(message), namesActive)
+}
+
+// namesAll reports whether a message's trailers with a key list all names.
+func namesAll(key, message string, names []string) bool {
+	listed := object.SplitList(strings.Join(trailerValues(key, message), ","))
+	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(listed, name) })
 }
 
 // ReplacedCommits returns the values of a commit message's ReplaceHistory trailers.
