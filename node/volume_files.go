@@ -47,11 +47,11 @@ func (pv *podVolumes) mountFiles(ctx context.Context, s startRequest) error {
 			return &runtime.MountError{Volume: firstFileVolume(s.pod), Err: err}
 		}
 	}
-	return errors.Join(pv.missingTokenError(s.pod), pv.writeFiles(ctx, s.pod))
+	return errors.Join(pv.missingTokenError(s.pod), pv.writeFiles(ctx, s.pod, nil))
 }
 
-// writeFiles updates the files of all volumes whose content is known.
-func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod) error {
+// writeFiles updates the files of all volumes whose content is known, except those in skip.
+func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod, skip map[string]object.FileOptions) error {
 	pv.mu.Lock()
 	defer pv.mu.Unlock()
 	if pv.removed {
@@ -65,6 +65,9 @@ func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod) error {
 	}
 	var errs []error
 	for _, v := range object.MountedVolumes(&pod.Spec) {
+		if _, skipped := skip[v.Name]; skipped {
+			continue
+		}
 		if !files.Supports(v) || !known && v.DownwardAPI == nil || !hasTokens && len(object.VolumeTokens(v)) > 0 {
 			continue
 		}
@@ -121,7 +124,8 @@ func (w *podWorker) syncFiles(ctx context.Context) {
 	w.filesStale = false
 	pod := w.desired.Pod
 	w.volumes.updates.Go(func() {
-		err := errors.Join(w.volumes.writeFiles(ctx, pod), w.volumes.writeServiceAccount(ctx, pod))
+		options, _ := object.PodOptionsOf(pod.Annotations) // a Pod with invalid options has no running container
+		err := errors.Join(w.volumes.writeFiles(ctx, pod, options.Files), w.volumes.writeServiceAccount(ctx, pod))
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -112,6 +112,7 @@ func (cm *containerManager) containerConfig(
 		OomScoreAdj:   cm.defaults.oom.Score(cfg.Pod, c),
 	}
 	cm.defaults.apply(config, hostConfig)
+	applyRelabeling(hostConfig, cfg)
 	switch {
 	case cfg.Pod.Spec.HostPID:
 		hostConfig.PidMode = hostMode

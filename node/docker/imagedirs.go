@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	corev1 "k8s.io/api/core/v1"
 
@@ -159,31 +158,11 @@ func (d imageDirMounter) seed(ctx context.Context, dir imageDir, path, sub strin
 		return storage.Import{From: pending, Volume: root, Dir: sub}.Reserve()
 	}
 	seed.Done = func() error { return d.grantAccess(root, sub, dir.volume) }
-	return d.copyFromImage(ctx, dir.target(), seed)
-}
-
-// copyFromImage runs an Import from a VOLUME of the image. The engine fills anonymous volumes when it creates a
-// container, so the helper container is never started.
-func (d imageDirMounter) copyFromImage(ctx context.Context, path string, seed storage.Import) error {
-	h := d.engineVolumes.helpers
-	config := &container.Config{
-		Image:      d.image(),
-		Entrypoint: []string{"/never-started"},                         // the image may have no command
-		Labels:     map[string]string{labelUID: string(d.cfg.Pod.UID)}, // RemovePod removes what a crash has left
-	}
-	name := containerName(d.cfg.Pod, d.cfg.Container.Name, 0) + "_fill"
-	id, err := h.createHelper(ctx, name, config, &container.HostConfig{})
-	if err != nil {
+	return d.withImageDir(ctx, d.cfg, dir.target(), func(from string) error {
+		seed.From = from
+		_, err := seed.Run()
 		return err
-	}
-	c, err := d.engine.inspect(ctx, id)
-	for _, m := range c.Mounts {
-		if containerPath(m.Destination) == path {
-			seed.From = m.Source
-			_, err = seed.Run()
-		}
-	}
-	return errors.Join(err, h.discard(ctx, id))
+	})
 }
 
 // grantAccess lets the container write to a new directory, as if it had created the directory itself.

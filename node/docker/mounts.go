@@ -93,7 +93,7 @@ func (mt *mounter) volumeMounts(
 		return nil, err
 	}
 	for i := range cfg.Container.VolumeMounts {
-		prepared, err := mt.volumeMount(v, cfg, i)
+		prepared, err := mt.mountWithOptions(ctx, v, cfg, i)
 		if err != nil {
 			return nil, err
 		}

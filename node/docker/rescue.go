@@ -141,7 +141,7 @@ func (r *rescuer) straysOf(c *container.Summary) (found []strayVolume) {
 	}
 	for _, m := range anonymous {
 		i, sub := enclosingMount(declared, containerPath(m.Destination))
-		if i < 0 {
+		if i < 0 || hasMountAt(declared, containerPath(m.Destination)) {
 			continue
 		}
 		s := strayVolume{MountPoint: m, id: c.ID, owner: owner}

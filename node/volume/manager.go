@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
@@ -151,6 +152,13 @@ func (m *Manager) WriteFiles(p *corev1.Pod, volume string, files []runtime.File)
 	root, err := v.emptyDir(volume, &medium)
 	if err != nil {
 		return err
+	}
+	options, err := object.PodOptionsOf(p.Annotations)
+	if err != nil {
+		return err
+	}
+	if fixed, ok := options.Files[volume]; ok {
+		return writeOnce(root, files, fixed)
 	}
 	group := -1
 	if security := p.Spec.SecurityContext; security != nil && security.FSGroup != nil {

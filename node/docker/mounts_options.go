@@ -1,0 +1,167 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/storage"
+	"github.com/mainstay-cluster/mainstay/node/volume"
+)
+
+// mountWithOptions is like volumeMount, and applies the mount's Docker options.
+func (mt *mounter) mountWithOptions(
+	ctx context.Context, v volume.Pod, cfg runtime.ContainerConfig, index int,
+) (mount.Mount, error) {
+	spec := &cfg.Container.VolumeMounts[index]
+	all, err := object.ContainerOptionsOf(cfg.Pod.Annotations, cfg.Container.Name)
+	if err != nil {
+		return mount.Mount{}, &runtime.ConfigError{Err: err}
+	}
+	options, declared := all.Mounts[spec.MountPath], volume.Declared(cfg.Pod, spec.Name)
+	isHostPath := declared != nil && declared.HostPath != nil
+	if isHostPath && options.MustExist {
+		if _, err := os.Stat(declared.HostPath.Path); err != nil {
+			return mount.Mount{}, &runtime.MountError{Volume: spec.Name, Err: err}
+		}
+	}
+	m, err := mt.volumeMount(v, cfg, index)
+	if err != nil {
+		return m, err
+	}
+	if isHostPath {
+		applyBindOptions(&m, options)
+	}
+	if options.Share != nil {
+		m, err = mt.shareMount(m.Source, spec, options.Share)
+	}
+	if err == nil && options.Fill {
+		err = mt.fill(ctx, cfg, declared, &m)
+	}
+	if err != nil {
+		return m, &runtime.MountError{Volume: spec.Name, Err: err}
+	}
+	return m, nil
+}
+
+func applyBindOptions(m *mount.Mount, options object.MountOptions) {
+	if options.Propagation != "" {
+		m.BindOptions.Propagation = mount.Propagation(options.Propagation)
+	}
+	if options.Recursive != "" {
+		m.BindOptions.NonRecursive = options.Recursive == "disabled"
+		m.BindOptions.ReadOnlyNonRecursive = m.ReadOnly && options.Recursive == "writable"
+		m.BindOptions.ReadOnlyForceRecursive = m.ReadOnly && options.Recursive == "readonly"
+	}
+}
+
+// shareMount returns the mount of a share whose options are in a file. Its Docker volume is anonymous, so it goes with
+// the container, and no name depends on a password. The engine unmounts such a volume before it removes it.
+func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *object.Share) (mount.Mount, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return mount.Mount{}, err
+	}
+	options := map[string]string{"type": share.Type, "device": share.Device}
+	if flags := strings.TrimSpace(string(text)); flags != "" {
+		options["o"] = flags
+	}
+	// With these flags, the kernel ignores the type and takes the device for a path on the node.
+	isBind := func(flag string) bool { return flag == "bind" || flag == "rbind" || flag == "remount" }
+	if !slices.Contains(object.ShareTypes, share.Type) || slices.ContainsFunc(strings.Split(options["o"], ","), isBind) {
+		return mount.Mount{}, errors.New("a share cannot be a directory of the node: use a hostPath")
+	}
+	m, err := mt.engineVolumes.mountOf("", share.SubPath)
+	if err != nil {
+		return m, err
+	}
+	m.Target, m.ReadOnly = containerPath(spec.MountPath), spec.ReadOnly
+	m.VolumeOptions.DriverConfig = &mount.Driver{Name: localDriver, Options: options}
+	return m, nil
+}
+
+// fill copies the image's files into a volume that is empty. Like the engine, it does so for a new container, but not
+// for a restart. The lock makes other containers wait for the whole copy.
+func (mt *mounter) fill(ctx context.Context, cfg runtime.ContainerConfig, v *corev1.Volume, m *mount.Mount) error {
+	if m.Type != mount.TypeBind {
+		if m.VolumeOptions != nil {
+			m.VolumeOptions.NoCopy = false
+		}
+		return nil
+	}
+	defer mt.rescuer.locks.Lock(storageKey(cfg.Pod, v))()
+	root, err := os.OpenRoot(m.Source)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	pv := cfg.Volumes[claimOf(cfg.Pod, v)]
+	isNew := cfg.Attempt == 0 && !isCopy(&pv) && storage.IsUnused(root)
+	if !isNew && !storage.IsHalfFilled(root) {
+		return nil
+	}
+	err = mt.withImageDir(ctx, cfg, m.Target, func(dir string) error { return storage.Fill(root, dir) })
+	if err != nil {
+		return fmt.Errorf("copy %s from the image: %w", m.Target, err)
+	}
+	return nil
+}
+
+// isCopy reports whether a volume was restored, cloned or moved. It then stays as it was, even if it is empty.
+func isCopy(pv *corev1.PersistentVolume) bool {
+	return pv.Annotations[object.HistoryAnnotation] != "" || pv.Annotations[object.RestoredFromAnnotation] != "" ||
+		pv.Annotations[object.RestoredByAnnotation] != ""
+}
+
+// withImageDir calls do with a copy of a directory of the container's image. The engine fills an anonymous volume when
+// it creates a container, so the helper container is never started.
+func (mt *mounter) withImageDir(
+	ctx context.Context, cfg runtime.ContainerConfig, path string, do func(dir string) error,
+) error {
+	helpers := mt.engineVolumes.helpers
+	config := &container.Config{
+		Image:      imageDirMounter{cfg: cfg}.image(),
+		Entrypoint: []string{"/never-started"},                       // the image may have no command
+		Labels:     map[string]string{labelUID: string(cfg.Pod.UID)}, // RemovePod removes what a crash has left
+	}
+	hostConfig := &container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Target: path}}}
+	id, err := helpers.createHelper(ctx, containerName(cfg.Pod, cfg.Container.Name, 0)+"_fill", config, hostConfig)
+	if err != nil {
+		return err
+	}
+	c, err := mt.engine.inspect(ctx, id)
+	for _, m := range c.Mounts {
+		if containerPath(m.Destination) == path {
+			err = do(m.Source)
+		}
+	}
+	return errors.Join(err, helpers.discard(ctx, id))
+}
+
+// applyRelabeling turns the mounts that the engine must relabel into binds. Only their syntax has that option.
+func applyRelabeling(hostConfig *container.HostConfig, cfg runtime.ContainerConfig) {
+	options, _ := object.ContainerOptionsOf(cfg.Pod.Annotations, cfg.Container.Name) // the mounts have been prepared
+	hostConfig.Mounts = slices.DeleteFunc(slices.Clone(hostConfig.Mounts), func(m mount.Mount) bool {
+		mode := options.Mounts[m.Target].Relabel
+		if mode == "" || m.Type != mount.TypeBind {
+			return false
+		}
+		if m.ReadOnly {
+			mode += ",ro"
+		}
+		if m.BindOptions != nil && m.BindOptions.Propagation != "" {
+			mode += "," + string(m.BindOptions.Propagation)
+		}
+		hostConfig.Binds = append(hostConfig.Binds, m.Source+":"+m.Target+":"+mode)
+		return true
+	})
+}
