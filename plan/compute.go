@@ -43,6 +43,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 	c.prune()
 	c.preserveAutoscaledReplicas()
 	c.rollOnConfig()
+	c.rollDependents()
 	c.admit()
 	if len(c.problems) > 0 {
 		slices.SortStableFunc(c.problems, compareByLocation)

@@ -51,20 +51,27 @@ func (c *planner) rollOnConfig() {
 		if !exists || !usesChangedConfig(live, d.Object, changed) {
 			continue
 		}
-		index, planned := workloadIndex[objectID{d.Kind.Resource, key}]
-		if !planned {
-			index = len(c.plan.Changes)
-			previous, _ := state.Get[*object.Source](c.reader, sourceKey(d.Kind, key))
-			c.plan.Changes = append(c.plan.Changes, Change{
-				Action:    Record,
-				Kind:      d.Kind,
-				Key:       key,
-				OldSource: previous,
-				Before:    live,
-			})
-		}
-		c.triggerRollout(&c.plan.Changes[index])
+		c.triggerRollout(c.changeOf(live, workloadIndex))
 	}
+}
+
+// changeOf returns the plan's change of a live workload, and adds one if there is none. indexes has the index of each
+// workload in the plan.
+func (c *planner) changeOf(live object.Object, indexes map[objectID]int) *Change {
+	kind, key := object.KindOf(live), state.KeyOf(live)
+	id := objectID{kind.Resource, key}
+	if _, planned := indexes[id]; !planned {
+		indexes[id] = len(c.plan.Changes)
+		previous, _ := state.Get[*object.Source](c.reader, sourceKey(kind, key))
+		c.plan.Changes = append(c.plan.Changes, Change{
+			Action:    Record,
+			Kind:      kind,
+			Key:       key,
+			OldSource: previous,
+			Before:    live,
+		})
+	}
+	return &c.plan.Changes[indexes[id]]
 }
 
 // changedConfig returns the ConfigMaps and Secrets that the plan changes, by kind/namespace/name, and the index of each

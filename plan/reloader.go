@@ -21,7 +21,7 @@ type rollPolicy struct {
 // rollPolicyOf returns the policy of a workload. ok is false if no change replaces its Pods.
 func rollPolicyOf(workload object.Object) (p rollPolicy, ok bool) {
 	kind := object.KindOf(workload)
-	if !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, kind.Kind) {
+	if !slices.Contains(object.RollingKinds(), kind.Kind) {
 		return p, false
 	}
 	own, isSet := workload.GetAnnotations()[object.RollOnConfigAnnotation]

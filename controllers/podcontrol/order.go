@@ -21,6 +21,9 @@ func HeldReason(r state.Reader, workload object.Object) string {
 	}
 	why := s.before(func(source *object.Source) bool { return source.Run() == "" })
 	if why == "" {
+		why = s.after(s.waiter)
+	}
+	if why == "" {
 		why = s.inApplication()
 	}
 	if why == "" || isRollingBack(r) || hasStarted(r, workload) {
@@ -34,6 +37,8 @@ func HeldReason(r state.Reader, workload object.Object) string {
 type waitSearch struct {
 	state.Reader
 	waiter tables.WorkloadID
+
+	searched map[tables.WorkloadID]bool // the workloads whose dependencies have been searched
 
 	// These make the search visit each application once.
 	started, finished map[*object.Inventory]bool
@@ -158,11 +163,10 @@ func isRollingBack(r state.Reader) bool {
 	return ok && active.Status.Fallback == active.Name && active.Status.Phase != object.RevisionConverged
 }
 
-// hasStarted reports whether a Pod already has the workload's newest template: the rollout has begun, or a rebuilt
-// cluster has found the Pod on a node.
-func hasStarted(r state.Reader, workload object.Object) bool {
+// newestTemplateMatcher returns a function that reports whether a Pod has the workload's newest template.
+func newestTemplateMatcher(workload object.Object) func(*corev1.Pod) bool {
 	hash := TemplateHash(object.KindOf(workload).Workload.Template(workload), nil)
-	isNewest := func(pod *corev1.Pod) bool {
+	return func(pod *corev1.Pod) bool {
 		switch workload.(type) {
 		case *appsv1.Deployment:
 			return pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey] == hash
@@ -171,6 +175,12 @@ func hasStarted(r state.Reader, workload object.Object) bool {
 		}
 		return workload.GetGeneration() <= 1 // its Pods have no hash, but it has had only one template
 	}
+}
+
+// hasStarted reports whether a Pod already has the workload's newest template: the rollout has begun, or a rebuilt
+// cluster has found the Pod on a node.
+func hasStarted(r state.Reader, workload object.Object) bool {
+	isNewest := newestTemplateMatcher(workload)
 	for pod := range tables.PodsOf(r, workload) {
 		if isNewest(pod) {
 			return true
@@ -198,6 +208,15 @@ func OrderTriggers[T object.Object]() []engine.Trigger {
 		engine.EachMany(func(r state.Reader, result *object.JobResult, add func(state.Key)) {
 			job := tables.WorkloadID{Kind: "Job", Key: state.Key{Namespace: result.Namespace, Name: result.Spec.Job}}
 			addHeld(r, job.String(), add)
+		}),
+		// A workload's status does not change when a container starts.
+		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
+			for range state.ListBy(r, tables.HeldWorkloads[T](), "") {
+				if _, top := tables.Owners(r, pod); top != nil && containersStarted(pod) {
+					addHeld(r, tables.IDOf(top).String(), add)
+				}
+				return
+			}
 		}),
 	}
 	for _, kind := range object.OrderedKinds() {

@@ -1,6 +1,7 @@
 // Package prepull asks nodes to pull images before their Pods are replaced. That applies to rollouts, to standalone
 // Pods whose spec has changed in Git, and to Pods whose volumes are transferred. That way no healthy Pod has to stop
-// before its successor can start. The package stops no Pods itself. Start at Controller.
+// before its successor can start. Workloads that wait for others get their images in the meantime. The package stops no
+// Pods itself. Start at Controller.
 package prepull
 
 import (
@@ -26,7 +27,7 @@ func Controller() engine.Controller {
 		engine.Each(destinationOf),
 	}
 	for _, kind := range object.Workloads() {
-		triggers = append(triggers, engine.EachKind(kind, nodesForRollout))
+		triggers = append(triggers, engine.EachKind(kind, nodesForRollout), engine.EachKind(kind, nodeForHeld))
 	}
 	return engine.Controller{
 		Name:      "prepull",
@@ -91,6 +92,9 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duratio
 				wanted[image] = true
 			}
 		}
+	}
+	for _, image := range podcontrol.ImagesToPull(tx, node, heldImages(tx, node)) {
+		wanted[image] = true
 	}
 	updated := node.DeepCopy()
 	if updated.Annotations == nil {

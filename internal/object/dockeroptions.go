@@ -25,6 +25,9 @@ type PodOptions struct {
 
 	// Project is the name of the Pod's Compose project, as Compose writes it.
 	Project string `json:"project,omitempty"`
+
+	// Hostname is a host name that hostnameOverride cannot have: one with capitals or underscores, or with hostNetwork.
+	Hostname string `json:"hostname,omitempty"`
 }
 
 // ContainerOptions are the Docker options of a container.
@@ -65,6 +68,8 @@ type ContainerOptions struct {
 	// the container has a readinessProbe, that is used instead, with its own timing: only the start fields apply.
 	// Either way the check runs more often until its first success.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
+	// AwaitReady on a sidecar makes the containers after it wait until it is ready.
+	AwaitReady bool `json:"awaitReady,omitempty"`
 
 	// Tmpfs maps absolute paths to mount options such as "size=64m,mode=1777", or to "". Unlike an emptyDir, a tmpfs is
 	// noexec by default, and empty after each restart.

@@ -34,5 +34,8 @@ func sourceRequiredLevel(obj Object) int {
 	if source := obj.(*Source); source.Annotations[orderAnnotation] != "" && source.Run() == "" {
 		return ApplicationsLevel // an older server would take the workload for a Job
 	}
+	if len(obj.(*Source).Order().After) > 0 {
+		return ApplicationsLevel // an older server would not make the Job wait
+	}
 	return 0
 }

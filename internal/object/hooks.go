@@ -97,6 +97,7 @@ func (s Stage) Compare(other Stage) int {
 // Order says where a declared workload stands in the rollout of a commit.
 type Order struct {
 	Before []string `json:"before,omitempty"` // as Kind/name
+	After  []string `json:"after,omitempty"`  // the entries of AfterAnnotation
 	Stage  Stage    `json:"stage,omitzero"`
 	Staged bool     `json:"staged,omitempty"` // the workload is a Job with a hook or a sync wave
 }
@@ -111,7 +112,7 @@ func OrderedKinds() []string {
 func OrderOf(obj Object) Order {
 	annotations := obj.GetAnnotations()
 	wave, staged := annotations[ArgoWave]
-	order := Order{Before: SplitList(annotations[BeforeAnnotation])}
+	order := Order{Before: SplitList(annotations[BeforeAnnotation]), After: SplitList(annotations[AfterAnnotation])}
 	if KindOf(obj).Kind == "Job" {
 		order.Staged = staged
 		for _, annotation := range []string{HelmHook, ArgoHook} { // Argo CD's own annotation takes precedence
@@ -158,10 +159,10 @@ func (s *Source) SetJob(run string, order Order) {
 	s.SetOrder(order)
 }
 
-// SetOrder records the Order of the workload that the Source declares, if it makes other workloads wait.
+// SetOrder records the Order of the workload that the Source declares, if it names other workloads or makes them wait.
 func (s *Source) SetOrder(order Order) {
 	delete(s.Annotations, orderAnnotation)
-	if len(order.Before) == 0 && !order.Staged {
+	if len(order.Before)+len(order.After) == 0 && !order.Staged {
 		return
 	}
 	text, err := json.Marshal(order)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -29,7 +30,7 @@ func (w *orderedWorkload) isOrderedByNamespace() bool {
 // checkOrder reports workloads that name an undeclared workload, and workloads that wait for each other.
 func (c *checker) checkOrder(unparsed *decode.Unparsed) {
 	all := c.apps.workloads
-	if !slices.ContainsFunc(all, func(w *orderedWorkload) bool { return len(w.order.Before) > 0 }) {
+	if !slices.ContainsFunc(all, func(w *orderedWorkload) bool { return len(w.order.Before)+len(w.order.After) > 0 }) {
 		return // hooks and waves alone form no cycle
 	}
 	byName := map[string]*orderedWorkload{} // keyed by namespace/Kind/name
@@ -71,20 +72,42 @@ func orderHooks(workloads []*orderedWorkload, precedes func(a, b *orderedWorkloa
 	}
 }
 
-// addOrderTargets adds the edges of a workload's BeforeAnnotation.
+// addOrderTargets adds the edges of a workload's BeforeAnnotation and AfterAnnotation.
 func (c *checker) addOrderTargets(w *orderedWorkload, byName map[string]*orderedWorkload, unparsed *decode.Unparsed) {
-	for _, target := range w.order.Before {
+	find := func(target string, at yamltree.Position, field string) *orderedWorkload {
 		kind, name, _ := strings.Cut(target, "/")
 		valid := name != "" && !strings.Contains(name, "/") && slices.Contains(object.OrderedKinds(), kind)
-		if next := byName[w.ID.Namespace+"/"+target]; next != nil {
-			w.precede(&next.step)
-		} else if valid && !unparsed.MayDeclare(kind, name) { // validation reports bad targets
+		other := byName[w.ID.Namespace+"/"+target]
+		if other == nil && valid && !unparsed.MayDeclare(kind, name) { // validation reports bad targets
 			const text = "%s %s is not declared in the repository: correct the name, or remove it from the list"
 			id := decode.Identity{Kind: kind, Namespace: w.ID.Namespace, Name: name}
-			c.addUndeclared(id, w.ProblemAt(object.CodeUndeclaredReference, w.Facts.Before, decode.BeforeField,
-				text, kind, id.String()))
+			c.addUndeclared(id, w.ProblemAt(object.CodeUndeclaredReference, at, field, text, kind, id.String()))
+		}
+		return other
+	}
+	for _, target := range w.order.Before {
+		if next := find(target, w.Facts.Before, decode.BeforeField); next != nil {
+			w.precede(&next.step)
 		}
 	}
+	for _, d := range w.order.Dependencies() {
+		if previous := find(d.Target(), w.Facts.After, decode.AfterField); previous != nil {
+			previous.precede(&w.step)
+		}
+	}
+}
+
+// annotationOrdering returns the annotation of w that puts it before next, or after previous. field is "" if there is
+// none.
+func (w *orderedWorkload) annotationOrdering(previous, next *orderedWorkload) (at yamltree.Position, field string) {
+	namesPrevious := func(d object.Dependency) bool { return d.Target() == previous.name() }
+	switch {
+	case next.ID.Namespace == w.ID.Namespace && slices.Contains(w.order.Before, next.name()):
+		return w.Facts.Before, decode.BeforeField
+	case previous.ID.Namespace == w.ID.Namespace && slices.ContainsFunc(w.order.Dependencies(), namesPrevious):
+		return w.Facts.After, decode.AfterField
+	}
+	return at, ""
 }
 
 // reportCycle describes a cycle, positioned at a workload whose annotation is part of the cycle. Such a workload always
@@ -97,8 +120,8 @@ func (c *checker) reportCycle(edges []*edge) {
 		}
 	}
 	for i, first := range cycle {
-		next := cycle[(i+1)%len(cycle)]
-		if next.ID.Namespace != first.ID.Namespace || !slices.Contains(first.order.Before, next.name()) {
+		at, field := first.annotationOrdering(cycle[(i+len(cycle)-1)%len(cycle)], cycle[(i+1)%len(cycle)])
+		if field == "" {
 			continue
 		}
 		names := []string{object.Shorten(first.name())}
@@ -107,8 +130,7 @@ func (c *checker) reportCycle(edges []*edge) {
 		}
 		const text = "the order forms a cycle, so none of these would start: %s before %s; " +
 			"remove an entry from this list, or change a hook or sync wave"
-		c.add(first.ProblemAt(object.CodeConflict, first.Facts.Before, decode.BeforeField, text,
-			strings.Join(names, " before "), names[0]))
+		c.add(first.ProblemAt(object.CodeConflict, at, field, text, strings.Join(names, " before "), names[0]))
 		return
 	}
 }

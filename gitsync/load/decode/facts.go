@@ -17,6 +17,7 @@ type Facts struct {
 	Class     yamltree.Position // the position of spec.loadBalancerClass
 	Scale     *ScaleFacts
 	Before    yamltree.Position // the position of object.BeforeAnnotation
+	After     yamltree.Position // the position of object.AfterAnnotation
 	// PlainValue is the position of a Secret's first value that is not encrypted, or zero if there is none.
 	PlainValue yamltree.Position
 }
@@ -54,6 +55,9 @@ func factsOf(obj object.Object, v *yamltree.Value) Facts {
 	if obj.GetAnnotations()[object.BeforeAnnotation] != "" {
 		_, f.Before, _ = v.Lookup(BeforeField)
 	}
+	if obj.GetAnnotations()[object.AfterAnnotation] != "" {
+		_, f.After, _ = v.Lookup(AfterField)
+	}
 	f.addStorage(obj, v)
 	f.Scale = scaleFactsOf(obj, v)
 	return f
@@ -77,3 +81,6 @@ func (ref Reference) IsRootCA() bool {
 
 // BeforeField is the path of the annotation that makes other workloads wait for a Job.
 const BeforeField = "metadata.annotations[" + object.BeforeAnnotation + "]"
+
+// AfterField is the path of the annotation that makes a workload wait for others.
+const AfterField = "metadata.annotations[" + object.AfterAnnotation + "]"

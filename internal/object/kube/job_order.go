@@ -15,16 +15,36 @@ import (
 // strictOrderedMeta is strictMeta for the workloads that others can wait for. It checks annotations instead of obj's.
 func strictOrderedMeta(obj object.Object, annotations map[string]string) field.ErrorList {
 	metadata := field.NewPath("metadata")
-	targets, isSet := annotations[object.BeforeAnnotation]
-	if isSet {
+	targets, hasTargets := annotations[object.BeforeAnnotation]
+	dependencies, hasDependencies := annotations[object.AfterAnnotation]
+	if hasTargets || hasDependencies {
 		annotations = maps.Clone(annotations)
 		delete(annotations, object.BeforeAnnotation)
+		delete(annotations, object.AfterAnnotation)
 	}
 	errs := validateReservedKeys(metadata, obj.GetLabels(), annotations)
-	if why := targetsProblem(object.SplitList(targets)); isSet && why != "" {
+	if why := targetsProblem(object.SplitList(targets)); hasTargets && why != "" {
 		errs = append(errs, field.Forbidden(metadata.Child("annotations").Key(object.BeforeAnnotation), why))
 	}
+	if why := dependenciesProblem(obj, object.SplitList(dependencies)); hasDependencies && why != "" {
+		errs = append(errs, field.Forbidden(metadata.Child("annotations").Key(object.AfterAnnotation), why))
+	}
 	return errs
+}
+
+func dependenciesProblem(obj object.Object, entries []string) string {
+	var targets []string
+	for _, entry := range entries {
+		d, ok := object.ParseDependency(entry)
+		if !ok {
+			return "supports only the options :started, :optional and :restart" + gotSuffix(entry)
+		}
+		if d.Restart && !slices.Contains(object.RollingKinds(), object.KindOf(obj).Kind) {
+			return "can have :restart only on these kinds: " + strings.Join(object.RollingKinds(), ", ")
+		}
+		targets = append(targets, d.Target())
+	}
+	return targetsProblem(targets)
 }
 
 // strictOrder checks the annotations that order a Job within a commit.

@@ -55,7 +55,7 @@ func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.Error
 			if key == object.UsesAnnotation {
 				detail = "is only valid as an annotation of a Pod or a Pod template: move it there"
 			}
-			if key == object.BeforeAnnotation {
+			if key == object.BeforeAnnotation || key == object.AfterAnnotation {
 				detail = "is only valid in the metadata of a workload other than a CronJob: move it there, or remove it"
 			}
 			if slices.Contains(ClaimSettings, key) {

@@ -1,0 +1,139 @@
+package controllers_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/deployment"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/prepull"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+// dependent returns a workload with one Pod that waits for the given dependencies, if there are any.
+func dependent(kind, name, image, after string) string {
+	if after != "" {
+		after = fmt.Sprintf("%s: %q", object.AfterAnnotation, after)
+	}
+	if kind == "Job" {
+		return jobManifest(name, image, after, "")
+	}
+	return strings.ReplaceAll(webManifest(kind, image, after), ": web", ": "+name)
+}
+
+// startContainer reports that the container of a Pod runs. It does not make the Pod ready.
+func (r *repo) startContainer(image string) {
+	pod := r.running(image).DeepCopy()
+	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: running}}
+	statetest.Update(r.t, r.store, func(tx *state.Txn) { tx.SetStatus(pod) })
+	r.run()
+}
+
+func TestStartedDependencyNeedNotBeReady(t *testing.T) {
+	for _, kind := range object.OrderedKinds() {
+		t.Run(kind, func(t *testing.T) {
+			r := newRepo(t, object.ClusterSpec{})
+			r.commit(dependent(kind, "db", "broken:1", ""),
+				dependent("Deployment", "eager", "eager:1", kind+"/db:started"),
+				dependent("Deployment", "patient", "patient:1", kind+"/db"))
+			r.mustHaveStarted("broken:1")
+			eager, _ := state.Get[*appsv1.Deployment](r.store.View(), state.Key{Namespace: "default", Name: "eager"})
+			got := object.KindOf(eager).Workload.Rollout(eager).Message
+			if want := "waits for " + kind + " db to start"; got != want {
+				t.Errorf("the message is %q, want %q", got, want)
+			}
+			r.startContainer("broken:1")
+			r.mustHaveStarted("eager:1")
+		})
+	}
+}
+
+func TestOldPodsDoNotMeetStartedDependency(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	const after = "Deployment/db:started"
+	r.commit(dependent("Deployment", "db", "db:1", ""), dependent("Deployment", "app", "app:1", after))
+	r.startContainer("db:1")
+	r.mustHaveStarted("app:1", "db:1")
+	r.commit(dependent("Deployment", "db", "broken:1", ""), dependent("Deployment", "app", "app:2", after))
+	r.mustHaveStarted("broken:1")
+	r.startContainer("broken:1")
+	r.mustHaveStarted("app:2")
+}
+
+func TestOrderPassesThroughUnchangedWorkload(t *testing.T) {
+	release := func(version string) []string {
+		return []string{
+			dependent("Job", "migrate", "migrate:"+version, ""),
+			dependent("Deployment", "api", "api:1", "Job/migrate"),
+			dependent("Deployment", "proxy", "proxy:"+version, "Deployment/api"),
+		}
+	}
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(release("1")...)
+	r.exit("migrate:1", 0, "")
+	r.mustHaveStarted("api:1", "migrate:1", "proxy:1")
+	r.commit(release("2")...)
+	r.mustHaveStarted("migrate:2")
+	r.mustHavePhase(object.RevisionActive, "Deployment default/proxy waits for Job migrate to succeed")
+	r.exit("migrate:2", 0, "")
+	r.mustHaveStarted("proxy:2")
+}
+
+func TestOptionalDependencyMayFail(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(dependent("Job", "seed", "seed:1", ""), dependent("Deployment", "db", "broken:1", ""),
+		dependent("Deployment", "a", "a:1", "Job/seed:optional"),
+		dependent("Deployment", "b", "b:1", "Deployment/db:optional"),
+		dependent("Deployment", "c", "c:1", "Job/seed"))
+	r.mustHaveStarted("broken:1", "seed:1")
+	r.exit("seed:1", 1, "")
+	r.mustHaveStarted("a:1")
+	r.advanceClock(object.ProgressDeadline + time.Minute)
+	r.mustHaveStarted("b:1")
+}
+
+func TestDependentsRestartWithTheirDependency(t *testing.T) {
+	release := func(db string) []string {
+		return []string{
+			dependent("Deployment", "db", db, ""),
+			dependent("Deployment", "api", "api:1", "Deployment/db:restart"),
+			dependent("Deployment", "proxy", "proxy:1", "Deployment/api:restart"),
+			dependent("Deployment", "other", "other:1", "Deployment/db"),
+		}
+	}
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(release("db:1")...)
+	r.mustHaveStarted("api:1", "db:1", "other:1", "proxy:1")
+	r.commit(release("db:2")...)
+	r.mustHaveStarted("api:1", "db:2", "proxy:1")
+	r.commit(release("db:2")...)
+	r.mustHaveStarted()
+}
+
+func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
+	for want, others := range map[string][]object.Object{"app:1": nil, "": {nodeThatIsReady("n2")}} {
+		r := newRepo(t, object.ClusterSpec{}, others...)
+		node := func() *corev1.Node {
+			node, _ := state.Get[*corev1.Node](r.store.View(), state.Key{Name: "n1"})
+			return node.DeepCopy()
+		}
+		n1 := node()
+		pulls := corev1.NodeCondition{Type: object.PullCondition, Status: corev1.ConditionTrue}
+		n1.Status.Conditions = append(n1.Status.Conditions, pulls)
+		statetest.Update(t, r.store, func(tx *state.Txn) { tx.SetStatus(n1) })
+		r.settler = engine.NewSerialRunner(r.store, []engine.Controller{deployment.Controller(), prepull.Controller()})
+		r.run()
+		r.commit(dependent("Deployment", "db", "db:1", ""), dependent("Deployment", "app", "app:1", "Deployment/db"))
+		if got := node().Annotations[object.PullAnnotation]; got != want {
+			t.Errorf("with %d other nodes, n1 is asked to pull %q, want %q", len(others), got, want)
+		}
+	}
+}
