@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -39,6 +40,7 @@ type converter struct {
 
 	namespace     *Object
 	dockerVolumes map[string]object.DockerVolume // by claim
+	reported      []project.Key                  // the keys with a problem or a note
 }
 
 // service is a Compose service, and the container that it becomes.
@@ -50,6 +52,11 @@ type service struct {
 	container corev1.Container
 	options   object.ContainerOptions
 	origins   map[string]project.Key // by field path below the container
+
+	written      *yamltree.Value // its keys, without defaults
+	variables    *Object         // the Secret with its secret variables, or nil
+	dependencies []dependency
+	mustComplete bool // another service waits for it to complete
 }
 
 // pod is the Pod template of a workload.
@@ -76,6 +83,7 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.addNetworks()
 	c.addRoutes()
 	c.addWorkloads()
+	c.checkKeys()
 	return c.Result, nil
 }
 
@@ -103,7 +111,7 @@ func (c *converter) add(value any, key project.Key) *Object {
 // refuse rejects the project because of a key. The message follows the key, and says what to do.
 func (c *converter) refuse(code object.ProblemCode, key project.Key, format string, args ...any) {
 	problem := c.project.Place(key).Problem(code, "%s: %s", key, fmt.Sprintf(format, args...))
-	c.Problems = append(c.Problems, problem)
+	c.Problems, c.reported = append(c.Problems, problem), append(c.reported, key)
 }
 
 // note tells the user about a key. Equal messages share one note.
@@ -111,4 +119,5 @@ func (c *converter) note(code object.ProblemCode, key project.Key, format string
 	text := fmt.Sprintf(format, args...)
 	note := c.project.Place(key).Problem(code, "%s: %s", key, text)
 	c.Notes = append(c.Notes, source.Finding{Note: note, Cause: text})
+	c.reported = append(c.reported, key)
 }

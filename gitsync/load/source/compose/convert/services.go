@@ -17,7 +17,7 @@ func (c *converter) listServices() {
 	byName := map[string]*service{}
 	for _, name := range slices.Sorted(maps.Keys(c.project.Services)) {
 		s := &service{ServiceConfig: c.project.Services[name], key: project.Key{"services", name}}
-		s.Name = name
+		s.Name, s.written = name, c.written(s.key)
 		s.name, s.origins = objectName(name), map[string]project.Key{}
 		if other := byName[s.name]; other != nil {
 			c.refuse(object.CodeConflict, s.key, "would run under the name %s, like the service %s: rename one of them",
@@ -28,6 +28,7 @@ func (c *converter) listServices() {
 	}
 	var guests []*service
 	for _, s := range c.services {
+		c.listDependencies(s)
 		if c.networkOwner(s) == s {
 			c.newPod(s)
 		} else {

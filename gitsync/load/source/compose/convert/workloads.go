@@ -1,16 +1,24 @@
 package convert
 
 import (
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
-	"strings"
+	"maps"
+	"math"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
+
+// filesAnnotation on the template of a Job holds a digest of its ConfigMaps, so that it runs again when they change.
+const filesAnnotation = "compose.mainstay.dev/files"
 
 // addNamespace adds the project's Namespace.
 func (c *converter) addNamespace() {
@@ -23,11 +31,9 @@ func (c *converter) addNamespace() {
 // addWorkloads adds the workload of each Pod.
 func (c *converter) addWorkloads() {
 	for _, s := range c.services {
-		s.container.Name, s.container.Image = s.name, s.Image
-		s.container.ImagePullPolicy = corev1.PullIfNotPresent
-		s.origins["image"] = s.key.Child("image")
-		c.setEnvironment(s)
+		c.setContainer(s)
 	}
+	c.setOrder()
 	for _, s := range c.services {
 		if s.pod.owner == s {
 			c.addWorkload(s.pod)
@@ -35,29 +41,145 @@ func (c *converter) addWorkloads() {
 	}
 }
 
+// kindOf returns the kind of a Pod's workload.
+func (c *converter) kindOf(p *pod) string {
+	switch {
+	case c.isJob(p):
+		return "Job"
+	case p.owner.deploy().Mode == "global" && !p.hasClaim():
+		return "DaemonSet"
+	}
+	return "Deployment"
+}
+
+// isJob reports whether a Pod runs to completion.
+func (c *converter) isJob(p *pod) bool {
+	return len(p.services) == 1 && (p.owner.mustComplete || p.owner.deploy().Mode == "replicated-job")
+}
+
 func (c *converter) addWorkload(p *pod) {
-	d := &appsv1.Deployment{ObjectMeta: c.meta(p.owner.name)}
-	d.APIVersion, d.Kind = "apps/v1", "Deployment"
-	o := c.add(d, p.owner.key)
-	spec := &p.template.Spec
-	spec.EnableServiceLinks, spec.AutomountServiceAccountToken = ptr.To(false), ptr.To(false)
-	for i, s := range p.services {
-		spec.Containers = append(spec.Containers, s.container)
-		s.options.Annotate(p.template.Annotations, s.name)
-		path := fmt.Sprintf("spec.template.spec.containers[%d]", i)
-		o.Origins[path] = s.key
+	origins := c.finishTemplate(p)
+	meta := c.meta(p.owner.name)
+	meta.Labels, meta.Annotations = c.selector(p.owner), p.annotations
+	var workload any
+	switch c.kindOf(p) {
+	case "Job":
+		workload = c.job(p, meta)
+	case "DaemonSet":
+		workload = c.daemonSet(p, meta)
+	default:
+		workload = c.deployment(p, meta)
+	}
+	o := c.add(workload, p.owner.key)
+	maps.Copy(o.Origins, origins)
+	o.Origins["metadata.annotations["+object.AfterAnnotation+"]"] = p.owner.key.Child("depends_on")
+	o.Origins["spec.replicas"] = p.owner.scaleKey()
+	o.Origins["spec.strategy"] = p.owner.key.Child("deploy", "update_config")
+}
+
+// finishTemplate gives a template its containers and options. It returns their origins within the workload.
+func (c *converter) finishTemplate(p *pod) map[string]project.Key {
+	spec, origins := &p.template.Spec, map[string]project.Key{}
+	spec.EnableServiceLinks, spec.AutomountServiceAccountToken = new(false), new(false)
+	c.setSharedSettings(p)
+	for _, s := range c.startOrder(p) {
+		list, field := &spec.Containers, "containers"
+		if c.setRole(s) {
+			list, field = &spec.InitContainers, "initContainers"
+		}
+		path := fmt.Sprintf("spec.template.spec.%s[%d]", field, len(*list))
+		*list = append(*list, s.container)
+		origins[path] = s.key
 		for field, key := range s.origins {
-			o.Origins[strings.TrimSuffix(path+"."+field, ".")] = key
+			origins[path+"."+field] = key
+		}
+		options := map[string]string{}
+		s.options.Annotate(options, s.name)
+		for name, value := range options {
+			p.template.Annotations[name] = value
+			origins[annotationPath(name)] = s.optionKey(name)
 		}
 	}
 	for field, key := range p.origins {
-		o.Origins["spec.template."+field] = key
+		origins["spec.template."+field] = key
 	}
 	p.options.Annotate(p.template.Annotations)
-	p.annotations[object.RollOnConfigAnnotation] = "true"
-	d.Labels, d.Annotations = c.selector(p.owner), p.annotations
-	d.Spec.Replicas = ptr.To(int32(p.owner.GetScale()))
-	d.Spec.Selector = &metav1.LabelSelector{MatchLabels: c.selector(p.owner)}
-	d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType
-	d.Spec.Template = p.template
+	return origins
 }
+
+func annotationPath(name string) string { return "spec.template.metadata.annotations[" + name + "]" }
+
+func (c *converter) deployment(p *pod, meta metav1.ObjectMeta) *appsv1.Deployment {
+	d := &appsv1.Deployment{ObjectMeta: meta}
+	d.APIVersion, d.Kind = "apps/v1", "Deployment"
+	d.Annotations[object.RollOnConfigAnnotation] = "true"
+	d.Spec = appsv1.DeploymentSpec{
+		Replicas:        new(clamp32(int64(p.owner.GetScale()))),
+		Selector:        &metav1.LabelSelector{MatchLabels: c.selector(p.owner)},
+		Template:        p.template,
+		Strategy:        c.strategy(p),
+		MinReadySeconds: p.owner.updateDelay(),
+	}
+	if slowest := p.secondsUntilUnhealthy() + int64(d.Spec.MinReadySeconds); slowest >= defaultDeadlineSeconds {
+		d.Spec.ProgressDeadlineSeconds = new(clamp32(slowest + defaultDeadlineSeconds))
+	}
+	return d
+}
+
+const defaultDeadlineSeconds = int64(object.ProgressDeadline / 1e9)
+
+func (c *converter) daemonSet(p *pod, meta metav1.ObjectMeta) *appsv1.DaemonSet {
+	d := &appsv1.DaemonSet{ObjectMeta: meta}
+	d.APIVersion, d.Kind = "apps/v1", "DaemonSet"
+	d.Annotations[object.RollOnConfigAnnotation] = "true"
+	d.Spec = appsv1.DaemonSetSpec{
+		Selector:        &metav1.LabelSelector{MatchLabels: c.selector(p.owner)},
+		Template:        p.template,
+		MinReadySeconds: p.owner.updateDelay(),
+	}
+	surge, unavailable := c.updateLimits(p)
+	d.Spec.UpdateStrategy.RollingUpdate = &appsv1.RollingUpdateDaemonSet{MaxSurge: &surge, MaxUnavailable: &unavailable}
+	return d
+}
+
+func (c *converter) job(p *pod, meta metav1.ObjectMeta) *batchv1.Job {
+	j := &batchv1.Job{ObjectMeta: meta}
+	j.APIVersion, j.Kind = "batch/v1", "Job"
+	delete(j.Annotations, object.RollOnConfigAnnotation)
+	j.Spec.Template = p.template
+	j.Spec.Template.Spec.RestartPolicy, j.Spec.BackoffLimit = corev1.RestartPolicyNever, new(int32(0))
+	if policy := c.restartPolicy(p.owner); policy.condition != object.RestartNo {
+		j.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+		j.Spec.BackoffLimit = new(ptr.Deref(policy.retries, math.MaxInt32))
+	}
+	if replicas := clamp32(int64(p.owner.GetScale())); replicas != 1 {
+		j.Spec.Completions, j.Spec.Parallelism = &replicas, &replicas
+	}
+	if digest := c.filesDigest(&p.template.Spec); digest != "" {
+		j.Spec.Template.Annotations[filesAnnotation] = digest
+	}
+	return j
+}
+
+// filesDigest returns a digest of the ConfigMaps that a Pod uses, or "". It omits Secrets: anybody could test guesses
+// of their values against it.
+func (c *converter) filesDigest(spec *corev1.PodSpec) string {
+	used := map[string]bool{}
+	for ref := range object.References(spec) {
+		used[ref.Name] = used[ref.Name] || ref.Kind == "ConfigMap"
+	}
+	var data []any
+	for _, o := range c.Objects {
+		if files, ok := o.Value.(*corev1.ConfigMap); ok && used[files.Name] {
+			data = append(data, files.Data, files.BinaryData)
+		}
+	}
+	if data == nil {
+		return ""
+	}
+	text, _ := json.Marshal(data) // maps of text can always be encoded
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+func clamp32(n int64) int32 { return int32(min(n, math.MaxInt32)) }

@@ -1,0 +1,115 @@
+package convert
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// setSecurity converts privileged, read_only, cap_add, cap_drop and security_opt.
+func (c *converter) setSecurity(s *service) {
+	var context corev1.SecurityContext
+	if s.Privileged {
+		context.Privileged, s.origins["securityContext.privileged"] = new(true), s.key.Child("privileged")
+	}
+	if s.ReadOnly {
+		context.ReadOnlyRootFilesystem = new(true)
+		s.origins["securityContext.readOnlyRootFilesystem"] = s.key.Child("read_only")
+	}
+	if len(s.CapAdd)+len(s.CapDrop) > 0 {
+		context.Capabilities = &corev1.Capabilities{Add: capabilities(s.CapAdd), Drop: capabilities(s.CapDrop)}
+		s.origins["securityContext.capabilities.add"] = s.key.Child("cap_add")
+		s.origins["securityContext.capabilities.drop"] = s.key.Child("cap_drop")
+	}
+	for i, option := range s.SecurityOpt {
+		key := s.key.Child("security_opt", i)
+		switch field := applySecurityOption(&context, option); {
+		case field == "":
+			c.refuse(object.CodeUnsupportedValue, key, "is not supported: use no-new-privileges, seccomp=unconfined, "+
+				"apparmor=PROFILE or label=…, or remove it")
+		case s.Privileged && context.AllowPrivilegeEscalation != nil:
+			c.refuse(object.CodeConflict, key, "no-new-privileges cannot be combined with privileged: "+
+				"remove it, or replace privileged with cap_add and devices")
+			context.AllowPrivilegeEscalation = nil
+		default:
+			s.origins["securityContext."+field] = key
+		}
+	}
+	if context != (corev1.SecurityContext{}) {
+		s.container.SecurityContext = &context
+	}
+}
+
+// capabilities returns names as Kubernetes writes them. Docker accepts any case, and the prefix CAP_.
+func capabilities(names []string) (all []corev1.Capability) {
+	for _, name := range names {
+		all = append(all, corev1.Capability(strings.TrimPrefix(strings.ToUpper(name), "CAP_")))
+	}
+	return all
+}
+
+// applySecurityOption applies an entry of security_opt. It returns the field for it, or "" if there is none.
+func applySecurityOption(context *corev1.SecurityContext, option string) (field string) {
+	name, value := option, ""
+	if i := strings.IndexAny(option, ":="); i >= 0 {
+		name, value = option[:i], option[i+1:]
+	}
+	switch {
+	case name == "no-new-privileges":
+		isSet, err := strconv.ParseBool(cmp.Or(value, "true"))
+		if err != nil {
+			return ""
+		}
+		if isSet {
+			context.AllowPrivilegeEscalation = new(false)
+		}
+		return "allowPrivilegeEscalation"
+	case name == "seccomp" && value == "unconfined":
+		context.SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeUnconfined}
+		return "seccompProfile"
+	case name == "seccomp" && value == "builtin":
+		context.SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}
+		return "seccompProfile"
+	case name == "apparmor" && value != "":
+		context.AppArmorProfile = appArmorProfile(value)
+		return "appArmorProfile"
+	case name == "label":
+		context.SELinuxOptions = cmp.Or(context.SELinuxOptions, &corev1.SELinuxOptions{})
+		if applySELinuxLabel(context.SELinuxOptions, value) {
+			return "seLinuxOptions"
+		}
+	}
+	return ""
+}
+
+func appArmorProfile(name string) *corev1.AppArmorProfile {
+	switch name {
+	case "unconfined":
+		return &corev1.AppArmorProfile{Type: corev1.AppArmorProfileTypeUnconfined}
+	case "docker-default":
+		return &corev1.AppArmorProfile{Type: corev1.AppArmorProfileTypeRuntimeDefault}
+	}
+	return &corev1.AppArmorProfile{Type: corev1.AppArmorProfileTypeLocalhost, LocalhostProfile: &name}
+}
+
+func applySELinuxLabel(options *corev1.SELinuxOptions, label string) (ok bool) {
+	switch part, value, _ := strings.Cut(label, ":"); part {
+	case "disable":
+		options.Type = "spc_t" // the type of a container without separation
+	case "user":
+		options.User = value
+	case "role":
+		options.Role = value
+	case "type":
+		options.Type = value
+	case "level":
+		options.Level = value
+	default:
+		return false
+	}
+	return true
+}
