@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -68,6 +69,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		Secrets: func(image string) runtime.PullSecrets {
 			return w.images.pullSecrets(req.pod, image).fetch
 		},
+		BeforeStart: func() { w.waitForNames(ctx, req) },
 	})
 	if errors.Is(err, runtime.ErrNoFiles) && mountErr != nil {
 		err = mountErr
@@ -84,6 +86,13 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		o.Config = config
 		w.recordStarted(o, req)
 	}, nil
+}
+
+// waitForNames delays a container on Compose's networks until its first query and its first connection can succeed.
+func (w *podWorker) waitForNames(ctx context.Context, req startRequest) {
+	if options, _ := object.PodOptionsOf(req.pod.Annotations); options.DockerDNS && !req.pod.Spec.HostNetwork {
+		w.routes.WaitForNames(ctx, req.pod.UID, req.sandbox.IP.String())
+	}
 }
 
 // recordStarted records the container instance before a relist shows it, so that the next step need not wait for a

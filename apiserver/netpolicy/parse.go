@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // policy is a NetworkPolicy with its selectors parsed.
@@ -53,6 +54,13 @@ func parse(p *networkingv1.NetworkPolicy) policy {
 			rules = append(rules, parseRule(p.Namespace, r.To, r.Ports))
 		}
 		out.egress = &rules
+	}
+	if p.Annotations[object.BlocksExcludePodsAnnotation] == "true" {
+		for r := range out.rules() {
+			for i := range r.blocks {
+				r.blocks[i].NoPods = true
+			}
+		}
 	}
 	return out
 }

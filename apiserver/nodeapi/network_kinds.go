@@ -152,16 +152,24 @@ func networkKindNamed(name string) networkKind {
 	return networkKinds[slices.IndexFunc(networkKinds, func(k networkKind) bool { return k.name == name })]
 }
 
-// serviceDiffers reports whether a change of a Service matters to nodes. Only the spec and the LoadBalancer annotations
+// serviceDiffers reports whether a change of a Service matters to nodes. Only the spec and nodeAnnotations
 // matter. The generation increases only when the spec changes.
 func serviceDiffers(old, cur *corev1.Service) bool {
 	return old == nil || cur == nil || old.UID != cur.UID || old.Generation != cur.Generation ||
-		!maps.Equal(object.BalancerAnnotations(old), object.BalancerAnnotations(cur))
+		!maps.Equal(nodeAnnotations(old), nodeAnnotations(cur))
+}
+
+// nodeAnnotations returns the annotations of a Service that nodes read, or nil if there are none.
+func nodeAnnotations(svc *corev1.Service) map[string]string {
+	if object.HasServiceNames(svc) { // it is headless, so it is no LoadBalancer
+		return map[string]string{object.NamesAnnotation: svc.Annotations[object.NamesAnnotation]}
+	}
+	return object.BalancerAnnotations(svc)
 }
 
 func addService(_ state.Reader, svc *corev1.Service, resp *nodeproto.NetworkResponse) bool {
 	minimal := corev1.Service{ObjectMeta: minimalMeta(&svc.ObjectMeta, nil), Spec: svc.Spec}
-	minimal.Annotations = object.BalancerAnnotations(svc)
+	minimal.Annotations = nodeAnnotations(svc)
 	resp.Services = append(resp.Services, minimal)
 	return true
 }
@@ -170,6 +178,9 @@ func sliceDiffers(_, _ *discoveryv1.EndpointSlice) bool { return true }
 
 func addSlice(_ state.Reader, s *discoveryv1.EndpointSlice, resp *nodeproto.NetworkResponse) bool {
 	labels := map[string]string{discoveryv1.LabelServiceName: s.Labels[discoveryv1.LabelServiceName]}
+	if owner := metav1.GetControllerOfNoCopy(s); owner == nil || owner.Kind != "Service" {
+		labels[nodeproto.DeclaredSliceLabel] = "true"
+	}
 	resp.EndpointSlices = append(resp.EndpointSlices, discoveryv1.EndpointSlice{
 		ObjectMeta:  minimalMeta(&s.ObjectMeta, labels),
 		AddressType: s.AddressType,

@@ -56,6 +56,10 @@ type RouterSettings struct {
 	TrustedProxies []string `json:"trustedProxies,omitempty"` // CIDRs
 }
 
+// DeclaredSliceLabel marks an EndpointSlice that does not come from its Service's selector. Its addresses may be those
+// of any namespace's Pods.
+const DeclaredSliceLabel = "mainstay.dev/declared"
+
 // Kinds of a NetworkRef.
 const (
 	KindPeer          = "Peer"
@@ -121,6 +125,7 @@ type PolicyRule struct {
 type PolicyBlock struct {
 	CIDR   string   `json:"cidr"`
 	Except []string `json:"except,omitempty"`
+	NoPods bool     `json:"noPods,omitempty"` // the addresses of PolicyRule.EveryPod are exceptions too
 }
 
 // PolicyPort is a range of destination ports.

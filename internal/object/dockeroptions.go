@@ -20,8 +20,11 @@ type PodOptions struct {
 	// Files has the options of projected volumes, by name.
 	Files map[string]FileOptions `json:"files,omitempty"`
 
-	// Networks lists the Compose networks that the Pod is on.
-	Networks []string `json:"networks,omitempty"`
+	// DockerDNS marks a Pod whose Service has a NamesAnnotation. The node's DNS also responds at 127.0.0.11, and
+	// containers start once the node knows the Pod's names and NetworkPolicies.
+	DockerDNS bool `json:"dockerDNS,omitempty"`
+	// ExtraHosts maps names to addresses in /etc/hosts. Unlike hostAliases, it allows underscores and HostGateway.
+	ExtraHosts map[string][]string `json:"extraHosts,omitempty"`
 
 	// Project is the name of the Pod's Compose project, as Compose writes it.
 	Project string `json:"project,omitempty"`

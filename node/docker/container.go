@@ -65,6 +65,9 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 		return nil // an earlier call already tried to start the container
 	}
 	defer cm.engine.cache.markStarting(id)()
+	if cfg.BeforeStart != nil {
+		cfg.BeforeStart()
+	}
 	if err := cm.engine.startContainerByID(ctx, id); err != nil {
 		return startError(cfg, err)
 	}

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
@@ -37,7 +40,28 @@ func (ef *etcFiles) writeHosts(p *corev1.Pod, ip netip.Addr) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if options, _ := object.PodOptionsOf(p.Annotations); len(options.ExtraHosts) > 0 {
+		servers, err := ef.network.nameservers()
+		if err != nil {
+			return "", err
+		}
+		content = appendExtraHosts(content, options.ExtraHosts, servers[0]) // the first is the node's own address
+	}
 	return ef.writePodFile(p, hostsFile, content)
+}
+
+// appendExtraHosts appends the entries of the option extraHosts. gateway is where Pods reach this node.
+func appendExtraHosts(content []byte, hosts map[string][]string, gateway netip.Addr) []byte {
+	content = append(content, "\n# Entries added by extraHosts.\n"...)
+	for _, name := range slices.Sorted(maps.Keys(hosts)) {
+		for _, address := range hosts[name] {
+			if address == object.HostGateway {
+				address = gateway.String()
+			}
+			content = fmt.Appendf(content, "%s\t%s\n", address, name)
+		}
+	}
+	return content
 }
 
 // writePodFile writes a file that the Pod's containers mount, and returns its path. If writing fails, the file that was

@@ -247,6 +247,8 @@ type ContainerConfig struct {
 	Volumes map[string]corev1.PersistentVolume
 	// Secrets returns the pull Secrets for an image that is mounted as a volume. It may be nil.
 	Secrets func(image string) PullSecrets
+	// BeforeStart is called between creating the container and starting it. It may be nil.
+	BeforeStart func()
 }
 
 // File is a file in a volume.

@@ -31,7 +31,7 @@ func ReservedServiceReason(namespace, service string) string {
 }
 
 func strictService(svc *corev1.Service) field.ErrorList {
-	errs := strictMeta(svc)
+	errs := append(strictMeta(svc), strictServiceNames(svc)...)
 	if why := ReservedServiceReason(svc.Namespace, svc.Name); why != "" {
 		errs = append(errs, field.Forbidden(field.NewPath("metadata", "name"), why))
 	}

@@ -95,7 +95,7 @@ var validatorsByType = map[reflect.Type]validators{
 	reflect.TypeFor[*networkingv1.NetworkPolicy](): {
 		create: onCreate(validateNetworkPolicyCreate),
 		update: onUpdate(validateNetworkPolicyUpdate),
-		strict: strictFor(strictMeta[*networkingv1.NetworkPolicy]),
+		strict: strictFor(strictNetworkPolicy),
 	},
 	reflect.TypeFor[*networkingv1.IngressClass](): {
 		create: onCreate(networkingvalidation.ValidateIngressClass),

@@ -60,6 +60,23 @@ func (t *table) resolve(q dns.Question) answer {
 	return answer{rcode: dns.RcodeServerFailure}
 }
 
+// resolveOnNetworks is like resolve for a name on the networks of a client, which may be nil. See findOnNetworks.
+func (t *table) resolveOnNetworks(client *member, q dns.Question) (a answer, ok bool) {
+	if client == nil {
+		return answer{}, false
+	}
+	name := dns.CanonicalName(q.Name)
+	result, ok := t.findOnNetworks(client, name)
+	if !ok {
+		return answer{}, false
+	}
+	if !result.exists {
+		a.rcode = dns.RcodeNameError
+	}
+	a.records = result.records(q.Name, q.Qtype) // without an SOA record, clients do not cache that a Pod is missing
+	return a, true
+}
+
 // records returns a name's records of a type. An alias matches every query type.
 func (r lookupResult) records(name string, qtype uint16) (records []dns.RR) {
 	switch {

@@ -2,6 +2,7 @@ package dns
 
 import (
 	"container/list"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -26,6 +27,8 @@ type question struct {
 	qtype            uint16
 	dnssec           bool // the client wants DNSSEC records
 	checkingDisabled bool // the client accepts responses with unchecked signatures
+	// nameservers are the client's own. If the first is zero, the host's are used.
+	nameservers [maxServers]netip.Addr
 }
 
 // cache keeps upstream responses for their TTL. When it is full, it drops the least recently used ones.

@@ -3,6 +3,7 @@ package dns
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -33,7 +34,7 @@ func FuzzQuestion(f *testing.F) {
 		if r.Unpack(wire) != nil {
 			return
 		}
-		m, _ := s.respond(context.Background(), r)
+		m, _ := s.respond(context.Background(), r, netip.Addr{})
 		truncateResponse(m, r, networkUDP)
 		packed, err := m.Pack()
 		if err != nil {

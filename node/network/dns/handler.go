@@ -2,6 +2,7 @@ package dns
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
 	"github.com/miekg/dns"
@@ -20,7 +21,7 @@ const (
 // handle responds to one message.
 func (s *Server) handle(ctx context.Context, w dns.ResponseWriter, r *dns.Msg) {
 	start := time.Now()
-	m, from := s.respond(ctx, r)
+	m, from := s.respond(ctx, r, remoteAddress(w))
 	truncateResponse(m, r, w.RemoteAddr().Network())
 	err := w.WriteMsg(m)
 	s.metrics.observe(from, m.Rcode, time.Since(start))
@@ -29,8 +30,15 @@ func (s *Server) handle(ctx context.Context, w dns.ResponseWriter, r *dns.Msg) {
 	}
 }
 
+func remoteAddress(w dns.ResponseWriter) netip.Addr {
+	if remote, ok := w.RemoteAddr().(interface{ AddrPort() netip.AddrPort }); ok {
+		return remote.AddrPort().Addr().Unmap()
+	}
+	return netip.Addr{}
+}
+
 // respond returns the complete response to a message, before truncation.
-func (s *Server) respond(ctx context.Context, r *dns.Msg) (m *dns.Msg, from responseSource) {
+func (s *Server) respond(ctx context.Context, r *dns.Msg, sender netip.Addr) (m *dns.Msg, from responseSource) {
 	m = new(dns.Msg)
 	m.SetReply(r)
 	m.RecursionAvailable = true
@@ -44,17 +52,21 @@ func (s *Server) respond(ctx context.Context, r *dns.Msg) (m *dns.Msg, from resp
 		return m, fromNowhere
 	}
 	q := r.Question[0]
-	if name := dns.CanonicalName(q.Name); !table.isAuthoritative(name) {
-		return m, s.forward(ctx, m, r, name)
+	client := table.clientAt(sender)
+	a, isOnNetwork := table.resolveOnNetworks(client, q)
+	if !isOnNetwork {
+		if name := dns.CanonicalName(q.Name); !table.isAuthoritative(name) {
+			return m, s.forward(ctx, m, r, name, client)
+		}
+		a = table.resolve(q)
 	}
-	a := table.resolve(q)
 	m.Authoritative = true
 	m.Answer = a.records
 	m.Extra = a.additional
 	m.Ns = a.authority
 	m.Rcode = a.rcode
 	if a.alias != "" {
-		s.forward(ctx, m, r, a.alias)
+		s.forward(ctx, m, r, a.alias, client)
 	}
 	return m, fromCluster
 }
@@ -78,9 +90,16 @@ func validateQuery(r *dns.Msg) int {
 	return dns.RcodeSuccess
 }
 
-// forward adds the upstream response for a name.
-func (s *Server) forward(ctx context.Context, m, r *dns.Msg, name string) responseSource {
+// forward adds the upstream response for a name. client may be nil.
+func (s *Server) forward(ctx context.Context, m, r *dns.Msg, name string, client *member) responseSource {
 	q := question{name: name, qtype: r.Question[0].Qtype, checkingDisabled: r.CheckingDisabled}
+	if client != nil {
+		if client.Internal {
+			m.Rcode = dns.RcodeNameError
+			return fromNowhere
+		}
+		copy(q.nameservers[:], client.nameservers)
+	}
 	if opt := r.IsEdns0(); opt != nil {
 		q.dnssec = opt.Do()
 	}

@@ -1,6 +1,8 @@
 // Package dns is the DNS server of a node's Pods. It knows the names of Services and their endpoints, as Kubernetes'
 // DNS specification defines them. It forwards all other queries upstream to the host's nameservers, through a cache.
 //
+// For Pods on Compose's networks, it also resolves the names that Docker would; see member.
+//
 // It listens on one address, the gateway address of the node's Pod CIDR, and stores nothing on disk. It keeps serving
 // while no server is reachable. While the agent is down, the kernel sends queries to other nodes; see Standby. Start at
 // Server; table.find resolves a name.

@@ -132,7 +132,7 @@ func TestHeadlessServiceWithoutEndpointsIsNXDOMAIN(t *testing.T) {
 		"nas.":            dns.RcodeServerFailure,
 		"db.example.com.": dns.RcodeServerFailure,
 	} {
-		m, _ := s.respond(t.Context(), query("A", name))
+		m, _ := s.respond(t.Context(), query("A", name), netip.Addr{})
 		if m.Rcode != want || len(m.Answer) > 0 {
 			t.Errorf("%s: %s %v, want %s", name, dns.RcodeToString[m.Rcode], m.Answer, dns.RcodeToString[want])
 		}
@@ -175,7 +175,7 @@ func TestResponseIsTruncatedOnlyForUDP(t *testing.T) {
 
 func TestServerRejectsUnsupportedQueries(t *testing.T) {
 	s := New(Config{Node: "me", ResolvConf: noServers(t), Log: slog.New(slog.DiscardHandler)})
-	if m, _ := s.respond(t.Context(), query("A", "web.shop.svc.cluster.local.")); m.Rcode != dns.RcodeServerFailure {
+	if m, _ := s.respond(t.Context(), query("A", "web.shop.svc.cluster.local."), netip.Addr{}); m.Rcode != dns.RcodeServerFailure {
 		t.Errorf("before anything is known: %v", m)
 	}
 	check(t, s.Apply(t.Context(), exampleNetwork(), nodeproto.NetworkChange{}))
@@ -201,7 +201,7 @@ func TestServerRejectsUnsupportedQueries(t *testing.T) {
 		{query("AXFR", "cluster.local."), dns.RcodeRefused},
 		{query("A", "example.com."), dns.RcodeServerFailure},
 	} {
-		if m, _ := s.respond(t.Context(), tc.r); m.Rcode != tc.rcode || (len(m.Answer) > 0) != (tc.rcode == 0) {
+		if m, _ := s.respond(t.Context(), tc.r, netip.Addr{}); m.Rcode != tc.rcode || (len(m.Answer) > 0) != (tc.rcode == 0) {
 			t.Errorf("%v\nis answered by %v", tc.r, m)
 		}
 	}
@@ -266,7 +266,7 @@ func TestApplyDuringLookups(t *testing.T) {
 	for range 4 {
 		asking.Go(func() {
 			for changing.Err() == nil {
-				m, _ := s.respond(t.Context(), query("SRV", "_http._tcp.db.shop.svc.cluster.local."))
+				m, _ := s.respond(t.Context(), query("SRV", "_http._tcp.db.shop.svc.cluster.local."), netip.Addr{})
 				if len(m.Answer) == 0 {
 					t.Error("the name was absent")
 				}

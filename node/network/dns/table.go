@@ -28,6 +28,7 @@ const (
 type table struct {
 	services     *btree.BTree[serviceRow]
 	ptrIndex     *btree.BTree[ptrRow]
+	members      memberIndex    // by the addresses of their Pods, and by networkName
 	podCIDRs     []netip.Prefix // ranges of all nodes' Pods
 	clusterCIDRs []netip.Prefix // podCIDRs and the Service CIDR; their reverse names are never forwarded
 }
@@ -36,6 +37,7 @@ type table struct {
 type serviceRow struct {
 	key     string
 	records *serviceRecords
+	member  *member // nil for an ordinary Service
 }
 
 // ptrRow is a PTR record: the reverse name of an address, and a name that resolves to that address.
@@ -49,6 +51,7 @@ func newTable() *table {
 	return &table{
 		services: btree.New(btreeDegree, func(a, b serviceRow) bool { return a.key < b.key }),
 		ptrIndex: btree.New(btreeDegree, lessPTRRow),
+		members:  newMemberIndex(),
 	}
 }
 
@@ -57,6 +60,7 @@ func (t *table) clone() *table {
 	return &table{
 		services:     t.services.Clone(),
 		ptrIndex:     t.ptrIndex.Clone(),
+		members:      memberIndex{t.members.Clone()},
 		podCIDRs:     t.podCIDRs,
 		clusterCIDRs: t.clusterCIDRs,
 	}
@@ -68,6 +72,7 @@ func (t *table) update(n *nodeproto.Network, changed nodeproto.NetworkChange) {
 		fresh := newTable()
 		t.services = fresh.services
 		t.ptrIndex = fresh.ptrIndex
+		t.members = fresh.members
 		for key := range n.Services {
 			t.updateService(n, key)
 		}
@@ -102,13 +107,20 @@ func (t *table) updateService(n *nodeproto.Network, key types.NamespacedName) {
 		for address, host := range old.records.addressLabels {
 			t.ptrIndex.Delete(newPTRRow(address, host, serviceName))
 		}
+		for _, r := range old.member.rows() {
+			t.members.Delete(r)
+		}
 	}
 	svc := n.Services[key]
 	if svc == nil {
 		return
 	}
-	row.records = recordsForService(svc, n.EndpointSlicesOf(key))
+	endpoints := n.EndpointSlicesOf(key)
+	row.records, row.member = recordsForService(svc, endpoints), newMember(svc, endpoints)
 	t.services.ReplaceOrInsert(row)
+	for _, r := range row.member.rows() {
+		t.members.ReplaceOrInsert(r)
+	}
 	for address, host := range row.records.addressLabels {
 		t.ptrIndex.ReplaceOrInsert(newPTRRow(address, host, serviceName))
 	}

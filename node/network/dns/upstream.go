@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -63,7 +64,7 @@ func (u *upstream) resolve(ctx context.Context, q question, skip netip.Addr) (m 
 	default:
 		return nil, false, errTooManyQueries
 	}
-	key := fmt.Sprintf("%s %d %t %t", q.name, q.qtype, q.dnssec, q.checkingDisabled)
+	key := fmt.Sprintf("%s %d %t %t %s", q.name, q.qtype, q.dnssec, q.checkingDisabled, q.nameservers)
 	got, err, _ := u.group.Do(key, func() (any, error) {
 		m, err := u.queryServers(ctx, q, skip)
 		if err == nil {
@@ -80,8 +81,13 @@ func (u *upstream) resolve(ctx context.Context, q question, skip netip.Addr) (m 
 // queryServers queries the nameservers in turn until one responds.
 func (u *upstream) queryServers(ctx context.Context, q question, skip netip.Addr) (*dns.Msg, error) {
 	servers, err := u.resolvers.get(time.Now())
+	preferred := &u.preferred
+	if q.nameservers[0].IsValid() {
+		servers, err = slices.DeleteFunc(q.nameservers[:], func(a netip.Addr) bool { return !a.IsValid() }), nil
+		preferred = new(atomic.Int64) // a client's own nameservers are tried in order
+	}
 	errs := []error{err}
-	first := int(u.preferred.Load())
+	first := int(preferred.Load())
 	for i := range servers {
 		index := (first + i) % len(servers)
 		if servers[index] == skip {
@@ -89,7 +95,7 @@ func (u *upstream) queryServers(ctx context.Context, q question, skip netip.Addr
 		}
 		m, err := u.queryServer(ctx, q, servers[index])
 		if err == nil {
-			u.preferred.Store(int64(index))
+			preferred.Store(int64(index))
 			return m, nil
 		}
 		errs = append(errs, err)

@@ -207,7 +207,7 @@ func TestExternalNamesAreResolvedUpstream(t *testing.T) {
 	s := New(Config{Node: "me", ResolvConf: resolvConf(t, "127.77.14.1"), Log: slog.New(slog.DiscardHandler)})
 	s.upstream = upstreamOf(t, f.port, "127.77.14.1")
 	s.table.Store(tableOf(exampleNetwork()))
-	m, from := s.respond(context.Background(), query("A", "out.default.svc.cluster.local."))
+	m, from := s.respond(context.Background(), query("A", "out.default.svc.cluster.local."), netip.Addr{})
 	want := []string{
 		"host.example.com. A 192.0.2.1",
 		"out.default.svc.cluster.local. CNAME www.example.com.",
@@ -216,7 +216,7 @@ func TestExternalNamesAreResolvedUpstream(t *testing.T) {
 	if diff := cmp.Diff(want, formatRecords(m.Answer)); diff != "" || from != fromCluster {
 		t.Errorf("from %s (-want +got):\n%s", from, diff)
 	}
-	m, from = s.respond(context.Background(), query("A", "absent.example.com."))
+	m, from = s.respond(context.Background(), query("A", "absent.example.com."), netip.Addr{})
 	if m.Rcode != dns.RcodeNameError || from != fromUpstream {
 		t.Errorf("from %s: %v", from, m)
 	}

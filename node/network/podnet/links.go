@@ -1,6 +1,7 @@
 package podnet
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -64,7 +65,7 @@ func isLinkNotFound(err error) bool {
 }
 
 // createVeth creates the link into the sandbox's namespace and sets up both ends. It sets the alias last.
-func (n *Network) createVeth(s Sandbox, address netip.Addr) error {
+func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr) error {
 	ns, err := netns.GetFromPath(s.NetNS)
 	if err != nil {
 		return fmt.Errorf("open network namespace %s: %w", s.NetNS, err)
@@ -87,6 +88,7 @@ func (n *Network) createVeth(s Sandbox, address netip.Addr) error {
 	for _, step := range []func() error{
 		func() error { return n.setUpPodVeth(ns, address) },
 		func() error { return n.setUpHostVeth(link, address) },
+		func() error { return n.forwardDockerDNS(ctx, s, ns) },
 		func() error { return n.waitForLinkUp(link) },
 		func() error { return n.handle.LinkSetAlias(link, n.alias(s.Key, address)) },
 	} {

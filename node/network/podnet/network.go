@@ -34,6 +34,7 @@ type Sandbox struct {
 	Key       string     // never reused, even after removal; no spaces, at most 64 bytes
 	NetNS     string     // path of the namespace
 	HostPorts []HostPort // ports of the host that are forwarded to the sandbox
+	DockerDNS bool       // the node's DNS also responds at 127.0.0.11
 }
 
 // HostPort forwards a port of the host to the Pod.
@@ -115,7 +116,7 @@ func (n *Network) attachNew(ctx context.Context, s Sandbox) (netip.Addr, error) 
 		return netip.Addr{}, err
 	}
 	if err = n.nat.addHostPorts(ctx, s, address); err == nil {
-		if err = n.createVeth(s, address); err == nil {
+		if err = n.createVeth(ctx, s, address); err == nil {
 			return address, nil
 		}
 	}

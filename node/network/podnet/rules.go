@@ -117,6 +117,8 @@ func (t *natTable) chains() map[string][]string {
 		"prerouting": local,
 		"output":     local,
 		"hostports": {
+			// A Pod with host port 53 must not get the queries for the node's DNS.
+			"ip daddr " + gateway(t.config.PodCIDR).String() + " meta l4proto { tcp, udp } th dport 53 return",
 			"dnat ip to ip daddr . meta l4proto . th dport map @" + mapHostIPPorts,
 			"dnat ip to meta l4proto . th dport map @" + mapHostPorts,
 		},

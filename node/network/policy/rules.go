@@ -61,6 +61,9 @@ func renderBlock(peerAddress string, b nodeproto.PolicyBlock) (expression string
 	if cidr.Bits() > 0 { // nftables does not accept a range of all addresses
 		expression = peerAddress + " " + cidr.Masked().String()
 	}
+	if b.NoPods {
+		expression += " " + peerAddress + " != @" + setPods
+	}
 	for _, text := range b.Except {
 		except, err := netip.ParsePrefix(text)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // propagationDelay is the minimum time that other nodes get to stop sending connections to a Pod after this node has
@@ -92,7 +93,10 @@ func isServing(n *nodeproto.Network, uid types.UID) bool {
 	serving := func(e discoveryv1.Endpoint) bool {
 		return e.TargetRef != nil && e.TargetRef.UID == uid && ptr.Deref(e.Conditions.Serving, false)
 	}
-	for _, byName := range n.Slices {
+	for service, byName := range n.Slices {
+		if object.HasServiceNames(n.Services[service]) {
+			continue
+		}
 		for _, s := range byName {
 			if slices.ContainsFunc(s.Endpoints, serving) {
 				return true
@@ -106,7 +110,10 @@ func isServing(n *nodeproto.Network, uid types.UID) bool {
 // terminating.
 func (f *Follower) routesTo(uid types.UID) (routed, terminating bool) {
 	isPod := func(e discoveryv1.Endpoint) bool { return e.TargetRef != nil && e.TargetRef.UID == uid }
-	for _, byName := range f.view.Slices {
+	for service, byName := range f.view.Slices {
+		if object.HasServiceNames(f.view.Services[service]) {
+			continue // such names resolve for as long as the Pod runs
+		}
 		for _, s := range byName {
 			i := slices.IndexFunc(s.Endpoints, isPod)
 			if i >= 0 {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 const (
@@ -70,6 +71,7 @@ type Follower struct {
 	version     uint64             // version in the last response; guarded by mu
 	lastContact time.Time          // when a server last responded; guarded by mu
 	drains      []*drainRequest    // guarded by mu
+	joins       []*joinRequest     // guarded by mu
 	failing     map[string]string  // last error of each router that failed, by its name; guarded by mu
 
 	local        *localPods
@@ -80,7 +82,8 @@ type Follower struct {
 	marker  unsavedMarker
 
 	// The remaining fields are used only by runSyncLoop.
-	view *nodeproto.Network // received, with local corrections; routers get this
+	view  *nodeproto.Network // received, with local corrections; routers get this
+	moves addressMoves       // the corrections in the policies of view
 }
 
 // New returns a Follower that does nothing until Run.
@@ -181,6 +184,7 @@ func (f *Follower) runSyncLoop(ctx context.Context, change nodeproto.NetworkChan
 		if f.isKnown() {
 			f.apply(ctx, change)
 			f.completeDrains()
+			f.completeJoins()
 		}
 	}
 	return nil
@@ -198,6 +202,7 @@ func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (chan
 			change = f.applyLocalChanges()
 			if f.isKnown() && len(change.Services) == 0 {
 				f.completeDrains() // a drain that has just begun may have nothing to wait for
+				f.completeJoins()
 			}
 		case r := <-f.drifted:
 			if f.isKnown() {
@@ -270,7 +275,7 @@ func (f *Follower) updateServiceView(service types.NamespacedName) {
 	corrected := make(map[string]*discoveryv1.EndpointSlice, len(received))
 	for name, slice := range received {
 		corrected[name] = slice
-		if svc == nil || !svc.Spec.PublishNotReadyAddresses {
+		if svc == nil || !svc.Spec.PublishNotReadyAddresses || object.HasServiceNames(svc) {
 			corrected[name] = f.local.overrideEndpoints(slice)
 		}
 	}
@@ -301,6 +306,9 @@ func (f *Follower) applyLocalChanges() (change nodeproto.NetworkChange) {
 
 // apply calls all routers concurrently, so that a slow one does not hold up the others.
 func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
+	if change.Any() && f.correctPolicies() {
+		change.Policies = true
+	}
 	f.view.Unreachable = f.reachability.unreachableNodes()
 	f.mu.Lock()
 	f.view.LastContact = f.lastContact

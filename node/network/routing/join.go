@@ -1,0 +1,146 @@
+package routing
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// joinTimeout limits WaitForNames. Servers need a fraction of it, and without them a Pod must still start (P5).
+const joinTimeout = 3 * time.Second
+
+// joinRequest is a pending call to WaitForNames.
+type joinRequest struct {
+	uid     types.UID
+	address string
+	done    chan struct{}
+}
+
+// WaitForNames waits until this node serves the names of one of its Pods on Docker's networks, but at most for
+// joinTimeout. NetworkPolicies then have the Pod's address too: servers resolve them before they write an
+// EndpointSlice.
+func (f *Follower) WaitForNames(ctx context.Context, uid types.UID, address string) {
+	request := &joinRequest{uid: uid, address: address, done: make(chan struct{})}
+	f.mu.Lock()
+	f.joins = append(f.joins, request)
+	f.mu.Unlock()
+	f.local.notify()
+	select {
+	case <-request.done:
+		return
+	case <-time.After(joinTimeout):
+	case <-ctx.Done():
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.joins = slices.DeleteFunc(f.joins, func(r *joinRequest) bool { return r == request })
+}
+
+// completeJoins completes each request whose Pod is in the network that the routers have applied.
+func (f *Follower) completeJoins() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.joins) == 0 {
+		return
+	}
+	addresses := memberAddresses(f.view)
+	f.joins = slices.DeleteFunc(f.joins, func(r *joinRequest) bool {
+		isKnown := addresses[r.uid] == r.address
+		if isKnown {
+			close(r.done)
+		}
+		return isKnown
+	})
+}
+
+// memberAddresses returns the address of each Pod that is on Docker's networks.
+func memberAddresses(n *nodeproto.Network) map[types.UID]string {
+	addresses := map[types.UID]string{}
+	for service, byName := range n.Slices {
+		if !object.HasServiceNames(n.Services[service]) {
+			continue
+		}
+		for _, slice := range byName {
+			addAddresses(addresses, slice)
+		}
+	}
+	return addresses
+}
+
+func addAddresses(addresses map[types.UID]string, slice *discoveryv1.EndpointSlice) {
+	for _, e := range slice.Endpoints {
+		if e.TargetRef != nil && len(e.Addresses) > 0 && slice.Labels[nodeproto.DeclaredSliceLabel] == "" {
+			addresses[e.TargetRef.UID] = e.Addresses[0]
+		}
+	}
+}
+
+// correctPolicies gives the view's policies the new addresses of local Pods on Docker's networks, until servers know
+// them. Otherwise a project that restarts without servers would be cut off from itself. It reports whether the view's
+// policies have changed in that way.
+func (f *Follower) correctPolicies() bool {
+	hadMoves := len(f.moves) > 0
+	f.moves = nil
+	f.view.Policies = f.received.Policies
+	if len(f.received.Policies) == 0 {
+		return hadMoves
+	}
+	f.moves = movedAddresses(memberAddresses(f.received), memberAddresses(f.view))
+	if len(f.moves) == 0 {
+		return hadMoves
+	}
+	f.view.Policies = maps.Clone(f.received.Policies)
+	for key, p := range f.received.Policies {
+		moved := *p
+		moved.Pods = f.moves.apply(p.Pods)
+		moved.Ingress, moved.Egress = f.moves.applyToRules(p.Ingress), f.moves.applyToRules(p.Egress)
+		f.view.Policies[key] = &moved
+	}
+	return true
+}
+
+// addressMoves maps old addresses to new ones. It maps an address to "" if its old Pod has lost it to another.
+type addressMoves map[string]string
+
+func movedAddresses(old, current map[types.UID]string) addressMoves {
+	moves := addressMoves{}
+	for uid, from := range old {
+		if to := current[uid]; to != from && to != "" {
+			moves[from] = to
+			if _, isSet := moves[to]; !isSet {
+				moves[to] = ""
+			}
+		}
+	}
+	return moves
+}
+
+func (m addressMoves) apply(addresses []string) (moved []string) {
+	for _, address := range addresses {
+		if to, isMoved := m[address]; !isMoved {
+			moved = append(moved, address)
+		} else if to != "" {
+			moved = append(moved, to)
+		}
+	}
+	slices.Sort(moved)
+	return moved
+}
+
+func (m addressMoves) applyToRules(rules *[]nodeproto.PolicyRule) *[]nodeproto.PolicyRule {
+	if rules == nil {
+		return nil
+	}
+	moved := slices.Clone(*rules)
+	for i := range moved {
+		moved[i].Addresses = m.apply(moved[i].Addresses)
+	}
+	return &moved
+}
