@@ -198,6 +198,7 @@ func (c *checker) notes(all, custom []decode.Located) []object.Problem {
 		c.storageNotes(all),
 		dataSourceNotes(all),
 		c.loadBalancerNotes(all),
+		c.publishedPortNotes(all),
 		c.ingressNotes(all),
 		c.gatewayNotes(all),
 		autoscalerNotes(all),

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
@@ -63,13 +64,8 @@ func nodePortUsers(all []decode.Located) (services []decode.Located, others map[
 	classes := (&checker{}).ingressClasses(all)
 	for _, d := range all {
 		ports := d.Facts.Ports
-		for _, port := range routerPorts(d.Object, classes) {
+		for _, port := range listenerPorts(d.Object, classes) {
 			ports = append(ports, decode.HostPort{Port: fmt.Sprintf("%d/TCP", port)})
-		}
-		if gw, ok := d.Object.(*gatewayv1.Gateway); ok {
-			for _, l := range gw.Spec.Listeners {
-				ports = append(ports, decode.HostPort{Port: fmt.Sprintf("%d/TCP", l.Port)})
-			}
 		}
 		if d.ID.Kind == "Service" && len(ports) > 0 {
 			services = append(services, d)
@@ -83,6 +79,17 @@ func nodePortUsers(all []decode.Located) (services []decode.Located, others map[
 		return cmp.Or(cmp.Compare(a.ID.Namespace, b.ID.Namespace), cmp.Compare(a.ID.Name, b.ID.Name))
 	})
 	return services, others
+}
+
+// listenerPorts returns the ports on which routers listen because of an object.
+func listenerPorts(obj object.Object, classes []*networkingv1.IngressClass) []int32 {
+	ports := routerPorts(obj, classes)
+	if gw, ok := obj.(*gatewayv1.Gateway); ok {
+		for _, l := range gw.Spec.Listeners {
+			ports = append(ports, l.Port)
+		}
+	}
+	return ports
 }
 
 // portNotes returns a note for each port that the Service will not get on all nodes. Ports that no earlier Service has

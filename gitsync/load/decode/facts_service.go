@@ -49,6 +49,7 @@ func (f *Facts) addService(svc *corev1.Service, v *yamltree.Value) {
 // HostPort is a port that nodes open for a Service of type LoadBalancer, or for Pods with a hostPort.
 type HostPort struct {
 	Port  string // the port and protocol, formatted by object.FormatPort
+	IP    string // the hostIP; "" for all addresses
 	Field string
 	Pos   yamltree.Position
 }
@@ -82,6 +83,9 @@ func (f *Facts) addHostPorts(specPath string, spec *corev1.PodSpec, v *yamltree.
 			if p.HostPort != 0 {
 				port := corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol}
 				f.addPort(object.FormatPort(&port), fmt.Sprintf("%s.containers[%d].ports[%d]", specPath, i, j), v)
+				if p.HostIP != "0.0.0.0" && p.HostIP != "::" {
+					f.Ports[len(f.Ports)-1].IP = p.HostIP
+				}
 			}
 		}
 	}
@@ -89,5 +93,5 @@ func (f *Facts) addHostPorts(specPath string, spec *corev1.PodSpec, v *yamltree.
 
 func (f *Facts) addPort(port, field string, v *yamltree.Value) {
 	_, pos, _ := v.Lookup(field)
-	f.Ports = append(f.Ports, HostPort{port, field, pos})
+	f.Ports = append(f.Ports, HostPort{Port: port, Field: field, Pos: pos})
 }

@@ -40,10 +40,10 @@ func strictServiceNames(svc *corev1.Service) field.ErrorList {
 		const detail = `must be JSON such as {"networks": [{"network": "shop_default", "names": ["web"]}]}`
 		return field.ErrorList{field.Invalid(at, text, detail)}
 	}
-	return append(validateNames(at, names), validateNameservers(at, names.Nameservers)...)
+	return append(validateNetworkNames(at, names), validateNameservers(at, names.Nameservers)...)
 }
 
-func validateNames(at *field.Path, names object.ServiceNames) (errs field.ErrorList) {
+func validateNetworkNames(at *field.Path, names object.ServiceNames) (errs field.ErrorList) {
 	all := slices.Concat(slices.Sorted(maps.Keys(names.Links)), slices.Sorted(maps.Values(names.Links)))
 	for _, n := range names.Networks {
 		if n.Network == "" {

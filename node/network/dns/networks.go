@@ -84,6 +84,8 @@ func (m *member) addNames(n object.NetworkNames, pods []memberPod) {
 		addresses = append(addresses, p.address)
 		if n.Numbered != "" {
 			m.names[networkName(n.Network, n.Numbered+strconv.Itoa(i+1))] = []netip.Addr{p.address}
+		}
+		if len(n.Names) > 0 {
 			m.names[networkName(n.Network, p.name)] = []netip.Addr{p.address} // programs announce their host name
 		}
 	}

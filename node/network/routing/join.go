@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // joinTimeout limits WaitForNames. Servers need a fraction of it, and without them a Pod must still start (P5).
@@ -50,7 +49,7 @@ func (f *Follower) completeJoins() {
 	if len(f.joins) == 0 {
 		return
 	}
-	addresses := memberAddresses(f.view)
+	addresses := f.memberAddresses(f.view)
 	f.joins = slices.DeleteFunc(f.joins, func(r *joinRequest) bool {
 		isKnown := addresses[r.uid] == r.address
 		if isKnown {
@@ -61,13 +60,10 @@ func (f *Follower) completeJoins() {
 }
 
 // memberAddresses returns the address of each Pod that is on Docker's networks.
-func memberAddresses(n *nodeproto.Network) map[types.UID]string {
+func (f *Follower) memberAddresses(n *nodeproto.Network) map[types.UID]string {
 	addresses := map[types.UID]string{}
-	for service, byName := range n.Slices {
-		if !object.HasServiceNames(n.Services[service]) {
-			continue
-		}
-		for _, slice := range byName {
+	for service := range f.members {
+		for _, slice := range n.Slices[service] {
 			addAddresses(addresses, slice)
 		}
 	}
@@ -87,12 +83,8 @@ func addAddresses(addresses map[types.UID]string, slice *discoveryv1.EndpointSli
 // policies have changed in that way.
 func (f *Follower) correctPolicies() bool {
 	hadMoves := len(f.moves) > 0
-	f.moves = nil
 	f.view.Policies = f.received.Policies
-	if len(f.received.Policies) == 0 {
-		return hadMoves
-	}
-	f.moves = movedAddresses(memberAddresses(f.received), memberAddresses(f.view))
+	f.moves = movedAddresses(f.memberAddresses(f.received), f.memberAddresses(f.view))
 	if len(f.moves) == 0 {
 		return hadMoves
 	}
@@ -111,12 +103,15 @@ type addressMoves map[string]string
 
 func movedAddresses(old, current map[types.UID]string) addressMoves {
 	moves := addressMoves{}
+	taken := map[string]bool{}
 	for uid, from := range old {
 		if to := current[uid]; to != from && to != "" {
-			moves[from] = to
-			if _, isSet := moves[to]; !isSet {
-				moves[to] = ""
-			}
+			moves[from], taken[to] = to, true
+		}
+	}
+	for _, from := range old {
+		if taken[from] && moves[from] == "" {
+			moves[from] = ""
 		}
 	}
 	return moves

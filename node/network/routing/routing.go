@@ -82,8 +82,9 @@ type Follower struct {
 	marker  unsavedMarker
 
 	// The remaining fields are used only by runSyncLoop.
-	view  *nodeproto.Network // received, with local corrections; routers get this
-	moves addressMoves       // the corrections in the policies of view
+	view    *nodeproto.Network            // received, with local corrections; routers get this
+	moves   addressMoves                  // the corrections in the policies of view
+	members map[types.NamespacedName]bool // the Services with endpoints and an object.NamesAnnotation
 }
 
 // New returns a Follower that does nothing until Run.
@@ -106,6 +107,7 @@ func New(cfg Config) *Follower {
 		unsaved:      make(chan struct{}, 1),
 		marker:       unsavedMarker{dir: cfg.DataDir},
 		view:         nodeproto.NewNetwork(),
+		members:      map[types.NamespacedName]bool{},
 	}
 }
 
@@ -256,6 +258,7 @@ func (f *Follower) updateView(change nodeproto.NetworkChange) {
 	if change.Full {
 		view.Slices = make(map[types.NamespacedName]map[string]*discoveryv1.EndpointSlice, len(f.received.Slices))
 		change.Services = slices.Collect(maps.Keys(f.received.Slices))
+		clear(f.members)
 	} else {
 		view.Slices = f.view.Slices
 	}
@@ -267,15 +270,19 @@ func (f *Follower) updateView(change nodeproto.NetworkChange) {
 
 func (f *Follower) updateServiceView(service types.NamespacedName) {
 	received := f.received.Slices[service]
+	delete(f.members, service)
 	if len(received) == 0 {
 		delete(f.view.Slices, service)
 		return
 	}
 	svc := f.received.Services[service]
+	if object.HasServiceNames(svc) {
+		f.members[service] = true
+	}
 	corrected := make(map[string]*discoveryv1.EndpointSlice, len(received))
 	for name, slice := range received {
 		corrected[name] = slice
-		if svc == nil || !svc.Spec.PublishNotReadyAddresses || object.HasServiceNames(svc) {
+		if svc == nil || !svc.Spec.PublishNotReadyAddresses || f.members[service] {
 			corrected[name] = f.local.overrideEndpoints(slice)
 		}
 	}
@@ -306,7 +313,7 @@ func (f *Follower) applyLocalChanges() (change nodeproto.NetworkChange) {
 
 // apply calls all routers concurrently, so that a slow one does not hold up the others.
 func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
-	if change.Any() && f.correctPolicies() {
+	if f.correctPolicies() && change.Any() {
 		change.Policies = true
 	}
 	f.view.Unreachable = f.reachability.unreachableNodes()
