@@ -26,6 +26,7 @@ const (
 	reasonTerminating   = "Terminating"
 	reasonUnschedulable = "Unschedulable"
 	reasonCrashing      = "Crashing"
+	reasonExited        = "Exited"
 	reasonCannotRun     = "CannotRun"
 	reasonNotReady      = "NotReady"
 	reasonSlowStart     = "SlowStart"
@@ -65,6 +66,8 @@ func classifyPod(pod *corev1.Pod, now time.Time) podHealth {
 		h.state, h.reason = Progressing, reasonTerminating
 	case severity == object.Unscheduled:
 		h.reason, h.deadline = reasonUnschedulable, created.Add(schedulingGrace)
+	case object.StoppedContainer(pod) != nil:
+		h.reason = reasonExited
 	case severity == object.NotReady && wasReady(pod):
 		h.reason = reasonNotReady
 	case severity != object.Starting && crashedContainer(pod) != nil:
@@ -127,6 +130,9 @@ func readinessDeadline(pod *corev1.Pod) time.Time {
 		if p := c.ReadinessProbe; p != nil {
 			seconds += int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.SuccessThreshold)
 		}
+		if o, _ := object.ContainerOptionsOf(pod.Annotations, c.Name); o.HealthCheck != nil {
+			seconds += int64(o.HealthCheck.StartPeriodSeconds) + int64(o.HealthCheck.IntervalSeconds)
+		}
 		allowed = max(allowed, seconds)
 	}
 	const limit = 30 * 24 * 60 * 60 // keeps the duration from overflowing
@@ -167,7 +173,7 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 	switch h.reason {
 	case "":
 		step.Text = name + " is running"
-		if pod.Status.Phase == corev1.PodSucceeded {
+		if pod.Status.Phase == corev1.PodSucceeded || object.IsCompleted(pod) {
 			step.Text = name + " has completed"
 		}
 	case reasonStarting:
@@ -183,6 +189,9 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 	case reasonNotReady:
 		step.Text = name + " is not ready"
 		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: unreadyContainer(pod)})
+	case reasonExited:
+		step.Text = withDetail(name+" has stopped", h.problem.Summary())
+		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: object.StoppedContainer(pod).Name})
 	case reasonCrashing:
 		c := crashedContainer(pod)
 		step.Text = crashText(pod, c)

@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -34,10 +35,25 @@ func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	switch h.reason {
 	case reasonNotReady:
 		return append(steps, j.lastProbeFailure(pod)...), append(dependsOn, j.servicesUsedBy(pod)...)
+	case reasonExited:
+		return append(steps, j.restartAdvice(pod)), append(dependsOn, j.servicesUsedBy(pod)...)
 	case reasonCrashing, reasonSlowStart:
 		return steps, append(dependsOn, j.servicesUsedBy(pod)...)
 	}
 	return steps, append(dependsOn, j.externalSecretsOf(pod)...)
+}
+
+// restartAdvice says how to start a container again that the option restart keeps stopped.
+func (j *judge) restartAdvice(pod *corev1.Pod) Step {
+	step := Step{Ref: RefOf(pod), Text: "its Docker option restart keeps it stopped: restart it, or remove the option"}
+	if pod.Labels[object.ComposeServiceLabel] != "" {
+		step.Text = "its restart policy keeps it stopped: restart it, or set restart: unless-stopped"
+	}
+	if _, top := tables.Owners(j.view, pod); top != nil {
+		kind := strings.ToLower(object.KindOf(top).Kind)
+		step.Command = "mainstay restart " + kind + "/" + top.GetName() + " -n " + pod.Namespace
+	}
+	return step
 }
 
 // explainUnscheduled looks for a node that a Pod needs but cannot use. If there is none, step quotes the scheduler.

@@ -26,6 +26,7 @@ type startRequest struct {
 	data         envData
 	config       *nodeproto.ConfigResponse // last fetched ConfigMaps and Secrets, or nil
 	previousEnv  []string                  // previous instance's env; nil if unknown or the spec changed
+	retries      int                       // see runtime.ContainerConfig
 }
 
 // startContainer starts one instance of a container.
@@ -35,6 +36,10 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	mountErr := w.volumes.mountFiles(ctx, req)
 	if mountErr != nil && req.isFirstStart {
 		return w.handleStartError(ctx, req, mountErr)
+	}
+	options, err := object.ContainerOptionsOf(req.pod.Annotations, req.container.Name)
+	if err != nil {
+		return w.handleStartError(ctx, req, &runtime.ConfigError{Err: err})
 	}
 	env, config, err := w.containerEnv(ctx, req)
 	if err != nil {
@@ -56,12 +61,16 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	}
 	defer w.startLimiter.release()
 	command, args := expandCommand(req.container, env)
+	env, hidden := splitHidden(env, options.HiddenEnv)
 	err = w.rt.StartContainer(ctx, req.sandbox, runtime.ContainerConfig{
 		Pod:                 req.pod,
 		Container:           req.container,
 		Attempt:             req.attempt,
 		ImageID:             req.image,
 		Env:                 env,
+		HiddenEnv:           hidden,
+		Options:             options,
+		Retries:             req.retries,
 		Command:             command,
 		Args:                args,
 		Volumes:             volumesOf(config),
@@ -114,6 +123,7 @@ func (w *podWorker) recordStarted(o *observedState, req startRequest) {
 			SpecHash: runtime.ContainerHash(req.container),
 			Image:    req.container.Image,
 			ImageID:  req.image,
+			Retries:  req.retries,
 			State:    runtime.Running,
 			Created:  o.Now,
 			Started:  o.Now,
@@ -165,11 +175,13 @@ func (w *podWorker) containerEnv(ctx context.Context, req startRequest) ([]strin
 			return nil, nil, explainConfigError(err)
 		}
 	}
-	services, known := w.linkedServices(ctx, req.pod)
-	if !known && req.previousEnv != nil {
-		return req.previousEnv, config, nil
+	if !optionsOf(req.pod, req.container.Name).Plain {
+		services, known := w.linkedServices(ctx, req.pod)
+		if !known && req.previousEnv != nil {
+			return req.previousEnv, config, nil
+		}
+		req.data.Services = services
 	}
-	req.data.Services = services
 	req.data.setConfig(config)
 	env, err := resolveEnv(req.container, req.data)
 	return env, config, err
@@ -177,17 +189,22 @@ func (w *podWorker) containerEnv(ctx context.Context, req startRequest) ([]strin
 
 // expandCommand resolves the references in a container's command and args.
 func expandCommand(c *corev1.Container, env []string) (command, args []string) {
+	lookup := lookupIn(env)
+	return expandAll(c.Command, lookup), expandAll(c.Args, lookup)
+}
+
+// lookupIn returns a function that finds values among NAME=value pairs.
+func lookupIn(env []string) func(string) (string, bool) {
 	values := make(map[string]string, len(env))
 	for _, e := range env {
 		if name, value, ok := strings.Cut(e, "="); ok {
 			values[name] = value
 		}
 	}
-	lookup := func(name string) (string, bool) {
+	return func(name string) (string, bool) {
 		v, ok := values[name]
 		return v, ok
 	}
-	return expandAll(c.Command, lookup), expandAll(c.Args, lookup)
 }
 
 // expandAll resolves the references in each text. nil stays nil.

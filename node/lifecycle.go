@@ -30,7 +30,8 @@ const (
 // some hooks start a program that way.
 func runLifecycleHook(ctx context.Context, rt runtime.Runtime, h *corev1.LifecycleHandler, t probeTarget) error {
 	if h.Exec != nil {
-		return runExecProbe(ctx, rt, func() (int, []byte, error) { return rt.Exec(ctx, t.ID, h.Exec.Command) })
+		command := t.expand(h.Exec.Command)
+		return runExecProbe(ctx, rt, func() (int, []byte, error) { return rt.Exec(ctx, t.ID, command) })
 	}
 	if h.HTTPGet != nil {
 		return runHTTPHook(ctx, h.HTTPGet, t)
@@ -67,7 +68,11 @@ func (w *podWorker) killContainer(ctx context.Context, pod *corev1.Pod, k contai
 		}
 	}
 	w.runPreStopHook(ctx, pod, k, grace)
-	if err := w.rt.StopContainer(ctx, k.ID, max(minGrace, time.Until(deadline))); err != nil {
+	remaining := max(minGrace, time.Until(deadline))
+	if seconds := k.Options.StopSeconds; seconds != nil {
+		remaining = min(remaining, object.Seconds(*seconds))
+	}
+	if err := w.rt.StopContainer(ctx, k.ID, remaining); err != nil {
 		return fmt.Errorf("stop container %s: %w", k.Container.Name, err)
 	}
 	return nil

@@ -64,7 +64,7 @@ func nextContainerToStart(d desiredState, o *observedState) (*corev1.Container, 
 	for i := range d.Pod.Spec.InitContainers {
 		c := &d.Pod.Spec.InitContainers[i]
 		last := o.latest(c.Name)
-		if initialized && !object.IsSidecar(c) || initDone(o, c, last) {
+		if initialized && !object.IsSidecar(c) || initDone(d.Pod, o, c, last) {
 			continue
 		}
 		if !last.alive() || !o.inCurrentSandbox(last) {
@@ -112,12 +112,13 @@ func anyWantsStart(d desiredState, o *observedState) bool {
 }
 
 // initDone reports whether the containers after an init container may start.
-func initDone(o *observedState, c *corev1.Container, last *containerInstance) bool {
+func initDone(pod *corev1.Pod, o *observedState, c *corev1.Container, last *containerInstance) bool {
 	if !o.inCurrentSandbox(last) {
 		return false
 	}
 	if object.IsSidecar(c) {
-		return last.alive() && o.healthOf(last).Started
+		h := o.healthOf(last)
+		return last.alive() && h.Started && (h.Ready || !optionsOf(pod, c.Name).AwaitReady)
 	}
 	return last.State == runtime.Exited && last.ExitCode == 0
 }
@@ -130,7 +131,7 @@ func wantsStart(d desiredState, o *observedState, last *containerInstance) bool 
 	case last.alive():
 		return !o.inCurrentSandbox(last) && d.Pod.Spec.RestartPolicy != corev1.RestartPolicyNever
 	default:
-		return shouldRestart(d.Pod, last)
+		return shouldRestart(d.Pod, last) && !staysExited(d, o, last)
 	}
 }
 

@@ -78,6 +78,7 @@ func samePodState(a, b *runtime.Pod) bool {
 			x.OOMKilled == y.OOMKilled &&
 			x.SpecHash == y.SpecHash &&
 			x.Drifted == y.Drifted &&
+			(x.Signaled == y.Signaled || x.State != runtime.Exited) &&
 			x.Message == y.Message
 	})
 }

@@ -117,7 +117,7 @@ func incompleteInitContainers(s *corev1.PodStatus, d desiredState) []string {
 		cs := &s.InitContainerStatuses[i]
 		done := cs.Ready
 		if object.IsSidecar(c) {
-			done = ptr.Deref(cs.Started, false)
+			done = ptr.Deref(cs.Started, false) && (cs.Ready || !optionsOf(d.Pod, c.Name).AwaitReady)
 		}
 		if !done {
 			list = append(list, c.Name)
@@ -202,7 +202,7 @@ func containersReadyCondition(s *corev1.PodStatus, d desiredState) corev1.PodCon
 		}
 	}
 	for i := range s.ContainerStatuses {
-		if !s.ContainerStatuses[i].Ready {
+		if !s.ContainerStatuses[i].Ready && !object.HasCompleted(d.Pod, &s.ContainerStatuses[i]) {
 			unready = append(unready, s.ContainerStatuses[i].Name)
 		}
 	}

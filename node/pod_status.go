@@ -136,8 +136,9 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		s.State.Running = &corev1.ContainerStateRunning{StartedAt: apiTime(last.Started)}
 		h := o.healthOf(last)
 		s.Started = &h.Started
+		isExiting := o.exitAnnounced(last) && !object.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running &&
-			o.inCurrentSandbox(last) && !o.exitAnnounced(last) &&
+			o.inCurrentSandbox(last) && !isExiting &&
 			o.EvictionMessage == "" && !o.ShuttingDown && !deadlineExceeded(d, o)
 	case last.State == runtime.Created:
 		s.State.Waiting = waitingState(d, o, c)
@@ -199,7 +200,7 @@ func willRestart(d desiredState, o *observedState, c *corev1.Container, last *co
 			return object.IsSidecar(c) || last.ExitCode != 0
 		}
 	}
-	return shouldRestart(d.Pod, last)
+	return shouldRestart(d.Pod, last) && !staysExited(d, o, last)
 }
 
 // waitingState returns why a container is not running.

@@ -205,11 +205,12 @@ func (w *podWorker) trackNewInstances() {
 // newHealth returns the initial health of a newly seen container instance, using the server's last status if it
 // describes the same instance.
 func newHealth(c *corev1.Container, inst *containerInstance, known *corev1.PodStatus) containerHealth {
+	isUnchecked := c.ReadinessProbe == nil && inst.HealthCheck == nil
 	h := containerHealth{
 		ID:      inst.ID,
 		Started: c.StartupProbe == nil,
-		Ready:   c.ReadinessProbe == nil,
-		Probed:  c.ReadinessProbe == nil,
+		Ready:   isUnchecked,
+		Probed:  isUnchecked,
 	}
 	if s := findContainerStatus(known, c.Name); s != nil && s.ContainerID == containerIDPrefix+inst.ID {
 		h.Started = h.Started || ptr.Deref(s.Started, false)

@@ -94,11 +94,11 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 			return w.startContainer(ctx, s)
 		}
 	case runPostStart:
-		t := w.observed.targetOf(c, a.ID)
+		t := w.observed.targetOf(pod, c, a.ID)
 		return func(ctx context.Context) (effect, error) { return w.runPostStartHook(ctx, pod, t) }
 	case killContainer:
 		v := containerToKill{
-			probeTarget: w.observed.targetOf(c, a.ID),
+			probeTarget: w.observed.targetOf(pod, c, a.ID),
 			State:       w.observed.instanceByID(a.ID).State,
 			Message:     a.Message,
 			EventAction: a.EventAction,
@@ -167,7 +167,7 @@ func (w *podWorker) containersToKill() []containerToKill {
 		for _, a := range w.observed.Instances[c.Name] {
 			if a.alive() && a.ID != "" {
 				toKill = append(toKill, containerToKill{
-					probeTarget: w.observed.targetOf(c, a.ID),
+					probeTarget: w.observed.targetOf(w.desired.Pod, c, a.ID),
 					State:       a.State,
 					Message:     "Stopping container " + c.Name,
 				})
@@ -299,10 +299,11 @@ func (w *podWorker) newStartRequest(pod *corev1.Pod, c *corev1.Container, n int)
 		image:        w.observed.container(c.Name).Image.ID,
 		sandbox:      w.observed.Sandbox,
 		config:       w.observed.Config,
+		retries:      nextRetries(pod, w.observed, w.observed.latest(c.Name)),
 		isFirstStart: !w.observed.anyInstance(),
 	}
 	if last := w.observed.latest(c.Name); last != nil && last.SpecHash == runtime.ContainerHash(c) {
-		s.previousEnv = slices.Clone(last.Env)
+		s.previousEnv = slices.Concat(last.Env, last.HiddenEnv)
 	}
 	s.data = envData{Pod: pod, HostIPs: w.hostIPs, Allocatable: maps.Clone(w.allocatable)}
 	if s.sandbox.IP.IsValid() {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	kubeprobe "k8s.io/kubernetes/pkg/probe"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -33,6 +34,11 @@ type probeTarget struct {
 	Container *corev1.Container
 	ID        string // container ID, for exec probes
 	IP        string // IP address of the Pod
+
+	Options    object.ContainerOptions
+	Env        []string // see runtime.Container
+	HiddenEnv  []string
+	ImageCheck *runtime.HealthCheck
 }
 
 // runNetworkProbe runs a handler that uses the network, once. It returns nil for success; a check that ctx cuts short

@@ -30,7 +30,7 @@ func (m *probeManager) sync(ctx context.Context, d desiredState, o *observedStat
 	wanted := map[string]bool{}
 	for c := range containers(d.Pod) {
 		last := o.latest(c.Name)
-		if last == nil || !last.alive() || last.ID == "" || !hasProbes(c) || o.Removed {
+		if last == nil || !last.alive() || last.ID == "" || !hasProbes(c) && last.HealthCheck == nil || o.Removed {
 			continue
 		}
 		wanted[last.ID] = true
@@ -60,7 +60,7 @@ func (m *probeManager) start(
 		execSlots:     m.execSlots,
 		recorder:      m.recorder,
 		pod:           pod,
-		target:        o.targetOf(c, inst.ID),
+		target:        o.targetOf(pod, c, inst.ID),
 		started:       inst.Started,
 		startupPassed: o.healthOf(inst).Started,
 		publish:       m.publish,
@@ -81,8 +81,11 @@ func hasProbes(c *corev1.Container) bool {
 }
 
 // targetOf returns where probes and hooks reach a container instance.
-func (o *observedState) targetOf(c *corev1.Container, id string) probeTarget {
-	t := probeTarget{Container: c, ID: id}
+func (o *observedState) targetOf(pod *corev1.Pod, c *corev1.Container, id string) probeTarget {
+	t := probeTarget{Container: c, ID: id, Options: optionsOf(pod, c.Name)}
+	if inst := o.instanceByID(id); inst != nil {
+		t.Env, t.HiddenEnv, t.ImageCheck = inst.Env, inst.HiddenEnv, inst.HealthCheck
+	}
 	switch {
 	case o.Sandbox.IP.IsValid():
 		t.IP = o.Sandbox.IP.String()

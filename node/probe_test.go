@@ -269,7 +269,7 @@ func TestProbesWithFullConntrackTable(t *testing.T) {
 				pod:       aPod("p"),
 				target:    startTarget(t, engine, aPod("p")),
 			}
-			err := p.probeAndRecord(t.Context(), tc.kind, &corev1.Probe{ProbeHandler: tc.handler})
+			err := p.probeAndRecord(t.Context(), tc.kind, &corev1.Probe{ProbeHandler: tc.handler}, false)
 			if err == nil || errors.As(err, new(probeUnknown)) != tc.undecided {
 				t.Errorf("err = %v, want one that is undecided: %v", err, tc.undecided)
 			}

@@ -54,8 +54,8 @@ func (p *prober) run(ctx, livenessCtx context.Context) {
 		return
 	}
 	var wg sync.WaitGroup
-	if c.ReadinessProbe != nil {
-		wg.Go(func() { p.probeLoop(ctx, readiness, c.ReadinessProbe) })
+	if probe := p.target.readinessProbe(); probe != nil {
+		wg.Go(func() { p.probeLoop(ctx, readiness, probe) })
 	}
 	if c.LivenessProbe != nil {
 		wg.Go(func() { p.probeLoop(livenessCtx, liveness, c.LivenessProbe) })
@@ -74,12 +74,20 @@ func (p *prober) probeLoop(ctx context.Context, kind probeKind, probe *corev1.Pr
 		successThreshold: max(1, int(probe.SuccessThreshold)),
 		failureThreshold: max(1, int(probe.FailureThreshold)),
 	}
-	period := time.NewTicker(time.Duration(max(1, probe.PeriodSeconds)) * time.Second)
+	interval := time.Duration(max(1, probe.PeriodSeconds)) * time.Second
+	period := time.NewTicker(interval)
 	defer period.Stop()
+	warm := p.target.warmUpOf(kind, interval)
 	for {
-		err := p.probeAndRecord(ctx, kind, probe)
-		if ctx.Err() != nil {
+		err := p.probeAndRecord(ctx, kind, probe, warm.expectsFailure(time.Since(p.started)))
+		switch {
+		case ctx.Err() != nil:
 			return false
+		case warm != nil && err == nil:
+			warm = nil
+			period.Reset(interval)
+		case warm != nil:
+			period.Reset(warm.delay(time.Since(p.started)))
 		}
 		if !errors.As(err, new(probeUnknown)) && count.add(err) {
 			p.publish(probeResult{
@@ -122,8 +130,8 @@ func (t *thresholdCounter) add(err error) bool {
 	return t.streak >= t.successThreshold
 }
 
-// probeAndRecord runs the probe once and records a failure as an Event.
-func (p *prober) probeAndRecord(ctx context.Context, kind probeKind, probe *corev1.Probe) error {
+// probeAndRecord runs the probe once and records a failure as an Event, unless it is expected.
+func (p *prober) probeAndRecord(ctx context.Context, kind probeKind, probe *corev1.Probe, isExpected bool) error {
 	err := p.probeOnce(ctx, probe)
 	if errors.As(err, new(probeWarning)) {
 		p.recordWarning("ProbeWarning", fmt.Sprintf(messageProbeWarning, kind, err))
@@ -135,7 +143,7 @@ func (p *prober) probeAndRecord(ctx context.Context, kind probeKind, probe *core
 	if kind != readiness && probe.Exec == nil && conntrackFull(p.rt) {
 		return probeUnknown{errConntrackFull}
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !isExpected {
 		p.recordWarning("Unhealthy", fmt.Sprintf(messageProbeFailed, kind, err))
 	}
 	return err
@@ -170,7 +178,8 @@ func (p *prober) execProbe(ctx context.Context, command []string, timeout time.D
 	ctx, cancel := context.WithTimeoutCause(ctx, execStartTimeout+timeout, errTimeout)
 	defer cancel()
 	err := runExecProbe(ctx, p.rt, func() (int, []byte, error) {
-		return p.rt.Probe(ctx, p.target.ID, command, timeout)
+		code, output, err := p.rt.Probe(ctx, p.target.ID, p.target.expand(command), timeout)
+		return code, p.target.conceal(output), err
 	})
 	if errors.Is(err, runtime.ErrProbeTimeout) && !errors.As(err, new(probeUnknown)) {
 		return errTimeout

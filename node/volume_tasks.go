@@ -11,7 +11,7 @@ import (
 
 // declaredFeatures returns the node's status.declaredFeatures, sorted.
 func declaredFeatures(cfg *Config) []string {
-	features := []string{object.InPlaceImages, ingress.FeatureMiddlewares}
+	features := []string{object.FeatureDockerOptions, object.InPlaceImages, ingress.FeatureMiddlewares}
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
 	}

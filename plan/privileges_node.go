@@ -26,7 +26,7 @@ func isPrivilegedPodField(name string) bool {
 		"privileged", "capabilities", "seccompProfile", "appArmorProfile", "seLinuxOptions":
 		return true
 	}
-	return false
+	return isPrivilegedOption(name)
 }
 
 // podSpecOf returns the Pod spec of a Pod or a workload, and its path. The spec is nil for other objects.
@@ -81,6 +81,7 @@ func podGrants(obj object.Object) (grants []grant) {
 	for container, c := range containersOf(spec, at) {
 		grants = append(grants, containerGrants(c, container)...)
 	}
+	grants = append(grants, optionGrants(object.KindOf(obj).PodAnnotations(obj), spec, at)...)
 	return append(grants, hostPathGrants(spec, at)...)
 }
 

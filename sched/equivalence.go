@@ -5,6 +5,8 @@ import (
 	schedulinghelper "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // equivalenceClass holds what all Pods with the same selector, affinity and tolerations share: the nodes they may use
@@ -24,6 +26,8 @@ const (
 	reasonNodeAffinity  = "node(s) didn't match Pod's node affinity/selector"
 )
 
+const reasonOldAgent = "node(s) run an agent that is too old for Compose projects and Docker options (upgrade it)"
+
 // classOf returns the Pod's class, computing it for the first Pod of that class.
 func (v *clusterView) classOf(p *corev1.Pod) *equivalenceClass {
 	key := classKey(p)
@@ -42,6 +46,9 @@ func classKey(p *corev1.Pod) string {
 	qos := "-"
 	if isBestEffort(p) { // see toleratesByQOS
 		qos = "B"
+	}
+	if object.HasDockerOptions(p.Annotations) {
+		qos = "D" + qos
 	}
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
 		return qos
@@ -135,6 +142,9 @@ func (n *nodeInfo) filterTaintsAndAffinity(p *corev1.Pod, required nodeaffinity.
 	}
 	if !matchesNode(required, n.object) {
 		return reasonNodeAffinity
+	}
+	if object.HasDockerOptions(p.Annotations) && !object.HasFeature(n.object, object.FeatureDockerOptions) {
+		return reasonOldAgent
 	}
 	return ""
 }

@@ -173,6 +173,7 @@ func affectsScheduling(before, after *corev1.Node) bool {
 	return object.NodeReady(before) != object.NodeReady(after) ||
 		before.Spec.Unschedulable != after.Spec.Unschedulable ||
 		!maps.Equal(before.Labels, after.Labels) ||
+		!slices.Equal(before.Status.DeclaredFeatures, after.Status.DeclaredFeatures) ||
 		!slices.EqualFunc(before.Spec.Taints, after.Spec.Taints, sameTaint) ||
 		!apiequality.Semantic.DeepEqual(before.Status.Allocatable, after.Status.Allocatable)
 }

@@ -43,6 +43,9 @@ func (tx *Txn) checkLevel(k object.Kind, o object.Object) error {
 	if k.RequiredLevel != nil && k.RequiredLevel(o) > required {
 		required, subject = k.RequiredLevel(o), "new fields of kind "+k.Kind
 	}
+	if required < object.DockerOptionsLevel && object.HasDockerOptions(k.PodAnnotations(o)) {
+		required, subject = object.DockerOptionsLevel, "Compose projects and Docker options"
+	}
 	if required == 0 {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // ptrace is the capability that kubectl's default profile adds to a debug container.
@@ -63,7 +65,19 @@ func effectiveSecurityContext(pod *corev1.Pod, c *corev1.Container) *corev1.Secu
 		SeccompProfile:  p.SeccompProfile,
 		AppArmorProfile: p.AppArmorProfile,
 	}
+	options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name) // validated before it was stored
+	user, group, _ := strings.Cut(options.User, ":")
+	inherited.RunAsUser = cmp.Or(numericID(user), inherited.RunAsUser)
+	inherited.RunAsGroup = cmp.Or(numericID(group), inherited.RunAsGroup)
 	return mergeSecurityContexts(inherited, cmp.Or(c.SecurityContext, &corev1.SecurityContext{}))
+}
+
+// numericID returns a user's or group's number, or nil for a name, which only the container's own image knows.
+func numericID(account string) *int64 {
+	if id, err := strconv.ParseInt(account, 10, 64); err == nil {
+		return &id
+	}
+	return nil
 }
 
 // mergeSecurityContexts returns base, overridden by the fields that are set in override. A read-only root file system

@@ -64,6 +64,9 @@ func DiagnosePod(pod *corev1.Pod) PodProblem {
 		return PodProblem{Severity: Unscheduled, Reason: c.Reason, Message: c.Message}
 	}
 	var worst PodProblem
+	if c := StoppedContainer(pod); c != nil {
+		worst = diagnoseStopped(c)
+	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		if problem := diagnoseContainer(&c); problem.Severity > worst.Severity {
 			worst = problem
@@ -108,6 +111,14 @@ func diagnoseContainer(c *corev1.ContainerStatus) PodProblem {
 		}
 	}
 	return PodProblem{}
+}
+
+// diagnoseStopped describes the result of StoppedContainer.
+func diagnoseStopped(c *corev1.ContainerStatus) PodProblem {
+	problem := diagnoseContainer(c)
+	problem.Severity = Broken
+	problem.Message = cmp.Or(problem.Message, "container "+c.Name+" exited with code 0") + " and is not restarted"
+	return problem
 }
 
 // IsCrashing reports whether a container is in a crash loop or has exited with an error.

@@ -43,14 +43,14 @@ type ContainerOptions struct {
 	User   string   `json:"user,omitempty"`   // USER[:GROUP], by name or number; instead of runAsUser and runAsGroup
 	Groups []string `json:"groups,omitempty"` // further groups, by name or number
 
-	// NoEntrypoint drops the image's ENTRYPOINT and CMD, so that args is the whole command. NoCommand drops the image's
-	// CMD. In a Pod, an empty command or args means the image's.
+	// NoEntrypoint drops the image's ENTRYPOINT, and NoCommand its CMD. In a Pod, an empty command or args means the
+	// image's.
 	NoEntrypoint bool `json:"noEntrypoint,omitempty"`
 	NoCommand    bool `json:"noCommand,omitempty"`
 
 	// HiddenEnv names entries of env that the container's environment does not get. Command, args, later entries of
-	// env, and exec probes and hooks can refer to them as $(NAME). In probes and hooks, $$ is then a literal $, and
-	// other references are expanded as without this option.
+	// env, and exec probes and hooks can refer to them as $(NAME). With this option or with Plain, exec probes
+	// and hooks are expanded like the command.
 	HiddenEnv []string `json:"hiddenEnv,omitempty"`
 
 	// Restart is RestartNo, RestartOnFailure or "on-failure:RETRIES", for a Pod whose restartPolicy is Always. A
@@ -91,7 +91,7 @@ type ContainerOptions struct {
 	Domainname string            `json:"domainname,omitempty"`
 
 	Ulimits   map[string]Ulimit `json:"ulimits,omitempty"`   // by name, such as "nofile"
-	PidsLimit int64             `json:"pidsLimit,omitempty"` // -1 is unlimited
+	PidsLimit int64             `json:"pidsLimit,omitempty"` // -1 or more than the node's limit means that limit
 
 	// MemorySwap limits memory and swap together, in bytes, and needs a memory limit. -1 is unlimited. Without it, a
 	// container with a memory limit gets no swap; Docker's default is twice the limit.
@@ -156,7 +156,7 @@ func writeOptions(annotations map[string]string, prefix string, options any) {
 }
 
 func readOptions(annotations map[string]string, prefix string, options any) error {
-	if len(annotations) == 0 {
+	if !HasDockerOptions(annotations) {
 		return nil
 	}
 	for field, value := range reflect.ValueOf(options).Elem().Fields() {
@@ -170,6 +170,9 @@ func readOptions(annotations map[string]string, prefix string, options any) erro
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(value.Addr().Interface()); err != nil {
 				return fmt.Errorf("annotation %s: %w", key, err)
+			}
+			if strings.TrimSpace(text[decoder.InputOffset():]) != "" {
+				return fmt.Errorf("annotation %s: text follows the value", key)
 			}
 		}
 	}

@@ -50,6 +50,10 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	}
 	config.User = user
 	hostConfig.LogConfig = cm.logs.containerLogConfig(ctx, s.ID)
+	applyLogOptions(&cfg.Options, hostConfig.LogConfig)
+	if err := cm.applyImageOptions(ctx, cfg, config); err != nil {
+		return err
+	}
 	if err := cm.gpus.assign(ctx, s.ID, cfg, config, hostConfig); err != nil {
 		return err
 	}
@@ -100,7 +104,7 @@ func (cm *containerManager) containerConfig(
 		OpenStdin:   c.Stdin,
 		StdinOnce:   c.StdinOnce,
 		StopTimeout: ptr.To(graceSeconds(cfg.Pod)),
-		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
+		Healthcheck: &container.HealthConfig{Test: []string{noHealthCheck}},
 	}
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
 		config.StopSignal = string(*c.Lifecycle.StopSignal)
@@ -116,6 +120,7 @@ func (cm *containerManager) containerConfig(
 	}
 	cm.defaults.apply(config, hostConfig)
 	applyRelabeling(hostConfig, cfg)
+	cm.defaults.applyOptions(cfg, config, hostConfig)
 	switch {
 	case cfg.Pod.Spec.HostPID:
 		hostConfig.PidMode = hostMode

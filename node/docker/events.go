@@ -17,7 +17,7 @@ import (
 // exec probe would cause three more events.
 var followedActions = []events.Action{
 	events.ActionStart, events.ActionDie, events.ActionOOM, events.ActionPause, events.ActionUnPause,
-	events.ActionDestroy, events.ActionRename, events.ActionUpdate,
+	events.ActionDestroy, events.ActionRename, events.ActionUpdate, events.ActionKill,
 	events.ActionPull, events.ActionLoad, events.ActionImport,
 	events.ActionTag, events.ActionUnTag, events.ActionDelete,
 }
@@ -87,6 +87,9 @@ func (pl *podLister) translateEvent(m events.Message) (e runtime.Event, ours boo
 		return e, false
 	}
 	pl.engine.cache.invalidate(m.Actor.ID)
+	if m.Action == events.ActionKill {
+		pl.engine.cache.markSignaled(m.Actor.ID)
+	}
 	if m.Action == events.ActionDie {
 		e.Exited = m.Actor.ID
 	}

@@ -95,7 +95,7 @@ func (ga *gpuAllocator) assign(
 	if span.from == span.to {
 		// A privileged container has all of the host's devices anyway. A manifest may choose GPUs by itself, as in
 		// Kubernetes; config.Env does not include the image's variables.
-		chosen := slices.ContainsFunc(config.Env, func(pair string) bool {
+		chosen := len(hostConfig.DeviceRequests) > 0 || slices.ContainsFunc(config.Env, func(pair string) bool {
 			return strings.HasPrefix(pair, visibleDevices+"=")
 		})
 		if _, driver := host.FindGPUs(ga.root); driver && !hostConfig.Privileged && !chosen {

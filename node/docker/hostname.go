@@ -20,6 +20,9 @@ func hostname(p *corev1.Pod) string {
 	if p.Spec.HostnameOverride != nil {
 		return *p.Spec.HostnameOverride
 	}
+	if name := optionHostname(p); name != "" {
+		return name
+	}
 	name := p.Spec.Hostname
 	if name == "" {
 		name = p.Name
@@ -27,9 +30,16 @@ func hostname(p *corev1.Pod) string {
 	return strings.TrimRight(name[:min(len(name), maxHostname)], "-.")
 }
 
-// hostDomain returns the domain of a Pod that has a subdomain, and "" for other Pods.
+func optionHostname(p *corev1.Pod) string { return p.Annotations[object.PodOptionKey("hostname")] }
+
+// hostDomain returns the domain of a Pod that has a subdomain or the option domainname, and "" for other Pods.
 func hostDomain(p *corev1.Pod) string {
-	if p.Spec.Subdomain == "" || p.Spec.HostnameOverride != nil {
+	for c := range object.Containers(&p.Spec) {
+		if domain := p.Annotations[object.ContainerOptionKey(c.Name, "domainname")]; domain != "" {
+			return domain
+		}
+	}
+	if p.Spec.Subdomain == "" || p.Spec.HostnameOverride != nil || optionHostname(p) != "" {
 		return ""
 	}
 	return p.Spec.Subdomain + "." + p.Namespace + ".svc." + object.ClusterDomain

@@ -27,8 +27,9 @@ type inspectCache struct {
 
 // cacheEntry is what is known of one container.
 type cacheEntry struct {
-	generation  int // number of events so far
-	starting    int // number of running calls that start the container
+	generation  int  // number of events so far
+	starting    int  // number of running calls that start the container
+	signaled    bool // the engine has sent it a signal
 	pod         *corev1.Pod
 	cgroup      string            // the container's cgroup directory; "" if not known yet
 	valid       bool              // details may be used
@@ -94,6 +95,20 @@ func (c *inspectCache) setCgroup(id, group string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entry(id).cgroup = group
+}
+
+// markSignaled records that the engine has sent a container a signal. Only an event tells; an inspection does not.
+func (c *inspectCache) markSignaled(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry(id).signaled = true
+}
+
+func (c *inspectCache) wasSignaled(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[id]
+	return e != nil && e.signaled
 }
 
 // markStarting marks a container as being started until the returned function is called. Meanwhile the engine does not

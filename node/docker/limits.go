@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ func cpuShares(milliCPU int64) int64 {
 // "unchanged", so a missing limit is given as an explicit value. labels holds the container's labels.
 func limitsUpdate(r corev1.ResourceRequirements, labels map[string]string) container.UpdateConfig {
 	out := dockerResources(r)
+	limitOptionsOf(labels).apply(&out, r)
 	out.PidsLimit = ptr.To(pidsLimitOf(labels))
 	if out.CPUQuota == 0 {
 		out.CPUQuota = -1
@@ -63,7 +65,8 @@ func limitsUpdate(r corev1.ResourceRequirements, labels map[string]string) conta
 }
 
 // limitsDrifted reports whether a container's limits or restart policy were changed manually. It skips limits that are
-// zero: they were never set, or the kernel does not support them.
+// zero: they were never set, or the kernel does not support them. It also skips a reservation and a set of CPUs that
+// the container should not have, because no update can remove them.
 func limitsDrifted(current *container.InspectResponse, c *corev1.Container) bool {
 	got, want := current.HostConfig, limitsUpdate(c.Resources, current.Config.Labels)
 	for _, limit := range []struct{ got, want int64 }{
@@ -71,6 +74,7 @@ func limitsDrifted(current *container.InspectResponse, c *corev1.Container) bool
 		{got.CPUPeriod, want.CPUPeriod},
 		{got.CPUQuota, want.CPUQuota},
 		{got.Memory, want.Memory},
+		{got.MemoryReservation, cmp.Or(want.MemoryReservation, got.MemoryReservation)},
 		{max(0, got.MemorySwap), want.MemorySwap}, // -1 on kernels that do not count swap
 	} {
 		if limit.got != 0 && limit.got != limit.want {
@@ -78,6 +82,7 @@ func limitsDrifted(current *container.InspectResponse, c *corev1.Container) bool
 		}
 	}
 	return got.PidsLimit != nil && max(0, *got.PidsLimit) != max(0, *want.PidsLimit) ||
+		got.CpusetCpus != "" && want.CpusetCpus != "" && got.CpusetCpus != want.CpusetCpus ||
 		!got.RestartPolicy.IsNone()
 }
 

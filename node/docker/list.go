@@ -152,6 +152,7 @@ func (pl *podLister) describeInstance(
 	details.ImageID = c.ImageID
 	details.Image = c.Image
 	details.Created = id.created
+	details.Signaled = pl.engine.cache.wasSignaled(c.ID)
 	if spec := containerOf(p, id.container); spec != nil {
 		details.Image = spec.Image
 	}
@@ -201,6 +202,7 @@ func describeContainer(c container.InspectResponse) runtime.Container {
 	}
 	if c.Config != nil {
 		d.Env = c.Config.Env
+		describeOptions(&d, c.Config)
 	}
 	if !d.Finished.IsZero() && d.Finished.Before(d.Started) && d.State == runtime.Exited {
 		d.Finished = d.Started // for a container that exits immediately, the start may be recorded after the exit

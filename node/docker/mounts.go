@@ -66,6 +66,9 @@ func (mt *mounter) prepareMounts(
 			mounts = append(mounts, mount.Mount{Type: mount.TypeBind, Source: path, Target: file.target})
 		}
 	}
+	if cfg.Options.Plain {
+		return mounts, mt.createMountPoints(ctx, v, cfg.Pod.UID, mounts)
+	}
 	message, err := terminationMount(v, cfg)
 	if err != nil { // running without a termination message is better than not running
 		mt.log.Warn("cannot create the termination message file; starting the container without it",

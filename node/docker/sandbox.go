@@ -242,6 +242,7 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 		NetworkMode:    "none",
 		IpcMode:        container.IPCModeShareable,
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyDisabled},
+		ShmSize:        shmSize(p),
 		ReadonlyRootfs: true,
 		CapDrop:        []string{"ALL"},
 		LogConfig:      sm.logs.sandboxLogConfig(),
@@ -253,6 +254,7 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 	}
 	if p.Spec.HostNetwork {
 		hostConfig.NetworkMode = hostMode
+		config.Hostname = optionHostname(p)
 	} else if config.Hostname, err = kernelHostname(p); err != nil {
 		return nil, nil, err
 	}

@@ -126,6 +126,8 @@ func (cm *containerManager) containerUser(ctx context.Context, cfg runtime.Conta
 	switch {
 	case uid != nil:
 		user = strconv.FormatInt(*uid, 10)
+	case cfg.Options.User != "":
+		user = cfg.Options.User
 	case gid != nil || nonRoot:
 		image, err := cm.engine.inspectImage(ctx, cfg.ImageID)
 		if err != nil {

@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Runtime runs Pods. Every method is idempotent, safe for concurrent use, and returns when its context ends. A Runtime
@@ -230,6 +232,21 @@ type Container struct {
 	Finished  time.Time
 	// Resources are the requests and limits that are active. They are nil if the container cannot be resized.
 	Resources *corev1.ResourceRequirements
+
+	HiddenEnv   []string     // see ContainerConfig. Holds secrets: never print it
+	Retries     int          // see ContainerConfig
+	HealthCheck *HealthCheck // the image's, if the option healthCheck makes it the readiness probe
+	Signaled    bool         // this Runtime has seen the engine send it a signal, as for `docker stop` or `docker kill`
+}
+
+// HealthCheck is an image's HEALTHCHECK. A zero field is not set. Containers store it as JSON.
+type HealthCheck struct {
+	Command       []string      `json:"command"`
+	Interval      time.Duration `json:"interval,omitempty"`
+	Timeout       time.Duration `json:"timeout,omitempty"`
+	StartPeriod   time.Duration `json:"startPeriod,omitempty"`
+	StartInterval time.Duration `json:"startInterval,omitempty"`
+	Retries       int           `json:"retries,omitempty"`
 }
 
 // ContainerConfig describes the container instance that StartContainer starts.
@@ -249,6 +266,10 @@ type ContainerConfig struct {
 	Secrets func(image string) PullSecrets
 	// BeforeStart is called between creating the container and starting it. It may be nil.
 	BeforeStart func()
+
+	Options   object.ContainerOptions // from Pod's annotations
+	HiddenEnv []string                // NAME=value; kept with the container, but not in its environment or labels
+	Retries   int                     // restarts in a row after exits; 0 without Options.Restart
 }
 
 // File is a file in a volume.

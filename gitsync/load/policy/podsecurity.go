@@ -147,9 +147,10 @@ func violationsOf(d decode.Located, level api.LevelVersion) (all []violation) {
 		}
 	}
 	pod, prefix := templateOf(withoutEncrypted(d), d.Kind)
+	options := optionViolations(level, pod, prefix)
 	reasons := failedChecks(level, pod)
 	if len(reasons) == 0 {
-		return all
+		return append(all, options...)
 	}
 	for _, s := range settingsOf(pod) {
 		if len(failedChecks(level, s.alone())) > 0 {
@@ -159,12 +160,13 @@ func violationsOf(d decode.Located, level api.LevelVersion) (all []violation) {
 	if len(all) == 0 { // a field that only a PodTemplate may have, or a check of a newer Kubernetes
 		all = append(all, violation{prefix + "spec", "must not use " + strings.Join(reasons, ", ")})
 	}
-	return all
+	return append(all, options...)
 }
 
 // isSecuritySetting reports whether encrypting a field, or one below it, could hide a violation.
 func isSecuritySetting(name string) bool {
-	return slices.Contains([]string{"securityContext", "hostNetwork", "hostPID", "hostIPC", "hostPort"}, name)
+	return slices.Contains([]string{"securityContext", "hostNetwork", "hostPID", "hostIPC", "hostPort"}, name) ||
+		object.IsDockerOption(name)
 }
 
 // failedChecks returns the reasons for which a standard forbids a Pod.

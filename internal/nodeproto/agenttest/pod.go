@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // container holds the fields of a container's spec that its status repeats.
@@ -140,9 +141,10 @@ func (a *Agent) node() *corev1.Node {
 			corev1.LabelArchStable: "amd64",
 		}},
 		Status: corev1.NodeStatus{
-			Capacity:    capacity,
-			Allocatable: capacity,
-			Conditions:  nodeConditions(),
+			DeclaredFeatures: []string{object.FeatureDockerOptions},
+			Capacity:         capacity,
+			Allocatable:      capacity,
+			Conditions:       nodeConditions(),
 			Addresses: []corev1.NodeAddress{
 				{Type: corev1.NodeInternalIP, Address: a.Address.String()},
 				{Type: corev1.NodeHostName, Address: a.Name},

@@ -63,6 +63,9 @@ func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.Error
 			}
 			errs = append(errs, field.Forbidden(at.Key(key), detail))
 		}
+		if isKnownOption(key) {
+			errs = append(errs, field.Forbidden(at.Key(key), misplacedOptionAdvice))
+		}
 		if key == corev1.LastAppliedConfigAnnotation {
 			errs = append(errs, field.Forbidden(at.Key(key), lastAppliedAdvice))
 		}
@@ -73,6 +76,7 @@ func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.Error
 
 func strictPod(pod *corev1.Pod) field.ErrorList {
 	errs := strictPodMeta(field.NewPath("metadata"), pod.Labels, pod.Annotations)
+	errs = append(errs, strictDockerOptions(field.NewPath("metadata"), pod.Annotations, &pod.Spec)...)
 	return append(errs, strictPodSpec(field.NewPath("spec"), &pod.Spec)...)
 }
 
@@ -80,9 +84,9 @@ func strictPod(pod *corev1.Pod) field.ErrorList {
 func strictPodMeta(at *field.Path, labels, annotations map[string]string) field.ErrorList {
 	const key = object.UsesAnnotation // the only reserved annotation that Pods may have
 	services, isSet := annotations[key]
-	if isSet {
+	if isSet || object.HasDockerOptions(annotations) {
 		annotations = maps.Clone(annotations)
-		delete(annotations, key)
+		maps.DeleteFunc(annotations, func(k, _ string) bool { return k == key || object.IsDockerOption(k) })
 	}
 	errs := validateReservedKeys(at, labels, annotations)
 	for _, service := range object.SplitList(services) {
@@ -131,6 +135,7 @@ func strictTemplate(template *corev1.PodTemplateSpec) field.ErrorList {
 
 func strictTemplateAt(at *field.Path, template *corev1.PodTemplateSpec) field.ErrorList {
 	errs := strictPodMeta(at.Child("metadata"), template.Labels, template.Annotations)
+	errs = append(errs, strictDockerOptions(at.Child("metadata"), template.Annotations, &template.Spec)...)
 	return append(errs, strictPodSpec(at.Child("spec"), &template.Spec)...)
 }
 

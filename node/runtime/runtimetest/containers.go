@@ -155,7 +155,13 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 			ImageID:  cfg.ImageID,
 			Env:      slices.Clone(cfg.Env),
 			Created:  time.Now(),
+
+			HiddenEnv: slices.Clone(cfg.HiddenEnv),
+			Retries:   cfg.Retries,
 		},
+	}
+	if cfg.Options.HealthCheck != nil && cfg.Container.ReadinessProbe == nil {
+		c.HealthCheck = c.behaviour.HealthCheck
 	}
 	pod.setSize(c, cfg.Container)
 	pod.containers = append(pod.containers, c)
@@ -247,6 +253,7 @@ func (f *Fake) StopContainer(ctx context.Context, id string, grace time.Duration
 	if c == nil || !c.running() {
 		return nil
 	}
+	f.markSignaled(id)
 	code := c.behaviour.ExitCode
 	if c.behaviour.IgnoresTerm || c.State == runtime.Paused {
 		select {
@@ -259,6 +266,14 @@ func (f *Fake) StopContainer(ctx context.Context, id string, grace time.Duration
 	}
 	f.Kill(id, code)
 	return nil
+}
+
+func (f *Fake) markSignaled(id string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, c := f.lookup(id); c != nil {
+		c.Signaled = true
+	}
 }
 
 // UnpauseContainer implements runtime.Runtime.

@@ -35,6 +35,8 @@ type Behaviour struct {
 	OOMKilled   bool   // with Exits: the kernel killed it for running out of memory
 	Message     string // with Exits: its termination message
 	Output      string // what Logs returns
+
+	HealthCheck *runtime.HealthCheck // its image's
 }
 
 // Call is a call of one of runtime.Runtime's methods, as Intercept and Calls see it.
