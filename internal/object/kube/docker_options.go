@@ -139,6 +139,7 @@ func jsonTypeName(t reflect.Type) string {
 func (c *optionCheck) checkPodOptions(o *object.PodOptions) {
 	c.require(dockerHostPattern(o.Hostname), "hostname", dockerHostDetail)
 	c.require(c.spec.HostnameOverride == nil, "hostname", "conflicts with hostnameOverride: keep one")
+	c.errs = append(c.errs, validateExtraHosts(c.at.Key(object.PodOptionKey("extraHosts")), o.ExtraHosts)...)
 }
 
 func (c *optionCheck) checkContainerOptions(o *object.ContainerOptions) {
