@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -61,6 +62,9 @@ func newBasicAuthUsers(auth *ingress.BasicAuth, data map[string][]byte) *basicAu
 	return u
 }
 
+// commaAfterHash separates users in Traefik's labels. The loader cannot split a list that is encrypted.
+var commaAfterHash = regexp.MustCompile(`(:[^,\n]*), *`)
+
 // htpasswdOfTraefik returns the users in a Secret with ingress.BasicAuth.AnyKey, or none if it has another form.
 func htpasswdOfTraefik(data map[string][]byte) []byte {
 	if name, password := data["username"], data["password"]; len(name) > 0 && len(password) > 0 {
@@ -69,7 +73,7 @@ func htpasswdOfTraefik(data map[string][]byte) []byte {
 	}
 	for _, lines := range data {
 		if len(data) == 1 {
-			return lines
+			return commaAfterHash.ReplaceAll(lines, []byte("$1\n"))
 		}
 	}
 	return nil

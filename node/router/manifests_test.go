@@ -45,7 +45,7 @@ func newManifestRouterWith(t *testing.T, objects []object.Object, manifests ...s
 	t.Helper()
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
 	cluster.Status.Level = object.Level
-	objects = append(objects, cluster)
+	objects = append([]object.Object{cluster}, objects...)
 	for _, text := range manifests {
 		objects = append(objects, plantest.Desired(t, "test.yaml", text).Object)
 	}

@@ -84,9 +84,18 @@ func complete(r state.Reader, host *ingress.Host) *ingress.Host {
 		}
 		return nil
 	}
+	projects := func(name string) (namespaces []string) {
+		for m := range state.List[*object.Middleware](r, "") {
+			if m.Name == name && m.Labels[object.ComposeProjectLabel] != "" {
+				namespaces = append(namespaces, m.Namespace)
+			}
+		}
+		slices.Sort(namespaces)
+		return namespaces
+	}
 	for i := range host.Rules {
 		// Routers reject the requests for a middleware that stays unresolved. lint says why it does.
-		host.Rules[i].Middlewares, _ = traefik.Resolve(host.Rules[i].Middlewares, find)
+		host.Rules[i].Middlewares, _ = traefik.Resolve(host.Rules[i].Middlewares, find, projects)
 	}
 	if host.TLS != nil && len(host.TLS.Certificates) == 0 {
 		host.TLS = &ingress.TLS{Certificates: defaultCertificates(r)}

@@ -24,12 +24,14 @@ type middlewareChecker struct {
 	unparsed *decode.Unparsed
 	classes  []*networkingv1.IngressClass
 	used     map[string]bool // the middlewares that routes use, as namespace/name
+	// projects has the sorted namespaces of the Compose projects that define a middleware, by its name.
+	projects map[string][]string
 }
 
 // checkMiddlewares checks IngressRoutes, and the middlewares of all kinds of routes. If the repository declares the
 // definition of IngressRoutes, their problems are only notes, and routers reject the affected requests.
 func (c *checker) checkMiddlewares(all []decode.Located, unparsed *decode.Unparsed) (notes []object.Problem) {
-	m := middlewareChecker{c, unparsed, (&checker{}).ingressClasses(all), map[string]bool{}}
+	m := middlewareChecker{c, unparsed, (&checker{}).ingressClasses(all), map[string]bool{}, definingProjects(all)}
 	for _, d := range all {
 		switch o := d.Object.(type) {
 		case *networkingv1.Ingress:
@@ -57,6 +59,19 @@ func (c *checker) checkMiddlewares(all []decode.Located, unparsed *decode.Unpars
 		c.problems = c.problems[:before]
 	}
 	return notes
+}
+
+func definingProjects(all []decode.Located) map[string][]string {
+	projects := map[string][]string{}
+	for _, d := range all {
+		if m, ok := d.Object.(*object.Middleware); ok && m.Labels[object.ComposeProjectLabel] != "" {
+			projects[m.Name] = append(projects[m.Name], d.ID.Namespace)
+		}
+	}
+	for _, namespaces := range projects {
+		slices.Sort(namespaces)
+	}
+	return projects
 }
 
 func (c *checker) definesIngressRoutes() bool {
@@ -153,20 +168,34 @@ func (m middlewareChecker) checkReference(d decode.Located, field string, refere
 	if traefik.CheckReference(reference.Name) != nil && d.ID.Kind != "HTTPRoute" {
 		return // reported with the object
 	}
-	steps, err := traefik.Resolve([]ingress.Middleware{reference}, m.findMiddleware)
+	projects := func(name string) []string { return m.projects[name] }
+	steps, err := traefik.Resolve([]ingress.Middleware{reference}, m.findMiddleware, projects)
 	for _, step := range steps {
 		m.used[step.Name] = true
 	}
 	switch missing, isMissing := errors.AsType[*traefik.MissingError](err); {
 	case err == nil, isMissing && m.mayExist("Middleware", missing.Reference):
 	case isMissing:
-		const text = "Middleware %s is not declared in the repository, or is only stored: add it, or correct it"
-		p := d.FieldProblem(object.CodeUndeclaredReference, field, text, object.Shorten(missing.Reference))
+		p := d.FieldProblem(object.CodeUndeclaredReference, field, "%s", whyMissing(d, missing.Reference))
 		p.Subject = "Middleware " + object.Shorten(missing.Reference)
 		m.add(p)
 	default:
 		m.add(d.FieldProblem(object.CodeInvalidReference, field, "%s", object.OneLine(err.Error())))
 	}
+}
+
+// whyMissing returns the message for an object's reference to a middleware that does not exist.
+func whyMissing(d decode.Located, reference string) string {
+	reference = object.Shorten(reference)
+	if strings.HasSuffix(reference, traefik.DockerProvider) {
+		return "no label in any Compose project defines the middleware " + reference + ": add it, or correct the name"
+	}
+	name, isFile := strings.CutPrefix(reference, corev1.NamespaceDefault+"/")
+	if isFile && d.Object.GetLabels()[object.ComposeProjectLabel] != "" {
+		return fmt.Sprintf("the middleware %s@file is in Traefik's own configuration, which Mainstay does not read: "+
+			"add a manifest with a Middleware %[1]s in the namespace default", name)
+	}
+	return "Middleware " + reference + " is not declared in the repository, or is only stored: add it, or correct it"
 }
 
 // checkMiddleware checks the Service or the Secret that a Middleware needs.

@@ -146,7 +146,7 @@ func (b routeBlocker) isGuarded(route *storedRoute, namespace string) bool {
 	}
 	steps, _ = traefik.Resolve(steps, func(ref config.Ref) *config.Middleware { // it keeps what it cannot resolve
 		return cmp.Or(b.findMiddleware(ref), b.middlewares[ref])
-	})
+	}, func(string) []string { return nil })
 	return slices.ContainsFunc(steps, func(step ingress.Middleware) bool { return step.RestrictsAccess() })
 }
 

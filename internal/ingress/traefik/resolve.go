@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -13,6 +14,9 @@ import (
 
 // crdProvider ends a reference of the form NAMESPACE-NAME@kubernetescrd.
 const crdProvider = "@kubernetescrd"
+
+// DockerProvider ends a reference to a middleware that the labels of any Compose project define.
+const DockerProvider = "@docker"
 
 // maxMiddlewares limits how many middlewares one reference may stand for, chains included.
 const maxMiddlewares = 64
@@ -27,10 +31,10 @@ func Reference(ref config.Ref, namespace string) ingress.Middleware {
 
 // CheckReference returns why no object can have the name in a reference.
 func CheckReference(name string) error {
-	switch {
+	switch _, provider, ok := strings.Cut(name, "@"); {
 	case name == "":
 		return errors.New("must not be empty")
-	case strings.Contains(name, "@") && !strings.HasSuffix(name, crdProvider):
+	case ok && "@"+provider != crdProvider && "@"+provider != DockerProvider:
 		return errors.New("refers to Traefik's own configuration, which Mainstay cannot read: " +
 			"declare it as an object in the repository, and name that")
 	}
@@ -38,8 +42,11 @@ func CheckReference(name string) error {
 }
 
 // Candidates returns the objects that the name of an unresolved middleware may mean. In NAMESPACE-NAME@kubernetescrd,
-// any hyphen may end the namespace.
+// any hyphen may end the namespace. NAME@docker has no namespace.
 func Candidates(reference string) (all []config.Ref) {
+	if name, ok := strings.CutSuffix(reference, DockerProvider); ok {
+		return []config.Ref{{Name: name}}
+	}
 	joined, isJoined := strings.CutSuffix(reference, crdProvider)
 	if namespace, name, ok := strings.Cut(reference, "/"); ok && !strings.Contains(reference, "@") {
 		return []config.Ref{{Namespace: namespace, Name: name}}
@@ -56,6 +63,9 @@ func Candidates(reference string) (all []config.Ref) {
 // Lookup returns a middleware, or nil if there is none.
 type Lookup func(config.Ref) *config.Middleware
 
+// Projects returns the sorted namespaces of the Compose projects that define a middleware.
+type Projects func(middleware string) []string
+
 // MissingError is the error for a reference to a middleware that does not exist.
 type MissingError struct{ Reference string }
 
@@ -63,11 +73,11 @@ func (e *MissingError) Error() string { return "there is no middleware " + e.Ref
 
 // Resolve returns all with each unresolved middleware replaced by its steps. One that cannot be resolved stays as it
 // is, so that routers reject its requests. err says why, for the first of them.
-func Resolve(all []ingress.Middleware, find Lookup) (resolved []ingress.Middleware, err error) {
+func Resolve(all []ingress.Middleware, find Lookup, projects Projects) (resolved []ingress.Middleware, err error) {
 	for _, m := range all {
 		steps := []ingress.Middleware{m}
 		if m.IsUnresolved() {
-			r := resolver{find: find}
+			r := resolver{find: find, projects: projects}
 			if failure := r.add(m.Name); failure != nil {
 				err = cmp.Or(err, failure)
 			} else {
@@ -80,16 +90,33 @@ func Resolve(all []ingress.Middleware, find Lookup) (resolved []ingress.Middlewa
 }
 
 type resolver struct {
-	find    Lookup
-	visited int
-	steps   []ingress.Middleware
+	find     Lookup
+	projects Projects
+	visited  int
+	steps    []ingress.Middleware
+}
+
+// existing returns the middlewares that a reference may mean. As in Traefik, several projects may define the same one.
+func (r *resolver) existing(reference string) (found []config.Ref) {
+	name, isDocker := strings.CutSuffix(reference, DockerProvider)
+	if !isDocker {
+		return slices.DeleteFunc(Candidates(reference), func(ref config.Ref) bool { return r.find(ref) == nil })
+	}
+	var first []ingress.Middleware
+	for _, namespace := range r.projects(name) {
+		ref := config.Ref{Namespace: namespace, Name: name}
+		if steps, _ := Translate(r.find(ref), namespace); found == nil || !reflect.DeepEqual(steps, first) {
+			found, first = append(found, ref), steps
+		}
+	}
+	return found
 }
 
 func (r *resolver) add(reference string) error {
 	if r.visited++; r.visited > maxMiddlewares {
 		return fmt.Errorf("a chain contains itself, or more than %d middlewares: shorten it", maxMiddlewares)
 	}
-	found := slices.DeleteFunc(Candidates(reference), func(ref config.Ref) bool { return r.find(ref) == nil })
+	found := r.existing(reference)
 	if len(found) == 0 {
 		return &MissingError{reference}
 	}

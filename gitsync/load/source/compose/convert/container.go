@@ -41,6 +41,7 @@ func (c *converter) setImage(s *service) {
 	case s.Build != nil && s.Image == "":
 		c.refuse(object.CodeUnsupportedField, s.key.Child("build"), "Mainstay does not build images: add an image "+
 			"such as registry.example.com/%s:1.0, and publish it with `docker compose build --push`", s.name)
+		c.Problems[len(c.Problems)-1].Subject = "build " + s.Name
 		s.container.Image = s.name // one mistake is one problem
 	case s.Build != nil:
 		c.note(object.CodeNoEffect, s.key.Child("build"), "has no effect, because Mainstay does not build images: "+

@@ -41,6 +41,7 @@ type converter struct {
 	namespace     *Object
 	dockerVolumes map[string]object.DockerVolume // by claim
 	reported      []project.Key                  // the keys with a problem or a note
+	traefik       traefikSetup
 }
 
 // service is a Compose service, and the container that it becomes.
@@ -75,6 +76,9 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c := &converter{project: p, cluster: cluster}
 	c.Namespace = objectName(p.Name)
 	c.addNamespace()
+	if err := c.skipTraefik(ctx); err != nil {
+		return Result{}, err
+	}
 	c.listServices()
 	if err := c.addMounts(ctx); err != nil {
 		return Result{}, err

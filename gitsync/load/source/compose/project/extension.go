@@ -22,10 +22,21 @@ type Settings struct {
 
 // ServiceSettings are the x-mainstay of a service.
 type ServiceSettings struct {
-	// Host is the host name under which the routers serve the service.
-	Host string `json:"host,omitempty"`
+	// Host lists the host names under which the routers serve the service.
+	Host Hosts `json:"host,omitempty"`
 	// Port is the container's port for Host. It may be omitted if the service lists only one.
 	Port int `json:"port,omitempty"`
+}
+
+// Hosts is a list of host names. A single one may be written without the list.
+type Hosts []string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (h *Hosts) UnmarshalJSON(text []byte) error {
+	if text[0] == '"' {
+		text = []byte("[" + string(text) + "]")
+	}
+	return json.Unmarshal(text, (*[]string)(h))
 }
 
 // Settings returns the project's x-mainstay. Reading the project has validated it.
