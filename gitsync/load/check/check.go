@@ -106,6 +106,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	dependencyNotes := c.checkDependencies(t, &in.unparsed)
 	c.checkMissing(all, &in.unparsed)
 	c.checkBackups(all, &in.unparsed)
+	c.checkSharedVolumes(all)
 	middlewares := c.checkMiddlewares(all, &in.unparsed)
 	blockers, blocked := c.blockStoredRoutes(all, custom.Objects)
 	withCustom = append(withCustom, blockers...)
