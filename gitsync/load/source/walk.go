@@ -197,6 +197,9 @@ func (w *walker) containsManifests(dir string) bool {
 	return false
 }
 
+// UnsafeName returns why a file must not have a name, "" if it may.
+func UnsafeName(name string) string { return unsafeName(name, name) }
+
 // unsafeName returns why a name is rejected, "" if it is fine. Git itself never writes most of these names. An attacker
 // may use such a name to mislead a program that writes it to a disk or a terminal.
 func unsafeName(name, full string) string {

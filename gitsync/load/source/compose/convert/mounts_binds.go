@@ -1,0 +1,203 @@
+package convert
+
+import (
+	"context"
+	"errors"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+var (
+	// systemPaths exist on every node, and hold none of a project's data. That includes what is below them.
+	systemPaths = []string{
+		"/dev", "/proc", "/sys", "/run", "/var/run", "/lib/modules", "/usr/lib/modules", "/usr/share/zoneinfo",
+		"/etc/localtime", "/etc/timezone", "/etc/machine-id", "/etc/os-release", "/etc/hostname", "/etc/hosts",
+		"/etc/resolv.conf", "/etc/passwd", "/etc/group", "/etc/ssl/certs",
+	}
+	// monitoredPaths are like systemPaths if they are mounted whole and read-only.
+	monitoredPaths = []string{"/", "/etc", "/boot", "/usr/src", "/var/log", "/var/lib/docker", "/var/lib/docker/containers"}
+	// fileExtensions are those that no directory is likely to have.
+	fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php .properties " +
+		".py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
+)
+
+// directory is a claim for the relative paths that Git does not have.
+type directory struct {
+	key   project.Key // the first use
+	paths []string    // relative to the project
+}
+
+// bindMount converts an entry of type bind.
+func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+	bind := ptr.Deref(v.Bind, types.ServiceVolumeBind{CreateHostPath: true})
+	mounted, ok := hostMount(v.Source), m.isMountable(key, v.Source)
+	if ok && !path.IsAbs(v.Source) {
+		mounted, ok = m.relativeMount(ctx, key, v)
+	}
+	mounted.options.Relabel = bind.SELinux
+	if mounted.volume.HostPath == nil {
+		if bind.Propagation != "" || bind.Recursive != "" {
+			m.note(object.CodeNoEffect, key, "propagation and recursive have no effect on a relative path")
+		}
+		return mounted, ok
+	}
+	hostPath := mounted.volume.HostPath.Path
+	mounted.isData = mounted.isData && !(v.ReadOnly && slices.Contains(monitoredPaths, hostPath))
+	mounted.options.MustExist = !bool(bind.CreateHostPath)
+	mounted.options.Propagation, mounted.options.Recursive = bind.Propagation, bind.Recursive
+	if v.ReadOnly && bind.Recursive == "" {
+		mounted.options.Recursive = "enabled" // in a Pod, the mounts below a read-only one stay writable
+	}
+	if path.Base(hostPath) == "docker.sock" {
+		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers here have other "+
+			"names and labels than under Compose, and Mainstay undoes changes to them")
+	}
+	return mounted, ok
+}
+
+// isMountable refuses a path that is neither the node's nor the repository's.
+func (m *mounter) isMountable(key project.Key, name string) bool {
+	switch {
+	case strings.HasPrefix(name, "~"):
+		m.refuse(object.CodeUnsupportedValue, key, "a node has no home directory for ~: write the absolute path")
+	case name == ".." || strings.HasPrefix(name, "../"):
+		m.refuse(object.CodeInvalidFile, key, "points outside the repository: write the absolute path on the node")
+	default:
+		return true
+	}
+	return false
+}
+
+func hostMount(name string) mount {
+	name = path.Clean(name)
+	isIn := func(dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
+	isMedia := isIn("/run/media") // removable disks
+	mounted := mount{isData: isMedia || !slices.ContainsFunc(systemPaths, isIn)}
+	mounted.volume.Name = volumeName("host--", name)
+	mounted.volume.HostPath = &corev1.HostPathVolumeSource{Path: name}
+	return mounted
+}
+
+// relativeMount converts a relative path: into files if Git has some there, and otherwise into a place for data.
+func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+	entry, err := m.find(ctx, v.Source)
+	missing, _ := errors.AsType[*source.PathError](err)
+	if missing != nil && missing.NotExist {
+		return m.missingMount(key, v, entry)
+	}
+	if m.failed(key, v.Source, err) {
+		return mount{}, false
+	}
+	entries, ok := m.listFiles(ctx, key, entry)
+	if !ok {
+		return mount{}, false
+	}
+	if entry.Mode == filetree.ModeDir && !slices.ContainsFunc(entries, isContent) {
+		for _, e := range entries { // a plan's upload needs them, to tell the directory from a missing path
+			_, err := m.project.Repository.ID(ctx, e)
+			ok = ok && !m.failed(key, e.Path, err)
+		}
+		return m.dataMount(key, v.Source), ok
+	}
+	name := "files." + uniqueName(m.displayPath(v.Source))
+	set := m.once(name, func() *fileSet { return m.storeFiles(key, name, nil, m.readFiles(ctx, key, entry, entries)...) })
+	if set == nil {
+		return mount{}, false
+	}
+	if !v.ReadOnly {
+		m.note(object.CodeSubstituted, key, "files of Git are mounted read-only: add :ro, or mount a volume where the "+
+			"service writes")
+	}
+	mounted := set.mount(volumeName("files--", m.displayPath(v.Source)))
+	mounted.relative = v.Source
+	return mounted, true
+}
+
+// isContent reports whether a file does more than keep its directory in Git.
+func isContent(e filetree.Entry) bool {
+	return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(e.Path))
+}
+
+// missingMount converts a relative path that Git does not have. entry is where the search has ended.
+func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, entry filetree.Entry) (mount, bool) {
+	name := object.Printable(m.displayPath(v.Source))
+	switch {
+	case m.project.Settings().Directory != "":
+	case v.Bind != nil && !bool(v.Bind.CreateHostPath):
+		m.refuse(object.CodeInvalidFile, key, "Git has no %s, and create_host_path is false: commit it", name)
+		return mount{}, false
+	case slices.Contains(fileExtensions, path.Ext(v.Source)):
+		m.refuse(object.CodeInvalidFile, key, "Git has no file %s: commit it. If the service writes the file, mount "+
+			"its directory, or set x-mainstay.directory. If it is a directory, commit a .gitkeep in it", name)
+		return mount{}, false
+	case entry.Mode == filetree.ModeIgnored:
+		m.note(object.CodeSuspiciousValue, key, "Git ignores %s, so the service starts with an empty directory: "+
+			"commit the files that it needs, or set x-mainstay.directory", name)
+	}
+	return m.dataMount(key, v.Source), true
+}
+
+// dataMount returns the mount of a relative path that holds data. All paths that begin with the same directory share
+// a claim. So nested paths see the same files, and no claim depends on what else is mounted.
+func (m *mounter) dataMount(key project.Key, name string) mount {
+	relative := m.displayPath(name)
+	if hostPath, ok := m.directoryPath(key, name); ok {
+		mounted := hostMount(hostPath)
+		mounted.volume.Name, mounted.relative = volumeName(object.ComposeDirectoryPrefix, relative), name
+		return mounted
+	}
+	steps := strings.Split(relative, "/")
+	end := 1 + slices.IndexFunc(steps, func(step string) bool { return step != "." && step != ".." })
+	top := strings.Join(steps[:end], "/")
+	claim := "dir." + uniqueName(top)
+	if plain := objectName(top); top == "./"+plain {
+		claim = "dir." + plain
+	}
+	if m.directories[claim] == nil {
+		m.directories[claim] = &directory{key: key}
+	}
+	m.directories[claim].paths = append(m.directories[claim].paths, relative)
+	return mount{
+		volume:   claimVolume(volumeName(object.ComposeDirectoryPrefix, top), claim),
+		subPath:  path.Join(steps[end:]...),
+		relative: name,
+	}
+}
+
+func (m *mounter) addDirectoryClaims() {
+	for _, name := range sortedKeys(m.directories) {
+		d := m.directories[name]
+		slices.Sort(d.paths)
+		claim, _ := m.addClaim(d.key, name, "")
+		claim.Annotations[object.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
+	}
+}
+
+// find is Repository.Find for the paths of a Project, whose root is a dot.
+func (m *mounter) find(ctx context.Context, name string) (filetree.Entry, error) {
+	if name == "." {
+		name = ""
+	}
+	return m.project.Repository.Find(ctx, name)
+}
+
+// displayPath returns a path of the repository relative to the project, such as ./data. It stays the same when the
+// project moves.
+func (m *mounter) displayPath(name string) string {
+	relative, _ := filepath.Rel("/"+m.project.Dir, "/"+name) // both are absolute
+	if relative = filepath.ToSlash(relative); relative == "." || relative == ".." || strings.HasPrefix(relative, "../") {
+		return relative
+	}
+	return "./" + relative
+}
