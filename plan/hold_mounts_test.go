@@ -1,0 +1,37 @@
+package plan_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// P13: committing or deleting a file must not hide what a service has in a directory.
+func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
+	const (
+		files = "name: files--a, projected: {sources: [{configMap: {name: o}}]}"
+		data  = "name: dir--a, persistentVolumeClaim: {claimName: dir.a}"
+		named = "name: a, persistentVolumeClaim: {claimName: a}"
+		text  = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: default,
+  labels: {compose.mainstay.dev/project: shop}}, spec: {selector: {matchLabels: {a: b}}, template: {
+  metadata: {labels: {a: b}}, spec: {volumes: [{%s}],
+  containers: [{name: web, image: app, volumeMounts: [{%s, mountPath: /a}]}]}}}}`
+		confirm = "Replace-Mounts: default/web"
+	)
+	with := func(volume string) tree {
+		name, _, _ := strings.Cut(volume, ",")
+		return tree{otherFile, {"web.yaml", fmt.Sprintf(text, volume, name)}}
+	}
+	for change, isHeld := range map[[2]string]bool{{data, files}: true, {files, data}: true, {files, named}: false} {
+		s := storeWithoutHolds(t)
+		activate(t, s, with(change[0]), commitA)
+		switch hold := holdFor(t, s, with(change[1])); {
+		case (hold != nil) != isHeld:
+			t.Errorf("%q: hold %+v, want one: %t", change, hold, isHeld)
+		case hold == nil:
+		case hold.Confirm != confirm, !hold.ConfirmedBy(confirm), hold.ConfirmedBy("Delete-Objects: 9"),
+			!strings.HasPrefix(hold.Reason(), "it would switch a directory of the service default/web"):
+			t.Errorf("%q: %s; %s", change, hold.Reason(), hold.Confirm)
+		}
+	}
+}
