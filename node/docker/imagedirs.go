@@ -41,7 +41,7 @@ func (d imageDirMounter) mounts(ctx context.Context, declared []mount.Mount) (ex
 	}
 	for n, path := range paths {
 		i, sub := enclosingMount(declared, path)
-		if i < 0 || hasMountAt(declared, path) || declared[i].Type == mount.TypeImage {
+		if i < 0 || hasMountAt(declared, path) || isOpaque(declared[i]) {
 			continue
 		}
 		declaration := volume.Declared(d.cfg.Pod, d.cfg.Container.VolumeMounts[i].Name)

@@ -214,7 +214,7 @@ func (mt *mounter) createMountPoints(ctx context.Context, v volume.Pod, uid type
 	}
 	for _, inner := range all {
 		i, relPath := enclosingMount(mounts, inner.Target)
-		if i < 0 || !mounts[i].ReadOnly || mounts[i].Type == mount.TypeImage {
+		if i < 0 || !mounts[i].ReadOnly || isOpaque(mounts[i]) {
 			continue
 		}
 		outer := mounts[i]

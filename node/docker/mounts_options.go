@@ -77,7 +77,8 @@ func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *obje
 	}
 	// With these flags, the kernel ignores the type and takes the device for a path on the node.
 	isBind := func(flag string) bool { return flag == "bind" || flag == "rbind" || flag == "remount" }
-	if !slices.Contains(object.ShareTypes, share.Type) || slices.ContainsFunc(strings.Split(options["o"], ","), isBind) {
+	hasBind := slices.ContainsFunc(strings.Split(options["o"], ","), isBind)
+	if hasBind || !slices.Contains(object.ShareTypes, share.Type) {
 		return mount.Mount{}, errors.New("a share cannot be a directory of the node: use a hostPath")
 	}
 	m, err := mt.engineVolumes.mountOf("", share.SubPath)
@@ -88,6 +89,9 @@ func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *obje
 	m.VolumeOptions.DriverConfig = &mount.Driver{Name: localDriver, Options: options}
 	return m, nil
 }
+
+// isOpaque reports whether only the engine can reach the files of a mount: those of an image or of a share.
+func isOpaque(m mount.Mount) bool { return m.Type == mount.TypeImage || m.Source == "" }
 
 // fill copies the image's files into a volume that is empty. Like the engine, it does so for a new container, but not
 // for a restart. The lock makes other containers wait for the whole copy.

@@ -72,7 +72,8 @@ func (c *checker) storageUses(all []decode.Located) (volumes, directories []stor
 				continue
 			}
 			for relative := range strings.SplitSeq(paths, ", ") {
-				name, isOutside := path.Join(path.Dir(d.File.Renderer.Root()), relative), strings.HasPrefix(relative, "..")
+				name := path.Join(path.Dir(d.File.Renderer.Root()), relative)
+				isOutside := strings.HasPrefix(relative, "..")
 				directories = append(directories, storageUse{claim: d, name: name, isOutside: isOutside})
 			}
 		}

@@ -26,10 +26,12 @@ var (
 		"/etc/resolv.conf", "/etc/passwd", "/etc/group", "/etc/ssl/certs",
 	}
 	// monitoredPaths are like systemPaths if they are mounted whole and read-only.
-	monitoredPaths = []string{"/", "/etc", "/boot", "/usr/src", "/var/log", "/var/lib/docker", "/var/lib/docker/containers"}
+	monitoredPaths = []string{
+		"/", "/etc", "/boot", "/usr/src", "/var/log", "/var/lib/docker", "/var/lib/docker/containers",
+	}
 	// fileExtensions are those that no directory is likely to have.
-	fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php .properties " +
-		".py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
+	fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
+		".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
 )
 
 // directory is a claim for the relative paths that Git does not have.
@@ -60,8 +62,8 @@ func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.Servic
 		mounted.options.Recursive = "enabled" // in a Pod, the mounts below a read-only one stay writable
 	}
 	if path.Base(hostPath) == "docker.sock" {
-		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers here have other "+
-			"names and labels than under Compose, and Mainstay undoes changes to them")
+		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers here have "+
+			"other names and labels than under Compose, and Mainstay undoes changes to them")
 	}
 	return mounted, ok
 }
@@ -111,7 +113,9 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 		return m.dataMount(key, v.Source), ok
 	}
 	name := "files." + uniqueName(m.displayPath(v.Source))
-	set := m.once(name, func() *fileSet { return m.storeFiles(key, name, nil, m.readFiles(ctx, key, entry, entries)...) })
+	set := m.once(name, func() *fileSet {
+		return m.storeFiles(key, name, nil, m.readFiles(ctx, key, entry, entries)...)
+	})
 	if set == nil {
 		return mount{}, false
 	}
@@ -196,7 +200,8 @@ func (m *mounter) find(ctx context.Context, name string) (filetree.Entry, error)
 // project moves.
 func (m *mounter) displayPath(name string) string {
 	relative, _ := filepath.Rel("/"+m.project.Dir, "/"+name) // both are absolute
-	if relative = filepath.ToSlash(relative); relative == "." || relative == ".." || strings.HasPrefix(relative, "../") {
+	relative = filepath.ToSlash(relative)
+	if relative == "." || relative == ".." || strings.HasPrefix(relative, "../") {
 		return relative
 	}
 	return "./" + relative

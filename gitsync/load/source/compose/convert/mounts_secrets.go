@@ -29,7 +29,8 @@ type fileObject struct {
 
 func (m *mounter) secretMounts(ctx context.Context, s *service) (mounts []mount) {
 	for i, ref := range s.Secrets {
-		o := fileObject{types.FileObjectConfig(m.project.Secrets[ref.Source]), project.Key{"secrets", ref.Source}, true}
+		o := fileObject{FileObjectConfig: types.FileObjectConfig(m.project.Secrets[ref.Source]), isSecret: true}
+		o.key = project.Key{"secrets", ref.Source}
 		mounts = append(mounts, m.referenceMounts(ctx, s.key.Child("secrets", i), types.FileReferenceConfig(ref), o)...)
 	}
 	return mounts
@@ -37,7 +38,8 @@ func (m *mounter) secretMounts(ctx context.Context, s *service) (mounts []mount)
 
 func (m *mounter) configMounts(ctx context.Context, s *service) (mounts []mount) {
 	for i, ref := range s.Configs {
-		o := fileObject{types.FileObjectConfig(m.project.Configs[ref.Source]), project.Key{"configs", ref.Source}, false}
+		o := fileObject{FileObjectConfig: types.FileObjectConfig(m.project.Configs[ref.Source])}
+		o.key = project.Key{"configs", ref.Source}
 		mounts = append(mounts, m.referenceMounts(ctx, s.key.Child("configs", i), types.FileReferenceConfig(ref), o)...)
 	}
 	return mounts

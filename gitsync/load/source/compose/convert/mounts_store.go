@@ -109,7 +109,8 @@ func (s *fileSet) pack(chunks []*chunk, f file) []*chunk {
 		if f.isExecutable {
 			item.Mode = ptr.To[int32](executableMode)
 		}
-		if n := len(chunks); n == 0 || chunks[n-1].size+len(data) > maxChunkBytes || len(chunks[n-1].items) == maxChunkKeys {
+		n := len(chunks)
+		if n == 0 || chunks[n-1].size+len(data) > maxChunkBytes || len(chunks[n-1].items) == maxChunkKeys {
 			chunks = append(chunks, &chunk{data: map[string][]byte{}, paths: map[string]string{}})
 		}
 		c := chunks[len(chunks)-1]
