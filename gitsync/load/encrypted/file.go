@@ -35,7 +35,15 @@ type File struct {
 
 	file  *sops.File
 	role  Role
-	whole string // the placeholder, if the role is Whole
+	whole string                       // the placeholder, if the role is Whole
+	parse func(string) (string, error) // see Parsed
+}
+
+// Parsed returns the same file with values that pass through parse once they are decrypted. syntax identifies parse.
+// Its errors must not repeat the value.
+func (f File) Parsed(syntax string, parse func(string) (string, error)) *File {
+	f.ID, f.parse = f.ID+" "+syntax, parse
+	return &f
 }
 
 // Foreign returns why no age key can decrypt the file, or "". Such a file is read anyway, so that the rest of its
@@ -156,6 +164,11 @@ func (f *File) decrypt(key *agekey.Key) (Plaintexts, error) {
 		text := scalarText(value)
 		if f.role == Env { // as in the decrypted file; kustomize has no escapes
 			text = strings.TrimSuffix(strings.ReplaceAll(text, "\n", `\n`), "\r")
+		}
+		if f.parse != nil {
+			if text, err = f.parse(text); err != nil {
+				return nil, &sops.Error{Line: f.file.Values[i].Line, Column: 1, Message: err.Error()}
+			}
 		}
 		values[PlaceholderFor(f.file.Values[i].Ciphertext)] = text
 	}

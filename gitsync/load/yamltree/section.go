@@ -10,7 +10,8 @@ import (
 // does not hide the others.
 type Section struct {
 	Text        []byte
-	LinesBefore int // the number of lines in the file before this document
+	LinesBefore int  // the number of lines in the file before this document
+	isCompose   bool // see ParseCompose
 	// breaks are the lines that end with one of lineBreaks, counted as the YAML parser does.
 	breaks []int
 }

@@ -40,6 +40,8 @@ func Start() Position { return Position{Line: 1, Column: 1} }
 type Value struct {
 	Type       Type
 	IsBoolWord bool   // a bool that is written as yes, no, on, off, y or n
+	IsReset    bool   // it has Compose's tag !reset
+	IsOverride bool   // it has Compose's tag !override
 	Text       string // scalars only: text without quotes, "true" or "false", or a number as it is written in the file
 	// Encrypted is set if the value is or contains a placeholder. It is a digest that changes with the ciphertext.
 	Encrypted *string

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -18,6 +17,17 @@ import (
 func ParseYAML(text []byte, p *Problems) []*Value {
 	var documents []*Value
 	for _, d := range Split(text) {
+		documents = append(documents, d.withBreaksIndexed().parse(p)...)
+	}
+	return documents
+}
+
+// ParseCompose is like ParseYAML for a Compose file. There, words such as yes and no are text, and a value may have the
+// tag !reset or !override.
+func ParseCompose(text []byte, p *Problems) []*Value {
+	var documents []*Value
+	for _, d := range Split(text) {
+		d.isCompose = true
 		documents = append(documents, d.withBreaksIndexed().parse(p)...)
 	}
 	return documents
@@ -89,6 +99,11 @@ func (b *treeBuilder) build(n *yaml.Node, depth int) *Value {
 }
 
 func (b *treeBuilder) fill(v *Value, n *yaml.Node, depth int) {
+	if b.document.isCompose && (n.Tag == "!reset" || n.Tag == "!override") {
+		v.IsReset, v.IsOverride = n.Tag == "!reset", n.Tag == "!override"
+		n = &yaml.Node{Kind: n.Kind, Style: n.Style &^ yaml.TaggedStyle, Value: n.Value, Content: n.Content}
+		n.Tag = n.ShortTag()
+	}
 	if !b.acceptTag(n) {
 		if n.Kind == yaml.ScalarNode {
 			v.Type = String // otherwise the field would also be reported as missing
@@ -300,47 +315,3 @@ var standardTags = []string{
 	"!!binary", "!!bool", "!!float", "!!int", "!!map", "!!merge", "!!null",
 	"!!omap", "!!pairs", "!!seq", "!!set", "!!str", "!!timestamp", "!!value",
 }
-
-// quotedStyles are the styles of scalars that are always text.
-const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle |
-	yaml.LiteralStyle | yaml.FoldedStyle | yaml.TaggedStyle
-
-// fillScalar sets the type and text of v. Like kubectl, it follows YAML 1.1, where unquoted words such as yes and no
-// are booleans.
-func (b *treeBuilder) fillScalar(v *Value, n *yaml.Node) {
-	v.Type, v.Text = String, n.Value
-	if n.Style&quotedStyles != 0 {
-		if strings.ContainsRune(n.Value, 0) {
-			b.problems.Addf(object.CodeInvalidCharacter, b.positionOf(n), "contains a NUL character: remove it")
-			v.Text = ""
-		}
-		return
-	}
-	switch n.Tag {
-	case "!!null":
-		v.Type, v.Text = Null, ""
-	case "!!bool":
-		v.Type, v.Text = Bool, strings.ToLower(n.Value)
-	case "!!int", "!!float":
-		v.Type = Number
-	case "!!str":
-		if truth, ok := boolWords[n.Value]; ok {
-			v.Type = Bool
-			v.Text = truth
-			v.IsBoolWord = true
-		}
-	}
-}
-
-// boolWords maps the other words that are true or false in YAML 1.1 to "true" and "false".
-var boolWords = func() map[string]string {
-	m := make(map[string]string)
-	for truth, list := range map[string]string{"true": "y yes on", "false": "n no off"} {
-		for _, word := range strings.Fields(list) {
-			m[word] = truth
-			m[strings.ToUpper(word)] = truth
-			m[strings.ToUpper(word[:1])+word[1:]] = truth
-		}
-	}
-	return m
-}()

@@ -1,23 +1,30 @@
 // Package project reads the files of a Compose project from a repository. It merges and interpolates them as Compose
-// does, and remembers where each value is written. It never reads the host's files or environment. Start at Project.
+// does, and remembers where each value is written. It never reads the host's files or environment. Start at Read.
 package project
 
 import (
 	"context"
 	"fmt"
+	"maps"
+	"path"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Project is a Compose project after overrides, includes, extends, profiles and interpolation.
 //
 // Services has only the enabled services. Their Environment includes env_file, and their Labels include label_file.
 // A path is absolute if it names a file of the node. Any other path is clean, and relative to the repository's root.
-// An encrypted value is a placeholder.
+// Only the path of a mount may begin with ~, or with .. if it leaves the repository. An encrypted value is a placeholder.
 type Project struct {
 	*types.Project
 	Dir  string // the project's directory, relative to the repository's root
@@ -28,6 +35,18 @@ type Project struct {
 	Variables map[string]string
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository
+
+	IsUnnamed bool     // its Name is DefaultName for want of another
+	Files     []string // the Compose files that it is made of, relative to the repository's root; the main file is first
+	// Included are those of Files that belong to the project as a whole, rather than through extends.
+	Included []string
+	Notes    []source.Finding
+	// Encrypted are the SOPS files that have been read, and Placeholders stand for their values.
+	Encrypted    []source.EncryptedFile
+	Placeholders encrypted.Placeholders
+
+	root      *node
+	namePlace source.Place
 }
 
 // Key is the path of a value in a Project, such as services, web, ports, 0. A list that Compose turns into a map, such
@@ -45,27 +64,125 @@ func (k Key) Child(steps ...any) Key {
 
 // String returns the key as messages show it, such as services.web.ports[0].
 func (k Key) String() string {
-	text := ""
-	for _, step := range k {
-		text += "." + step
+	var text strings.Builder
+	for i, step := range k {
+		_, err := strconv.ParseUint(step, 10, 32)
+		switch {
+		case err == nil && i > 0 && !hasNames(k[:i]):
+			text.WriteString("[" + step + "]")
+		case i > 0:
+			text.WriteString("." + step)
+		default:
+			text.WriteString(step)
+		}
 	}
-	return text[min(1, len(text)):]
+	return object.Printable(text.String())
+}
+
+// hasNames reports whether the user names the values below a key.
+func hasNames(k Key) bool {
+	return len(k) == 1 && slices.Contains(sections, k[0]) || isPairs(k) ||
+		k.matches("services.*.depends_on") || k.matches("services.*.networks")
+}
+
+// matches reports whether k has the steps of a pattern, in which * stands for any step.
+func (k Key) matches(pattern string) bool {
+	for _, step := range k {
+		first, rest, _ := strings.Cut(pattern, ".")
+		if pattern == "" || first != "*" && first != step {
+			return false
+		}
+		pattern = rest
+	}
+	return pattern == ""
 }
 
 // Place returns where a key is written, or else its closest ancestor.
 func (p *Project) Place(key Key) source.Place {
+	if key.matches("name") && p.namePlace.Path != "" {
+		return p.namePlace
+	}
+	if n, _ := p.root.find(key); n != p.root {
+		return n.place
+	}
 	return source.Place{Path: p.Root, Position: yamltree.Start()}
 }
 
 // IsSecret reports whether a value, or any value below it, comes in whole or in part from .env or an env_file.
-func (p *Project) IsSecret(key Key) bool { return false }
+func (p *Project) IsSecret(key Key) bool {
+	n, isComplete := p.root.find(key)
+	return (isComplete || len(n.fields)+len(n.items) == 0) && len(n.allVariables()) > 0
+}
+
+// PlainSource returns where a secret value at or below a key is written in a file that is not encrypted at all.
+func (p *Project) PlainSource(key Key) (source.Place, bool) {
+	n, _ := p.root.find(key)
+	places := n.allVariables()
+	if len(key) >= 2 && key[0] == "secrets" && p.Secrets[key[1]].File != "" {
+		places = []source.Place{{Path: p.Repository.DisplayPath(p.Secrets[key[1]].File), Position: yamltree.Start()}}
+	}
+	for _, place := range places {
+		if !slices.ContainsFunc(p.Encrypted, func(f source.EncryptedFile) bool { return f.Path == place.Path }) {
+			return place, true
+		}
+	}
+	return source.Place{}, false
+}
+
+// Leaves calls visit for each value of the project that has none below it, with the lines that define its variables.
+func (p *Project) Leaves(visit func(key Key, place source.Place, variables []source.Place)) {
+	p.root.walk(nil, func(key Key, n *node) {
+		if len(n.fields)+len(n.items) == 0 && !n.isImplied {
+			visit(key, n.place, n.variables)
+		}
+	})
+}
 
 // ReadFile returns the content of a file of the repository. If it is a SOPS file, isEncrypted is set, and the content
-// has placeholders. The error may be a *source.PathError.
+// is a placeholder. The error may be a *source.PathError.
 func (p *Project) ReadFile(ctx context.Context, name string) (content []byte, isEncrypted bool, err error) {
-	file, err := p.Repository.Find(ctx, name)
-	if err == nil {
-		content, err = p.Repository.Read(ctx, file)
+	content, file, err := p.readAs(ctx, name, encrypted.Whole)
+	p.addEncrypted(name, file)
+	return content, file != nil, err
+}
+
+// readAs returns the content of a file with placeholders. The File is nil unless it is a SOPS file.
+func (p *Project) readAs(ctx context.Context, name string, role encrypted.Role) ([]byte, *encrypted.File, error) {
+	text, err := p.readText(ctx, name)
+	if err != nil {
+		return nil, nil, err
 	}
-	return content, false, err
+	var problems yamltree.Problems
+	text, file := encrypted.Read(name, text, role, &problems)
+	if len(problems.List) > 0 {
+		first := problems.List[0]
+		message := fmt.Sprintf("%s:%d: %s", p.Repository.DisplayPath(name), first.Line, first.Message)
+		return nil, nil, &source.PathError{Message: message}
+	}
+	return text, file, nil
+}
+
+func (p *Project) readText(ctx context.Context, name string) ([]byte, error) {
+	const remedy = "copy the file into the repository, and give its relative path"
+	switch {
+	case strings.HasPrefix(name, "~") || path.IsAbs(name):
+		return nil, &source.PathError{Message: "is a file of the host, but only files in Git are read: " + remedy}
+	case strings.HasPrefix(name+"/", "../"):
+		return nil, &source.PathError{Message: "points outside the repository: " + remedy}
+	}
+	file, err := p.Repository.Find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if file.Mode == filetree.ModeDir {
+		return nil, &source.PathError{Message: "is a directory: name a file"}
+	}
+	return p.Repository.Read(ctx, file)
+}
+
+func (p *Project) addEncrypted(name string, file *encrypted.File) {
+	if file != nil && !slices.ContainsFunc(p.Encrypted, func(f source.EncryptedFile) bool { return f.ID == file.ID }) {
+		p.Encrypted = append(p.Encrypted, source.EncryptedFile{File: file, Path: p.Repository.DisplayPath(name)})
+		maps.Copy(p.Placeholders, file.Placeholders)
+	}
 }

@@ -1,0 +1,166 @@
+package project
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/transform"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/compose-spec/compose-go/v2/validation"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// finish turns the merged document into the Project.
+func (r *reader) finish(ctx context.Context) {
+	profiles := r.profiles()
+	disabled := r.disableServices(profiles)
+	for _, service := range slices.Sorted(maps.Keys(r.unset)) {
+		if _, isDisabled := disabled[service]; !isDisabled {
+			r.addProblem(r.unset[service]...)
+		}
+	}
+	for _, name := range r.root.get("services").names() {
+		r.addEnvFiles(ctx, name, r.root.get("services", name))
+	}
+	if len(r.problems) > 0 || r.err != nil {
+		return
+	}
+	if _, ok := r.try(r.root, r.decode); !ok {
+		return
+	}
+	r.Profiles, r.DisabledServices, r.Tree = profiles, disabled, r.root.tree()
+	r.Variables = map[string]string{}
+	for name, v := range r.variables {
+		r.Variables[name] = v.value
+	}
+	r.setTexts()
+	r.checkConsistency()
+}
+
+// profiles returns the profiles that are enabled.
+func (r *reader) profiles() (profiles []string) {
+	for name := range strings.SplitSeq(r.setting(consts.ComposeProfiles).text(), ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			profiles = append(profiles, name)
+		}
+	}
+	var known []string
+	for _, service := range r.root.get("services").fieldsOrNil() {
+		known = append(known, texts(service.get("profiles"))...)
+	}
+	slices.Sort(known)
+	for i, n := range r.root.get(ExtensionKey, "profiles").list() {
+		if profiles = append(profiles, n.text()); n.text() != "*" && !slices.Contains(known, n.text()) {
+			r.refuseReference(Key{ExtensionKey, "profiles"}.Child(i), n, "profile", n.text(), known)
+		}
+	}
+	return profiles
+}
+
+func texts(list *node) (all []string) {
+	for _, item := range list.list() {
+		all = append(all, item.text())
+	}
+	return all
+}
+
+// disableServices removes the services of other profiles. It returns them, with only their names and profiles.
+func (r *reader) disableServices(profiles []string) types.Services {
+	disabled, services := types.Services{}, r.root.get("services").fieldsOrNil()
+	for name, n := range services {
+		if service := (types.ServiceConfig{Name: name, Profiles: texts(n.get("profiles"))}); !service.HasProfile(profiles) {
+			disabled[name] = service
+			delete(services, name)
+		}
+	}
+	if len(services) == 0 && len(disabled) > 0 {
+		r.note(object.CodeNoEffect, r.Place(Key{"services"}), "every service of this project has a profile that is "+
+			"not enabled: list the profiles to run in x-mainstay.profiles")
+	}
+	return disabled
+}
+
+// decode is the step that sets r.Project.Project.
+func (r *reader) decode(raw map[string]any) (_ map[string]any, err error) {
+	services, _ := raw["services"].(map[string]any)
+	for _, service := range services { // see setTexts
+		delete(service.(map[string]any), "environment")
+		delete(service.(map[string]any), "labels")
+		dependencies, _ := service.(map[string]any)["depends_on"].(map[string]any)
+		for name, written := range dependencies {
+			dependency := map[string]any{"condition": types.ServiceConditionStarted, "required": true}
+			maps.Copy(dependency, written.(map[string]any))
+			dependencies[name] = dependency
+		}
+	}
+	delete(raw, "version")
+	if raw, err = transform.SetDefaultValues(raw); err == nil {
+		err = validation.Validate(raw)
+	}
+	if err != nil {
+		return nil, err
+	}
+	raw = loader.OmitEmpty(raw)
+	raw["name"] = r.Name
+	if raw, err = loader.Normalize(raw, nil); err != nil {
+		return nil, err
+	}
+	options := &loader.Options{Profiles: []string{"*"}, SkipConsistencyCheck: true}
+	options.SkipResolveEnvironment, options.SkipResolveLabels = true, true // they would read the host's files
+	options.SetProjectName(r.Name, true)
+	decoded, err := loader.ModelToProject(raw, options, types.ConfigDetails{})
+	if err == nil {
+		r.Project.Project = decoded
+	}
+	return raw, err
+}
+
+// setTexts sets environments and labels, of which compose-go would take names with x- for extensions. It also sets the
+// content of the secrets and configs that come from variables.
+func (r *reader) setTexts() {
+	for name, service := range r.Services {
+		service.Environment = types.MappingWithEquals{}
+		for variable, n := range r.root.get("services", name, "environment").fieldsOrNil() {
+			service.Environment[variable] = new(n.text())
+		}
+		for label, n := range r.root.get("services", name, "labels").fieldsOrNil() {
+			service.Labels = service.Labels.Add(label, n.text())
+		}
+		r.Services[name] = service
+		for _, use := range service.Secrets {
+			if secret := r.Secrets[use.Source]; secret.Environment != "" {
+				secret.Content = r.content(Key{"secrets", use.Source, "environment"})
+				r.Secrets[use.Source] = secret
+			}
+		}
+		for _, use := range service.Configs {
+			if config := r.Configs[use.Source]; config.Environment != "" {
+				config.Content = r.content(Key{"configs", use.Source, "environment"})
+				r.Configs[use.Source] = config
+			}
+		}
+	}
+}
+
+// content returns the value of the variable that a key names.
+func (r *reader) content(key Key) string {
+	n := r.root.get(key...)
+	v, ok := envFile{outer: r.variables, into: r.included}.lookup(n.text())
+	if !ok {
+		name := shown(n, n.text())
+		problem := problemAt(object.CodeUndeclaredReference, key, n, "variable %s is not set: set it in .env", name)
+		problem.Subject = "variable " + name
+		r.addProblem(problem)
+		return ""
+	}
+	r.addProblem(v.unset...)
+	n.variables = appendNew(n.variables, v.places)
+	r.root.get(key[:2]...).fields["content"] = &node{place: n.place, variables: v.places, isImplied: true}
+	r.Variables[n.text()] = v.value
+	return v.value
+}
