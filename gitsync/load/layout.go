@@ -12,10 +12,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose"
 )
 
-// Layout is a digest of a commit's ignore files and kustomizations, which decide which files are manifests. If two
-// commits have the same Layout, an unchanged plain manifest declares the same objects in both.
+// Layout is a digest of a commit's ignore files, kustomizations and Compose files, which decide which files are
+// manifests. If two commits have the same Layout, an unchanged plain manifest declares the same objects in both.
 type Layout [sha256.Size]byte
 
 // Layouts computes the Layout of commits. It caches results, so it reads each directory only once.
@@ -50,7 +51,8 @@ func (l *Layouts) Of(tree plumbing.Hash) (layout Layout, err error) {
 			if sublayout != (Layout{}) {
 				fmt.Fprintf(&rules, "%q %x\n", e.Name, sublayout)
 			}
-		case e.Name == source.IgnoreFile || e.Name == source.ChartFile || source.IsKustomization(e.Name):
+		case e.Name == source.IgnoreFile || e.Name == source.ChartFile || source.IsKustomization(e.Name) ||
+			compose.IsFileName(e.Name):
 			fmt.Fprintf(&rules, "%q %s %s\n", e.Name, e.Mode, e.Hash)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/argo"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -38,8 +39,8 @@ type Set struct {
 	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that
 	// have no effect. They are set even if there are problems.
 	Notes []object.Problem
-	// Sources are the files that kustomizations use, in the repository that Tree.Whole returns. Like Notes, they are
-	// set even if there are problems.
+	// Sources are the files that kustomizations and Compose projects use, in the repository that Tree.Whole returns.
+	// Like Notes, they are set even if there are problems.
 	Sources []Entry
 	// Inputs are the remote inputs. They are also set if there are problems.
 	Inputs []remote.Input
@@ -75,6 +76,7 @@ type Loader struct {
 	policyResults             policy.Cache
 	dirs                      filetree.DirCache
 	kustomize                 kustomize.Source
+	compose                   compose.Source
 	remotes                   remote.Cache
 	templates                 argo.Templates
 	plaintexts                atomic.Pointer[plaintextCache]
@@ -118,8 +120,8 @@ func HasManifests(ctx context.Context, tree Tree) (bool, error) {
 	return len(listing.Files)+len(listing.Kustomizations)+len(listing.Problems) > 0, nil
 }
 
-// Inputs returns the files of tree that Load depends on, apart from Set.Sources: plain manifests, kustomizations and
-// ignore files. A tree of these files and the Sources loads with the same result as the whole tree.
+// Inputs returns the files of tree that Load depends on, apart from Set.Sources: plain manifests, Compose files,
+// kustomizations and ignore files. A tree of these files and the Sources loads with the same result as the whole tree.
 func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 	var l Loader
 	listing, err := source.Walk(ctx, tree, &l.dirs)

@@ -44,6 +44,7 @@ type pass struct {
 	definitions definitions        // those of the current round
 	charts      []*decode.Manifest // see implicitCharts
 	expansions  map[source.ID]*expansion
+	projects    projects
 	problems    []object.Problem
 
 	// Only in the second pass:
@@ -100,7 +101,10 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err
 	}
-	p.rootUnits = append(p.rootUnits, compose.Units(&p.scope, p.listing)...)
+	projectFiles, err := compose.Find(ctx, repository, p.listing)
+	if err != nil {
+		return nil, err
+	}
 	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
 		return nil, err
 	}
@@ -111,7 +115,10 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.charts, err = p.implicitCharts(ctx); err != nil {
 		return nil, err
 	}
-	return p, p.expandAll(ctx)
+	if err := p.expandAll(ctx); err != nil {
+		return nil, err
+	}
+	return p, p.readProjects(ctx, projectFiles)
 }
 
 // resetRootLookups lets the kustomizations below --path see the current definitions, and no other objects.
@@ -171,6 +178,7 @@ func (p *pass) tree() check.Tree {
 	for _, e := range p.sortedExpansions() {
 		e.addTo(&t)
 	}
+	p.projects.addTo(&t)
 	slices.SortFunc(t.Applications, func(a, b *source.Application) int { return a.ID.Compare(b.ID) })
 	p.listInputs(&listing)
 	return t
@@ -224,6 +232,7 @@ func (p *pass) listInputs(listing *source.Listing) {
 		}
 	}
 	add(listing.Inputs)
+	add(p.projects.used)
 	add(p.scope.Repository.Used())
 	for _, e := range p.expansions {
 		add(e.used)

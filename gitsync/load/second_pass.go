@@ -199,7 +199,7 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	p.decryption, p.listing, p.reusable = d, first.listing, d.remember(first)
 	p.files, p.charts = slices.Clone(first.files), first.charts
 	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
-	p.definitions = first.definitions
+	p.definitions, p.projects = first.definitions, first.projects.decrypted(d)
 	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
 	var err error
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {

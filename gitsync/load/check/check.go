@@ -70,7 +70,7 @@ type Result struct {
 // tree could not be checked.
 func Run(ctx context.Context, t Tree) (Result, error) {
 	in := t.collect()
-	in.objects = withoutCopies(in.objects)
+	in.objects = withoutCopies(withDeclaredNamespaces(in.objects))
 	skipper := t.skipObjects(in)
 	incomplete := t.Listing.Incomplete || t.Partial
 	all, skipped := t.resolveHooks(in.objects, in.hooks, &in.unparsed)

@@ -49,7 +49,8 @@ type skipper struct {
 
 // skipObjects removes the objects that are not deployed from in, with their problems.
 func (t Tree) skipObjects(in *content) *skipper {
-	s := &skipper{hasApps: len(t.Applications) > 0, matches: map[string]int{}, first: map[string]object.Problem{}}
+	s := &skipper{matches: map[string]int{}, first: map[string]object.Problem{}}
+	s.hasApps = slices.ContainsFunc(t.Applications, func(app *source.Application) bool { return !app.IsProject() })
 	s.ownChart = path.Join(t.Prefix, source.ChartFile)
 	if i := slices.IndexFunc(in.objects, func(d decode.Located) bool { return d.Kind.Singleton }); i >= 0 {
 		cluster := in.objects[i]
@@ -111,7 +112,7 @@ func (s *skipper) countSkipped(t Tree) {
 
 // isDeclaredItself reports whether a rule selects the object of a skipped application, which is then counted.
 func isDeclaredItself(app *source.Application, spec object.ClusterSpec) bool {
-	return app != nil && app.Skipped != nil && app.Object != nil &&
+	return app != nil && app.Skipped != nil && app.Object != nil && !app.IsProject() &&
 		slices.ContainsFunc(spec.Skip, func(rule object.SkipRule) bool { return skip.Matches(rule, app.Object.ID) })
 }
 
@@ -152,7 +153,7 @@ func (s *skipper) findInstalled(all []decode.Located) {
 func (s *skipper) mayOmit(c *skip.Component, app *source.Application) *skip.Component {
 	isPlain := app == nil || app.Object == nil
 	isOwnChart := !isPlain && app.Object.Owner == nil && slices.Contains(app.Object.MadeOf, s.ownChart)
-	if c == nil || !s.hasApps || isPlain && !c.Tool || isOwnChart {
+	if c == nil || !s.hasApps || isPlain && !c.Tool || isOwnChart || app.IsProject() {
 		return nil
 	}
 	return c

@@ -114,3 +114,17 @@ func entryPlace(d *decode.Located, list string, i int) (at source.Place) {
 	at.Path, at.Line, at.Column = o.Position(fmt.Sprintf("%s[%d]", list, i))
 	return at
 }
+
+// withDeclaredNamespaces removes the Namespace of a Compose project if a manifest declares it too. The manifest's gets
+// the labels and annotations that it lacks, because controllers read them.
+func withDeclaredNamespaces(all []decode.Located) []decode.Located {
+	declared := map[string]bool{}
+	for _, d := range all {
+		if d.ID.Kind == "Namespace" && !d.Application.IsProject() {
+			declared[d.ID.Name] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(d decode.Located) bool {
+		return d.ID.Kind == "Namespace" && d.Application.IsProject() && declared[d.ID.Name]
+	})
+}

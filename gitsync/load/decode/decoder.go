@@ -49,6 +49,9 @@ func (d *Decoder) Decode(doc source.Document) {
 	}
 	for i := before; i < len(d.declarations); i++ {
 		d.declarations[i].Release, d.declarations[i].Generated = doc.Release, doc.Generated
+		if doc.PlainValue != nil {
+			d.declarations[i].Facts.PlainValue = *doc.PlainValue
+		}
 		if doc.Release != "" && d.declarations[i].ID.Kind == "Secret" {
 			d.declarations[i].Facts.PlainValue = plainValueOfChart(d.declarations[i].value, doc)
 		}

@@ -33,6 +33,14 @@ func Application(app *source.Application, cluster object.ClusterSpec) *object.Pr
 	return note
 }
 
+// Project is like Application for a Compose project, which only a rule can skip.
+func Project(app *source.Application, cluster object.ClusterSpec) *object.Problem {
+	if !slices.ContainsFunc(cluster.Skip, func(rule object.SkipRule) bool { return Matches(rule, app.ID) }) {
+		return nil
+	}
+	return Application(app, cluster)
+}
+
 func applicationNote(app *source.Application, cluster object.ClusterSpec) *object.Problem {
 	for i, rule := range cluster.Skip {
 		byURL := func(o source.Origin) bool { return matchesURL(rule, o.URL) }

@@ -16,7 +16,7 @@ type Expander interface {
 	Expand(ctx context.Context, scope *Scope, o *Object) ([]*Application, error)
 }
 
-// Application is what one HelmRelease, Flux Kustomization or Argo CD Application deploys.
+// Application is what one HelmRelease, Flux Kustomization, Argo CD Application or Compose project deploys.
 type Application struct {
 	ID
 	// Object is the object that declares it, such as the ApplicationSet that generates it. Object.Owner is its parent.
@@ -46,6 +46,9 @@ type Application struct {
 	// digest of all other inputs.
 	Digest string
 }
+
+// IsProject reports whether the application is a Compose project. a may be nil.
+func (a *Application) IsProject() bool { return a != nil && a.Kind == object.ComposeKind }
 
 // Origin is a chart or a directory.
 type Origin struct {

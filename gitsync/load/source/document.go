@@ -27,6 +27,16 @@ type Document struct {
 	// Generated lists the keys of a Secret that contain generated values, each with a digest. The digest changes if and
 	// only if the generated value does, assuming the same cluster key. It is the same with and without that key.
 	Generated map[string]string
+	// PlainValue is set if only the source knows which values of a Secret are plain text in Git. It is the position of
+	// one, or zero if there is none.
+	PlainValue *yamltree.Position
+}
+
+// Setting is a value that a user has written in a Compose project.
+type Setting struct {
+	Key string // such as services.web.ports[0].target
+	Place
+	Variables []Place // the lines of env files that it has text from
 }
 
 // EncryptedFile is a SOPS file from which documents were read or rendered.

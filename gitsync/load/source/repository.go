@@ -19,8 +19,9 @@ import (
 type Repository struct {
 	*contents
 
-	mu   sync.Mutex
-	used map[string]filetree.Entry // guarded by mu
+	mu      sync.Mutex
+	used    map[string]filetree.Entry // guarded by mu, like lookups
+	lookups Lookups                   // nil unless it is tracing
 }
 
 // contents is what the forks of a Repository share.
@@ -70,6 +71,11 @@ func Join(dir, name string) (string, error) {
 
 // List returns the entries of a directory, sorted by name. The error may be a *PathError.
 func (r *Repository) List(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
+	r.trace(dir.Path, lookupEntries)
+	return r.list(ctx, dir)
+}
+
+func (r *Repository) list(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
 	if entries, ok := r.lists.Load(dir.Path); ok {
 		return entries.([]filetree.Entry), nil
 	}
@@ -94,6 +100,7 @@ func compareEntries(a, b filetree.Entry) int { return strings.Compare(a.Path, b.
 
 // Find returns the file or directory at a path. The error may be a *PathError.
 func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, error) {
+	r.trace(name, lookupMode)
 	found := filetree.Entry{Mode: filetree.ModeDir}
 	if name == "" {
 		return found, nil
@@ -102,7 +109,7 @@ func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, err
 		if found.Mode != filetree.ModeDir {
 			return found, checkMode(filetree.ModeOther)
 		}
-		entries, err := r.List(ctx, found)
+		entries, err := r.list(ctx, found)
 		if err != nil {
 			return found, err
 		}
@@ -194,6 +201,7 @@ func (r *Repository) ID(ctx context.Context, file filetree.Entry) (string, error
 }
 
 func (r *Repository) use(file filetree.Entry) {
+	r.trace(file.Path, lookupContent)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.used == nil {

@@ -1,53 +1,175 @@
 // Package compose is the source for Compose projects. It finds them in a tree, lets package project read them and
-// package convert turn them into objects, and maps the fields of these back to the Compose files. Start at Source.
+// package convert turn them into objects, and maps the fields of these back to the Compose files. Start at Find, then
+// Source.Projects.
 package compose
 
 import (
+	"cmp"
 	"context"
-	"path"
+	"encoding/json"
+	"maps"
+	"runtime"
 	"slices"
+	"sync"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/convert"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// Units returns a unit for each project, and removes their files from listing.
-func Units(scope *source.Scope, listing *source.Listing) (units []source.Unit) {
-	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool {
-		if !slices.Contains(project.FileNames, path.Base(e.Path)) {
-			return false
+// keptTrees is the number of recent trees whose projects are cached: the active commit, and a few plans.
+const keptTrees = 4
+
+// Source renders the projects of trees. What a project depends on is known only after it has been rendered. So Source
+// keeps each rendering with its lookups, and reuses it while these have the same answers. The zero value is ready to
+// use, and it is safe for concurrent use.
+type Source struct {
+	mu     sync.Mutex
+	recent []map[string]*rendering // by main file, the latest tree first; guarded by mu
+}
+
+// Project is a Compose project of one tree. It implements source.Unit.
+type Project struct {
+	*rendering
+	Application *source.Application
+	Used        []filetree.Entry // the files that it has read
+	conflict    []object.Problem
+}
+
+// Projects returns the projects that have these main files, except for those that another one includes.
+func (s *Source) Projects(ctx context.Context, scope *source.Scope, files []string) ([]*Project, error) {
+	if len(files) == 0 {
+		return nil, nil
+	}
+	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
+	settings := encrypted.Digest(string(cluster))
+	projects := make([]*Project, len(files))
+	var group errgroup.Group
+	group.SetLimit(runtime.GOMAXPROCS(0))
+	for i, file := range files {
+		group.Go(func() (err error) {
+			projects[i], err = s.project(ctx, scope, file, settings)
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	s.remember(projects)
+	return withoutIncluded(projects), nil
+}
+
+// project returns a cached project if there is one, and otherwise renders it.
+func (s *Source) project(ctx context.Context, scope *source.Scope, file, settings string) (*Project, error) {
+	check := func(r *rendering) (key string, used []filetree.Entry, err error) {
+		files := scope.Repository.Fork()
+		digest, err := files.Digest(ctx, r.lookups)
+		return "compose " + digest + " " + settings + " " + files.DisplayPath(file), files.Used(), err
+	}
+	for _, r := range s.candidates(file) {
+		if key, used, err := check(r); err != nil || key == r.key {
+			return newProject(r, used), err
 		}
-		file := path.Join(scope.Repository.Subdir(), e.Path)
-		units = append(units, &unit{&Origins{root: scope.Repository.DisplayPath(file)}, scope, file})
-		return true
-	})
-	return units
-}
-
-type unit struct {
-	*Origins
-	scope *source.Scope
-	file  string
-}
-
-func (u *unit) CacheKey() string           { return "" }
-func (u *unit) Read(context.Context) error { return nil }
-
-func (u *unit) Render(ctx context.Context, problems *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
-	p, err := project.Read(ctx, u.scope.Repository, u.file)
+	}
+	r, err := render(ctx, scope, file)
 	if err != nil {
-		return source.Output{}, err
+		return nil, err
 	}
-	result, err := convert.Convert(ctx, p, u.scope.Cluster)
-	for _, o := range result.Objects {
-		file, err := u.add(p, o)
-		if err != nil {
-			return source.Output{}, err
+	key, used, err := check(r)
+	r.key = key
+	return newProject(r, used), err
+}
+
+func (s *Source) candidates(file string) (found []*rendering) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tree := range s.recent {
+		if r := tree[file]; r != nil && !slices.Contains(found, r) {
+			found = append(found, r)
 		}
-		emit(source.Document{Value: file.Parse(file.Text, problems)[0], File: file, MadeOf: []string{u.file}})
 	}
-	return source.Output{Problems: result.Problems, Findings: result.Notes}, err
+	return found
+}
+
+func (s *Source) remember(projects []*Project) {
+	tree := make(map[string]*rendering, len(projects))
+	for _, p := range projects {
+		tree[p.file] = p.rendering
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	others := slices.DeleteFunc(s.recent, func(other map[string]*rendering) bool { return maps.Equal(other, tree) })
+	s.recent = append([]map[string]*rendering{tree}, others[:min(len(others), keptTrees-1)]...)
+}
+
+func newProject(r *rendering, used []filetree.Entry) *Project {
+	id := source.ID{Kind: object.ComposeKind, Namespace: r.namespace, Name: r.namespace}
+	declaration := source.Fragment{
+		Value:  &yamltree.Value{Type: yamltree.Object, Position: yamltree.Start()},
+		Locate: func(pos yamltree.Position) source.Place { return source.Place{Path: r.root, Position: pos} },
+		MadeOf: r.madeOf,
+	}
+	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
+	app.TargetNamespace, app.Origins = r.namespace, []source.Origin{{Path: r.dir}}
+	return &Project{rendering: r, Application: app, Used: used}
+}
+
+// withoutIncluded removes the projects that are part of another. Those that include each other stay, with the problem.
+func withoutIncluded(projects []*Project) []*Project {
+	includers := map[string][]*Project{}
+	for _, p := range projects {
+		for _, file := range p.included {
+			includers[file] = append(includers[file], p)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(projects), func(p *Project) bool {
+		isOuter := func(other *Project) bool { return other != p && !slices.Contains(p.included, other.file) }
+		return slices.ContainsFunc(includers[p.file], isOuter)
+	})
+}
+
+// CheckNames gives a problem to each project that has the namespace of an earlier one, unless one of them is skipped.
+func CheckNames(projects []*Project) {
+	first := map[string]*Project{}
+	for _, p := range projects {
+		if p.Application.Skipped != nil {
+			continue
+		}
+		if other := first[p.namespace]; other != nil {
+			const text = "this project and the one in %s both get the namespace %s: give one of them another `name:`"
+			p.conflict = []object.Problem{p.nameAt.Problem(object.CodeConflict, text, other.root, p.namespace)}
+		}
+		first[p.namespace] = cmp.Or(first[p.namespace], p)
+	}
+}
+
+// CacheKey implements source.Unit.
+func (p *Project) CacheKey() string {
+	if p.conflict != nil {
+		return ""
+	}
+	return p.key
+}
+
+// Read implements source.Unit. Source.Projects has read everything.
+func (p *Project) Read(context.Context) error { return nil }
+
+// Render implements source.Unit.
+func (p *Project) Render(
+	_ context.Context, problems *yamltree.Problems, emit func(source.Document),
+) (source.Output, error) {
+	out := p.output
+	if out.Problems = slices.Concat(out.Problems, p.conflict); len(out.Problems) > 0 {
+		return out, nil
+	}
+	for _, document := range p.documents {
+		for _, document.Value = range document.File.Parse(document.File.Text, problems) {
+			emit(document)
+		}
+	}
+	return out, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -167,6 +168,8 @@ func (p *Project) readText(ctx context.Context, name string) ([]byte, error) {
 	switch {
 	case strings.HasPrefix(name, "~") || path.IsAbs(name):
 		return nil, &source.PathError{Message: "is a file of the host, but only files in Git are read: " + remedy}
+	case strings.HasSuffix("/"+name, "/"+clusterkey.Path):
+		return nil, &source.PathError{Message: "is the cluster key, which no service may read"}
 	case strings.HasPrefix(name+"/", "../"):
 		return nil, &source.PathError{Message: "points outside the repository: " + remedy}
 	}
