@@ -118,13 +118,21 @@ func entryPlace(d *decode.Located, list string, i int) (at source.Place) {
 // withDeclaredNamespaces removes the Namespace of a Compose project if a manifest declares it too. The manifest's gets
 // the labels and annotations that it lacks, because controllers read them.
 func withDeclaredNamespaces(all []decode.Located) []decode.Located {
-	declared := map[string]bool{}
-	for _, d := range all {
+	declared := map[string]int{}
+	for i, d := range all {
 		if d.ID.Kind == "Namespace" && !d.Application.IsProject() {
-			declared[d.ID.Name] = true
+			declared[d.ID.Name] = i
 		}
 	}
-	return slices.DeleteFunc(all, func(d decode.Located) bool {
-		return d.ID.Kind == "Namespace" && d.Application.IsProject() && declared[d.ID.Name]
-	})
+	isReplaced := func(d decode.Located) bool {
+		_, isDeclared := declared[d.ID.Name]
+		return isDeclared && d.ID.Kind == "Namespace" && d.Application.IsProject()
+	}
+	for _, d := range all {
+		if isReplaced(d) {
+			own := &all[declared[d.ID.Name]]
+			own.Declaration = own.WithMetadataOf(d.Object)
+		}
+	}
+	return slices.DeleteFunc(all, isReplaced)
 }

@@ -3,6 +3,7 @@ package decode
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -22,7 +23,7 @@ func (d *Decoder) resolveKind(v *yamltree.Value) (object.Kind, bool) {
 	suggestion := suggestKind(version, name)
 	if version == "" || name == "" {
 		d.markPossiblyDeclared(v, suggestion)
-		d.Problems.Addf(object.CodeInvalidManifest, v.Position, "%s", missingTypeMessage(version, name))
+		d.Problems.Addf(object.CodeInvalidManifest, v.Position, "%s", missingTypeMessage(v, version, name))
 		return object.Kind{}, false
 	}
 	pos := v.Get("kind").Position
@@ -104,9 +105,13 @@ func withSkipAdvice(message string) string {
 }
 
 // missingTypeMessage returns the message for an object that lacks apiVersion, kind or both.
-func missingTypeMessage(version, kind string) string {
+func missingTypeMessage(v *yamltree.Value, version, kind string) string {
 	const advice = "; if the file is not a manifest, list it in .mainstayignore"
+	isService := func(v *yamltree.Value) bool { return v.Get("image") != nil || v.Get("build") != nil }
 	switch {
+	case version == "" && kind == "" && slices.ContainsFunc(yamltree.ListField(v, "services"), isService):
+		return "looks like a Compose file, but no project uses it: name it compose.yaml, in a directory without a " +
+			"kustomization; or include it from such a file; or list it in .mainstayignore"
 	case version == "" && kind == "":
 		return "apiVersion and kind are missing" + advice
 	case version == "":

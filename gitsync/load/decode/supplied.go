@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -134,3 +135,27 @@ type suppliedAt source.Place
 func (s suppliedAt) Locate(yamltree.Position) (string, yamltree.Position) { return s.Path, s.Position }
 func (s suppliedAt) Root() string                                         { return s.Path }
 func (s suppliedAt) IsEncrypted(string) bool                              { return false }
+
+// WithMetadataOf returns d with the labels and annotations of another object that it does not have itself.
+func (d *Declaration) WithMetadataOf(other object.Object) *Declaration {
+	merged := *d
+	merged.Object = d.Object.DeepCopyObject().(object.Object)
+	merged.Object.SetLabels(labels.Merge(other.GetLabels(), d.Object.GetLabels()))
+	merged.Object.SetAnnotations(labels.Merge(other.GetAnnotations(), d.Object.GetAnnotations()))
+	declared := yamltree.ParseJSON(d.Declared, new(yamltree.Problems))[0]
+	metadata := declared.Get("metadata")
+	for field, entries := range map[string]map[string]string{
+		"labels": other.GetLabels(), "annotations": other.GetAnnotations(),
+	} {
+		for name, value := range entries {
+			if metadata.Get(field) == nil {
+				metadata.Set(field, &yamltree.Value{Type: yamltree.Object})
+			}
+			if metadata.Get(field).Get(name) == nil {
+				metadata.Get(field).Set(name, yamltree.NewString(value, d.Pos))
+			}
+		}
+	}
+	merged.Declared = declared.AppendJSON(nil)
+	return &merged
+}

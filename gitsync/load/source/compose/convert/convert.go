@@ -74,7 +74,7 @@ type pod struct {
 // Convert returns the objects of a project. An error means that the repository could not be read.
 func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec) (Result, error) {
 	c := &converter{project: p, cluster: cluster}
-	c.Namespace = objectName(p.Name)
+	c.Namespace = Namespace(p.Name)
 	c.addNamespace()
 	if err := c.skipTraefik(ctx); err != nil {
 		return Result{}, err
@@ -104,6 +104,9 @@ func (c *converter) meta(name string) metav1.ObjectMeta {
 	labels := map[string]string{object.ComposeProjectLabel: labelValue(c.project.Name)}
 	return metav1.ObjectMeta{Namespace: c.Namespace, Name: name, Labels: labels}
 }
+
+// Namespace returns the namespace of the project with this name.
+func Namespace(name string) string { return objectName(name) }
 
 // add adds an object that comes from a key.
 func (c *converter) add(value any, key project.Key) *Object {
