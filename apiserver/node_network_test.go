@@ -298,6 +298,29 @@ func TestPoliciesAreSentAgainWhenTheyResolveDifferently(t *testing.T) {
 	}, activeCluster("s1"), policy)
 }
 
+func TestNodesGetWhatComposeNetworksNeed(t *testing.T) {
+	policy := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "network"}}
+	policy.Annotations = map[string]string{object.BlocksExcludePodsAnnotation: "true"}
+	outside := []networkingv1.NetworkPolicyPeer{{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}}}
+	policy.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: outside}}
+	runNetworkTest(t, func(n networkTest) {
+		first := n.mustPoll("", 0)
+		if !(*first.Policies[0].Ingress)[0].Blocks[0].NoPods {
+			n.Error("the ipBlock includes Pods")
+		}
+		if first.EndpointSlices[0].Labels[nodeproto.DeclaredSliceLabel] == "" {
+			n.Error("a slice without an owner is not marked as declared")
+		}
+		svc, _ := state.Get[*corev1.Service](n.store.View(), state.Key{Namespace: "a", Name: "web"})
+		svc = svc.DeepCopy()
+		svc.Annotations[object.NamesAnnotation] = "{}"
+		statetest.Put(n, n.store, svc)
+		if got := n.mustPoll(first.Store, first.Version).Services; len(got) != 1 || !object.HasServiceNames(&got[0]) {
+			n.Errorf("after a change of the names: %v", got)
+		}
+	}, activeCluster("s1"), policy, serviceWithSelector("web"), sliceOf("web", "web-1", "10.244.0.2"))
+}
+
 func withPodIP(p *corev1.Pod, address string) *corev1.Pod {
 	p.Status.PodIP = address
 	p.Status.PodIPs = []corev1.PodIP{{IP: address}}

@@ -45,6 +45,10 @@ func TestRenderRules(t *testing.T) {
 			block("10.0.0.0/8", "10.1.0.0/16", "10.2.0.0/16"),
 			[]string{"ip saddr 10.0.0.0/8 ip saddr != 10.1.0.0/16 ip saddr != 10.2.0.0/16 accept"},
 		},
+		"a block without Pods": {
+			nodeproto.PolicyRule{Blocks: []nodeproto.PolicyBlock{{CIDR: "0.0.0.0/0", NoPods: true}}},
+			[]string{"ip saddr != @pods accept"},
+		},
 		"all addresses":           {block("0.0.0.0/0"), []string{"accept"}},
 		"IPv6":                    {block("::/0"), nil},
 		"an unreadable exception": {block("10.0.0.0/8", "ten"), nil},

@@ -89,6 +89,10 @@ func (c *converter) setNetworkMode(s *service) {
 		s.pod.origins["spec.hostNetwork"] = s.key.Child("network_mode")
 		return
 	}
+	if strings.Contains(s.NetworkMode, ":") && c.sharedWith(s.NetworkMode) == nil {
+		const text = "names no enabled service of this project: move that service into it, and write service:NAME"
+		c.refuse(object.CodeUndeclaredReference, s.key.Child("network_mode"), text)
+	}
 	s.pod.options.DockerDNS = true
 }
 
