@@ -106,7 +106,7 @@ func addFrontends(tx *knftables.Transaction) {
 
 // chains returns the rules of each chain.
 func (t *natTable) chains() map[string][]string {
-	local := []string{"fib daddr type local jump hostports"}
+	const local = "fib daddr type local jump hostports"
 	snatToGateway := "snat to " + gateway(t.config.PodCIDR).String()
 	podLinks := t.names.vethPrefix + "*"
 	pods := t.config.PodCIDR.Masked().String()
@@ -114,8 +114,9 @@ func (t *natTable) chains() map[string][]string {
 	const hairpin = "ct state new ct status dnat fib daddr . iif oif exists "
 	const invalid = "ct state invalid meta l4proto tcp "
 	return map[string][]string{
-		"prerouting": local,
-		"output":     local,
+		// A neighbour can send packets for 127.0.0.1 here, and the kernel would drop them only if untranslated.
+		"prerouting": {"ip daddr != 127.0.0.0/8 " + local},
+		"output":     {local},
 		"hostports": {
 			// A Pod with host port 53 must not get the queries for the node's DNS.
 			"ip daddr " + gateway(t.config.PodCIDR).String() + " meta l4proto { tcp, udp } th dport 53 return",

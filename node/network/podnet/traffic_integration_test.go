@@ -3,6 +3,7 @@
 package podnet
 
 import (
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -87,5 +88,22 @@ func TestPodsCannotReachTheHostsLoopback(t *testing.T) {
 	run(t, "nft flush chain ip "+n.Name()+" protect")
 	if sourceSeenBy(t, evil.ns, "127.0.0.1:9001") == "" {
 		t.Error("the Pod does not reach the loopback without the rule either")
+	}
+}
+
+// A host on the same link can send packets for 127.0.0.1 to this one.
+func TestHostPortOnLoopbackIsPrivate(t *testing.T) {
+	l := newLab(t)
+	a, neighbour := l.host(t, 1), l.host(t, 1)
+	web, _ := a.attachSandbox(t, "web", HostPort{HostIP: netip.MustParseAddr("127.0.0.1"), HostPort: 8080, Port: 80})
+	serve(t, web.ns, ":80")
+	neighbour.run(t, "sysctl -w net.ipv4.conf.eth0.route_localnet=1")
+	neighbour.run(t, "ip addr del 127.0.0.1/8 dev lo")
+	neighbour.run(t, "ip route add 127.0.0.1 via "+a.self.Address.String())
+	if sourceSeenBy(t, a.ns, "127.0.0.1:8080") == "" {
+		t.Error("the host does not reach its own port")
+	}
+	if sourceSeenWithin(t, noReplyTimeout, neighbour.ns, "127.0.0.1:8080") != "" {
+		t.Error("the neighbour reached the port")
 	}
 }
