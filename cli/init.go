@@ -40,6 +40,9 @@ manifests, it also writes a small example.`,
 		Example: `  # Set up the repository that Flux or Argo CD reads
   mainstay init
 
+  # See which Compose projects can run, and what the others need
+  mainstay init stacks
+
   # Choose one of several clusters
   mainstay init clusters/production`,
 		Args: AtMostOneArg("the directory to set up"),
@@ -54,6 +57,8 @@ type initializer struct {
 	sort    setup.Sort
 	written []string
 	added   []setup.Setting
+
+	envFiles setup.EnvFiles
 
 	// The results of the last load:
 	set       load.Set
@@ -80,6 +85,9 @@ func runInit(cmd *cobra.Command, dir string) error {
 		return err
 	}
 	in.dir = onDisk(in.path)
+	if in.sort == setup.Compose {
+		in.envFiles = found.EnvFiles
+	}
 	if err := in.createFiles(); err != nil {
 		return err
 	}

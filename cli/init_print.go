@@ -31,7 +31,11 @@ func (in *initializer) print(w io.Writer) error {
 	if err := writeGrid(w, "  ", in.addedRows()); err != nil {
 		return err
 	}
-	if apps := applicationsOf(in.set.Survey); len(apps) > 0 {
+	if apps := applicationsOf(in.set.Survey); in.sort == setup.Compose {
+		if err := printApplications(w, apps); err != nil {
+			return err
+		}
+	} else if len(apps) > 0 {
 		fmt.Fprintf(w, "\n%s\n", countApplications(apps))
 	}
 	fmt.Fprintln(w, "\nNext:")
@@ -77,7 +81,7 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)
 	}
-	isEncrypted := false
+	isEncrypted := len(in.envFiles.Encrypted) > 0
 	for _, d := range in.set.Survey.Objects {
 		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
@@ -85,7 +89,8 @@ func (in *initializer) steps() (steps []string) {
 	if isEncrypted {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.")
 	}
-	if has(object.CodeMissingKey) || len(secrets)+len(in.set.Survey.Unopened) > 0 && !isEncrypted {
+	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.envFiles.Ignored) + len(in.envFiles.Plain)
+	if has(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
 		steps = append(steps, "Create the key for Secrets and generated passwords, unless you have one:\n"+
 			"mainstay key create")
 	}
@@ -99,10 +104,17 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Save the keys of the Sealed Secrets controller, and encrypt them before you commit:\n"+
 			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
 	}
+	if in.sort == setup.Compose {
+		steps = append(steps, in.composeSteps()...)
+	}
 	steps = append(steps, in.decisions...)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == setup.Flux {
 		steps = append(steps, fmt.Sprintf("While Flux still reads this branch, add /%s to .sourceignore.",
 			path.Join(in.path, source.ClusterFile)))
+	}
+	if len(in.problems) > 0 && in.sort == setup.Compose {
+		return append(steps, "See each problem. Fix it, or list the project's directory in "+source.IgnoreFile+
+			":\nmainstay lint "+dir)
 	}
 	if len(in.problems) > 0 {
 		return append(steps, "See each application, and fix or skip what cannot run:\nmainstay lint "+dir)

@@ -39,12 +39,14 @@ type LintObject struct {
 }
 
 var statusTexts = map[check.Status]cell{
-	check.Runs:        {"runs", green},
-	check.NotFetched:  {"not fetched", yellow},
-	check.NeedsSecret: {"needs a Secret", yellow},
-	check.CannotRun:   {"cannot run", red},
-	check.BuiltIn:     {"built in", ""},
-	check.Skipped:     {"skipped", ""},
+	check.Runs:           {"runs", green},
+	check.NotFetched:     {"not fetched", yellow},
+	check.NeedsSecret:    {"needs a Secret", yellow},
+	check.NeedsVariables: {"needs variables", yellow},
+	check.NeedsBuild:     {"needs a build", yellow},
+	check.CannotRun:      {"cannot run", red},
+	check.BuiltIn:        {"built in", ""},
+	check.Skipped:        {"skipped", ""},
 }
 
 // applicationsOf returns the applications of a tree, sorted by status.

@@ -28,6 +28,7 @@ const (
 	Kustomize Sort = "a repository of kustomizations"
 	Chart     Sort = "a Helm chart"
 	Charts    Sort = "a repository of Helm charts"
+	Compose   Sort = "a repository of Compose projects"
 	Flux      Sort = "a Flux repository"
 	ArgoCD    Sort = "an Argo CD repository"
 )
@@ -37,6 +38,8 @@ type Repository struct {
 	Sort  Sort
 	Paths []string // the candidates for --path
 	URLs  []string // the addresses under which its manifests seem to refer to it
+	// EnvFiles are those of the Compose projects at or below the tree's own directory.
+	EnvFiles EnvFiles
 
 	dirs      map[string]bool
 	charts    []string
@@ -67,7 +70,12 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 			r.charts = append(r.charts, path.Dir(file.Path))
 		}
 	}
+	own, projects := cmp.Or(repository.Subdir(), "."), map[string]bool{}
 	for _, file := range files {
+		if dir := path.Dir(file.Path); isComposeFile(file.Path) && isWithin(dir, own) && !projects[dir] {
+			projects[dir] = true
+			r.scanEnvFiles(ctx, repository, dir)
+		}
 		if file.Mode != filetree.ModeFile || !source.IsManifest(file.Path) {
 			continue
 		}
@@ -76,7 +84,7 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 			r.scan(file.Path, text)
 		}
 	}
-	r.classify(cmp.Or(repository.Subdir(), "."))
+	r.classify(own)
 	return r, nil
 }
 
@@ -186,6 +194,8 @@ func (r *Repository) classify(dir string) {
 		r.Sort = Charts
 	case slices.ContainsFunc(manifests, source.IsKustomization):
 		r.Sort = Kustomize
+	case slices.ContainsFunc(manifests, isComposeFile):
+		r.Sort = Compose
 	}
 	isSetUp := func(name string) bool { return slices.Contains(r.manifests, path.Join(name, source.ClusterFile)) }
 	if isSetUp(dir) {

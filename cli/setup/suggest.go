@@ -62,7 +62,7 @@ func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
 		}
 	}
 	for _, app := range survey.Applications {
-		if app.Skipped == nil {
+		if app.Skipped == nil && app.Kind != object.ComposeKind { // a project declares its namespace
 			s.addNamespace(app.TargetNamespace)
 		}
 	}

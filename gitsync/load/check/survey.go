@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -28,15 +29,17 @@ type Status string
 
 // The statuses. If several apply to an application, the last one counts.
 const (
-	Runs        Status = "Runs"
-	NotFetched  Status = "NotFetched" // a remote input is not available, so its objects are unknown
-	NeedsSecret Status = "NeedsSecret"
-	CannotRun   Status = "CannotRun"
-	BuiltIn     Status = "BuiltIn"
-	Skipped     Status = "Skipped" // by spec.skip
+	Runs           Status = "Runs"
+	NotFetched     Status = "NotFetched" // a remote input is not available, so its objects are unknown
+	NeedsSecret    Status = "NeedsSecret"
+	NeedsVariables Status = "NeedsVariables" // a Compose project lacks a variable, or a file of them
+	NeedsBuild     Status = "NeedsBuild"     // a service of a Compose project has no image
+	CannotRun      Status = "CannotRun"
+	BuiltIn        Status = "BuiltIn"
+	Skipped        Status = "Skipped" // by spec.skip
 )
 
-var statusOrder = []Status{Runs, NotFetched, NeedsSecret, CannotRun, BuiltIn, Skipped}
+var statusOrder = []Status{Runs, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped}
 
 // Compare orders statuses as they are declared.
 func (s Status) Compare(other Status) int {
@@ -170,7 +173,11 @@ func (s *surveyor) addProblems(rendered []Rendered, problems []object.Problem) {
 // verdictOn returns what a problem means for its application.
 func verdictOn(p object.Problem) (Status, string) {
 	name, isSecret := strings.CutPrefix(p.Subject, "Secret ")
-	switch {
+	switch sort, subject, _ := strings.Cut(p.Subject, " "); {
+	case sort == "variable", sort == "file" && strings.Contains(path.Base(subject), "env"):
+		return NeedsVariables, subject
+	case sort == "build":
+		return NeedsBuild, subject
 	case p.Code == object.CodeUnavailable:
 		return NotFetched, p.Subject
 	case p.Code == object.CodeUndeclaredReference && isSecret:

@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/go-git/go-git/v5"
+)
+
+func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
+	inDirectory(t, map[string]string{
+		".gitignore":       "/db/.env\n",
+		"db/compose.yaml":  "services: {db: {image: db, environment: {PASSWORD: $DB_PASSWORD}}}\n",
+		"db/.env":          "DB_PASSWORD=sesame\n",
+		"api/compose.yaml": "services: {api: {build: .}}\n",
+		"shop/.env":        "TAG=1\n",
+		"shop/compose.yaml": "services: {web: {image: 'web:$TAG', volumes: ['/srv:/srv'], " +
+			"x-mainstay: {host: a.org, port: 1}}}\n",
+	})
+	if _, err := git.PlainInit(".", false); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(run(t, "init").out), " ")
+	wantParts(t, got, "This is a repository of Compose projects",
+		"needs variables DB_PASSWORD", "needs a build api", "runs 1, needs variables 1, needs a build 1",
+		"mainstay key create", "mainstay secret encrypt db/.env && git add --force db/.env",
+		"before you commit (shop/.env)", "docker compose build --push",
+		"{adopt: true}", "stays on one node (shop)", "certificates: {authority")
+	if settings := textOfFile(t, "mainstay.yaml"); strings.Contains(settings, "namespaces") {
+		t.Errorf("the projects declare their namespaces:\n%s", settings)
+	}
+}
