@@ -188,3 +188,29 @@ func TestMiddlewareOfSeveralProjectsMustBeTheSame(t *testing.T) {
 		}
 	}
 }
+
+func TestP11RoutesShowNoSecretValue(t *testing.T) {
+	const m, value = "http.middlewares.m.", "ali:{SHA}sesame"
+	key, plain := loadtest.NewKey(t), "DOMAIN=example.com\nVALUE="+value+"\n"
+	encrypted := loadtest.Encrypt(t, key, ".env", "", plain)
+	for _, tc := range []struct{ env, label, want string }{
+		{plain, m + "basicauth.users=$VALUE", ""},
+		{encrypted, m + "basicauth.users=$VALUE", ""},
+		{plain, "http.routers.b.rule=Host(`$DOMAIN`) && Header(`Upgrade`, `websocket`)", ""},
+		{plain, "http.routers.b.rule=Header(`Token`, `$VALUE`)", "has a value from .env"},
+		{plain, m + "headers.customrequestheaders.Authorization=$VALUE", "has a value from .env"},
+		{encrypted, "http.routers.b.rule=Host(`$DOMAIN`)", "encrypted"},
+	} {
+		set, problems := loadRoutes(t, routedWeb(tc.label), "shop/.env", tc.env)
+		got := strings.Join(problems, "\n")
+		if len(problems) != min(1, len(tc.want)) || !strings.Contains(got, tc.want) {
+			t.Errorf("%s: got %q, want %q", tc.label, got, tc.want)
+		}
+		set.Objects = slices.DeleteFunc(set.Objects, func(o load.Object) bool {
+			return o.Object.GetName() == "m.users"
+		})
+		if text := routesText(set) + fmt.Sprint(problems); strings.Contains(text, "sesame") {
+			t.Errorf("%s: the value is in\n%s", tc.label, text)
+		}
+	}
+}
