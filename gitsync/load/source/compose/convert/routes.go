@@ -195,7 +195,7 @@ func (r *routeBuilder) addBackend(s *service) {
 	backend := &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
 		ObjectMeta: r.routeMeta(backendName(s), s),
-		Spec:       corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone, Selector: r.selector(s)},
+		Spec:       corev1.ServiceSpec{Selector: r.selector(s)},
 	}
 	for _, port := range slices.Sorted(slices.Values(r.ports[s])) {
 		backend.Spec.Ports = append(backend.Spec.Ports,
