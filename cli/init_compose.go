@@ -17,17 +17,17 @@ func (in *initializer) composeSteps() []string {
 	return slices.Concat(in.envFileSteps(), in.problemSteps(), in.projectSteps())
 }
 
-// envFileSteps says how the variables get into Git. A file that Git ignores is added only once it is encrypted.
+// envFileSteps says how the variables get into Git.
 func (in *initializer) envFileSteps() (steps []string) {
-	if files := in.onDisk(in.envFiles.Ignored); len(files) > 0 {
-		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack the variables. Encrypt each "+
-			"file, and add it. Keep a plain copy while Compose still needs it:\n"+
-			"mainstay secret encrypt %s && git add --force %[2]s", listSome(files, 3, ", "), shellWord(files[0])))
+	ignored := in.onDisk(in.envFiles.Ignored)
+	if files := slices.Concat(ignored, in.onDisk(in.envFiles.Plain)); len(files) > 0 {
+		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
+			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
+			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", listSome(files, 3, ", "), shellWord(files[0])))
 	}
-	if files := in.onDisk(in.envFiles.Plain); len(files) > 0 {
-		steps = append(steps, fmt.Sprintf("Encrypt the files that have passwords before you commit (%s). Keep a plain "+
-			"copy while Compose still needs it:\nmainstay secret encrypt %s",
-			listSome(files, 3, ", "), shellWord(files[0])))
+	if len(ignored) > 0 {
+		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
+			"Once a file is encrypted, add it:\ngit add --force %s", listSome(ignored, 3, ", "), shellWord(ignored[0])))
 	}
 	return steps
 }
@@ -63,7 +63,11 @@ func (in *initializer) problemSteps() (steps []string) {
 		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+
 			"and publish it:\ndocker compose build --push")
 	}
-	if names := in.subjects("Middleware default/"); len(names) > 0 {
+	var names []string
+	for _, app := range in.set.Survey.Applications {
+		names = append(names, app.FileMiddlewares...)
+	}
+	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Mainstay does not read Traefik's own configuration. Write a Middleware "+
 			"manifest in the namespace default for each NAME@file (%s).", listSome(names, 3, ", ")))
 	}

@@ -13,7 +13,9 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 		"db/compose.yaml":  "services: {db: {image: db, environment: {PASSWORD: $DB_PASSWORD}}}\n",
 		"db/.env":          "DB_PASSWORD=sesame\n",
 		"api/compose.yaml": "services: {api: {build: .}}\n",
-		"shop/.env":        "TAG=1\n",
+		"nas/compose.yaml": "services: {nas: {image: nas, expose: [1], labels: [traefik.enable=true, " +
+			"'traefik.http.routers.r.rule=Host(`n.org`)', traefik.http.routers.r.middlewares=lan@file]}}\n",
+		"shop/.env": "TAG=1\n",
 		"shop/compose.yaml": "services: {web: {image: 'web:$TAG', volumes: ['/srv:/srv'], " +
 			"x-mainstay: {host: a.org, port: 1}}}\n",
 	})
@@ -22,9 +24,10 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 	}
 	got := strings.Join(strings.Fields(run(t, "init").out), " ")
 	wantParts(t, got, "This is a repository of Compose projects",
-		"needs variables DB_PASSWORD", "needs a build api", "runs 1, needs variables 1, needs a build 1",
-		"mainstay key create", "mainstay secret encrypt db/.env && git add --force db/.env",
-		"before you commit (shop/.env)", "docker compose build --push",
+		"db Project needs variables DB_PASSWORD", "needs a build api", "runs 1, needs variables 1, needs a build 1",
+		"cannot run Middleware default/lan is not declared", "for each NAME@file (lan)",
+		"mainstay key create", "secret variables in db/.env, shop/.env", "git add --force db/.env",
+		"docker compose build --push",
 		"{adopt: true}", "stays on one node (shop)", "certificates: {authority")
 	if settings := textOfFile(t, "mainstay.yaml"); strings.Contains(settings, "namespaces") {
 		t.Errorf("the projects declare their namespaces:\n%s", settings)

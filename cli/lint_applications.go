@@ -95,6 +95,9 @@ func printApplications(w io.Writer, apps []LintApplication) error {
 		if !app.Group {
 			details := oneLine(listSome(app.Reasons, 3, "; "))
 			row := plainCells(oneLine(app.Namespace+"/"+app.Name), app.Kind, "", details)
+			if app.Kind == object.ComposeKind { // it has its namespace's name
+				row[0].text = oneLine(app.Name)
+			}
 			row[2] = statusTexts[app.Status]
 			rows = append(rows, row)
 		}

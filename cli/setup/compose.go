@@ -3,13 +3,11 @@ package setup
 import (
 	"context"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 )
 
 // EnvFiles are the files with variables beside Compose files.
@@ -18,8 +16,6 @@ type EnvFiles struct {
 	Plain     []string // they would be committed in plain text
 	Encrypted []string
 }
-
-func isComposeFile(name string) bool { return slices.Contains(project.FileNames, path.Base(name)) }
 
 // scanEnvFiles records the files such as .env and db.env in a project's directory.
 func (r *Repository) scanEnvFiles(ctx context.Context, repository *source.Repository, dir string) {

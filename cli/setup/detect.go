@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose"
 )
 
 // Sort is a type of repository. Its text fits after "is".
@@ -72,7 +73,7 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 	}
 	own, projects := cmp.Or(repository.Subdir(), "."), map[string]bool{}
 	for _, file := range files {
-		if dir := path.Dir(file.Path); isComposeFile(file.Path) && isWithin(dir, own) && !projects[dir] {
+		if dir := path.Dir(file.Path); compose.IsFileName(file.Path) && isWithin(dir, own) && !projects[dir] {
 			projects[dir] = true
 			r.scanEnvFiles(ctx, repository, dir)
 		}
@@ -194,7 +195,7 @@ func (r *Repository) classify(dir string) {
 		r.Sort = Charts
 	case slices.ContainsFunc(manifests, source.IsKustomization):
 		r.Sort = Kustomize
-	case slices.ContainsFunc(manifests, isComposeFile):
+	case slices.ContainsFunc(manifests, compose.IsFileName):
 		r.Sort = Compose
 	}
 	isSetUp := func(name string) bool { return slices.Contains(r.manifests, path.Join(name, source.ClusterFile)) }

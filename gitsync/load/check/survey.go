@@ -53,6 +53,8 @@ type Verdict struct {
 	Reasons []string // distinct causes of Status
 	Secrets []string // the Secrets that it lacks, whatever its Status
 	Objects int
+	// FileMiddlewares are the middlewares that a project's labels name as NAME@file, and that no manifest declares.
+	FileMiddlewares []string
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.
 	IsGroup bool
 
@@ -139,6 +141,7 @@ func (t Tree) judge(survey *Survey, rejected []rejectedObject, problems []object
 	}
 	s.addProblems(t.Rendered, problems)
 	s.addMissingSecrets()
+	s.addMissingMiddlewares()
 	s.markBuiltIn(t.Rendered)
 	s.addOmissions(t.Rendered)
 	s.foldGroups()
@@ -196,6 +199,10 @@ func verdictOn(p object.Problem) (Status, string) {
 	message, rest, _ := strings.Cut(p.Message, ": ")
 	if address, _, _ := strings.Cut(message, " "); strings.Contains(address, "://") && rest != "" {
 		cause, _, _ := strings.Cut(rest, ": ") // the address of a remote input alone explains nothing
+		message += ": " + cause
+	}
+	if strings.HasPrefix(message, "services.") && rest != "" { // neither does the key of a Compose file
+		cause, _, _ := strings.Cut(rest, ": ")
 		message += ": " + cause
 	}
 	field, _, _ := strings.Cut(p.Field, "[")

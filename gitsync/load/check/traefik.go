@@ -198,6 +198,31 @@ func whyMissing(d decode.Located, reference string) string {
 	return "Middleware " + reference + " is not declared in the repository, or is only stored: add it, or correct it"
 }
 
+// addMissingMiddlewares finds what checkReference does not report as long as any project's objects are unknown.
+func (s *surveyor) addMissingMiddlewares() {
+	declared := map[string]bool{}
+	for _, d := range s.Objects {
+		if d.ID.Kind == "Middleware" && d.ID.Namespace == corev1.NamespaceDefault {
+			declared[d.ID.Name] = true
+		}
+	}
+	for _, d := range s.Objects {
+		route, ok := d.Object.(*object.IngressRoute)
+		v := s.of(d.Application)
+		if !ok || v == nil || v.Kind != object.ComposeKind {
+			continue
+		}
+		for _, rule := range route.Spec.Routes {
+			for _, ref := range rule.Middlewares {
+				if ref.Namespace == corev1.NamespaceDefault && !declared[ref.Name] {
+					v.FileMiddlewares = append(v.FileMiddlewares, ref.Name)
+					v.raise(CannotRun, "Middleware default/"+ref.Name+" is not declared")
+				}
+			}
+		}
+	}
+}
+
 // checkMiddleware checks the Service or the Secret that a Middleware needs.
 func (m middlewareChecker) checkMiddleware(d decode.Located, middleware *object.Middleware) {
 	steps, _ := traefik.Translate(&middleware.Spec, middleware.Namespace) // validation reports the problems
