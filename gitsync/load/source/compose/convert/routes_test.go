@@ -176,6 +176,15 @@ func TestP9GuardInLabelsIsNeverDropped(t *testing.T) {
 	}
 }
 
+func TestSkippedTraefikKeepsItsFilesOutOfTheManifests(t *testing.T) {
+	set, problems := loadRoutes(t, "  proxy: {image: traefik, ports: ['443:443'], volumes: ['./t.yml:/traefik.yml']}\n"+
+		"  web: {image: app, expose: [80], labels: ['traefik."+hostRule+"', traefik.http.routers.r.entrypoints=in]}\n",
+		"shop/t.yml", "entryPoints:\n  in:\n    address: ':443'\nproviders:\n  docker: {}\n")
+	if got := routesText(set); len(problems) > 0 || !strings.Contains(got, "entryPoints:[websecure]") {
+		t.Errorf("got %q and\n%s", problems, got)
+	}
+}
+
 func TestMiddlewareOfSeveralProjectsMustBeTheSame(t *testing.T) {
 	project := func(addresses string) string {
 		return "services:\n" + labeledService("a", "", "http.middlewares.lan.ipallowlist.sourcerange="+addresses)

@@ -220,7 +220,10 @@ func (c *converter) readTraefikSettings(s *service, settings traefikSettings) {
 	}
 	for _, provider := range []string{"providers.docker", "providers.swarm"} {
 		exposes, err := strconv.ParseBool(cmp.Or(settings[provider+".exposedbydefault"].value, "true"))
-		c.traefik.exposesByDefault = c.traefik.exposesByDefault || settings.has(provider) && exposes && err == nil
+		isInline := strings.Contains(strings.ToLower(settings[provider].value), "exposedbydefault") // YAML's flow style
+		if settings.has(provider) && exposes && err == nil && !isInline {
+			c.traefik.exposesByDefault = true
+		}
 		if l, isSet := settings[provider+".constraints"]; isSet {
 			c.refuse(object.CodeUnsupportedField, l.key, "routers publish every service with traefik.enable=true, "+
 				"whatever Traefik's constraints: check those labels, then remove the setting")
