@@ -59,7 +59,7 @@ func contents(t *testing.T, tree load.Tree, dir load.Entry) map[string]string {
 				t.Fatal(err)
 			}
 		}
-		all[e.Path] = fmt.Sprintf("mode %d: %s", e.Mode, text)
+		all[e.Path] = fmt.Sprintf("mode %d, executable %t: %s", e.Mode, e.Executable, text)
 	}
 	return all
 }
@@ -91,6 +91,9 @@ func TestWorktreeHasTheFilesOfTheNextCommit(t *testing.T) {
 		"links": {script: `ln -s x.yaml a/link.yaml; ln -s ../c a/dir; mkfifo a/pipe.yaml`},
 		"links as files": {script: `ln -s x.yaml a/link.yaml; git add -A; git config core.symlinks false
 			rm a/link.yaml; git checkout -q a/link.yaml`},
+		"executable": {script: `chmod +x a/x.yaml`},
+		"without modes": {script: `git config core.fileMode false; chmod +x a/x.yaml
+			git update-index --chmod=+x c/z.yaml`},
 		"sparse checkout": {script: `git sparse-checkout set a/b`},
 		"sparse index":    {script: `git sparse-checkout set --sparse-index a/b`},
 		"split index":     {script: `echo '*.yaml' >.gitignore; git update-index --split-index`},

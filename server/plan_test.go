@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
@@ -28,5 +29,24 @@ func TestPlanUploadIncludesKustomizeBases(t *testing.T) {
 		if err != nil || len(problems) > 0 || len(set.Objects) != 1 || set.Objects[0].Path != tc.path {
 			t.Errorf("%s: objects %+v, problems %v, err %v", name, set.Objects, problems, err)
 		}
+	}
+}
+
+// P8: a plan sees the modes that a commit would have.
+func TestPlanUploadHasExecutablesAndLinks(t *testing.T) {
+	tree := uploadedTree(apiserver.PlanRequest{
+		Sources:     map[string][]byte{"link": []byte("run"), "plain": nil, "run": nil},
+		Executables: []string{"run"},
+		Links:       []string{"link"},
+	}, "")
+	whole, _ := tree.Whole()
+	got, err := whole.List(t.Context(), load.Entry{})
+	want := []load.Entry{
+		{Path: "link", Mode: load.ModeSymlink},
+		{Path: "plain", Mode: load.ModeFile},
+		{Path: "run", Mode: load.ModeFile, Executable: true},
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("entries %+v, err %v", got, err)
 	}
 }

@@ -66,11 +66,9 @@ const (
 
 // Annotations that say what an object stands for in its Compose project.
 const (
-	// ComposeSourceAnnotation of a claim is a directory relative to the project, such as ./data. For an anonymous
-	// volume, it is the path in the container.
+	// ComposeSourceAnnotation of a claim lists its directories relative to the project, such as "./data/a, ./data/b".
+	// For an anonymous volume, it is the path in the container.
 	ComposeSourceAnnotation = "compose.mainstay.dev/source"
-	// ComposeNameAnnotation of a claim is the name that Compose gives the Docker volume.
-	ComposeNameAnnotation = "compose.mainstay.dev/name"
 	// ComposeFilesAnnotation of a ConfigMap or Secret holds MountedFiles as JSON.
 	ComposeFilesAnnotation = "compose.mainstay.dev/files"
 )

@@ -52,6 +52,11 @@ func TestProvisionFollowsStorageClass(t *testing.T) {
 		VolumeHandle:     "pvc-uid-data",
 		VolumeAttributes: nfs().Parameters,
 	}
+	open := *local.DeepCopy()
+	open.CSI.VolumeAttributes = map[string]string{"size": "open", "rootMode": "0755"}
+	likeDocker := func(c *corev1.PersistentVolumeClaim) {
+		c.Annotations = map[string]string{object.SizeAnnotation: "open", object.RootModeAnnotation: "0755"}
+	}
 	for name, tc := range map[string]struct {
 		claim  []changeClaim
 		node   string
@@ -60,7 +65,8 @@ func TestProvisionFollowsStorageClass(t *testing.T) {
 		reason string
 	}{
 		"on one node":               {nil, "n1", local, "", "on n1"},
-		"for all nodes":             {[]changeClaim{ofClass("nfs")}, "n1", remote, "n1", ""},
+		"with the claim's settings": {[]changeClaim{likeDocker}, "n1", open, "", "on n1"},
+		"for all nodes":             {[]changeClaim{ofClass("nfs"), likeDocker}, "n1", remote, "n1", ""},
 		"for all nodes, before use": {[]changeClaim{ofClass("nfs")}, "", remote, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

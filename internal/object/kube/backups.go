@@ -20,8 +20,7 @@ import (
 )
 
 // ClaimSettings are the annotations of a claim that configure its volume, backups and moves. A StatefulSet keeps them
-// the same
-// on its claims as on their templates.
+// the same on its claims as on their templates.
 var ClaimSettings = []string{
 	object.BackupAnnotation,
 	object.BackupScheduleAnnotation,

@@ -137,6 +137,7 @@ func jsonTypeName(t reflect.Type) string {
 }
 
 func (c *optionCheck) checkPodOptions(o *object.PodOptions) {
+	c.checkFiles(o)
 	c.require(dockerHostPattern(o.Hostname), "hostname", dockerHostDetail)
 	c.require(c.spec.HostnameOverride == nil, "hostname", "conflicts with hostnameOverride: keep one")
 	c.errs = append(c.errs, validateExtraHosts(c.at.Key(object.PodOptionKey("extraHosts")), o.ExtraHosts)...)
@@ -147,6 +148,7 @@ func (c *optionCheck) checkContainerOptions(o *object.ContainerOptions) {
 	c.checkCommand(o)
 	c.checkLifecycle(o)
 	c.checkTmpfs(o)
+	c.checkMounts(o)
 	c.checkDevices(o)
 	c.checkSysctls(o)
 	c.checkLimits(o)

@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -389,4 +390,24 @@ func TestMountsAreRefusedWithARemedy(t *testing.T) {
 func TestProjectsMayUseNeighboringDirectoriesAndOneExternalVolume(t *testing.T) {
 	const text = "services: {web: {image: app, volumes: ['../data/%s:/a', 'vv:/v']}}\nvolumes: {vv: {external: true}}"
 	mountTree{"a/compose.yaml": fmt.Sprintf(text, "a"), "b/compose.yaml": fmt.Sprintf(text, "b")}.load(t)
+}
+
+func TestP11FolderDecryptsOnlyTheProjectsOwnFiles(t *testing.T) {
+	key := loadtest.NewKey(t)
+	other := loadtest.Encrypt(t, key, "other.json", "", `{"b": "hunter3"}`)
+	files := map[string][]byte{}
+	for name, text := range webWith("volumes: ['.:/code:ro']").and(
+		"shop/.env", loadtest.Encrypt(t, key, ".env", "", "A=hunter2\n"), "shop/other.json", other) {
+		files[name] = []byte(text)
+	}
+	loader := &load.Loader{Server: &load.Server{Key: key}}
+	set, problems, err := loader.LoadDecrypted(t.Context(), load.Files(files, ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(err, problems)
+	}
+	seen := mountedSet{Set: set}.seenBy("web")
+	const head = "secret 644 0:0 "
+	if seen["/code/.env"] != head+"A=hunter2\n ro" || seen["/code/other.json"] != head+other+" ro" {
+		t.Errorf("the service sees %q", seen)
+	}
 }

@@ -74,9 +74,6 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 	named := m.named[v.Source]
 	if v.Source == "" {
 		named = m.addAnonymousClaim(s, key, path.Join("/", v.Target))
-	} else if _, isDeclared := m.project.Volumes[v.Source]; !isDeclared {
-		m.refuse(object.CodeUndeclaredReference, key, "the volume %s is not declared: add it to the top-level volumes",
-			object.Shorten(v.Source))
 	}
 	if named == nil {
 		return mount{}, false

@@ -1,0 +1,73 @@
+package kube
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// checkMounts checks the option mounts.
+func (c *optionCheck) checkMounts(o *object.ContainerOptions) {
+	require := func(valid bool, detail string) { c.require(valid, "mounts", detail) }
+	oneOf := func(name, value string, known ...string) {
+		require(value == "" || slices.Contains(known, value), name+" must be one of "+strings.Join(known, ", "))
+	}
+	for _, at := range slices.Sorted(maps.Keys(o.Mounts)) {
+		options, mounts := o.Mounts[at], c.container.VolumeMounts
+		i := slices.IndexFunc(mounts, func(m corev1.VolumeMount) bool { return m.MountPath == at })
+		require(i >= 0 && at == path.Join("/", at), "each key must be an absolute mountPath of the container")
+		if i < 0 || volumeOf(c.spec, mounts[i].Name) == nil {
+			continue
+		}
+		v := volumeOf(c.spec, mounts[i].Name)
+		oneOf("relabel", options.Relabel, "z", "Z")
+		oneOf("propagation", options.Propagation, object.Propagations...)
+		oneOf("recursive", options.Recursive, object.RecursiveModes...)
+		require(options.Relabel == "" || !strings.Contains(at, ":"), "relabel needs a mountPath without a colon")
+		require(v.HostPath != nil || !options.MustExist && options.Propagation+options.Recursive == "",
+			"mustExist, propagation and recursive are only valid for a hostPath")
+		isStorage := v.PersistentVolumeClaim != nil || v.HostPath != nil || v.EmptyDir != nil || v.NFS != nil
+		require(!options.Fill || isStorage || options.Share != nil, "fill needs a claim, hostPath, emptyDir or share")
+		if share := options.Share; share != nil {
+			oneOf("share.type", cmp.Or(share.Type, "none"), object.ShareTypes...)
+			require(share.Device != "", "share.device is required")
+			require(share.SubPath == "" || filepath.IsLocal(share.SubPath), "share.subPath must stay inside the share")
+			require(v.Projected != nil && mounts[i].SubPath != "",
+				"share needs a projected volume, with a subPath that names the file with the mount options")
+		}
+	}
+}
+
+// checkFiles checks the option files.
+func (c *optionCheck) checkFiles(o *object.PodOptions) {
+	require := func(valid bool, detail string) { c.require(valid, "files", detail) }
+	isFilePath := func(name string) bool { return filepath.IsLocal(name) && !strings.HasPrefix(name, "..") }
+	for _, name := range slices.Sorted(maps.Keys(o.Files)) {
+		options, v := o.Files[name], volumeOf(c.spec, name)
+		require(v != nil && v.Projected != nil, "must have the name of a projected volume as each key")
+		require(options.UID >= 0 && options.GID >= 0, "uid and gid must not be negative")
+		paths := slices.AppendSeq(slices.Collect(maps.Keys(options.Links)), maps.Keys(options.Joined))
+		require(!slices.ContainsFunc(paths, func(name string) bool { return !isFilePath(name) }),
+			"links and joined must have paths inside the volume as keys")
+		// For the root of a projected volume, a node follows links to create mount points.
+		require(len(options.Links) == 0 || !mountsRoot(c.spec, name), "a volume with links must be mounted by subPath")
+	}
+}
+
+func mountsRoot(spec *corev1.PodSpec, volume string) bool {
+	for container := range object.Containers(spec) {
+		if slices.ContainsFunc(container.VolumeMounts, func(m corev1.VolumeMount) bool {
+			return m.Name == volume && path.Clean(m.SubPath) == "."
+		}) {
+			return true
+		}
+	}
+	return false
+}
