@@ -18,7 +18,8 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 	projected := corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{}}
 	spec := &corev1.PodSpec{
 		Volumes: []corev1.Volume{
-			{Name: "a"}, {Name: "b", VolumeSource: projected}, {Name: "whole", VolumeSource: projected},
+			{Name: "a", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
+			{Name: "b", VolumeSource: projected}, {Name: "whole", VolumeSource: projected},
 		},
 		Containers: []corev1.Container{{Name: "app", VolumeMounts: []corev1.VolumeMount{
 			{Name: "a", MountPath: "/a"}, {Name: "b", MountPath: "/b", SubPath: "d"}, {Name: "whole", MountPath: "/w"},
