@@ -25,12 +25,20 @@ func Read(t testing.TB, files map[string]string) *project.Project {
 
 // TryRead is like Read for a project that may be invalid.
 func TryRead(t testing.TB, files map[string]string) (*project.Project, error) {
-	main, content := "", map[string][]byte{}
+	main := ""
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		content[name] = []byte(files[name])
 		if slices.Contains(project.FileNames, path.Base(name)) && (main == "" || len(name) < len(main)) {
 			main = name
 		}
+	}
+	return ReadFile(t, files, main)
+}
+
+// ReadFile is like TryRead for the project with this main file.
+func ReadFile(t testing.TB, files map[string]string, main string) (*project.Project, error) {
+	content := map[string][]byte{}
+	for name, text := range files {
+		content[name] = []byte(text)
 	}
 	repository := source.NewRepository(filetree.Files(content, ""), new(filetree.DirCache))
 	return project.Read(t.Context(), repository, main)
