@@ -130,6 +130,7 @@ func gitEditor() string {
 }
 
 func secretEncryptCommand() *cobra.Command {
+	var keys string
 	cmd := &cobra.Command{
 		Use:   "encrypt FILE...",
 		Short: "Encrypt plain-text files in place",
@@ -138,20 +139,27 @@ func secretEncryptCommand() *cobra.Command {
 In a manifest, data and stringData are encrypted, unless .sops.yaml selects other fields. In any other
 file, such as an input of a secretGenerator, every value is encrypted.
 
+In a file such as .env, --keys selects the variables to encrypt. The others stay readable, and can be
+changed without the key.
+
 Git's history keeps the values that were already committed. Change them afterwards.`,
 		Example: `  # Encrypt a Secret manifest
   mainstay secret encrypt db.yaml
 
   # Encrypt the inputs of a secretGenerator
-  mainstay secret encrypt app.env keystore.p12`,
+  mainstay secret encrypt app.env keystore.p12
+
+  # Encrypt the passwords of a Compose project, but not its image tags
+  mainstay secret encrypt --keys 'PASSWORD|TOKEN' .env`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usageError(cmd, errors.New("`mainstay secret encrypt` requires at least one FILE"))
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return workspaceOf(cmd).Encrypt(args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return workspaceOf(cmd).EncryptKeys(args, keys) },
 	}
+	cmd.Flags().StringVar(&keys, "keys", "", "encrypt only the variables whose names match this `regex`")
 	addClusterPathFlag(cmd)
 	return cmd
 }

@@ -133,6 +133,7 @@ func (e *editing) save(text, encrypted []byte) error {
 		return e.keepDraft(text, err)
 	}
 	e.printf("Updated %s.", display(e.path))
+	e.warnAboutVariables(e.path, text, encrypted)
 	e.warnIfExposed(e.file.Format, c)
 	e.printf(deployAdvice)
 	return nil

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 )
@@ -18,11 +20,18 @@ import (
 const historyWarning = "Warning: if the plain values were ever committed, Git's history still has them. Change them."
 
 // Encrypt encrypts files in place. If one fails, it changes none. It skips files that are already encrypted.
-func (w *Workspace) Encrypt(paths []string) error {
+func (w *Workspace) Encrypt(paths []string) error { return w.EncryptKeys(paths, "") }
+
+// EncryptKeys is like Encrypt for only the values whose keys match a regular expression, unless that is "". The other
+// values can then be changed without the key.
+func (w *Workspace) EncryptKeys(paths []string, keys string) error {
+	if _, err := regexp.Compile(keys); err != nil {
+		return fmt.Errorf("--keys: %w", err)
+	}
 	var changes []change
 	var errs []error
 	for _, path := range resolveAll(paths) {
-		text, err := w.encryptFile(path)
+		text, err := w.encryptFile(path, keys)
 		if text != nil {
 			changes = append(changes, change{path, text})
 		}
@@ -90,7 +99,7 @@ func isReformatted(text []byte) bool {
 }
 
 // encryptFile returns a file's encrypted content, or nil if it is already encrypted.
-func (w *Workspace) encryptFile(path string) ([]byte, error) {
+func (w *Workspace) encryptFile(path, keys string) ([]byte, error) {
 	plain, err := readFile(path)
 	if err != nil {
 		return nil, err
@@ -114,13 +123,21 @@ func (w *Workspace) encryptFile(path string) ([]byte, error) {
 	if len(objects) == 0 && format == sops.YAML && isReformatted(plain) {
 		format = sops.Binary
 	}
-	text, err := sops.Encrypt(format, plain, set.recipients, encryptionRules(objects, set.rule.Rules))
+	rules := encryptionRules(objects, set.rule.Rules)
+	if keys != "" {
+		rules = sops.Rules{EncryptedRegex: keys, MACOnlyEncrypted: true}
+	}
+	if keys != "" && format != sops.Dotenv {
+		return nil, inFile(path, errors.New("--keys is only for files such as .env and app.env"))
+	}
+	text, err := sops.Encrypt(format, plain, set.recipients, rules)
 	if err == nil {
 		err = cmp.Or(checkExact(format, plain), requireValues(path, text))
 	}
 	if err != nil {
 		return nil, inFile(path, err)
 	}
+	w.warnAboutVariables(path, plain, text)
 	return text, nil
 }
 
@@ -141,6 +158,8 @@ func checkEncryptable(path string, plain []byte) error {
 	switch name := filepath.Base(path); {
 	case slices.Contains(kustomizationFiles, name):
 		return errors.New("a kustomization must stay readable: move its literals to a .env file, and encrypt that")
+	case slices.Contains(project.FileNames, name) && len(manifestsIn(sops.YAML, plain)) == 0:
+		return errors.New("a Compose file must stay readable: move its secrets to .env, and encrypt that")
 	case len(plain) == 0:
 		return errors.New("the file is empty")
 	case name == clusterFile, name == sopsConfigFile:
@@ -154,6 +173,9 @@ func checkEncryptable(path string, plain []byte) error {
 // requireValues returns an error if no value was encrypted.
 func requireValues(path string, encrypted []byte) error {
 	file, err := sops.Parse(path, encrypted)
+	if err == nil && len(file.Values) == 0 && file.Format == sops.Dotenv {
+		return errors.New("nothing to encrypt: no variable has a value, or none matches --keys")
+	}
 	if err == nil && len(file.Values) == 0 {
 		return errors.New("nothing to encrypt: in a manifest, only data and stringData are encrypted, " +
 			"unless encrypted_regex in " + sopsConfigFile + " selects other fields")

@@ -189,6 +189,8 @@ func verdictOn(p object.Problem) (Status, string) {
 		return NeedsSecret, "" // addMissingSecrets says why
 	case p.Code == object.CodeMissingKey:
 		return NeedsSecret, "the cluster's key"
+	case strings.HasPrefix(p.Subject, "variable "):
+		return CannotRun, p.Subject + " is not set"
 	case p.Code == object.CodeUndeclaredReference && p.Subject != "":
 		return CannotRun, p.Subject + " is not declared"
 	case p.Code == object.CodeUnsupportedKind && p.Subject != "":

@@ -18,7 +18,7 @@ type files = map[string]string
 
 const (
 	web     = "services: {web: {image: web:1}}\n"
-	cluster = "apiVersion: mainstay.dev/v1\nkind: Cluster\nmetadata: {name: cluster}\nspec: "
+	cluster = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: cluster}\nspec: "
 )
 
 func treeOf(t testing.TB, all files) load.Tree {

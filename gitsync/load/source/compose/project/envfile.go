@@ -49,7 +49,7 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 		return err
 	}
 	if file != nil && f.format != rawFormat {
-		file = file.Parsed("Compose", parseDecrypted)
+		file = file.Parsed("Compose", ParseDecrypted)
 	}
 	r.addEncrypted(f.name, file)
 	text := strings.TrimPrefix(string(content), string(yamltree.ByteOrderMark))
@@ -145,9 +145,9 @@ func unsetInEnvFile(m missing, at source.Place) object.Problem {
 	return problem
 }
 
-// parseDecrypted removes the quotes of a decrypted value. It refuses variables: the placeholder would not change with
+// ParseDecrypted removes the quotes of a decrypted value. It refuses variables: the placeholder would not change with
 // them, so neither a plan nor the service would see the change.
-func parseDecrypted(value string) (string, error) {
+func ParseDecrypted(value string) (string, error) {
 	e := expansion{lookup: func(string) (variable, bool) { return variable{value: "set"}, true }}
 	if err := e.expand(templateOf(strings.TrimLeft(value, " \t")), 0); err != nil || len(e.used) > 0 {
 		return "", errors.New("an encrypted value cannot use variables: run `mainstay secret edit` on the file, and " +

@@ -43,7 +43,7 @@ type missing struct {
 
 // expand appends a template to e.text.
 func (e *expansion) expand(template string, depth int) (err error) {
-	for template != "" && err == nil {
+	for err == nil {
 		before, after, found := strings.Cut(template, "$")
 		e.text.WriteString(before)
 		name := leadingName(after)

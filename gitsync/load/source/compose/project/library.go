@@ -78,8 +78,6 @@ func (r *reader) refuseValue(key Key, n *node, err error) {
 // hints translate the errors of compose-go, which repeat values that may be secret. The first match counts.
 var hints = []struct{ cause, hint string }{
 	{"duration", "must be a duration with a unit, such as 30s or 1m30s"},
-	{"invalid size", "must be a size, such as 512m or 2g"},
-	{"invalid suffix", "must be a size, such as 512m or 2g"},
 	{"invalid boolean", "must be true or false"},
 	{"command line", "has a quote or a bracket that is not closed: correct it, or write the command as a list"},
 	{"missing a mount target", "needs a target"},
@@ -92,6 +90,7 @@ var hints = []struct{ cause, hint string }{
 	{"external.name conflict", "has two names: remove external.name"},
 	{`"device_ids" attributes`, "may have only one of count and device_ids"},
 	{"cannot override", "has another form than the value that it overrides: tag it with !override"},
+	{"invalid size", "must be a size, such as 512m or 2g"},
 	{"strconv.", "must be a number"},
 }
 
@@ -101,6 +100,9 @@ func hintFor(key Key, err error) string {
 		return "must be [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL], such as 8080:80, with ports up to 65535"
 	case key.matches("services.*.volumes.*") && strings.Contains(err.Error(), "spec"):
 		return "must be [SOURCE:]TARGET[:MODE], such as ./data:/data:ro"
+	}
+	if len(key) > 2 && (strings.HasPrefix(key[len(key)-1], "mem") || strings.HasSuffix(key[len(key)-1], "size")) {
+		return "must be a size, such as 512m or 2g"
 	}
 	for _, h := range hints {
 		if strings.Contains(err.Error(), h.cause) {

@@ -69,7 +69,7 @@ func (k Key) String() string {
 	for i, step := range k {
 		_, err := strconv.ParseUint(step, 10, 32)
 		switch {
-		case err == nil && i > 0 && !hasNames(k[:i]):
+		case err == nil && i > 0 && (i > 1 || !slices.Contains(sections, k[0])):
 			text.WriteString("[" + step + "]")
 		case i > 0:
 			text.WriteString("." + step)
@@ -78,12 +78,6 @@ func (k Key) String() string {
 		}
 	}
 	return object.Printable(text.String())
-}
-
-// hasNames reports whether the user names the values below a key.
-func hasNames(k Key) bool {
-	return len(k) == 1 && slices.Contains(sections, k[0]) || isPairs(k) ||
-		k.matches("services.*.depends_on") || k.matches("services.*.networks")
 }
 
 // matches reports whether k has the steps of a pattern, in which * stands for any step.

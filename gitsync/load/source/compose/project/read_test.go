@@ -222,7 +222,7 @@ func TestProblems(t *testing.T) {
 		}},
 		"type":     {web("user: 1000"), []string{at + "5: services.web.user: must be text, not a number: quote it"}},
 		"duration": {web("healthcheck: {test: x, interval: '5'}"), []string{at + "28: services.web.healthcheck.interval: must be a duration"}},
-		"volume":   {web("volumes: [/a, 'a:/b:ro:c']"), []string{at + "19: services.web.volumes[1]: must be [SOURCE:]"}},
+		"volume":   {web("volumes: [/a, 'ab:/b:ro:c']"), []string{at + "19: services.web.volumes[1]: must be [SOURCE:]"}},
 		"secret in a port": {with(web("ports: [80, $P]"), "shop/.env", "P=hunter2"), []string{
 			at + "17: services.web.ports[1]: must be [[ADDRESS:]",
 		}},
