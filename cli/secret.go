@@ -157,7 +157,7 @@ Git's history keeps the values that were already committed. Change them afterwar
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return workspaceOf(cmd).EncryptKeys(args, keys) },
+		RunE: func(cmd *cobra.Command, args []string) error { return workspaceOf(cmd).Encrypt(args, keys) },
 	}
 	cmd.Flags().StringVar(&keys, "keys", "", "encrypt only the variables whose names match this `regex`")
 	addClusterPathFlag(cmd)

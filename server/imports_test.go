@@ -55,6 +55,7 @@ var foreign = map[string]string{
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
 	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render gitsync/load/source/helm/engine",
+	"github.com/sirupsen/logrus":               "gitsync/load/source/compose/project",
 	"helm.sh/helm/":                            "gitsync/load/source/helm/engine",
 	"sigs.k8s.io/kustomize/":                   "gitsync/load/source/kustomize/library",
 }

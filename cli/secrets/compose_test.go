@@ -10,7 +10,7 @@ func TestEncryptKeysLeavesTheOthersEditable(t *testing.T) {
 	f.write("compose.yaml", "services: {web: {image: web}}\n")
 	f.write(".env", "TAG=1\nPASSWORD="+password+"\nOLD_PASSWORD=a$b\n")
 	encrypt := func(path, keys string) func() error {
-		return func() error { return f.workspace().EncryptKeys([]string{path}, keys) }
+		return func() error { return f.workspace().Encrypt([]string{path}, keys) }
 	}
 	f.expectError("must stay readable", encrypt("compose.yaml", ""))
 	f.expectError("none matches --keys", encrypt(".env", "TOKEN"))

@@ -145,7 +145,7 @@ func TestOverwriteRotatesAPasswordWithThePublicKeyAlone(t *testing.T) {
 	f, id := newKeyedFixture(t)
 	f.write("db.sops.yaml", "apiVersion: v1\nkind: Secret\nmetadata: {name: db, namespace: shop, labels: {a: b}}\n"+
 		"type: kubernetes.io/basic-auth\ndata: {password: b2xk}\n")
-	f.must(f.workspace().Encrypt([]string{"db.sops.yaml"}))
+	f.must(f.workspace().Encrypt([]string{"db.sops.yaml"}, ""))
 	f.expectError("add --overwrite", func() error { return f.create(literals("password=" + password)) })
 	f.must(f.create(overwrite("password=" + password)))
 	f.expectNoPassword()
@@ -179,7 +179,7 @@ func TestOverwriteNeverDropsOtherEncryptedContent(t *testing.T) {
 	} {
 		f, id := newKeyedFixture(t)
 		f.write("db.sops.yaml", text)
-		f.must(f.workspace().Encrypt([]string{"db.sops.yaml"}))
+		f.must(f.workspace().Encrypt([]string{"db.sops.yaml"}, ""))
 		f.expectError("other encrypted content", func() error { return f.create(overwrite("a=new")) })
 		f.keyFile = id.file
 		f.must(f.create(overwrite("a=new")))

@@ -20,11 +20,9 @@ import (
 const historyWarning = "Warning: if the plain values were ever committed, Git's history still has them. Change them."
 
 // Encrypt encrypts files in place. If one fails, it changes none. It skips files that are already encrypted.
-func (w *Workspace) Encrypt(paths []string) error { return w.EncryptKeys(paths, "") }
-
-// EncryptKeys is like Encrypt for only the values whose keys match a regular expression, unless that is "". The other
-// values can then be changed without the key.
-func (w *Workspace) EncryptKeys(paths []string, keys string) error {
+// Unless keys is "", it encrypts only the variables that this regular expression matches. The others can then be
+// changed without the key.
+func (w *Workspace) Encrypt(paths []string, keys string) error {
 	if _, err := regexp.Compile(keys); err != nil {
 		return fmt.Errorf("--keys: %w", err)
 	}

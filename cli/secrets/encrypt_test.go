@@ -31,7 +31,7 @@ func TestP11EncryptHidesEveryKindOfFile(t *testing.T) {
 	}
 	f.must(os.Chmod("app.env", 0o640))
 	names := slices.Collect(maps.Keys(files))
-	f.must(f.workspace().Encrypt(append(names, "./app.env")))
+	f.must(f.workspace().Encrypt(append(names, "./app.env"), ""))
 	f.expectReport("Git's history still has them")
 	f.expectReport("even one to Service web")
 	f.expectNoPassword()
@@ -47,7 +47,7 @@ func TestP11EncryptHidesEveryKindOfFile(t *testing.T) {
 		t.Errorf("app.env: %v, error %v", info.Mode(), err)
 	}
 	before := f.files(f.root)
-	f.must(f.workspace().Encrypt(names))
+	f.must(f.workspace().Encrypt(names, ""))
 	if !maps.Equal(before, f.files(f.root)) {
 		t.Error("encrypting again has changed a file")
 	}
@@ -70,7 +70,7 @@ func TestEncryptChangesAllFilesOrNone(t *testing.T) {
 		{"z.key", "# a key\n" + id.private, "this is an age key"},
 	} {
 		f.write(tc.name, tc.text)
-		f.expectError(tc.want, func() error { return f.workspace().Encrypt([]string{"good.yaml", tc.name}) })
+		f.expectError(tc.want, func() error { return f.workspace().Encrypt([]string{"good.yaml", tc.name}, "") })
 	}
 }
 
@@ -78,7 +78,7 @@ func TestEncryptWarnsOfValuesThatTheRuleSkips(t *testing.T) {
 	f := newFixture(t)
 	f.write(sopsConfigFile, "creation_rules: [{encrypted_regex: ^password$, age: "+f.newIdentity().public+"}]")
 	f.write("db.yaml", plainSecret+"  token: abc\n")
-	f.must(f.workspace().Encrypt([]string{"db.yaml"}))
+	f.must(f.workspace().Encrypt([]string{"db.yaml"}, ""))
 	f.expectReport("in plain text: stringData.token\n")
 }
 

@@ -12,7 +12,7 @@ func (f *fixture) rekey(paths ...string) error { return f.workspace().Rekey(f.t.
 func TestRekeyMovesEveryFileToTheNewKey(t *testing.T) {
 	f, old := newKeyedFixture(t)
 	f.write("apps/.env", "A="+password+"\n")
-	f.must(f.workspace().Encrypt([]string{"apps/.env"}))
+	f.must(f.workspace().Encrypt([]string{"apps/.env"}, ""))
 	f.must(f.create(literals("a=" + password)))
 	f.write("README.md", "For example:\n\n```\n"+f.read("db.sops.yaml")+"```\n")
 	f.write("nested/.git", "gitdir: elsewhere")

@@ -38,6 +38,9 @@ func HasPlaceholder(text string) bool {
 		placeholderPattern.MatchString(text)
 }
 
+// IsPlaceholder reports whether text looks like one placeholder and nothing else.
+func IsPlaceholder(text string) bool { return len(text) == length && HasPlaceholder(text) }
+
 // Placeholders maps each placeholder to what is known about its value without a key.
 type Placeholders map[string]Shape
 

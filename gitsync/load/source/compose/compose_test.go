@@ -47,7 +47,7 @@ func projectsOf(set load.Set) (names []string) {
 func TestWhichFilesAreProjects(t *testing.T) {
 	const argo = `{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a, namespace: argocd}, spec: {
 project: default, destination: {server: "https://kubernetes.default.svc", namespace: default},
-source: {repoURL: "https://example.com/own.git", path: a, directory: {exclude: compose.yaml}}}}`
+source: {repoURL: "https://example.com/own.git", path: a}}}`
 	const flux = `{apiVersion: source.toolkit.fluxcd.io/v1, kind: GitRepository, metadata: {name: own},
 spec: {url: "https://example.com/own.git", interval: 1m}}
 ---
@@ -70,7 +70,10 @@ spec: {path: .k, prune: true, interval: 1m, sourceRef: {kind: GitRepository, nam
 		}},
 		"precedence": {files{"a/compose.yml": web, "a/docker-compose.yml": "services: 1"}, []string{"a a/compose.yml"}},
 		"included": {
-			files{"a/compose.yaml": "include: [../b/compose.yaml]", "a/.env": "I=i", "b/compose.yaml": "services: {b: {image: $I}}"},
+			files{
+				"a/compose.yaml": "include: [../b/compose.yaml]", "a/.env": "I=i",
+				"b/compose.yaml": "services: {b: {image: $I}}",
+			},
 			[]string{"a a/compose.yaml"},
 		},
 		"nested": {
@@ -92,7 +95,8 @@ func TestRuleSkipsInvalidProject(t *testing.T) {
 		"a/compose.yaml": web, "b/compose.yaml": "services: {web: {image: $UNSET}}", "b/settings.json": "[1]",
 		"mainstay.yaml": cluster + "{skip: [{kind: Project, name: b}]}",
 	}))
-	if got := fmt.Sprint(projectsOf(set), set.Notes); !strings.HasPrefix(got, "[a a/") || !strings.Contains(got, "1 skipped") {
+	got := fmt.Sprint(projectsOf(set), set.Notes)
+	if !strings.HasPrefix(got, "[a a/") || !strings.Contains(got, "1 skipped") {
 		t.Errorf("projects and notes = %s", got)
 	}
 }
@@ -147,7 +151,7 @@ func TestChangeRendersOneProject(t *testing.T) {
 		"Compose file":          {files{"a/compose.yaml": web}, 1},
 		"variable":              {files{"p0/.env": "TAG=2\nPASSWORD=secret"}, 1},
 		"new .env":              {files{"a/.env": "TAG=2"}, 1},
-		"new override":          {files{"a/compose.override.yml": "services: {web: {image: web:3}}"}, 2}, // also as a manifest
+		"new override":          {files{"a/compose.override.yml": web + "name: b"}, 2}, // also as a manifest
 		"mounted file":          {files{"a/conf/a.conf": "2"}, 1},
 		"new mounted file":      {files{"a/conf/b/b.conf": "2"}, 1},
 		"new mounted directory": {files{"a/data/a": "1"}, 1},

@@ -39,9 +39,10 @@ services:
     environment: {URL: "db://${PASSWORD}@db", TOKEN: , TAG: }
     env_file: [web.env, {path: raw.env, format: raw}]
     secrets: [binary, token]
-    configs: [yaml, json]
+    configs: [yaml, json, text]
+    command: [run, "--token=${TOKEN}!"]
 secrets: {binary: {file: key.bin}, token: {environment: OTHER}}
-configs: {yaml: {file: c.yaml}, json: {file: c.json}}`,
+configs: {yaml: {file: c.yaml}, json: {file: c.json}, text: {content: "<${TOKEN}>"}}`,
 		"a/.env":     loadtest.Encrypt(t, key, ".env", "PASSWORD", "TAG=2\nPASSWORD='hunter$1 a' # old\n"),
 		"a/more.env": encrypt("more.env", "TOKEN=hunter2\nOTHER=hunter3\n"),
 		"a/web.env":  encrypt("web.env", `export LINES="hunter4\nb"`+"\n"),
@@ -61,7 +62,7 @@ configs: {yaml: {file: c.yaml}, json: {file: c.json}}`,
 	secrets, others := secretsOf(set)
 	for _, want := range []string{
 		"|db://hunter$1 a@db|", "|hunter2|", "|hunter3|", "|hunter4\nb|", `|"hunter$x"|`, "|hunter6\xff|",
-		"|a: hunter7\n|", `"hunter8"`,
+		"|a: hunter7\n|", `"hunter8"`, "|<hunter2>|", "|--token=hunter2!|",
 	} {
 		if !strings.Contains(secrets, want) {
 			t.Errorf("the Secrets lack %q: %q", want, secrets)

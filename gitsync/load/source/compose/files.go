@@ -175,7 +175,8 @@ const (
 // Clean removes what a listing says about the files of projects: links in a mounted directory, and names such as
 // config.yml.example.
 func (f *Files) Clean(listing *source.Listing) {
-	listing.Skipped = slices.DeleteFunc(listing.Skipped, func(name string) bool { return f.owner(f.inputs, name) != nil })
+	isInput := func(name string) bool { return f.owner(f.inputs, name) != nil }
+	listing.Skipped = slices.DeleteFunc(listing.Skipped, isInput)
 	used := map[string]bool{}
 	for name := range f.inputs {
 		used[f.repository.DisplayPath(name)] = true

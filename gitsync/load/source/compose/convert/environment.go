@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -49,8 +50,13 @@ func (c *converter) addSecretVariable(s *service, name, value string, key projec
 	if len(validation.IsConfigMapKey(name)) > 0 {
 		ref.Key = objectName(name) + "." + shortHash(name)
 	}
-	secret.Data[ref.Key] = []byte(value)
-	s.variables.Origins["data["+ref.Key+"]"] = key
+	if encrypted.HasPlaceholder(value) { // in base64, it would not be found inside a longer text
+		secret.StringData = withEntry(secret.StringData, ref.Key, value)
+		s.variables.Origins["stringData["+ref.Key+"]"] = key
+	} else {
+		secret.Data[ref.Key] = []byte(value)
+		s.variables.Origins["data["+ref.Key+"]"] = key
+	}
 	s.addVariable(corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{SecretKeyRef: ref}}, key)
 }
 

@@ -167,11 +167,11 @@ func secretProjection(name string, items []corev1.KeyToPath) corev1.VolumeProjec
 	return corev1.VolumeProjection{Secret: projection}
 }
 
-// split separates the data that a manifest can hold as text from the rest.
+// split separates the data that a manifest can hold as text from the rest. An encrypted file may be binary.
 func (c *chunk) split() (text map[string]string, binary map[string][]byte) {
 	isBinary := func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\r' && r != '\t' }
 	for key, data := range c.data {
-		if utf8.Valid(data) && !bytes.ContainsFunc(data, isBinary) {
+		if utf8.Valid(data) && !bytes.ContainsFunc(data, isBinary) && !encrypted.IsPlaceholder(string(data)) {
 			text = withEntry(text, key, string(data))
 		} else {
 			binary = withEntry(binary, key, data)

@@ -15,7 +15,8 @@ import (
 // and takes exponential time for some dependencies.
 func (r *reader) checkConsistency() {
 	if len(r.Services)+len(r.DisabledServices) == 0 {
-		r.fail(object.CodeMissingField, nil, "the project has no services: add one, or list the file in .mainstayignore")
+		r.fail(object.CodeMissingField, nil, "the project has no services: add one, or list the file in "+
+			".mainstayignore")
 	}
 	if r.IsUnnamed && r.Settings().Adopt {
 		r.fail(object.CodeMissingField, Key{ExtensionKey, "adopt"}, "needs the project's name, to find its volumes: "+
@@ -48,7 +49,8 @@ func (r *reader) checkService(s types.ServiceConfig, key Key) {
 	if s.NetworkMode != "" && len(s.Networks) > 0 {
 		r.fail(object.CodeConflict, key.Child("network_mode"), "excludes networks: remove one of them")
 	}
-	if h := s.HealthCheck; h != nil && len(h.Test) > 0 && !slices.Contains([]string{"CMD", "CMD-SHELL", "NONE"}, h.Test[0]) {
+	testKinds := []string{"CMD", "CMD-SHELL", "NONE"}
+	if h := s.HealthCheck; h != nil && len(h.Test) > 0 && !slices.Contains(testKinds, h.Test[0]) {
 		r.fail(object.CodeInvalidValue, key.Child("healthcheck", "test"), "must begin with CMD, CMD-SHELL or NONE")
 	}
 	if s.GetScale() < 0 {

@@ -137,7 +137,8 @@ func templateOf(value string) string {
 // unsetInEnvFile names a variable only if it has braces. Otherwise it is probably the end of a password.
 func unsetInEnvFile(m missing, at source.Place) object.Problem {
 	if !m.isBraced {
-		const text = "the $ in this value begins a variable that is not set: if it is text, put the value in single quotes"
+		const text = "the $ in this value begins a variable that is not set: " +
+			"if it is text, put the value in single quotes"
 		return at.Problem(object.CodeUndeclaredReference, text)
 	}
 	problem := at.Problem(object.CodeUndeclaredReference, "variable %s is not set: set it above this line", m.name)

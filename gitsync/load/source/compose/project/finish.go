@@ -73,7 +73,8 @@ func texts(list *node) (all []string) {
 func (r *reader) disableServices(profiles []string) types.Services {
 	disabled, services := types.Services{}, r.root.get("services").fieldsOrNil()
 	for name, n := range services {
-		if service := (types.ServiceConfig{Name: name, Profiles: texts(n.get("profiles"))}); !service.HasProfile(profiles) {
+		service := types.ServiceConfig{Name: name, Profiles: texts(n.get("profiles"))}
+		if !service.HasProfile(profiles) {
 			disabled[name] = service
 			delete(services, name)
 		}

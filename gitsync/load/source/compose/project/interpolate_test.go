@@ -25,7 +25,8 @@ func TestExpansionEqualsCompose(t *testing.T) {
 		})
 		e := expansion{lookup: vars.lookup}
 		err := e.expand(text, 0)
-		if wantErr != nil && err == nil && len(e.missing) == 0 || wantErr == nil && (err != nil || e.text.String() != want) {
+		isRefused, differs := err != nil || len(e.missing) > 0, err != nil || e.text.String() != want
+		if wantErr != nil && !isRefused || wantErr == nil && differs {
 			t.Errorf("%s is %q, %v; want %q, %v", text, e.text.String(), err, want, wantErr)
 		}
 	}

@@ -25,7 +25,8 @@ import (
 //
 // Services has only the enabled services. Their Environment includes env_file, and their Labels include label_file.
 // A path is absolute if it names a file of the node. Any other path is clean, and relative to the repository's root.
-// Only the path of a mount may begin with ~, or with .. if it leaves the repository. An encrypted value is a placeholder.
+// Only the path of a mount may begin with ~, or with .. if it leaves the repository.
+// An encrypted value is a placeholder.
 type Project struct {
 	*types.Project
 	Dir  string // the project's directory, relative to the repository's root
@@ -38,7 +39,7 @@ type Project struct {
 	Repository *source.Repository
 
 	IsUnnamed bool     // its Name is DefaultName for want of another
-	Files     []string // the Compose files that it is made of, relative to the repository's root; the main file is first
+	Files     []string // its Compose files, relative to the repository's root; the main file is first
 	// Included are those of Files that belong to the project as a whole, rather than through extends.
 	Included []string
 	Notes    []source.Finding

@@ -175,7 +175,10 @@ func TestProjectName(t *testing.T) {
 		"named":    {"shop/compose.yaml": services + "name: Named"},
 		"last":     {"shop/compose.yaml": services + "name: first", "shop/compose.override.yml": "name: last"},
 		"env":      {"shop/compose.yaml": services + "name: named", "shop/.env": "COMPOSE_PROJECT_NAME=env"},
-		"listed":   {"a/compose.yaml": services, "a/b.yaml": "name: listed", "a/.env": "COMPOSE_FILE=compose.yaml:b.yaml"},
+		"listed": {
+			"a/compose.yaml": services, "a/b.yaml": "name: listed",
+			"a/.env": "COMPOSE_FILE=compose.yaml:b.yaml",
+		},
 		"second": {
 			"shop/compose.yaml": services + "name: ${N}\nx-mainstay: {env_file: [b.env]}",
 			"shop/.env":         "N=first", "shop/b.env": "N=second",
@@ -220,9 +223,13 @@ func TestProblems(t *testing.T) {
 			at + `5: services.web: unknown key "prots" (did you mean "ports"?)`,
 			"shop/compose.yaml:5:5: services.web: unknown key: check",
 		}},
-		"type":     {web("user: 1000"), []string{at + "5: services.web.user: must be text, not a number: quote it"}},
-		"duration": {web("healthcheck: {test: x, interval: '5'}"), []string{at + "28: services.web.healthcheck.interval: must be a duration"}},
-		"volume":   {web("volumes: [/a, 'ab:/b:ro:c']"), []string{at + "19: services.web.volumes[1]: must be [SOURCE:]"}},
+		"type": {web("user: 1000"), []string{at + "5: services.web.user: must be text, not a number: quote it"}},
+		"duration": {web("healthcheck: {test: x, interval: '5'}"), []string{
+			at + "28: services.web.healthcheck.interval: must be a duration",
+		}},
+		"volume": {web("volumes: [/a, 'ab:/b:ro:c']"), []string{
+			at + "19: services.web.volumes[1]: must be [SOURCE:]",
+		}},
 		"secret in a port": {with(web("ports: [80, $P]"), "shop/.env", "P=hunter2"), []string{
 			at + "17: services.web.ports[1]: must be [[ADDRESS:]",
 		}},
@@ -240,8 +247,10 @@ func TestProblems(t *testing.T) {
 		"dollar in a password": {with(web("user: $P"), "shop/.env", "UNUSED=$x\nP=a$hunter2"), []string{
 			"shop/.env:2:1: the $ in this value begins a variable",
 		}},
-		"env syntax":   {with(web(""), "shop/.env", "A=1\nB=\"hunter2"), []string{"shop/.env:2:1: is not a line"}},
-		"missing file": {web("env_file: .env"), []string{at + "5: services.web.env_file[0]: shop/.env: there is no such"}},
+		"env syntax": {with(web(""), "shop/.env", "A=1\nB=\"hunter2"), []string{"shop/.env:2:1: is not a line"}},
+		"missing file": {web("env_file: .env"), []string{
+			at + "5: services.web.env_file[0]: shop/.env: there is no such",
+		}},
 		"settings": {web("x-mainstay: {prot: 1, host: {}}\nx-mainstya: {}"), []string{
 			at + `18: services.web.x-mainstay: unknown key "prot" (did you mean "port"?)`,
 			at + "27: services.web.x-mainstay.host: must be text",
@@ -253,12 +262,20 @@ func TestProblems(t *testing.T) {
 		"dependency cycle": {web("depends_on: [db]\n  db: {image: db, links: [web]}"), []string{
 			at + "18: services.web.depends_on.db: the services wait for each other (db -> web -> db)",
 		}},
-		"extends cycle": {web("extends: {file: compose.yaml, service: web}"), []string{at + "5: services.web.extends: the services extend"}},
-		"include cycle": {web("\ninclude: [compose.yaml]"), []string{"shop/compose.yaml:5:11: include[0]: the files include"}},
-		"port range":    {web("ports: [1-9000:1-9000]"), []string{at + "13: services.web.ports[0]: a service may publish at most"}},
+		"extends cycle": {web("extends: {file: compose.yaml, service: web}"), []string{
+			at + "5: services.web.extends: the services extend",
+		}},
+		"include cycle": {web("\ninclude: [compose.yaml]"), []string{
+			"shop/compose.yaml:5:11: include[0]: the files include",
+		}},
+		"port range": {web("ports: [1-9000:1-9000]"), []string{
+			at + "13: services.web.ports[0]: a service may publish at most",
+		}},
 		"variable bomb": {with(web(""), "shop/.env", bomb), []string{"shop/.env:18:1: is more than 1 MiB long"}},
-		"adopt without a name": {files{"compose.yaml": "services: {a: {image: a}}\nx-mainstay: {adopt: true}"}, []string{
-			"compose.yaml:2:14: x-mainstay.adopt: needs the project's name",
+		"adopt without a name": {files{
+			"compose.yaml": "services:\n  a: {image: a}\nx-mainstay: {adopt: true}",
+		}, []string{
+			"compose.yaml:3:14: x-mainstay.adopt: needs the project's name",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -313,7 +330,8 @@ func TestReadIgnoresTheHost(t *testing.T) {
 		t.Errorf("problems = %q, want HOME to be unset", got)
 	}
 	p := projecttest.Read(t, web("volumes: [~/f:/a, ../../f:/b]\n    environment: [HOME]"))
-	if got := fmt.Sprint(p.Services["web"].Volumes, p.Services["web"].Environment); got != "[~/f:/a:rw ../f:/b:rw] map[]" {
+	got := fmt.Sprint(p.Services["web"].Volumes, p.Services["web"].Environment)
+	if got != "[~/f:/a:rw ../f:/b:rw] map[]" {
 		t.Errorf("volumes and environment = %s", got)
 	}
 }
