@@ -158,6 +158,7 @@ docs: ## write the pages of docs/ that are generated from the code
 	$(STATIC) $(GO) test ./internal/object/kube -run TestKindsDoc -update
 	$(STATIC) $(GO) test ./cmd/mainstay -run TestCLIReference -update
 	$(STATIC) $(GO) test ./server -run TestMetricsReference -update
+	$(STATIC) $(GO) test ./gitsync/load/source/compose/convert -run TestComposeReference -update
 
 clean: ## stop the demo, if it runs, and remove what was built
 	@if [ -e .demo ] && [ -x bin/mainstay ]; then hack/demo.sh stop; fi

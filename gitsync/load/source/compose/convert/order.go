@@ -64,13 +64,13 @@ func reaches(after map[*pod][]*pod, from, to *pod, visited map[*pod]bool) bool {
 
 // canBeMet refuses a dependency that would wait forever.
 func (c *converter) canBeMet(d dependency) bool {
-	runsOn := func(s *service) bool { return !s.mustComplete && s != s.pod.owner }
+	isMain := func(s *service) bool { return !s.isInit() }
 	switch shared := d.on.pod.services; {
 	case d.Condition == types.ServiceConditionHealthy && d.on.isHealthCheckDisabled():
 		c.refuse(object.CodeInvalidReference, d.key, "%s cannot become healthy, because its healthcheck is disabled: "+
 			"enable it, or use service_started", d.on.Name)
 	case d.Condition == types.ServiceConditionCompletedSuccessfully && len(shared) > 1 &&
-		(d.on == d.on.pod.owner || !slices.ContainsFunc(shared, runsOn)):
+		(d.on == d.on.pod.owner || !slices.ContainsFunc(shared, isMain)):
 		c.refuse(object.CodeUnsupportedValue, d.key, "cannot wait for %s to complete, because it shares a network "+
 			"through network_mode: remove that, and connect by the service's name", d.on.Name)
 	default:
@@ -119,33 +119,38 @@ func (c *converter) startOrder(p *pod) (order []*service) {
 	return order
 }
 
-// setRole sets when a container starts and restarts within its Pod. A service that others of the Pod wait for is an
-// init container: a sidecar, unless it has to complete.
-func (c *converter) setRole(s *service) (isInit bool) {
-	if c.isJob(s.pod) {
-		return false
-	}
-	if s.mustComplete && s != s.pod.owner {
-		s.container.ReadinessProbe, s.options.HealthCheck = nil, nil
-		return true
-	}
-	isInit = s == s.pod.owner && len(s.pod.services) > 1
+// isInit reports whether a service is an init container: others of its Pod wait for it, or it has to complete there.
+func (s *service) isInit() bool {
+	return len(s.pod.services) > 1 && (s == s.pod.owner || s.mustComplete || len(s.conditionsInPod()) > 0)
+}
+
+// conditionsInPod returns the conditions with which the services of a Pod depend on one of them.
+func (s *service) conditionsInPod() (conditions []string) {
 	for _, other := range s.pod.services {
 		for _, d := range other.dependencies {
 			if d.on == s {
-				isInit = true
-				s.options.AwaitReady = s.options.AwaitReady || d.Condition == types.ServiceConditionHealthy
+				conditions = append(conditions, d.Condition)
 			}
 		}
 	}
-	if !isInit {
+	return conditions
+}
+
+// setRole sets when a container starts and restarts within its Pod. An init container is a sidecar, unless it has to
+// complete.
+func (c *converter) setRole(s *service) {
+	switch {
+	case c.isJob(s.pod):
+	case !s.isInit():
 		c.setRestart(s)
-		return false
+	case s.mustComplete && s != s.pod.owner:
+		s.container.ReadinessProbe, s.options.HealthCheck = nil, nil
+	default:
+		s.container.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
+		s.options.AwaitReady = slices.Contains(s.conditionsInPod(), types.ServiceConditionHealthy)
+		if c.restartPolicy(s).condition != "" && (s.Restart != "" || s.deploy().RestartPolicy != nil) {
+			c.note(object.CodeNoEffect, s.key.Child("restart"),
+				"has no effect: the service is always restarted, because others on its network depend on it")
+		}
 	}
-	s.container.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
-	if c.restartPolicy(s).condition != "" && s.Restart != "" {
-		c.note(object.CodeNoEffect, s.key.Child("restart"),
-			"has no effect: the service is always restarted, because others on its network depend on it")
-	}
-	return true
 }

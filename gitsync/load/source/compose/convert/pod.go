@@ -60,6 +60,10 @@ func (c *converter) checkOtherNamespaces(s *service) {
 		c.refuse(object.CodeUnsupportedValue, s.key.Child("uts"),
 			"can only be host, together with network_mode: host; set hostname instead")
 	}
+	if s == s.pod.owner && c.sharedWith(s.NetworkMode) != nil {
+		c.refuse(object.CodeConflict, s.key.Child("network_mode"),
+			"leads into a cycle: give one of the services its own network")
+	}
 	if s.Cgroup == "host" {
 		c.refuse(object.CodeUnsupportedValue, s.key.Child("cgroup"),
 			"host is not supported: remove it, and mount /sys/fs/cgroup to read the node's cgroups")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -83,8 +84,9 @@ func (c *converter) finishTemplate(p *pod) map[string]project.Key {
 	spec.EnableServiceLinks, spec.AutomountServiceAccountToken = new(false), new(false)
 	c.setSharedSettings(p)
 	for _, s := range c.startOrder(p) {
+		c.setRole(s)
 		list, field := &spec.Containers, "containers"
-		if c.setRole(s) {
+		if s.isInit() {
 			list, field = &spec.InitContainers, "initContainers"
 		}
 		path := fmt.Sprintf("spec.template.spec.%s[%d]", field, len(*list))
@@ -126,7 +128,7 @@ func (c *converter) deployment(p *pod, meta metav1.ObjectMeta) *appsv1.Deploymen
 	return d
 }
 
-const defaultDeadlineSeconds = int64(object.ProgressDeadline / 1e9)
+const defaultDeadlineSeconds = int64(object.ProgressDeadline / time.Second)
 
 func (c *converter) daemonSet(p *pod, meta metav1.ObjectMeta) *appsv1.DaemonSet {
 	d := &appsv1.DaemonSet{ObjectMeta: meta}
