@@ -119,8 +119,18 @@ func TestDependentsRestartWithTheirDependency(t *testing.T) {
 }
 
 func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
-	for want, others := range map[string][]object.Object{"app:1": nil, "": {nodeThatIsReady("n2")}} {
-		r := newRepo(t, object.ClusterSpec{}, others...)
+	const project = `{apiVersion: v1, kind: Namespace, metadata: {name: default, annotations: {%s}}}`
+	app := strings.Replace(dependent("Deployment", "app", "app:1", "Deployment/db"),
+		"{labels: {", "{labels: {"+object.ComposeProjectLabel+": default, ", 1)
+	for name, tc := range map[string]struct{ otherNode, annotations, want string }{
+		"one node":       {"", "", "app:1"},
+		"two nodes":      {"n2", "", ""},
+		"pinned project": {"n2", object.ProjectNodeAnnotation + ": n1", "app:1"},
+	} {
+		r := newRepo(t, object.ClusterSpec{})
+		if tc.otherNode != "" {
+			statetest.Put(t, r.store, nodeThatIsReady(tc.otherNode))
+		}
 		node := func() *corev1.Node {
 			node, _ := state.Get[*corev1.Node](r.store.View(), state.Key{Name: "n1"})
 			return node.DeepCopy()
@@ -131,9 +141,9 @@ func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
 		statetest.Update(t, r.store, func(tx *state.Txn) { tx.SetStatus(n1) })
 		r.settler = engine.NewSerialRunner(r.store, []engine.Controller{deployment.Controller(), prepull.Controller()})
 		r.run()
-		r.commit(dependent("Deployment", "db", "db:1", ""), dependent("Deployment", "app", "app:1", "Deployment/db"))
-		if got := node().Annotations[object.PullAnnotation]; got != want {
-			t.Errorf("with %d other nodes, n1 is asked to pull %q, want %q", len(others), got, want)
+		r.commit(dependent("Deployment", "db", "db:1", ""), app, fmt.Sprintf(project, tc.annotations))
+		if got := node().Annotations[object.PullAnnotation]; got != tc.want {
+			t.Errorf("%s: n1 is asked to pull %q, want %q", name, got, tc.want)
 		}
 	}
 }

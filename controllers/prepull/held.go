@@ -18,8 +18,8 @@ import (
 
 // nodeForHeld adds the only node that can run a held workload.
 func nodeForHeld(r state.Reader, workload object.Object, add func(state.Key)) {
-	if kind := object.KindOf(workload).Workload; kind.Rollout(workload).Held {
-		if node := onlyNode(r, &kind.Template(workload).Spec); node != "" {
+	if object.KindOf(workload).Workload.Rollout(workload).Held {
+		if node := onlyNode(r, workload); node != "" {
 			add(state.Key{Name: node})
 		}
 	}
@@ -41,16 +41,23 @@ func heldImagesOf[T object.Object](r state.Reader, node *corev1.Node) (images []
 		placement := podcontrol.PlacementOf(spec)
 		// A node gets pull secrets only for its Pods.
 		if len(spec.ImagePullSecrets) == 0 && kind.Rollout(workload).Desired > 0 &&
-			placement.EligibilityOf(node) != podcontrol.NodeExcluded && onlyNode(r, spec) == node.Name {
+			placement.EligibilityOf(node) != podcontrol.NodeExcluded && onlyNode(r, workload) == node.Name {
 			images = append(images, object.PodImages(spec)...)
 		}
 	}
 	return images
 }
 
-// onlyNode returns the node that a spec selects, or "" if it selects none or several.
-func onlyNode(r state.Reader, spec *corev1.PodSpec) (name string) {
-	placement := podcontrol.PlacementOf(spec)
+// onlyNode returns the node that a workload or its Compose project selects, or "" if there are none or several.
+func onlyNode(r state.Reader, workload object.Object) (name string) {
+	template := object.KindOf(workload).Workload.Template(workload)
+	namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: workload.GetNamespace()})
+	if ok && template.Labels[object.ComposeProjectLabel] != "" {
+		if node := namespace.Annotations[object.ProjectNodeAnnotation]; node != "" {
+			return node
+		}
+	}
+	placement := podcontrol.PlacementOf(&template.Spec)
 	for node := range state.List[*corev1.Node](r, "") {
 		if placement.EligibilityOf(node) == podcontrol.NodeExcluded {
 			continue
