@@ -120,16 +120,19 @@ func TestServiceKeysBecomeFields(t *testing.T) {
 		{`gpus: all`, `option:deviceRequests: "[{}]"`},
 		{`devices: [/dev/dri]`, `option:devices: '[{"host":"/dev/dri"}]'`},
 		{`tmpfs: ["/run:size=1m"]`, `option:tmpfs: '{"/run":"size=1m"}'`},
-		{`cap_add: [cap_sys_admin], security_opt: ["no-new-privileges:true", "label:disable"]`, `container securityContext:
+		{`cap_add: [cap_sys_admin], security_opt: ["no-new-privileges:true", "label:disable"]`,
+			`container securityContext:
 			{capabilities: {add: [SYS_ADMIN]}, allowPrivilegeEscalation: false, seLinuxOptions: {type: spc_t}}`},
 		{`hostname: db.example.com`, `pod hostnameOverride: db.example.com`},
 		{`hostname: My_DB`, `pod hostnameOverride: null,
 			spec template metadata annotations docker.mainstay.dev/hostname: My_DB`},
 		{`scale: 3`, `spec replicas: 3, spec strategy rollingUpdate: {maxSurge: 0, maxUnavailable: 1}`},
 		{`deploy: {replicas: 3, update_config: {parallelism: 0}}`, `spec strategy: {type: Recreate}`},
-		{`deploy: {update_config: {order: start-first}}`, `spec strategy rollingUpdate: {maxSurge: 1, maxUnavailable: 0}`},
+		{`deploy: {update_config: {order: start-first}}`,
+			`spec strategy rollingUpdate: {maxSurge: 1, maxUnavailable: 0}`},
 		{`platform: linux/x86_64, deploy: {placement: {constraints: [node.labels.disk != hdd]}}`,
-			`pod affinity nodeAffinity requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms 0 matchExpressions:
+			`pod affinity nodeAffinity requiredDuringSchedulingIgnoredDuringExecution ` +
+				`nodeSelectorTerms 0 matchExpressions:
 			[{key: kubernetes.io/arch, operator: In, values: [amd64]}, {key: disk, operator: NotIn, values: [hdd]}]`},
 	} {
 		t.Run(tc[0], func(t *testing.T) {

@@ -94,14 +94,15 @@ services:
     networks:
       default: {aliases: [www], use_service_name_alias: false}
       back: {}
-      shared: {}
+      shared: {priority: 9}
       old: {}
     ports: [{target: 53, published: "5353", host_ip: 127.0.0.1, protocol: udp}]
+  published: {image: "app:1", scale: 2, ports: [{target: 80, published: "8080", mode: host}]}
   private: {image: "app:1", networks: [back]}
   mounting:
     image: app:1
     configs:
-    - {source: inline, target: /inline, uid: "1", gid: "2", mode: 0400}
+    - {source: inline, target: /etc/inline, uid: "1", gid: "2", mode: 0400}
     - file
     - variable
     - outside
