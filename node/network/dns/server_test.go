@@ -175,7 +175,8 @@ func TestResponseIsTruncatedOnlyForUDP(t *testing.T) {
 
 func TestServerRejectsUnsupportedQueries(t *testing.T) {
 	s := New(Config{Node: "me", ResolvConf: noServers(t), Log: slog.New(slog.DiscardHandler)})
-	if m, _ := s.respond(t.Context(), query("A", "web.shop.svc.cluster.local."), netip.Addr{}); m.Rcode != dns.RcodeServerFailure {
+	m, _ := s.respond(t.Context(), query("A", "web.shop.svc.cluster.local."), netip.Addr{})
+	if m.Rcode != dns.RcodeServerFailure {
 		t.Errorf("before anything is known: %v", m)
 	}
 	check(t, s.Apply(t.Context(), exampleNetwork(), nodeproto.NetworkChange{}))
@@ -201,7 +202,8 @@ func TestServerRejectsUnsupportedQueries(t *testing.T) {
 		{query("AXFR", "cluster.local."), dns.RcodeRefused},
 		{query("A", "example.com."), dns.RcodeServerFailure},
 	} {
-		if m, _ := s.respond(t.Context(), tc.r, netip.Addr{}); m.Rcode != tc.rcode || (len(m.Answer) > 0) != (tc.rcode == 0) {
+		m, _ := s.respond(t.Context(), tc.r, netip.Addr{})
+		if m.Rcode != tc.rcode || (len(m.Answer) > 0) != (tc.rcode == 0) {
 			t.Errorf("%v\nis answered by %v", tc.r, m)
 		}
 	}
