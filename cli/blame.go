@@ -26,14 +26,15 @@ type blameOptions struct {
 func blameCommand() *cobra.Command {
 	o := &blameOptions{}
 	cmd := &cobra.Command{
-		Use:     "blame KIND/NAME [FIELD]",
+		Use:     "blame KIND/NAME | [PROJECT/]SERVICE [FIELD]",
 		GroupID: GroupGit,
 		Short:   "Show which commit last changed each field of an object",
 		Long: `For each declared field of an object, show the commit that last changed it, with the author, date,
 file and line. With FIELD, show only that field and its children.
 
 For an object that is built by Kustomize, the line is in the patch or kustomization that set the
-field.
+field. For a Compose service, fields are the keys of the Compose file, such as environment.MODE. A
+key that uses a variable also lists the line of .env that sets it.
 
 The command reads the local repository, at the cluster's active commit or at the commit given with
 --at.`,
@@ -79,11 +80,7 @@ type BlamedField struct {
 }
 
 func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
-	t, err := withCustomKinds(parseKindName, name, o.declaredKinds(cmd.Context(), o.at))
-	if err != nil {
-		return err
-	}
-	reader, commit, err := o.openCommits(cmd.Context(), o.at)
+	reader, commit, ref, err := o.openObject(cmd.Context(), name, o.at)
 	if err != nil {
 		return err
 	}
@@ -91,12 +88,16 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 	if err != nil {
 		return err
 	}
-	ref := reader.refTo(t)
 	obj := findObject(objects, ref)
 	if obj == nil {
 		return o.undeclaredError(cmd.Context(), ref, shortCommit(commit.Hash.String()))
 	}
-	fields, err := declaredFields(obj, field)
+	var fields []BlamedField
+	if obj.IsFromCompose() {
+		fields, err = composeFields(obj, name, field)
+	} else {
+		fields, err = declaredFields(obj, field)
+	}
 	if err != nil {
 		return err
 	}

@@ -189,3 +189,30 @@ func (r objectRef) text() string {
 	}
 	return name + " in namespace " + r.namespace
 }
+
+// openObject is like openCommits, and also resolves KIND/NAME, or a Compose service that the commit declares.
+func (o *cloneOptions) openObject(
+	ctx context.Context, name, at string,
+) (r *commitReader, commit *gitobject.Commit, ref objectRef, err error) {
+	t, notAnObject := withCustomKinds(parseKindName, name, o.declaredKinds(ctx, at))
+	service, isService := parseServiceName(name)
+	if r, commit, err = o.openCommits(ctx, at); err != nil || notAnObject != nil && !isService {
+		return nil, nil, ref, cmp.Or(notAnObject, err)
+	}
+	if notAnObject == nil {
+		return r, commit, r.refTo(t), nil
+	}
+	declared, err := r.objects(ctx, commit)
+	s, ambiguous := service.findIn(objectsOf(declared), r.namespace)
+	if s.workload == nil {
+		return nil, nil, ref, cmp.Or(err, ambiguous, notAnObject)
+	}
+	return r, commit, objectRef{object.KindOf(s.workload), s.workload.GetNamespace(), s.workload.GetName()}, nil
+}
+
+func objectsOf(declared []load.Object) (objects []object.Object) {
+	for i := range declared {
+		objects = append(objects, declared[i].Object)
+	}
+	return objects
+}

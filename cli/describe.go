@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -23,7 +25,7 @@ type describeOptions struct {
 func describeCommand() *cobra.Command {
 	o := &describeOptions{}
 	cmd := &cobra.Command{
-		Use:     "describe KIND [NAME…]",
+		Use:     "describe KIND [NAME…] | [PROJECT/]SERVICE",
 		GroupID: GroupInspect,
 		Short:   "Show details of an object, and the commit it came from",
 		Long: `Show the details and recent events of an object, preceded by the file, line and commit that declared
@@ -54,7 +56,7 @@ found.`,
 func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	targets, err := withCustomKinds(parseTargets, args, o.servedKinds(cmd.Context()))
 	if err != nil {
-		return err
+		return o.describeService(cmd, args, err)
 	}
 	o.selection.output = &Output{}
 	if err := o.selection.validate(targets); err != nil {
@@ -87,6 +89,23 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 		return o.selection.printNotFound(cmd, c, targets)
 	}
 	return nil
+}
+
+// describeService describes the workload of the Compose service that args name. If there is none, it returns notAKind.
+func (o *describeOptions) describeService(cmd *cobra.Command, args []string, notAKind error) error {
+	if len(args) == 2 && args[0] == composeview.Service { // as plans name it
+		args = args[1:]
+	}
+	c, err := o.open()
+	if err != nil || len(args) != 1 {
+		return notAKind
+	}
+	s, err := c.findService(cmd.Context(), args[0])
+	if s.workload == nil {
+		return cmp.Or(err, notAKind)
+	}
+	ref := objectRef{object.KindOf(s.workload), c.namespace, s.workload.GetName()}
+	return describeOne(cmd.Context(), c, cmd.OutOrStdout(), ref)
 }
 
 // objectRef identifies one object.

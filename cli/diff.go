@@ -173,16 +173,19 @@ func diffObject(before, after *load.Object) (d ObjectDifference, differs bool) {
 	d.Path, d.Line = latest.Path, latest.Line
 	switch {
 	case before == nil:
-		d.Action = plan.Create
+		d.Action, d.Compose = plan.Create, plan.ComposeChangeOf(nil, after.Object, nil, false)
 		return d, true
 	case after == nil:
-		d.Action = plan.Delete
+		d.Action, d.Compose = plan.Delete, plan.ComposeChangeOf(before.Object, nil, nil, false)
 		return d, true
 	case bytes.Equal(before.Declared, after.Declared) && len(before.Encrypted)+len(after.Encrypted) == 0:
 		return d, false
 	}
 	d.Action = plan.Update
-	for _, f := range plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted) {
+	fields := plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
+	isEncrypted := len(before.Encrypted)+len(after.Encrypted) > 0
+	d.Compose = plan.ComposeChangeOf(before.Object, after.Object, fields, isEncrypted)
+	for _, f := range fields {
 		declaration := after
 		if f.New == "" {
 			declaration = before
@@ -218,8 +221,9 @@ func printDifference(w io.Writer, found Difference) error {
 		return err
 	}
 	var changes []plan.ObjectChange
-	counts := map[plan.Action]int{}
+	counts, located := map[plan.Action]int{}, map[string][]FieldDifference{}
 	for _, o := range found.Objects {
+		located[o.APIVersion+o.Title()] = o.Fields
 		change := o.ObjectChange
 		for _, f := range o.Fields {
 			change.Fields = append(change.Fields, f.FieldChange)
@@ -227,8 +231,12 @@ func printDifference(w io.Writer, found Difference) error {
 		changes = append(changes, change)
 		counts[o.Action]++
 	}
+	changes = plan.Fold(changes)
 	err := printChanges(w, changes, func(i int) (rows [][]cell) {
-		for _, f := range found.Objects[i].Fields {
+		if changes[i].Compose != nil {
+			return fieldRows(changes[i].Fields)
+		}
+		for _, f := range located[changes[i].APIVersion+changes[i].Title()] {
 			location := fmt.Sprintf("%s:%d", oneLine(f.File), f.Line)
 			if f.New == "" {
 				location = "was at " + location

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,12 +29,16 @@ Exit codes:
 
 func restartCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "restart KIND/NAME...",
+		Use:     "restart KIND/NAME... | [PROJECT/]SERVICE...",
 		GroupID: GroupGit,
 		Short:   "Edit a workload's manifest so that its Pods are replaced",
 		Long: `Set a timestamp in the Pod template of a Deployment, StatefulSet or DaemonSet, so that a rollout
-replaces its Pods. A Job runs again.` + editHelp,
-		Example: `  mainstay restart statefulset/db -n shop`,
+replaces its Pods. A Job runs again. For a Compose service, the timestamp is x-mainstay.restarted_at.` +
+			editHelp,
+		Example: `  mainstay restart statefulset/db -n shop
+
+  # Restart a service of a Compose project
+  mainstay restart shop/web`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := editTargets(cmd, args, edit.CheckRestartable)
 			if err != nil {
@@ -58,6 +64,11 @@ The commit must reach the cluster within a day.` + editHelp,
 			targets, err := editTargets(cmd, args, checkRunnable)
 			if err != nil {
 				return err
+			}
+			if i := slices.IndexFunc(targets, func(t edit.Target) bool { return t.Kind == "" }); i >= 0 {
+				const text = "`mainstay run` requires cronjob/NAME; for a Compose service, " +
+					"use `mainstay exec %s -- COMMAND`, or `mainstay restart %[1]s` to run it again"
+				return fmt.Errorf(text, oneLine(targets[i].Name))
 			}
 			return runEdit(cmd, "Run", targets, func(ctx context.Context, e *editSession) error {
 				return e.Run(ctx, e.targets, time.Now(), e.isCommitted)
@@ -103,7 +114,7 @@ func setCommand() *cobra.Command {
 
 func setImageCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "image KIND/NAME... CONTAINER=IMAGE...",
+		Use:   "image KIND/NAME... CONTAINER=IMAGE... | SERVICE=IMAGE...",
 		Short: "Edit the images in a workload's manifest",
 		Long: `Set the images of containers in a workload or a Pod. The name * stands for all containers, including
 init containers. If the images are already set, the command prints nothing and succeeds.` + editHelp,
@@ -111,11 +122,17 @@ init containers. If the images are already set, the command prints nothing and s
   mainstay set image deploy/web app=registry.example.com/shop:1.4.2
 
   # Set it for all containers of two workloads
-  mainstay set image deploy/web cronjob/report '*=registry.example.com/shop:1.4.2' -n shop`,
+  mainstay set image deploy/web cronjob/report '*=registry.example.com/shop:1.4.2' -n shop
+
+  # Set the image of the service web in a Compose file
+  mainstay set image web=registry.example.com/shop:1.4.2`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			names, images, err := splitImageArgs(args)
 			if err != nil {
 				return usageError(cmd, err)
+			}
+			if len(names) == 0 { // the containers are Compose services
+				names = slices.Sorted(maps.Keys(images))
 			}
 			targets, err := editTargets(cmd, names, func(edit.Target) error { return nil })
 			if err != nil {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/edit"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 func addEditFlags(cmd *cobra.Command) {
@@ -20,17 +22,21 @@ func addEditFlags(cmd *cobra.Command) {
 	addClusterPathFlag(cmd)
 }
 
-// editTargets parses KIND/NAME... or KIND NAME..., and checks each object.
+// editTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
 func editTargets(cmd *cobra.Command, args []string, check func(edit.Target) error) (targets []edit.Target, err error) {
 	if len(args) == 0 {
 		return nil, usageError(cmd, errors.New("an object is required, as KIND/NAME"))
 	}
 	kind := ""
-	if len(args) > 1 && !strings.Contains(args[0], "/") {
+	if _, err := kindNamed(args[0], nil); err == nil && len(args) > 1 {
 		kind, args = args[0]+"/", args[1:]
 	}
 	namespace, _ := cmd.Flags().GetString("namespace") // addEditFlags has defined it
 	for _, arg := range args {
+		if _, isService := parseServiceName(kind + arg); isService {
+			targets = append(targets, edit.Target{Namespace: namespace, Name: arg})
+			continue
+		}
 		parsed, err := parseKindName(kind + arg)
 		if err != nil {
 			return nil, usageError(cmd, err)
@@ -71,7 +77,7 @@ func runEdit(
 	}
 	var names []string
 	for _, target := range e.targets {
-		names = append(names, target.String())
+		names = append(names, e.Title(target))
 	}
 	printCommitAdvice(cmd, slices.Sorted(maps.Keys(files)), action+" "+strings.Join(names, ", "))
 	return nil
@@ -95,12 +101,27 @@ func openEditSession(cmd *cobra.Command, targets []edit.Target) (*editSession, e
 		return nil, err
 	}
 	for _, target := range targets {
-		if target, err = e.Find(target); err != nil {
+		if target, err = e.find(target); err != nil {
 			return nil, err
 		}
 		e.targets = append(e.targets, target)
 	}
 	return e, nil
+}
+
+// find is like Find, but also finds the workload of a Compose service.
+func (e *editSession) find(t edit.Target) (edit.Target, error) {
+	if t.Kind != "" {
+		return e.Find(t)
+	}
+	name, _ := parseServiceName(t.Name)
+	s, err := name.findIn(objectsOf(e.Objects()), t.Namespace)
+	if s.workload == nil {
+		_, notAnObject := parseKindName(t.Name)
+		return t, cmp.Or(err, fmt.Errorf("no Compose project has the service %s, and %w", oneLine(t.Name), notAnObject))
+	}
+	kind := object.KindOf(s.workload).Kind
+	return edit.Target{Kind: kind, Namespace: s.workload.GetNamespace(), Name: s.workload.GetName()}, nil
 }
 
 // editError turns the errors that are negative results into such results.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ func (e exitCode) Error() string { return "exit code " + strconv.Itoa(int(e)) }
 func execCommand() *cobra.Command {
 	o := &execOptions{}
 	cmd := &cobra.Command{
-		Use:     "exec POD | KIND/NAME -- COMMAND...",
+		Use:     "exec POD | KIND/NAME | [PROJECT/]SERVICE -- COMMAND...",
 		GroupID: GroupInspect,
 		Short:   "Run a command in a container",
 		Long: `Run a command in a container of a Pod, and exit with its exit code. This requires permission for
@@ -72,11 +73,15 @@ func (o *execOptions) run(cmd *cobra.Command, target string, command []string) e
 	if err != nil {
 		return err
 	}
+	target, container, err := c.resolveService(cmd.Context(), target)
+	if err != nil {
+		return err
+	}
 	pod, err := c.findSessionPod(cmd.Context(), target, "exec")
 	if err != nil {
 		return err
 	}
-	container, err := (&logsOptions{container: o.container}).selectContainer(cmd.ErrOrStderr(), pod)
+	container, err = (&logsOptions{container: cmp.Or(o.container, container)}).selectContainer(cmd.ErrOrStderr(), pod)
 	if err != nil {
 		return err
 	}

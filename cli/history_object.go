@@ -25,15 +25,10 @@ type ObjectCommit struct {
 
 // runForObject prints the commits that changed one object.
 func (o *historyOptions) runForObject(cmd *cobra.Command, name string) error {
-	t, err := withCustomKinds(parseKindName, name, o.declaredKinds(cmd.Context(), o.at))
+	reader, start, ref, err := o.openObject(cmd.Context(), name, o.at)
 	if err != nil {
 		return err
 	}
-	reader, start, err := o.openCommits(cmd.Context(), o.at)
-	if err != nil {
-		return err
-	}
-	ref := reader.refTo(t)
 	w := objectWalk{
 		reader:  reader,
 		ref:     ref,
@@ -76,6 +71,12 @@ func changeText(d ObjectDifference) string {
 		return fmt.Sprintf("deleted from %s:%d", oneLine(d.Path), d.Line)
 	}
 	var parts []string
+	if d.Compose != nil && len(d.Compose.Fields) > 0 {
+		for _, f := range d.Compose.Fields {
+			parts = append(parts, oneLine(f.Path)+" "+fieldText(f))
+		}
+		return strings.Join(parts, "; ")
+	}
 	for _, f := range d.Fields {
 		parts = append(parts, oneLine(f.FieldChange.Path)+" "+fieldText(f.FieldChange))
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,7 +45,7 @@ type logsOptions struct {
 func logsCommand() *cobra.Command {
 	o := &logsOptions{}
 	cmd := &cobra.Command{
-		Use:     "logs POD | KIND/NAME | -l SELECTOR | --commit HASH",
+		Use:     "logs POD | KIND/NAME | [PROJECT/]SERVICE | -l SELECTOR | --commit HASH",
 		GroupID: GroupInspect,
 		Short:   "Print the logs of a container",
 		Long: `Print the standard output and standard error of a container in a Pod.
@@ -52,6 +53,9 @@ func logsCommand() *cobra.Command {
 With KIND/NAME, such as deployment/web or service/web, one of its Pods is selected, preferably a
 ready one. Without --container, the container is the one named by the annotation
 kubectl.kubernetes.io/default-container, or else the first.
+
+A service of a Compose project is selected by its name, or as PROJECT/SERVICE if several projects
+have it. The name of a project selects all of its services.
 
 --selector and --all-containers can select several logs. They are printed one after another or, with
 --follow, interleaved. Each line is then prefixed with its Pod and container.
@@ -127,6 +131,9 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if args, err = o.resolveCompose(cmd.Context(), c, args); err != nil {
+		return err
+	}
 	if o.asksForList() {
 		return o.runListed(cmd, c, args)
 	}
@@ -146,6 +153,24 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 		return o.stream(cmd.Context(), c, containers[0], cmd.OutOrStdout())
 	}
 	return o.streamAll(cmd.Context(), c, containers, cmd.OutOrStdout())
+}
+
+// resolveCompose turns the name of a Compose service into its workload and container, and that of a project into a
+// selector. It returns the remaining arguments.
+func (o *logsOptions) resolveCompose(ctx context.Context, c *client, args []string) ([]string, error) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	s, err := c.findService(ctx, args[0])
+	switch {
+	case s.workload != nil:
+		o.container = cmp.Or(o.container, s.container)
+		return []string{s.arg()}, nil
+	case s.project != "":
+		o.selector, o.allContainers = object.ComposeProjectLabel+"="+s.project, o.container == ""
+		return nil, nil
+	}
+	return args, err
 }
 
 // stream copies the log of one container to w, until the log ends or ctx is done.

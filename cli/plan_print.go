@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -25,7 +26,8 @@ func printPlan(w io.Writer, r *plan.Report) error {
 		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", colorize(w, green, "✓"), untouched)
 		return err
 	}
-	if err := printChanges(w, r.Objects, func(i int) [][]cell { return fieldRows(r.Objects[i].Fields) }); err != nil {
+	changes := plan.Fold(r.Objects)
+	if err := printChanges(w, changes, func(i int) [][]cell { return fieldRows(changes[i].Fields) }); err != nil {
 		return err
 	}
 	var rows [][]cell
@@ -105,9 +107,8 @@ func printChanges(w io.Writer, changes []plan.ObjectChange, rowsOf func(i int) [
 		if remark := c.Remark(); remark != "" {
 			style.note = " (" + oneLine(remark) + ")"
 		}
-		name := c.Kind + " " + strings.TrimPrefix(c.Namespace+"/"+c.Name, "/")
 		headings = append(headings, []cell{
-			{style.sign + " " + oneLine(name) + style.note, style.colour},
+			{style.sign + " " + oneLine(c.Title()) + style.note, style.colour},
 			{changeLocation(c), faint},
 		})
 	}
@@ -166,6 +167,10 @@ func fieldText(f plan.FieldChange) string {
 		before, after = encryptedText, encryptedText
 	}
 	switch {
+	case f.New == plan.Present:
+		return "added"
+	case f.Old == plan.Present:
+		return "removed"
 	case f.Old == "":
 		return "set to " + after
 	case f.New == "":
@@ -237,7 +242,7 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 	var rows [][]cell
 	var warnings []string
 	for _, wl := range pods.Workloads {
-		name := fmt.Sprintf("%s %s/%s", wl.Kind, wl.Namespace, wl.Name)
+		name := wl.Title()
 		parts := []string{
 			countText(wl.Created, "new"),
 			countText(wl.Replaced, "replaced"),
@@ -271,6 +276,9 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 // placementText says where a workload's new Pods would be scheduled.
 func placementText(w *plan.Workload) string {
 	parts := []string{nodeCountsText(w.Nodes), countText(w.Gated, "held by scheduling gates")}
+	if w.Compose != nil {
+		return joinCounts(parts, oneLine(composeview.Waiting(w.Waits)))
+	}
 	return joinCounts(parts, oneLine(w.Waits))
 }
 

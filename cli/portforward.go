@@ -24,7 +24,7 @@ type forwardOptions struct {
 func portForwardCommand() *cobra.Command {
 	o := &forwardOptions{}
 	cmd := &cobra.Command{
-		Use:     "port-forward POD | KIND/NAME [LOCAL:]PORT...",
+		Use:     "port-forward POD | KIND/NAME | [PROJECT/]SERVICE [LOCAL:]PORT...",
 		GroupID: GroupInspect,
 		Short:   "Forward local ports to a Pod",
 		Long: `Forward local TCP ports to a Pod until interrupted. This requires permission for pods/portforward,
@@ -60,6 +60,9 @@ func (o *forwardOptions) run(cmd *cobra.Command, target string, ports []string) 
 	ctx := cmd.Context()
 	c, err := o.openForSession(ctx)
 	if err != nil {
+		return err
+	}
+	if target, _, err = c.resolveService(ctx, target); err != nil {
 		return err
 	}
 	pod, err := c.findSessionPod(ctx, target, "portforward")
@@ -113,7 +116,11 @@ func serviceOf(ctx context.Context, c *client, target string) (*corev1.Service, 
 	if err != nil || t.kind.Kind != "Service" {
 		return nil, err
 	}
-	return getObject[*corev1.Service](ctx, c, c.namespace, t.names[0])
+	service, err := getObject[*corev1.Service](ctx, c, c.namespace, t.names[0])
+	if err == nil && len(service.Spec.Ports) == 0 {
+		return nil, nil // it leads to every port of its Pods, as for a Compose service
+	}
+	return service, err
 }
 
 // resolvePort turns [LOCAL:]PORT into LOCAL:NUMBER, with the number of the Pod's port. service may be nil.

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -86,6 +87,8 @@ type Status struct {
 	Backups   *BackupSummary `json:"backups,omitempty"`
 	Transfers []Transfer     `json:"transfers,omitempty"`
 
+	Projects []ComposeProject `json:"projects,omitempty"`
+
 	CustomResources []CustomResource `json:"customResources,omitempty"`
 
 	// Health is the output of `health -o json`. It is nil if the server is too old.
@@ -156,6 +159,8 @@ type Workload struct {
 	Desired   int32  `json:"desired"`
 	Reason    string `json:"reason,omitempty"`
 	Pod       string `json:"pod,omitempty"` // the Pod that Reason is about
+
+	Compose *composeview.Part `json:"compose,omitempty"` // set for a service of a Compose project
 
 	// LogTail holds the last lines that the Pod's container logged before it exited unexpectedly.
 	LogTail []string `json:"lastWords,omitempty"`
@@ -288,6 +293,7 @@ func (in *statusInput) status(now time.Time) Status {
 		Warnings: in.latestWarnings(now),
 		Paused:   pauseMessages(&in.cluster),
 	}
+	s.Projects = in.composeProjects(s.NotReady)
 	s.Backups, s.Transfers = in.backupSummary(), transfersOf(in.tasks)
 	for _, r := range in.revisions {
 		commit := commitOf(r, cl.Revision)

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -122,7 +123,7 @@ func (p *statusPrinter) summary(s Status) [][]cell {
 		rows = append(rows, []cell{{"", ""}, {oneLine(paused), yellow}})
 	}
 	rows = append(rows, p.label("Pods", podsText(s.Pods)))
-	rows = slices.Concat(rows, p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
+	rows = slices.Concat(rows, p.projects(s.Projects), p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
 	rows = slices.Concat(rows, p.backups(s.Backups), p.transfers(s.Transfers))
 	return slices.Concat(rows, p.secretIssues(s.Secrets), p.customResources(s.CustomResources))
 }
@@ -297,9 +298,13 @@ func (p *statusPrinter) notReady(workloads []Workload) {
 		if w.Pod != "" && w.Pod != w.Name {
 			reason = w.Pod + ": " + reason
 		}
+		name := strings.ToLower(w.Kind) + "/" + w.Name
+		if w.Compose != nil {
+			name, reason = w.Compose.Kind+" "+w.Compose.Name, composeview.Waiting(reason)
+		}
 		rows = append(rows, []cell{
 			{w.Namespace, ""},
-			{strings.ToLower(w.Kind) + "/" + w.Name, ""},
+			{name, ""},
 			{progressText(w), yellow},
 			{reason, ""},
 		})

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/resource"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -108,6 +109,7 @@ func (in *statusInput) notReady() []Workload {
 			Ready:     rollout.Ready,
 			Updated:   rollout.Updated,
 			Desired:   rollout.Desired,
+			Compose:   composeview.PartOf(obj),
 		}
 		outdated := false
 		if w.Updated != nil {

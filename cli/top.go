@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -47,7 +48,7 @@ func (r *usageRow) memoryText() string { return fmt.Sprintf("%dMi", r.Memory>>20
 func topCommand() *cobra.Command {
 	o := &topOptions{}
 	cmd := &cobra.Command{
-		Use:     "top [pods|nodes] [NAME]",
+		Use:     "top [pods|nodes] [NAME] | PROJECT | [PROJECT/]SERVICE",
 		GroupID: GroupInspect,
 		Short:   "Show CPU and memory usage of Pods or nodes",
 		Long: `Show the CPU and memory usage of Pods or nodes. CPU is the average over the last ten seconds, in
@@ -99,7 +100,34 @@ func (o *topOptions) parse(args []string) (resource string, query url.Values, er
 	return resource, query, nil
 }
 
+// resolveCompose turns the name of a Compose service or project into flags. It returns the remaining arguments.
+func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]string, error) {
+	if len(args) != 1 {
+		return args, nil
+	}
+	if _, isKind := object.ByName(args[0]); isKind {
+		return args, nil
+	}
+	c, err := o.open()
+	if err != nil {
+		return args, nil // parse reports the unknown resource
+	}
+	s, err := c.findService(ctx, args[0])
+	switch {
+	case s.workload != nil:
+		o.selector = object.ComposeServiceLabel + "=" + composeview.PartOf(s.workload).Name
+	case s.project == "":
+		return args, err
+	}
+	o.namespace, o.containers = c.namespace, true
+	return nil, nil
+}
+
 func (o *topOptions) run(cmd *cobra.Command, args []string) error {
+	args, err := o.resolveCompose(cmd.Context(), args)
+	if err != nil {
+		return err
+	}
 	resource, query, err := o.parse(args)
 	if err != nil {
 		return usageError(cmd, err)

@@ -187,7 +187,7 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 	case reasonSlowStart:
 		step.Text = name + " has not started in time"
 	case reasonNotReady:
-		step.Text = name + " is not ready"
+		step.Text = notReadyText(pod)
 		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: unreadyContainer(pod)})
 	case reasonExited:
 		step.Text = withDetail(name+" has stopped", h.problem.Summary())
@@ -215,7 +215,7 @@ func crashText(pod *corev1.Pod, c *corev1.ContainerStatus) string {
 	case last == nil:
 		return text
 	case last.Reason == "OOMKilled":
-		return text + ": container " + c.Name + " ran out of memory"
+		return text + ": container " + c.Name + " ran out of memory" + memoryAdvice(pod, c.Name)
 	}
 	nodeMessage, _ := object.SplitMessage(last)
 	return withDetail(text, cmp.Or(nodeMessage, fmt.Sprintf("container %s exited with code %d", c.Name, last.ExitCode)))

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -178,6 +179,9 @@ func (p *Plan) Deletions() []object.Problem {
 			Object:  objectName(c.displayKindAndKey()),
 			Message: "would be deleted",
 			Code:    object.CodeDeletion,
+		}
+		if c.Before != nil && composeview.PartOf(c.Before) != nil {
+			deletion.Object = composeview.Title(c.Before)
 		}
 		if marker := protectionMarker(c.Before); marker != "" {
 			deletion.Message += ", although it has " + marker

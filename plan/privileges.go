@@ -40,7 +40,7 @@ func (r *Report) Privileges() (all []ObjectPrivilege) {
 	for i := range r.Objects {
 		c := &r.Objects[i]
 		for _, p := range c.Privileges {
-			all = append(all, ObjectPrivilege{p, c.Kind + " " + strings.TrimPrefix(c.Namespace+"/"+c.Name, "/")})
+			all = append(all, ObjectPrivilege{p, c.Title()})
 		}
 	}
 	return all

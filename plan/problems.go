@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -39,6 +40,12 @@ func (c *planner) addProblem(d *Desired, code object.ProblemCode, fieldPath, mes
 	}
 	if d.Position != nil {
 		problem.Path, problem.Line, problem.Column = d.Position(fieldPath)
+	}
+	if part := composeview.PartOf(d.Object); part != nil {
+		problem.Object = part.String()
+		if d.Kind.Workload != nil {
+			problem.Field = composeview.SettingOf(d.Object, fieldPath).String()
+		}
 	}
 	c.problems = append(c.problems, problem)
 }

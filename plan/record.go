@@ -73,21 +73,30 @@ func RecordObjects(p *Plan, live state.Reader) []byte {
 func objectEntry(c *Change, secrets *redactor) Entry {
 	change := describeChange(c)
 	more := max(0, len(change.Fields)-maxFields)
-	change.Fields = change.Fields[:len(change.Fields)-more]
-	budget := maxDiffBytes
-	for i, f := range change.Fields {
-		before, after := secrets.redact(change.Namespace, f.Old), secrets.redact(change.Namespace, f.New)
-		from := max(0, commonPrefix(before, after)-valueContext)
-		change.Fields[i] = FieldChange{Path: excerpt(f.Path, 0), Old: excerpt(before, from), New: excerpt(after, from)}
-		if budget > 0 {
-			change.Fields[i].Diff = change.DiffOf(FieldChange{Old: before, New: after})
-			budget -= len(marshal(change.Fields[i].Diff))
-		}
+	change.Fields = change.recorded(change.Fields, secrets)
+	if change.Compose != nil {
+		change.Compose.Fields = change.recorded(change.Compose.Fields, secrets)
 	}
 	for i, p := range change.Privileges {
 		change.Privileges[i].Message = secrets.redact(change.Namespace, p.Message)
 	}
 	return Entry{Object: &change, More: more}
+}
+
+// recorded returns the first of an object's fields, redacted and truncated.
+func (c *ObjectChange) recorded(fields []FieldChange, secrets *redactor) []FieldChange {
+	fields = fields[:min(len(fields), maxFields)]
+	budget := maxDiffBytes
+	for i, f := range fields {
+		before, after := secrets.redact(c.Namespace, f.Old), secrets.redact(c.Namespace, f.New)
+		from := max(0, commonPrefix(before, after)-valueContext)
+		fields[i] = FieldChange{Path: excerpt(f.Path, 0), Old: excerpt(before, from), New: excerpt(after, from)}
+		if budget > 0 {
+			fields[i].Diff = c.DiffOf(FieldChange{Old: before, New: after})
+			budget -= len(marshal(fields[i].Diff))
+		}
+	}
+	return fields
 }
 
 func commonPrefix(a, b string) (n int) {

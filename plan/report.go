@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -34,8 +35,8 @@ func describeChange(c *Change) ObjectChange {
 	if source != nil {
 		out.Path, out.Line = source.Spec.Path, source.Spec.Line
 	}
+	var root path
 	if c.Before != nil && c.After != nil {
-		var root path
 		root.before, root.after = c.encryption()
 		out.Fields = diffObjects(root, c.Before, c.After)
 		if root.before != nil {
@@ -44,6 +45,7 @@ func describeChange(c *Change) ObjectChange {
 		out.Resized = c.isResize()
 		out.InPlace, out.Restarted = c.isInPlaceUpdate(), c.restartedContainers()
 	}
+	out.Compose = ComposeChangeOf(c.Before, c.After, out.Fields, root.isEncrypted())
 	out.Placeholders, out.MayBeRejected = c.desired != nil && c.desired.hasPlaceholders, c.mayBeRejected
 	out.Privileges = c.privileges(&out)
 	return out
@@ -115,6 +117,8 @@ type ObjectChange struct {
 	MayBeRejected bool `json:"mayBeRejected,omitempty"`
 	// Privileges lists what the object gains compared with its live version.
 	Privileges []Privilege `json:"privileges,omitempty"`
+	// Compose is set for an object of a Compose project.
+	Compose *ComposeChange `json:"compose,omitempty"`
 }
 
 // EncryptionNote says what the plan cannot know about the object's encrypted values, or returns "".
@@ -144,6 +148,8 @@ func (c *ObjectChange) Remark() string {
 		return "resized in place"
 	case c.InPlace:
 		return "changed in place"
+	case c.Compose != nil && c.Compose.Reloads && len(c.Compose.Fields) == 0:
+		return "restarts"
 	}
 	return ""
 }
@@ -206,6 +212,8 @@ type Workload struct {
 	Gated         int             `json:"gated,omitempty"` // new Pods that have scheduling gates
 	// Waits says what its new Pods wait for first, as in "waits for Job migrate to succeed".
 	Waits string `json:"waits,omitempty"`
+	// Compose is set for the workload of a Compose service.
+	Compose *composeview.Part `json:"compose,omitempty"`
 }
 
 // NodePodCount is how many new Pods a node would get.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -81,6 +82,8 @@ type Item struct {
 	Since   time.Time    `json:"since,omitzero"`
 	Finding string       `json:"finding,omitempty"` // the ID of the finding that it belongs to
 	Log     *health.Log  `json:"log,omitempty"`
+
+	Compose *composeview.Part `json:"compose,omitempty"` // set for the workload of a Compose service
 }
 
 // itemOf returns the health of a subject that the user may see.

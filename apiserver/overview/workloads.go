@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -169,6 +170,7 @@ func (v *Viewer) workloadItem(obj object.Object) Item {
 		return v.podItem(pod)
 	}
 	item := v.itemOf(health.RefOf(obj))
+	item.Compose = composeview.PartOf(obj)
 	switch o := obj.(type) {
 	case *batchv1.CronJob:
 		item.Status = o.Spec.Schedule

@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -57,6 +58,9 @@ func adviceFor(view *state.Snapshot, obj object.Object) string {
 			what := ""
 			if last := t.Chain[len(t.Chain)-1]; len(t.Chain) > 1 {
 				what = fmt.Sprintf(", which declares %s %s,", last.Kind, last.Name)
+			}
+			if part := composeview.PartOf(obj); part != nil {
+				what = fmt.Sprintf(", which declares %s,", part)
 			}
 			return fmt.Sprintf("Mainstay is changed through Git: edit %s (line %d)%s on %s and push",
 				t.CurrentPlace().Path, t.CurrentPlace().Line, what, branchOf(replica.Cluster(view)))

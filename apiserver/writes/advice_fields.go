@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -81,6 +82,8 @@ func (write rejectedWrite) advice(obj object.Object, t provenance.Trace) string 
 		return "To roll back the commit that last changed it: git revert " + hash
 	case write.command == "rollout restart", write.command == "delete" && !isTopLevel:
 		return restartAdvice(t)
+	case composeview.PartOf(obj) != nil:
+		return write.composeAdvice(t)
 	case write.command == "rollout pause":
 		return "Set spec.paused: true in that file"
 	case write.command == "rollout resume":
@@ -91,6 +94,14 @@ func (write rejectedWrite) advice(obj object.Object, t provenance.Trace) string 
 		return "" // the change may contain secret values
 	}
 	return strings.Join(write.fieldAdvice(t), "\n")
+}
+
+// composeAdvice is for an object of a Compose project, whose file has no fields of Kubernetes.
+func (write rejectedWrite) composeAdvice(t provenance.Trace) string {
+	if n := write.patch.Spec.Replicas; n != nil {
+		return fmt.Sprintf("Set deploy.replicas: %d for the service", *n)
+	}
+	return write.imageAdvice(t)
 }
 
 // adviceForNew returns the advice for commands that create objects, from arguments or from files.

@@ -23,6 +23,9 @@ type candidate struct {
 func (e *Editor) candidates(a assignment) (all []candidate) {
 	o := e.declared(a.target)
 	current := a.field.valueIn(o)
+	if o.IsFromCompose() {
+		return composeCandidates(o, a, current)
+	}
 	kustomizations := slices.DeleteFunc(slices.Clone(o.MadeOf), func(name string) bool {
 		return !source.IsKustomization(path.Base(name))
 	})

@@ -129,6 +129,7 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 func (e *Editor) SetImages(ctx context.Context, targets []Target, images map[string]string) error {
 	var wanted []assignment
 	var names []string
+	images = e.byContainer(targets, images)
 	for _, t := range targets {
 		containers := e.containersOf(t)
 		if len(containers) == 0 {

@@ -136,7 +136,7 @@ func (e *Editor) assignOne(ctx context.Context, a assignment, wanted []assignmen
 		reasons = []string{fmt.Sprintf("%s:%d is written in a form that this command cannot edit", name, line)}
 	}
 	return fmt.Errorf("cannot edit %s, so no file was changed:\n  %s\nTo do it by hand, set %s to %q",
-		a.target, strings.Join(reasons, "\n  "), a.field, a.value)
+		e.Title(a.target), strings.Join(reasons, "\n  "), keyOf(e.declared(a.target), a), a.value)
 }
 
 // rejection says why an edit of a file is not acceptable. It continues a sentence that begins with the file's name.

@@ -82,14 +82,17 @@ func verify(before, after []load.Object, a assignment, wanted []assignment) erro
 	for i := range before {
 		target := targetOf(&after[i])
 		if target == a.target && a.field.valueIn(&after[i]) != a.value {
+			if after[i].IsFromCompose() {
+				return rejection("does not decide the value: another file overrides it")
+			}
 			return rejection("does not decide the value: a kustomization overrides it")
 		}
 		switch {
 		case changedAsWanted(&before[i], &after[i], wanted):
 		case target == a.target:
-			others = append(others, "other fields of "+target.String())
+			others = append(others, "other fields of "+titleOf(&after[i]))
 		default:
-			others = append(others, target.String())
+			others = append(others, titleOf(&after[i]))
 		}
 	}
 	if len(others) == 0 {

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -30,7 +31,7 @@ func (c *progressCheck) outdatedStatus() []pendingWorkload {
 				continue
 			}
 			c.requeueAfter(outdatedRecheckInterval)
-			w := pendingf("%s %s: its Pods are changing", kind.Kind, state.KeyOf(workload))
+			w := pendingf("%s: its Pods are changing", composeview.Title(workload))
 			w.object = workload
 			w.progress = func(now time.Time) time.Time { return lastProgress(c, workload, now) }
 			return []pendingWorkload{*w}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -96,7 +97,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 // checkWorkload describes what a workload is waiting for. It returns nil if the workload is up to date and available.
 func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 	kind := object.KindOf(obj)
-	name := fmt.Sprintf("%s %s", kind.Kind, state.KeyOf(obj))
+	name := composeview.Title(obj)
 	rollout := kind.Workload.Rollout(obj)
 	switch {
 	case rollout.Settled():
@@ -105,6 +106,9 @@ func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
 	if rollout.Held {
+		if composeview.PartOf(obj) != nil {
+			rollout.Message = composeview.Waiting(rollout.Message)
+		}
 		return &pendingWorkload{held: true, message: func() string { return name + " " + rollout.Message }}
 	}
 	pending := &pendingWorkload{object: obj, message: func() string {

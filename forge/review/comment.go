@@ -129,7 +129,7 @@ func (r *Review) writePreemptions(b *commentBuilder) {
 	b.list("Preempted Pods", items)
 }
 
-func workloadName(w *plan.Workload) string { return w.Kind + " " + codeSpan(w.Namespace+"/"+w.Name) }
+func workloadName(w *plan.Workload) string { return titleSpan(w.Title()) }
 
 // writePods lists which Pods restart, and where new ones go.
 func (r *Review) writePods(b *commentBuilder) {

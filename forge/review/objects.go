@@ -20,8 +20,9 @@ func (r *Review) writeObjectChanges(b *commentBuilder) {
 	}
 	b.list("Charts", charts)
 	diffBudget := maxDiffBytes
-	for i := range r.Report.Objects {
-		change := &r.Report.Objects[i]
+	changes := plan.Fold(r.Report.Objects)
+	for i := range changes {
+		change := &changes[i]
 		items = append(items, "- "+actionOf(change)+sourceLocation(change))
 		items = append(items, fieldItems(change, &diffBudget)...)
 		if note := change.EncryptionNote(); note != "" {
@@ -33,7 +34,7 @@ func (r *Review) writeObjectChanges(b *commentBuilder) {
 }
 
 func actionOf(c *plan.ObjectChange) string {
-	name := c.Kind + " " + codeSpan(strings.TrimPrefix(c.Namespace+"/"+c.Name, "/"))
+	name := titleSpan(c.Title())
 	switch c.Action {
 	case plan.Create:
 		return "new: " + name
@@ -54,6 +55,12 @@ func actionOf(c *plan.ObjectChange) string {
 	return name
 }
 
+// titleSpan returns a title such as "Deployment shop/web" with the name as code.
+func titleSpan(title string) string {
+	kind, name, _ := strings.Cut(title, " ")
+	return kind + " " + codeSpan(name)
+}
+
 func sourceLocation(c *plan.ObjectChange) string {
 	if c.Path == "" {
 		return ""
@@ -67,7 +74,7 @@ const redactedChange = "changes (hidden)"
 // fieldItems lists the changed fields of an object. For a Secret it only says that it changes, because labels and
 // annotations may repeat its values. It subtracts the size of its diffs from budget.
 func fieldItems(c *plan.ObjectChange, budget *int) (items []string) {
-	if c.Kind == "Secret" && len(c.Fields) > 0 {
+	if c.Kind == "Secret" && c.Compose == nil && len(c.Fields) > 0 {
 		return []string{"  - " + redactedChange}
 	}
 	for _, f := range c.Fields {
@@ -85,6 +92,10 @@ func fieldItems(c *plan.ObjectChange, budget *int) (items []string) {
 
 func fieldText(f plan.FieldChange) string {
 	switch {
+	case f.New == plan.Present:
+		return "added"
+	case f.Old == plan.Present:
+		return "removed"
 	case f.Encrypted:
 		return "changes (encrypted)"
 	case f.Old == plan.Redacted || f.New == plan.Redacted:

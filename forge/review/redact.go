@@ -1,6 +1,7 @@
 package review
 
 import (
+	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -19,9 +20,12 @@ func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
 		}
 	}
 	for _, change := range report.Objects {
-		for i := range change.Fields {
-			redact(&change.Fields[i].Old)
-			redact(&change.Fields[i].New)
+		compose := cmp.Or(change.Compose, &plan.ComposeChange{})
+		for _, fields := range [][]plan.FieldChange{change.Fields, compose.Fields} {
+			for i := range fields {
+				redact(&fields[i].Old)
+				redact(&fields[i].New)
+			}
 		}
 		for i := range change.Privileges {
 			redact(&change.Privileges[i].Message)

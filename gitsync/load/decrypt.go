@@ -245,6 +245,7 @@ func (l *Loader) finishDecrypted(
 		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
 			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
 	}
+	result.UseComposeTerms()
 	return setOf(decrypted, result), result.Problems, nil
 }
 

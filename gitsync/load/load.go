@@ -173,6 +173,7 @@ func (l *Loader) finish(ctx context.Context, t check.Tree) (Set, []object.Proble
 	if err != nil {
 		return Set{}, nil, err
 	}
+	result.UseComposeTerms()
 	return setOf(t, result), result.Problems, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -23,6 +24,7 @@ type owner struct{ namespace, kind, name string }
 // podCounts counts what happens to the Pods of one owner.
 type podCounts struct {
 	kept, removed int
+	compose       *composeview.Part
 	gated         int            // new Pods with scheduling gates
 	nodes         map[string]int // new Pods by node
 	unschedulable map[string]int // new Pods by reason
@@ -35,6 +37,9 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 		o := ownerOf(r, pod)
 		if byOwner[o] == nil {
 			byOwner[o] = &podCounts{nodes: map[string]int{}, unschedulable: map[string]int{}}
+			if _, top := tables.Owners(r, pod); top != nil {
+				byOwner[o].compose = composeview.PartOf(top)
+			}
 		}
 		return byOwner[o]
 	}
@@ -113,6 +118,7 @@ func (c *podCounts) workload(o owner) plan.Workload {
 		Name:      o.name,
 		Kept:      c.kept,
 		Gated:     c.gated,
+		Compose:   c.compose,
 	}
 	added := c.gated
 	for _, node := range slices.Sorted(maps.Keys(c.nodes)) {

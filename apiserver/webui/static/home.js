@@ -98,7 +98,7 @@ export function applicationsView(state) {
     applicationCards(shown),
     more && h('div', {class: 'more'}, more),
     omittedNote(applications, 'applications'),
-    note('An application is a Helm release, an application of Flux or Argo CD, or else a namespace.'),
+    note('An application is a Compose project, a Helm release, an application of Flux or Argo CD, or a namespace.'),
   ];
 }
 

@@ -66,21 +66,24 @@ const rowTitle = (name, label) => h('div', {class: 'line'}, h('span', {class: 'n
 const locationOf = object => object.path && h('code', {}, `${object.path}:${object.line}`);
 
 // remarkOf is like plan.ObjectChange.Remark.
-function remarkOf({restarted, resized, inPlace}) {
+function remarkOf({restarted, resized, inPlace, compose}) {
+  if (compose?.reloads && !compose.fields) return 'restarts';
   if (restarted) return `changed in place, restarts ${restarted.join(', ')}`;
   return resized ? 'resized in place' : inPlace && 'changed in place';
 }
 
 function objectRow({tense}, {object, more}) {
   const action = planActions[object.action];
+  const {compose} = object;
+  const fields = (compose ?? object).fields;
   return rowOf(
     h('span', {class: `mark ${toneOf(action.tone)} sign`, 'aria-hidden': 'true'}, action.sign),
-    rowTitle(object.name, badge(action.tone, action[tense])),
-    metaLine(object.kind, object.namespace,
+    rowTitle(compose ? compose.name ?? compose.project : object.name, badge(action.tone, action[tense])),
+    metaLine(compose ? `${compose.kind} (${object.kind} ${object.name})` : object.kind, object.namespace,
       object.path && [object.action === 'delete' && 'was declared at ', locationOf(object)],
       remarkOf(object), object.action === 'replace' && object.kind === 'Job' && 'reruns'),
     object.privileges?.map(privilegeLine),
-    object.fields && h('dl', {class: 'fields'}, object.fields.map(fieldDiff)),
+    fields && h('dl', {class: 'fields'}, fields.map(fieldDiff)),
     more > 0 && note(`${pluralize(more, 'more field')} omitted.`));
 }
 
@@ -151,7 +154,7 @@ function workloadRow({findWorkload}, {workload, more}) {
   return rowOf(
     item && healthIcon(item.state),
     rowTitle(item ? objectLink(item) : workload.name, item && badge(item.state, item.status)),
-    metaLine(workload.kind, workload.namespace, h('strong', {}, podCounts(workload)),
+    metaLine(workload.compose?.kind ?? workload.kind, workload.namespace, h('strong', {}, podCounts(workload)),
       nodes && `on ${nodes}${more > 0 ? ` and ${pluralize(more, 'more node')}` : ''}`,
       workload.gated && `${workload.gated} held by scheduling gates`),
     workload.unschedulable?.map(u => reason('Down', `Cannot schedule ${pluralize(u.pods, 'Pod')}: ${u.reason}`)),

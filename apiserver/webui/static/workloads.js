@@ -21,7 +21,7 @@ views.workloads = {
       fieldsOf: item => [item.kind, item.namespace, item.name, item.state, item.images, item.file, item.nodes],
       columns: {
         Workload: item => subjectCell(item,
-          [item.kind, appLink(item.namespace), item.application && appLink(item.application)]),
+          [item.compose?.kind ?? item.kind, appLink(item.namespace), item.application && appLink(item.application)]),
         Status: statusBadge,
         Images: item => imageTags(item.images),
         Commit: item => item.commit && commitLink(item.commit),
@@ -89,7 +89,7 @@ function workloadView(state, kind, namespace, name) {
     h('div', {class: 'line'},
       h('div', {class: 'title'}, heading(workload.name), badge(workload.state)),
       logButton(isPod ? {namespace, pod: name} : {namespace, kind: workload.kind, name: workload.name}, 'Logs')),
-    metaLine(workload.kind, !cronJob && workload.status, imageTags(workload.images),
+    metaLine(workload.compose?.kind ?? workload.kind, !cronJob && workload.status, imageTags(workload.images),
       workload.file && h('code', {}, workload.file), workload.commit && commitLink(workload.commit)),
     findingCards(state, health.findings),
     cronJob && section('Runs', null, h('dl', {class: 'card details'},

@@ -8,6 +8,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -30,6 +31,7 @@ func (c *converter) setLabels(s *service) {
 			s.pod.origins["metadata.labels["+name+"]"] = key
 		}
 	}
+	c.setRestartTime(s)
 	for _, name := range slices.Sorted(maps.Keys(s.Annotations)) {
 		switch key := s.key.Child("annotations", name); {
 		case c.project.IsSecret(key):
@@ -41,6 +43,18 @@ func (c *converter) setLabels(s *service) {
 			template.Annotations[name] = s.Annotations[name]
 			s.pod.origins["metadata.annotations["+name+"]"] = key
 		}
+	}
+}
+
+// setRestartTime carries out x-mainstay.restarted_at. The services of one Pod restart together.
+func (c *converter) setRestartTime(s *service) {
+	const annotation = "kubectl.kubernetes.io/restartedAt"
+	key := s.key.Child(project.ExtensionKey, "restarted_at")
+	switch at := c.project.ServiceSettings(s.Name).RestartedAt; {
+	case c.project.IsSecret(key):
+		c.refuse(object.CodeUnsupportedValue, key, "has a value from .env, but is not secret: write the value here")
+	case at > s.pod.template.Annotations[annotation]:
+		s.pod.template.Annotations[annotation], s.pod.origins["metadata.annotations["+annotation+"]"] = at, key
 	}
 }
 

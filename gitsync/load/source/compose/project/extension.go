@@ -26,6 +26,9 @@ type ServiceSettings struct {
 	Host Hosts `json:"host,omitempty"`
 	// Port is the container's port for Host. It may be omitted if the service lists only one.
 	Port int `json:"port,omitempty"`
+
+	// RestartedAt restarts the service when it changes. `mainstay restart` sets it.
+	RestartedAt string `json:"restarted_at,omitempty"`
 }
 
 // Hosts is a list of host names. A single one may be written without the list.

@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// serviceName names a Compose service. project is "" if the user has not given it.
+type serviceName struct{ project, service string }
+
+// parseServiceName parses SERVICE or PROJECT/SERVICE. ok is false for KIND/NAME.
+func parseServiceName(arg string) (name serviceName, ok bool) {
+	first, second, hasProject := strings.Cut(arg, "/")
+	if !hasProject {
+		return serviceName{service: arg}, true
+	}
+	_, err := kindNamed(first, nil)
+	return serviceName{first, second}, err != nil && second != ""
+}
+
+// composeService is a container of a workload. The zero value stands for no service.
+type composeService struct {
+	workload  object.Object
+	container string
+	project   string // set instead of the others if the name is that of a project
+}
+
+// arg returns the workload as KIND/NAME.
+func (s composeService) arg() string {
+	return object.KindOf(s.workload).Singular() + "/" + s.workload.GetName()
+}
+
+// findIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
+// has a project.
+func (n serviceName) findIn(objects []object.Object, namespace string) (found composeService, err error) {
+	var names []string
+	for _, obj := range objects {
+		container := composeview.ContainerOf(obj, n.service)
+		if container == "" {
+			continue
+		}
+		project := composeview.PartOf(obj).Project
+		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
+		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
+			found, names = composeService{workload: obj, container: container}, append(names, project+"/"+n.service)
+		}
+	}
+	if len(names) > 1 {
+		const text = "several projects have a service %s: specify %s"
+		return composeService{}, fmt.Errorf(text, n.service, strings.Join(names, " or "))
+	}
+	return found, nil
+}
+
+// findService returns the Compose service that arg names, and makes its namespace the client's. It finds none if a Pod
+// has that name, or if the user may not list workloads.
+func (c *client) findService(ctx context.Context, arg string) (composeService, error) {
+	name, ok := parseServiceName(arg)
+	ctx = withOptionalReads(ctx)
+	if ok && name.project == "" {
+		_, err := getObject[*corev1.Pod](ctx, c, c.namespace, arg)
+		ok = isNotFound(err)
+	}
+	if !ok {
+		return composeService{}, nil
+	}
+	workloads, err := c.composeWorkloads(ctx, "")
+	if isForbidden(err) {
+		workloads, err = c.composeWorkloads(ctx, cmp.Or(name.project, c.namespace))
+	}
+	if err != nil && !isForbidden(err) {
+		return composeService{}, err
+	}
+	found, err := name.findIn(workloads, c.namespace)
+	isInProject := func(w object.Object) bool { return w.GetLabels()[object.ComposeProjectLabel] == arg }
+	if found.workload != nil {
+		c.namespace = found.workload.GetNamespace()
+	} else if i := slices.IndexFunc(workloads, isInProject); i >= 0 && err == nil {
+		c.namespace, found.project = workloads[i].GetNamespace(), arg
+	}
+	return found, err
+}
+
+func (c *client) composeWorkloads(ctx context.Context, namespace string) ([]object.Object, error) {
+	query := url.Values{"labelSelector": {object.ComposeServiceLabel}}
+	deployments, err1 := listObjects[*appsv1.Deployment](ctx, c, namespace, query)
+	daemonSets, err2 := listObjects[*appsv1.DaemonSet](ctx, c, namespace, query)
+	jobs, err3 := listObjects[*batchv1.Job](ctx, c, namespace, query)
+	return slices.Concat(deployments, daemonSets, jobs), cmp.Or(err1, err2, err3)
+}
+
+func listObjects[T object.Object](
+	ctx context.Context, c *client, namespace string, query url.Values,
+) (objects []object.Object, err error) {
+	items, _, err := list[T](ctx, c, namespace, query)
+	for _, item := range items {
+		objects = append(objects, item)
+	}
+	return objects, err
+}
+
+// resolveService returns the workload and the container of the Compose service that arg names, or else arg itself and
+// no container.
+func (c *client) resolveService(ctx context.Context, arg string) (workload, container string, err error) {
+	s, err := c.findService(ctx, arg)
+	if s.project != "" {
+		err = fmt.Errorf("%s is a project: specify one of its services, as %[1]s/SERVICE", s.project)
+	}
+	if s.workload == nil {
+		return arg, "", err
+	}
+	return s.arg(), s.container, nil
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// ComposeProject is a Compose project in a Status.
+type ComposeProject struct {
+	Name     string   `json:"name"`
+	Services []string `json:"services"`
+	NotReady []string `json:"notReady,omitempty"` // some of Services
+}
+
+// composeProjects returns the projects, sorted by name.
+func (in *statusInput) composeProjects(notReady []Workload) (projects []ComposeProject) {
+	byName := map[string]*ComposeProject{}
+	for _, obj := range in.workloads {
+		part := composeview.PartOf(obj)
+		if part == nil || part.Kind != composeview.Service || !part.IsMain(object.KindOf(obj).Kind) {
+			continue
+		}
+		p := cmp.Or(byName[part.Project], &ComposeProject{Name: part.Project})
+		byName[p.Name] = p
+		spec, _ := object.PodSpec(obj)
+		names := []string{part.Name}
+		for c := range object.Containers(spec) {
+			if c.Name != obj.GetName() {
+				names = append(names, c.Name)
+			}
+		}
+		p.Services = append(p.Services, names...)
+		if slices.ContainsFunc(notReady, func(w Workload) bool { return w.Compose != nil && *w.Compose == *part }) {
+			p.NotReady = append(p.NotReady, names...)
+		}
+	}
+	for _, p := range byName {
+		slices.Sort(p.Services)
+		projects = append(projects, *p)
+	}
+	slices.SortFunc(projects, func(a, b ComposeProject) int { return cmp.Compare(a.Name, b.Name) })
+	return projects
+}
+
+// projects returns a row for each of the first projects. Those with services that are not ready come first.
+func (p *statusPrinter) projects(all []ComposeProject) (rows [][]cell) {
+	all = slices.Clone(all)
+	slices.SortStableFunc(all, func(a, b ComposeProject) int { return len(b.NotReady) - len(a.NotReady) })
+	label := "Projects"
+	for _, project := range all[:min(len(all), shownNotReady)] {
+		names := slices.Clone(project.Services)
+		for i, name := range names {
+			if slices.Contains(project.NotReady, name) {
+				names[i] += " (not ready)"
+			}
+		}
+		rows, label = append(rows, p.label(label, oneLine(project.Name+": "+strings.Join(names, ", ")))), ""
+	}
+	if more := len(all) - shownNotReady; more > 0 {
+		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more", more)))
+	}
+	return rows
+}

@@ -1,0 +1,44 @@
+package health
+
+import (
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+func composeLabels() map[string]string {
+	return map[string]string{object.ComposeProjectLabel: "shop", object.ComposeServiceLabel: "my_api"}
+}
+
+func TestComposeServiceIsNamedAsInItsFile(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		d := &appsv1.Deployment{ObjectMeta: inShop("my-api")}
+		d.Labels, d.Spec.Replicas = composeLabels(), new(int32(1))
+		s.create(d)
+		s.expect(Progressing, "service shop/my_api is rolling out")
+	})
+}
+
+func TestComposeRemediesNameKeys(t *testing.T) {
+	pod := &corev1.Pod{ObjectMeta: inShop("my-api-0")}
+	pod.Labels, pod.Spec.NodeName = composeLabels(), "n1"
+	pod.Spec.Containers = []corev1.Container{{Name: "app"}}
+	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")}
+	podIsNotReady(pod)
+	later := time.Now().Add(time.Hour)
+	if got := JudgePod(pod, later).Steps[0].Text; got != "Pod my-api-0 does not pass its healthcheck" {
+		t.Errorf("not ready: %s", got)
+	}
+	podIsCrashing(pod)
+	pod.Status.ContainerStatuses[0].LastTerminationState.Terminated.Reason = "OOMKilled"
+	const want = "Pod my-api-0 keeps crashing: container app ran out of memory; " +
+		"raise its mem_limit or deploy.resources.limits.memory"
+	if got := JudgePod(pod, time.Now()).Steps[0].Text; got != want {
+		t.Errorf("out of memory: %s", got)
+	}
+}

@@ -1,0 +1,104 @@
+// Package composeview shows the objects of a Compose project in Compose's terms: which service or volume an object
+// belongs to, and which key a field comes from. It needs only the objects, so it also works for those of earlier
+// commits. Start at PartOf and KeyOf.
+package composeview
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// The kinds of parts.
+const (
+	Project = "project"
+	Service = "service"
+	Volume  = "volume"
+	Network = "network"
+	Secret  = "secret"
+	Config  = "config"
+)
+
+// labelPrefix, followed by a kind, is the label with the name of an object's part.
+const labelPrefix = "compose.mainstay.dev/"
+
+// Part is a project, or one of its services, volumes, networks, secrets or configs.
+type Part struct {
+	Kind    string `json:"kind"`
+	Project string `json:"project"`
+	Name    string `json:"name,omitempty"` // "" for the project
+}
+
+// String returns a name such as "service shop/web" or "project shop".
+func (p Part) String() string { return p.Kind + " " + strings.TrimSuffix(p.Project+"/"+p.Name, "/") }
+
+// PartOf returns the part that an object is generated for, or nil if it is not from a Compose project.
+func PartOf(obj metav1.Object) *Part {
+	labels := obj.GetLabels()
+	project := labels[object.ComposeProjectLabel]
+	if project == "" {
+		return nil
+	}
+	if path := obj.GetAnnotations()[object.ComposeSourceAnnotation]; path != "" { // a volume without a name
+		name := strings.TrimPrefix(labels[object.ComposeServiceLabel]+":"+strings.TrimPrefix(path, "./"), ":")
+		return &Part{Kind: Volume, Project: project, Name: name}
+	}
+	for _, kind := range []string{Volume, Network, Secret, Config, Service} {
+		if name := labels[labelPrefix+kind]; name != "" {
+			return &Part{Kind: kind, Project: project, Name: name}
+		}
+	}
+	return &Part{Kind: Project, Project: project}
+}
+
+// IsMain reports whether an object of a kind stands for the part. Other objects only support it.
+func (p Part) IsMain(kind string) bool {
+	return slices.Contains(map[string][]string{
+		Project: {"Namespace"},
+		Service: {"Deployment", "Job", "DaemonSet"},
+		Volume:  {"PersistentVolumeClaim"},
+		Network: {"NetworkPolicy"},
+		Secret:  {"Secret"},
+		Config:  {"ConfigMap", "Secret"},
+	}[p.Kind], kind)
+}
+
+// Title names an object in a message: as the part that it stands for, or else like "Deployment shop/web".
+func Title(obj object.Object) string {
+	kind := object.KindOf(obj).Kind
+	if part := PartOf(obj); part != nil && part.IsMain(kind) {
+		return part.String()
+	}
+	return kind + " " + strings.TrimPrefix(obj.GetNamespace()+"/"+obj.GetName(), "/")
+}
+
+// Waiting rewords a message that says which workload a Compose service waits for.
+func Waiting(message string) string { return waitsForService.Replace(message) }
+
+var waitsForService = strings.NewReplacer(
+	"waits for Deployment ", "waits for service ",
+	"waits for DaemonSet ", "waits for service ",
+	"waits for Job ", "waits for service ",
+)
+
+// ContainerOf returns the container of a service if the workload runs it, and otherwise "". A workload also runs the
+// services that use its network.
+func ContainerOf(workload object.Object, service string) string {
+	spec, _ := object.PodSpec(workload)
+	part := PartOf(workload)
+	if part == nil || part.Kind != Service || spec == nil {
+		return ""
+	}
+	if part.Name == service {
+		return workload.GetName()
+	}
+	for c := range object.Containers(spec) {
+		if c.Name == strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(service)) {
+			return c.Name
+		}
+	}
+	return ""
+}
