@@ -116,11 +116,17 @@ func (l *life) headIn(r state.Reader) *object.Revision {
 // changedSecrets returns what `mainstay plan` would find by comparing next with the active commit. The server
 // compares encrypted Secrets itself.
 func (l *life) changedSecrets(next variables) map[string][]string {
-	secret, ok := state.Get[*corev1.Secret](l.view(), state.Key{Namespace: "shop", Name: "db"})
-	if ok && l.key == nil && string(secret.Data["PASSWORD"]) != "hunter2-"+next["password"] {
-		return map[string][]string{"shop/db": {"PASSWORD"}}
+	changed, plain := map[string][]string{}, []state.Key{{Namespace: "blog", Name: "notes.env"}}
+	if l.key == nil {
+		plain = append(plain, state.Key{Namespace: "shop", Name: "db"})
 	}
-	return nil
+	for _, key := range plain {
+		secret, ok := state.Get[*corev1.Secret](l.view(), key)
+		if ok && string(secret.Data["PASSWORD"]) != "hunter2-"+next["password"] {
+			changed[key.String()] = []string{"PASSWORD"}
+		}
+	}
+	return changed
 }
 
 func (l *life) checkCounts(planned plan.Counts, got object.RevisionStatus) {

@@ -34,6 +34,7 @@ func firstVariables() variables {
 		"files.image": "1", "files.claim": "1",
 		"logs.image":   "1",
 		"tool.image":   "1",
+		"notes.image":  "1",
 		"backup.image": "1", "backup.minutes": "5",
 		"cache.image": "1", "cache.version": "1", "cache.host": "1", "cache.ca": "1",
 	}
@@ -47,6 +48,7 @@ var restartsFor = map[string][]string{
 	"files": {"files.image", "files.claim", "files.volume"},
 	"logs":  {"logs.image", "level"},
 	"tool":  {"tool.image"},
+	"notes": {"notes.image", "level", "password", "banner", "notes.restart"},
 	"cache": {"cache.image", "cache.version"},
 }
 

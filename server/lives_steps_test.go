@@ -26,6 +26,7 @@ func (l *life) pickStep() lifeStep {
 	}{
 		{9, (*life).edit},
 		{3, (*life).editChart},
+		{2, (*life).editProject},
 		{4, (*life).breakImage},
 		{4, (*life).revert},
 		{2, (*life).removeOrAdd},
@@ -81,6 +82,15 @@ var chartVariables = []string{"cache.version", "cache.image", "cache.host", "cac
 
 func (l *life) editChart() func() {
 	return l.commit(l.current.with(pick(l, chartVariables...), strconv.Itoa(2+l.random.IntN(2))), "edit")
+}
+
+// editProject changes the Compose file, its .env or a file that it mounts, or does what `mainstay restart` does.
+func (l *life) editProject() func() {
+	name, value := pick(l, "notes.image", "password", "banner", "notes.restart"), strconv.Itoa(2+l.random.IntN(2))
+	if name == "notes.restart" {
+		value = "restarted_at: '" + time.Now().UTC().Format(time.RFC3339) + "'"
+	}
+	return l.commit(l.current.with(name, value), "edit")
 }
 
 func (l *life) breakImage() func() {
@@ -172,7 +182,7 @@ func (l *life) mistake() func() {
 		return nil
 	}
 	next := l.current
-	for _, app := range append(slices.Collect(maps.Keys(restartsFor)), "shop", "backup") {
+	for _, app := range append(slices.Collect(maps.Keys(restartsFor)), "shop", "backup", "blog") {
 		next = next.with(app+".removed", "yes")
 	}
 	l.commitMistake(next, "delete everything")
