@@ -63,6 +63,12 @@ func TestDiffOfComposeProjectUsesItsKeys(t *testing.T) {
 			"hunter2", "hunter4",
 			"~ service shop/web shop/compose.yaml:7\nenvironment.DB_URL changes (hidden)",
 		},
+		"options": {
+			"    ports:", "    init: true\n    healthcheck: {test: check, retries: 5}\n    ports:",
+			web + "healthcheck.interval set to 30\nhealthcheck.retries set to 5\n" +
+				`healthcheck.test set to ["/bin/sh","-c","check"]` +
+				"\nhealthcheck.timeout set to 30\ninit set to true",
+		},
 		"mounted file": {
 			"gzip off", "gzip on",
 			"~ service shop/web (restarts) shop/compose.yaml:2\n./site.conf changes:" +

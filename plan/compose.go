@@ -40,13 +40,17 @@ func ComposeChangeOf(before, after object.Object, fields []FieldChange, encrypte
 	default:
 		for _, f := range slices.DeleteFunc(slices.Clone(fields), onlyListsVolumes) {
 			if !c.IsMain(kind.Kind) {
-				f.Path = composeview.Purpose(kind.Kind, obj.GetName()) + ": " + strings.TrimPrefix(f.Path, "spec.")
+				detail := strings.NewReplacer("spec.", "", namesField, "aliases").Replace(f.Path)
+				f.Path = composeview.Purpose(kind.Kind, obj.GetName()) + ": " + detail
 			}
 			c.Fields = append(c.Fields, f)
 		}
 	}
 	return c
 }
+
+// namesField holds the names of a service on each of its networks.
+const namesField = "metadata.annotations[docker.mainstay.dev/names]"
 
 // onlyListsVolumes reports whether a Namespace's record of its project's volumes only gains or loses entries. The
 // volumes and services that do so are listed themselves.
@@ -79,6 +83,10 @@ func (c *ComposeChange) addSettings(before, after object.Object, fields []FieldC
 			continue
 		}
 		s := composeview.SettingOf(after, f.Path)
+		if s.IsImplied() && (f.Old == "" || f.New == "") {
+			continue
+		}
+		f.Old, f.New = composeview.OptionValue(f.Path, f.Old), composeview.OptionValue(f.Path, f.New)
 		if bySetting[s] = append(bySetting[s], f); len(bySetting[s]) == 1 {
 			settings = append(settings, s)
 		}

@@ -3,6 +3,7 @@ package composeview
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -77,6 +78,7 @@ var workloadKeys = table{
 // optionKeys has the Docker options whose key is not their name in snake case.
 var optionKeys = map[string]string{
 	"awaitReady":        "depends_on",
+	"oneShot":           "restart (may exit)",
 	"mounts":            "volumes",
 	"groups":            "group_add",
 	"healthCheck":       "healthcheck",
@@ -93,6 +95,7 @@ var (
 	containerField = regexp.MustCompile(`^spec\.template\.spec\.(?:initC|c)ontainers\[(?:name=([^\]]+)|\d+)\]\.(.+)`)
 	optionField    = regexp.MustCompile(
 		`^spec\.template\.metadata\.annotations\[(?:([^.]+)\.)?docker\.mainstay\.dev/(\w+)\]$`)
+	networkField  = regexp.MustCompile(`\.labels\[network\.compose\.mainstay\.dev/(.+)\]$`)
 	variableField = regexp.MustCompile(`^env\[name=([^\]]+)\]`)
 	wordBoundary  = regexp.MustCompile(`([a-z])([A-Z])`)
 )
@@ -101,6 +104,14 @@ var (
 type Setting struct {
 	Container string // "" for the service that the workload is named after
 	Key       string // such as image or environment.MODE
+}
+
+// IsImplied reports whether the setting has no key of its own, and only comes and goes with others.
+func (s Setting) IsImplied() bool {
+	return slices.Contains([]string{
+		"name", "plain", "restartPolicy", "terminationMessagePath", "terminationMessagePolicy",
+		"readinessProbe.successThreshold",
+	}, s.Key)
 }
 
 // String returns the key. That of another service in the same Pod begins with the service.
@@ -121,6 +132,8 @@ func SettingOf(workload object.Object, field string) (s Setting) {
 		}
 	} else if m := optionField.FindStringSubmatch(field); m != nil {
 		s = Setting{m[1], cmp.Or(optionKeys[m[2]], strings.ToLower(wordBoundary.ReplaceAllString(m[2], "${1}_$2")))}
+	} else if m := networkField.FindStringSubmatch(field); m != nil {
+		s.Key = "networks." + m[1]
 	} else {
 		s.Key = cmp.Or(workloadKeys.keyOf(field), strings.TrimPrefix(field, "spec.template.metadata."))
 	}

@@ -2,6 +2,7 @@ package composeview
 
 import (
 	"cmp"
+	"encoding/json"
 	"regexp"
 	"strings"
 
@@ -36,6 +37,16 @@ func DataKeyOf(obj object.Object, field string) string {
 		return "environment." + key
 	}
 	return key
+}
+
+// OptionValue returns the JSON of a Docker option, given the JSON of the annotation that holds it. It returns the value
+// of any other field unchanged.
+func OptionValue(field, value string) string {
+	var text string
+	if optionField.MatchString(field) && json.Unmarshal([]byte(value), &text) == nil && json.Valid([]byte(text)) {
+		return text
+	}
+	return value
 }
 
 // Purpose says what an object does for the part that it supports, such as "name web".
