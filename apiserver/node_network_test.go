@@ -314,7 +314,7 @@ func TestNodesGetWhatComposeNetworksNeed(t *testing.T) {
 		svc, _ := state.Get[*corev1.Service](n.store.View(), state.Key{Namespace: "a", Name: "web"})
 		svc = svc.DeepCopy()
 		svc.Annotations[object.NamesAnnotation] = "{}"
-		statetest.Put(n, n.store, svc)
+		statetest.Update(n, n.store, func(tx *state.Txn) { tx.Update(svc) })
 		if got := n.mustPoll(first.Store, first.Version).Services; len(got) != 1 || !object.HasServiceNames(&got[0]) {
 			n.Errorf("after a change of the names: %v", got)
 		}
