@@ -1,0 +1,52 @@
+package sched
+
+import (
+	"testing"
+	"testing/synctest"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+func withDockerOption(p *corev1.Pod) {
+	p.Annotations = map[string]string{object.ContainerOptionKey("app", "init"): "true"}
+}
+
+func upgraded(n *corev1.Node) { n.Status.DeclaredFeatures = []string{object.FeatureDockerOptions} }
+
+func TestDockerOptionsNeedANewAgent(t *testing.T) {
+	nodes := cluster(aNode("a"), aNode("b", upgraded))
+	testSelectNode(t, map[string]nodeCase{
+		"any node": {have: nodes, pod: aPod("p", withDockerOption), want: "b"},
+		"a daemon's Pod": {
+			have: nodes,
+			pod:  aPod("p", withDockerOption, onlyOn(nil, "a")),
+			why:  failureReasons{reasonOldAgent: 1, reasonNodeAffinity: 1},
+		},
+	})
+}
+
+func TestPodWithDockerOptionsIsScheduledOnceTheAgentIsUpgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		current := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+		current.Name = "c"
+		s := startScheduler(t, current, aNode("a"), aPod("o"), aPod("p", withDockerOption), aPod("q"))
+		waitIdle()
+		if o, p, q := nodeOf(s, "o"), nodeOf(s, "p"), nodeOf(s, "q"); o != "a" || p != "" || q != "a" {
+			t.Fatalf("nodes = %q, %q, %q", o, p, q)
+		}
+		statetest.Update(t, s, func(tx *state.Txn) {
+			node, _ := state.Get[*corev1.Node](tx, state.Key{Name: "a"})
+			node = node.DeepCopy()
+			upgraded(node)
+			tx.SetStatus(node)
+		})
+		waitIdle()
+		if got := nodeOf(s, "p"); got != "a" {
+			t.Errorf("node = %q, want a", got)
+		}
+	})
+}
