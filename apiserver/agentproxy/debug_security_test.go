@@ -50,3 +50,12 @@ func TestDebugContainerInheritsRestrictions(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
+
+func TestDebugContainerInheritsTheOptionUser(t *testing.T) {
+	pod := &corev1.Pod{}
+	pod.Annotations = map[string]string{"app.docker.mainstay.dev/user": "1000:staff"}
+	got := effectiveSecurityContext(pod, &corev1.Container{Name: "app"})
+	if got.RunAsUser == nil || *got.RunAsUser != 1000 || got.RunAsGroup != nil {
+		t.Errorf("security context = %v", got)
+	}
+}
