@@ -48,8 +48,9 @@ func TestPrivilegesOfDockerOptions(t *testing.T) {
 		"harmless":         {webShop, withOption("init: 'true'"), nil},
 		"a device":         {webShop, readOnly, disk},
 		"more permissions": {readOnly, writable, disk},
-		"a rule": {
-			webShop, withOption(`deviceCgroupRules: '["b *:* r"]'`), []string{uses + "devices that match b *:* r"},
+		"rules": {
+			webShop, withOption(`deviceCgroupRules: '["b *:* r", "c 1:* w"]'`),
+			[]string{uses + "devices that match b *:* r", uses + "devices that match c 1:* w"},
 		},
 		"GPUs": {
 			webShop, withOption("deviceRequests: '[{}]'"),
