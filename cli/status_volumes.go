@@ -69,7 +69,8 @@ func missingVolumes(volumes []*corev1.PersistentVolume, pods []*corev1.Pod) (mis
 			continue
 		}
 		for _, name := range object.Claims(pod) {
-			if claim := pod.Namespace + "/" + name; !known[claim] {
+			claim := pod.Namespace + "/" + name
+			if !known[claim] && !object.IsImageClaim(pod.Annotations, &pod.Spec, name) {
 				known[claim] = true
 				missing = append(missing, MissingVolume{Claim: claim, Node: pod.Spec.NodeName})
 			}

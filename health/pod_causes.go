@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -97,7 +98,8 @@ func (j *judge) nodeNamed(name string) *corev1.Node {
 
 // onlyNodeFor returns the node that a Pod selects by name, or the cluster's only node. Otherwise it returns nil.
 func (j *judge) onlyNodeFor(pod *corev1.Pod) *corev1.Node {
-	name := pod.Spec.NodeSelector[corev1.LabelHostname]
+	name, _ := tables.ProjectNode(j.view, pod)
+	name = cmp.Or(name, pod.Spec.NodeSelector[corev1.LabelHostname])
 	if name == "" && state.Len[*corev1.Node](j.view) == 1 {
 		for node := range state.List[*corev1.Node](j.view, "") {
 			name = node.Name

@@ -17,6 +17,9 @@ const (
 	// delay is shorter because the engine and the servers recover sooner than applications do.
 	firstRetry = 500 * time.Millisecond
 	maxRetry   = 10 * time.Second
+	// A Pod that waits for somebody else asks more often: its users are waiting, too.
+	firstRecheck = 100 * time.Millisecond
+	maxRecheck   = time.Second
 )
 
 var (
@@ -24,6 +27,8 @@ var (
 	containerBackoff = backoff.Exponential{First: firstBackoff, Max: maxBackoff}
 	// retryBackoff delays retries of calls to the engine and to servers.
 	retryBackoff = backoff.Exponential{First: firstRetry, Max: maxRetry}
+	// waitBackoff delays the next attempt after a runtime.WaitError.
+	waitBackoff = backoff.Exponential{First: firstRecheck, Max: maxRecheck}
 )
 
 // restartBackoff delays a container's restarts. With the zero value, the container restarts immediately.

@@ -142,6 +142,11 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 	if cause := cancellationCause(ctx, err); cause != nil {
 		return nil, cause
 	}
+	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
+		return func(o *observedState) {
+			w.recordWait(o, req.pod, &o.container(req.container.Name).Failure, wait)
+		}, err
+	}
 	failure := syncFailure{Reason: reasonCreateError, Message: err.Error()}
 	if configErr := new(runtime.ConfigError); errors.As(err, &configErr) {
 		failure.Reason = reasonConfigError
@@ -157,6 +162,14 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 		state.Image = pulledImage{} // the start may have failed because the image is gone
 		recordFailure(o, &state.Failure, failure, retryBackoff)
 	}, err
+}
+
+// recordWait records why a sandbox or a container waits. Only a new reason that needs a user gets an Event.
+func (w *podWorker) recordWait(o *observedState, pod *corev1.Pod, current *syncFailure, wait *runtime.WaitError) {
+	if wait.Reason == object.WaitingForTakeover && current.Message != wait.Message {
+		w.recorder.warning(pod, "", wait.Reason, wait.Message)
+	}
+	recordFailure(o, current, syncFailure{Reason: wait.Reason, Message: wait.Message}, waitBackoff)
 }
 
 // containerEnv resolves the container's environment. If no server is reachable, it uses the last known ConfigMaps and

@@ -219,6 +219,8 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 		return &corev1.ContainerStateWaiting{Reason: reasonCrashLoop, Message: message}
 	case state.Failure.Reason != "":
 		return waitingStateForFailure(state.Failure, c.Image, o.Now)
+	case !o.Sandbox.Running && o.SandboxFailure.Reason == object.WaitingForTakeover:
+		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
 	default:
 		return &corev1.ContainerStateWaiting{Reason: defaultWaitingReason(d.Pod), Message: sandboxMessage(o)}
 	}

@@ -228,6 +228,9 @@ func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect,
 	if errors.Is(err, runtime.ErrNotConfigured) {
 		return nil, err // the network is configured as soon as a server responds
 	}
+	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
+		return func(o *observedState) { w.recordWait(o, pod, &o.SandboxFailure, wait) }, err
+	}
 	w.recorder.warning(pod, "", "FailedCreatePodSandBox", "Failed to create pod sandbox: "+err.Error())
 	return func(o *observedState) {
 		failure := syncFailure{Reason: "FailedCreatePodSandBox", Message: err.Error()}

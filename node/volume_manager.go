@@ -283,7 +283,8 @@ func (w *podWorker) terminatingWithClaim(namespace, claim string) bool {
 // usesClaim reports whether a container uses a claim of its Pod.
 func usesClaim(pod *corev1.Pod, c *corev1.Container) bool {
 	for volume := range object.Claims(pod) {
-		if slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == volume }) {
+		if volume == object.ImageVolume(pod.Annotations, c.Name) ||
+			slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == volume }) {
 			return true
 		}
 	}

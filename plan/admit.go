@@ -69,6 +69,7 @@ func (c *planner) admit() {
 		return
 	}
 	c.checkRuntimes()
+	c.checkProjectNodes()
 	c.checkQuotas()
 }
 

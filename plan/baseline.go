@@ -195,6 +195,9 @@ var schedulingResources = []string{
 // affectPod reports whether the plan changes a Pod's node, claims or registry credentials, or how it is scheduled. It
 // also affects a ready Pod that it may preempt.
 func (x *changeIndex) affectPod(pod *corev1.Pod) bool {
+	if pod.Labels[object.ComposeProjectLabel] != "" && x.has("namespaces", "", pod.Namespace) {
+		return true // It has the project's node, and what it adopts.
+	}
 	for _, claim := range object.Claims(pod) {
 		if x.has("persistentvolumeclaims", pod.Namespace, claim) {
 			return true

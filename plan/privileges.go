@@ -142,6 +142,8 @@ func grantsOf(obj object.Object) []grant {
 	switch o := obj.(type) {
 	case nil:
 		return nil
+	case *corev1.Namespace:
+		return takeoverGrants(o)
 	case *corev1.PersistentVolume:
 		return volumeGrants(o)
 	case *storagev1.StorageClass:
@@ -172,7 +174,8 @@ func (c *Change) changedEncryptedField(oldFields *fieldTree) fieldPath {
 func decidesPrivileges(obj object.Object, field fieldPath) bool {
 	switch obj.(type) {
 	case *corev1.Namespace:
-		return slices.Contains(field, enforceLabel)
+		return slices.Contains(field, enforceLabel) || slices.Contains(field, object.AdoptAnnotation) ||
+			slices.Contains(field, object.DockerVolumesAnnotation)
 	case *corev1.PersistentVolume, *storagev1.StorageClass,
 		*rbacv1.Role, *rbacv1.ClusterRole, *rbacv1.RoleBinding, *rbacv1.ClusterRoleBinding:
 		return !slices.Contains(field, "annotations")

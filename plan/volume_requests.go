@@ -127,6 +127,13 @@ func (q *requestChecker) declaration(key state.Key) (claim *corev1.PersistentVol
 			if state.KeyOf(o) == key {
 				return o, true
 			}
+		case *appsv1.Deployment:
+			template := &o.Spec.Template
+			live, exists := state.Get[*corev1.PersistentVolumeClaim](q.r, key)
+			if exists && o.Namespace == key.Namespace &&
+				object.IsImageClaim(template.Annotations, &template.Spec, key.Name) {
+				claim, isNeeded = live, true
+			}
 		case *appsv1.StatefulSet:
 			for j := range o.Spec.VolumeClaimTemplates {
 				template := &o.Spec.VolumeClaimTemplates[j]

@@ -146,9 +146,11 @@ func (s *scheduler) nodeChanged(c state.Change[*corev1.Node]) {
 	}
 }
 
-// namespaceChanged watches the labels of namespaces, which affinity and anti-affinity can select.
+// namespaceChanged watches the labels of namespaces, which affinity and anti-affinity can select, and the annotations
+// that place Compose projects.
 func (s *scheduler) namespaceChanged(c state.Change[*corev1.Namespace]) {
-	if c.Old != nil && c.New != nil && !maps.Equal(c.Old.Labels, c.New.Labels) {
+	if c.Old != nil && c.New != nil &&
+		(!maps.Equal(c.Old.Labels, c.New.Labels) || !maps.Equal(c.Old.Annotations, c.New.Annotations)) {
 		s.notify(eventResourcesFreed)
 	}
 }

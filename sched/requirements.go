@@ -140,7 +140,7 @@ func (v *clusterView) newIncomingPod(p *corev1.Pod) *incomingPod {
 		podRequirements: v.cache.get(p),
 		pod:             p,
 		class:           v.classOf(rest),
-		requiredNode:    nodeName,
+		requiredNode:    cmp.Or(nodeName, v.projectNode(p)),
 		binPacking:      p.Spec.SchedulerName == binPackingScheduler,
 		owner:           ownerOf(p),
 	}

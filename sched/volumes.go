@@ -56,6 +56,11 @@ type claimInfo struct {
 func (v *clusterView) volumesOf(p *corev1.Pod) *podVolumes {
 	var s, waiting *podVolumes
 	for volume, name := range object.Claims(p) {
+		if lacks, hasData := v.lacksImageClaim(p, name); hasData {
+			return &podVolumes{blocked: fmt.Sprintf("claim %s is getting its volume back", name), awaitsData: true}
+		} else if lacks {
+			continue
+		}
 		if s == nil {
 			s = &podVolumes{}
 		}
@@ -92,6 +97,7 @@ func (v *clusterView) claimOf(p *corev1.Pod, volume, name string) (c claimInfo, 
 	}
 	c.claim = claim
 	if c.volume = v.volumeOf(claim); c.volume == nil {
+		c.usedOn = v.nodeOfSharedVolumes(p, name)
 		return c, v.findVolume(&c)
 	}
 	return c, v.findUsers(&c)

@@ -1,6 +1,7 @@
 package nodeapi
 
 import (
+	"encoding/json"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -26,9 +27,13 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		if !ok {
 			return
 		}
-		if volume := volumes.MountableVolume(view, claim); volume != nil {
-			found[name] = *volume
+		volume := volumes.MountableVolume(view, claim)
+		// The Pod of an image claim may have been scheduled before the claim existed.
+		if volume == nil || object.IsImageClaim(pod.Annotations, spec, name) &&
+			!slices.Contains([]string{"", pod.Spec.NodeName}, object.VolumeNode(volume)) {
+			return
 		}
+		found[name] = withTakeover(volume, tables.ProjectOf(view, pod), name)
 	}
 	for _, claim := range object.Claims(declared) {
 		add(claim)
@@ -41,6 +46,22 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		}
 	}
 	return found
+}
+
+// withTakeover returns the volume of a claim with its object.TakeoverAnnotation. project may be nil.
+func withTakeover(volume *corev1.PersistentVolume, project *corev1.Namespace, claim string) corev1.PersistentVolume {
+	if project == nil || project.Labels[object.ComposeProjectLabel] == "" {
+		return *volume
+	}
+	byClaim, _ := object.DockerVolumesOf(project) // validated
+	text, _ := json.Marshal(object.Takeover{
+		DockerVolume: byClaim[claim],
+		Project:      project.Labels[object.ComposeProjectLabel],
+		Adopt:        project.Annotations[object.AdoptAnnotation] == "true",
+	})
+	annotated := volume.DeepCopy()
+	metav1.SetMetaDataAnnotation(&annotated.ObjectMeta, object.TakeoverAnnotation, string(text))
+	return *annotated
 }
 
 // volumesToErase returns the names of the volumes whose data a node must delete, sorted.

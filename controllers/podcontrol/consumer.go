@@ -10,6 +10,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
@@ -59,6 +60,7 @@ func usesClaim(pod *corev1.Pod, claim string) bool {
 
 func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 	c := Consumer{Pod: pod, Next: &corev1.Pod{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}}
+	selectProjectNode(r, c.Next)
 	owner, top := tables.Owners(r, pod)
 	if top == nil {
 		c.Next.Spec.NodeName = declaredNodeName(r, pod)
@@ -128,7 +130,17 @@ func nextPod(r state.Reader, workload object.Object, name string) *corev1.Pod {
 		pod.Spec.Tolerations = DaemonTolerations(&set.Spec.Template.Spec)
 	}
 	admission.AdmitPod(r, pod)
+	if _, isDaemon := workload.(*appsv1.DaemonSet); !isDaemon {
+		selectProjectNode(r, pod)
+	}
 	return pod
+}
+
+// selectProjectNode gives a Pod of a Compose project the nodeSelector that the scheduler will imply.
+func selectProjectNode(r state.Reader, pod *corev1.Pod) {
+	if node, _ := tables.ProjectNode(r, pod); node != "" {
+		pod.Spec.NodeSelector = labels.Merge(pod.Spec.NodeSelector, labels.Set{corev1.LabelHostname: node})
+	}
 }
 
 func workloadConsumers(r state.Reader, claim state.Key) (consumers []Consumer) {

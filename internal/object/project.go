@@ -89,9 +89,8 @@ func ImageClaims(annotations map[string]string, spec *corev1.PodSpec) iter.Seq2[
 			if v.PersistentVolumeClaim == nil {
 				continue
 			}
-			for j := range spec.Containers {
-				name := spec.Containers[j].Name
-				if ImageVolume(annotations, name) == v.Name && !yield(name, v.PersistentVolumeClaim.ClaimName) {
+			for c := range Containers(spec) {
+				if ImageVolume(annotations, c.Name) == v.Name && !yield(c.Name, v.PersistentVolumeClaim.ClaimName) {
 					return
 				}
 			}
@@ -112,9 +111,11 @@ func IsImageClaim(annotations map[string]string, spec *corev1.PodSpec, claim str
 // RequestsClaim reports whether a container of a Pod is waiting for an image claim.
 func RequestsClaim(pod *corev1.Pod, claim string) bool {
 	for container, name := range ImageClaims(pod.Annotations, &pod.Spec) {
-		if name == claim && slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
+		requests := func(s corev1.ContainerStatus) bool {
 			return s.Name == container && s.State.Waiting != nil && s.State.Waiting.Reason == RequestingVolume
-		}) {
+		}
+		if name == claim && (slices.ContainsFunc(pod.Status.ContainerStatuses, requests) ||
+			slices.ContainsFunc(pod.Status.InitContainerStatuses, requests)) {
 			return true
 		}
 	}

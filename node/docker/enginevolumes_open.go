@@ -27,6 +27,10 @@ func (ev *engineVolumes) Open(ctx context.Context, pv *corev1.PersistentVolume) 
 	if err != nil {
 		return "", nil, err
 	}
+	return ev.openVolume(ctx, v)
+}
+
+func (ev *engineVolumes) openVolume(ctx context.Context, v *enginevolume.Volume) (string, func() error, error) {
 	name := readerPrefix + rand.Text()
 	ev.readers.Store(name, nil)
 	release := func() error {

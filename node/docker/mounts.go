@@ -36,6 +36,9 @@ type mounter struct {
 func (mt *mounter) prepareMounts(
 	ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig,
 ) ([]mount.Mount, error) {
+	if err := mt.engine.checkComposeStopped(ctx, cfg.Pod); err != nil {
+		return nil, err
+	}
 	dir, err := mt.volumes.PodDir(string(cfg.Pod.UID))
 	if err != nil {
 		return nil, err

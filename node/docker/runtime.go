@@ -127,6 +127,7 @@ func (r *Runtime) addVolumes(config Config) {
 		Cluster: config.Cluster,
 		DataDir: config.DataDir,
 		Drivers: r.engineVolumes,
+		Foreign: foreignVolumes{r.engineVolumes},
 		Tokens:  r.tokens,
 		Log:     config.Log,
 	})

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"errors"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -26,7 +27,9 @@ func (r *Runtime) Volumes(ctx context.Context) ([]corev1.PersistentVolume, error
 }
 
 // ProtectVolumes implements runtime.Runtime.
-func (r *Runtime) ProtectVolumes(ctx context.Context) error { return r.engineVolumes.protectAll(ctx) }
+func (r *Runtime) ProtectVolumes(ctx context.Context) error {
+	return errors.Join(r.engineVolumes.protectAll(ctx), r.volumes.ProtectAdopted(ctx))
+}
 
 // GrowVolume implements runtime.Runtime.
 func (r *Runtime) GrowVolume(ctx context.Context, name string, size resource.Quantity) (resource.Quantity, error) {

@@ -66,6 +66,9 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		return runtime.Sandbox{}, err
 	}
 	if !usable {
+		if err := sm.engine.checkComposeStopped(ctx, p); err != nil {
+			return runtime.Sandbox{}, err
+		}
 		if c, err = sm.replaceSandbox(ctx, p, c); err != nil {
 			return runtime.Sandbox{}, err
 		}

@@ -32,6 +32,14 @@ type Volumes interface {
 // ErrVolumeInUse is returned by EraseVolume while a container uses the volume.
 var ErrVolumeInUse = errors.New("the volume is still in use by a container")
 
+// WaitError is wrapped in an error of EnsureSandbox or StartContainer if the Pod must wait for somebody else.
+type WaitError struct {
+	Reason  string // object.WaitingForTakeover or object.RequestingVolume
+	Message string
+}
+
+func (e *WaitError) Error() string { return e.Message }
+
 // MountError is returned by StartContainer if a volume of the Pod cannot be mounted.
 type MountError struct {
 	Volume string // name of the volume in the Pod's spec

@@ -37,7 +37,7 @@ func (m *Manager) MountClaims(ctx context.Context, cfg runtime.ContainerConfig, 
 		if !IsMounted(cfg.Container, volume) {
 			continue
 		}
-		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), claim)
+		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), wholeClaim(cfg.Container, volume, claim))
 		if err != nil {
 			return &runtime.MountError{Volume: volume, Err: err}
 		}
@@ -54,7 +54,10 @@ func IsMounted(c *corev1.Container, volume string) bool {
 // mountClaim mounts the volume of one claim and returns its mount source. It records the volume in file. If cfg does
 // not name the claim's volume, mountClaim uses the volume that is already recorded in file. That volume's data must
 // already exist.
-func (m *Manager) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, file, claim string) (string, error) {
+func (m *Manager) mountClaim(
+	ctx context.Context, cfg runtime.ContainerConfig, file string, use claimUse,
+) (string, error) {
+	claim := use.claim
 	record, err := readClaimRecord(file)
 	if err != nil {
 		return "", err
@@ -69,6 +72,9 @@ func (m *Manager) mountClaim(ctx context.Context, cfg runtime.ContainerConfig, f
 	}
 	defer m.locks.Lock(record.Volume.Name)()
 	if _, err := m.recordForMount(&record.Volume); err != nil { // a Pod that is refused must not count as a user
+		return "", err
+	}
+	if err := m.takeOver(ctx, &record.Volume, cfg.Container.Name, use); err != nil {
 		return "", err
 	}
 	if err := errors.Join(writeClaimRecord(file, record), m.bindings.save(&record.Volume)); err != nil {
@@ -158,11 +164,11 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 			return "", fmt.Errorf("the data of volume %s is no longer on this node: restore %s, "+
 				"or delete the volume with a Delete-Volume line in a commit message", pv.Name, m.localDir)
 		}
-		record, err := m.recordForMount(pv)
+		dir, err := m.mountLocal(ctx, pv)
 		if err != nil {
 			return "", err
 		}
-		return m.local.Mount(ctx, record)
+		return m.sourceOfLocal(ctx, pv.Name, dir)
 	case source.HostPath != nil:
 		return hostPath(source.HostPath)
 	case source.Local != nil:
@@ -173,6 +179,15 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 	default:
 		return "", fmt.Errorf("the type of volume %s is not supported by this version of the agent", pv.Name)
 	}
+}
+
+// mountLocal returns the directory with a local volume's own files. It creates the volume if necessary.
+func (m *Manager) mountLocal(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
+	record, err := m.recordForMount(pv)
+	if err != nil {
+		return "", err
+	}
+	return m.local.Mount(ctx, record)
 }
 
 // applyFSGroup applies the Pod's fsGroup to a volume. As in Kubernetes, it skips hostPath volumes and network shares.
@@ -187,7 +202,7 @@ func applyFSGroup(dir string, pod *corev1.Pod, pv *corev1.PersistentVolume) erro
 
 // List returns the volumes on this node, as runtime.Volumes specifies.
 func (m *Manager) List(ctx context.Context) ([]corev1.PersistentVolume, error) {
-	local, err := m.local.List()
+	local, err := m.listLocal(ctx)
 	others, engineErr := m.drivers.List(ctx)
 	declared, bindingsErr := m.bindings.list()
 	return slices.Concat(local, others, declared), errors.Join(err, engineErr, bindingsErr)
@@ -207,7 +222,7 @@ func (m *Manager) Erase(ctx context.Context, name string) error {
 		err = runtime.ErrVolumeInUse
 	}
 	if err == nil {
-		err = errors.Join(m.local.Erase(ctx, name), m.drivers.Delete(ctx, name))
+		err = errors.Join(m.eraseLocal(ctx, name), m.drivers.Delete(ctx, name))
 	}
 	if errors.Is(err, storage.ErrInUse) {
 		err = runtime.ErrVolumeInUse
@@ -299,6 +314,9 @@ func (m *Manager) RemountClaim(ctx context.Context, podDir, claim string) (strin
 	local := isLocal(&record.Volume)
 	if record.Volume.Name == "" || local && !m.local.Has(record.Volume.Name) {
 		return "", ErrClaimGone
+	}
+	if source, err := m.sourceOfLocal(ctx, record.Volume.Name, ""); source != "" || err != nil {
+		return source, err
 	}
 	if local && m.readers.has(record.Volume.Name) {
 		return m.local.Open(ctx, record.Volume.Name)

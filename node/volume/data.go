@@ -49,7 +49,7 @@ func (d Data) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string
 	case isLocal(pv) && !d.m.local.Has(pv.Name):
 		err = runtime.ErrNoData
 	case isLocal(pv):
-		dir, err = d.m.local.Open(ctx, pv.Name)
+		return d.m.openLocal(ctx, pv.Name)
 	case source.HostPath != nil:
 		dir, err = existingDir(source.HostPath.Path)
 	case source.Local != nil:
@@ -81,7 +81,7 @@ func existingDir(path string) (string, error) {
 
 // SnapshotVolume implements runtime.VolumeData.
 func (d Data) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
-	if !isLocal(pv) {
+	if adopted, err := d.m.local.Adopted(pv.Name); !isLocal(pv) || len(adopted) > 0 || err != nil {
 		return "", nil, runtime.ErrNoSnapshots
 	}
 	_, release, err := d.OpenVolume(ctx, pv)

@@ -51,6 +51,7 @@ type Config struct {
 	Cluster string
 	DataDir string // absolute
 	Drivers Drivers
+	Foreign Foreign
 	Tokens  *Tokens
 	Log     *slog.Logger
 }
@@ -61,6 +62,7 @@ type Manager struct {
 	localDir  string
 	local     *storage.Store
 	drivers   Drivers
+	foreign   Foreign
 	bindings  Bindings
 	tokens    *Tokens
 	log       *slog.Logger
@@ -77,6 +79,7 @@ func NewManager(config Config) *Manager {
 		localDir: localDir,
 		local:    storage.New(localDir),
 		drivers:  config.Drivers,
+		foreign:  config.Foreign,
 		bindings: NewBindings(config.DataDir),
 		tokens:   config.Tokens,
 		log:      config.Log,

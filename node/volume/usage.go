@@ -3,6 +3,7 @@ package volume
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -28,7 +29,7 @@ func (m *Manager) Usage(ctx context.Context) []usage.Volume {
 		}
 	}
 	for _, name := range local {
-		measures[name] = func() (usage.Volume, error) { return m.local.Usage(name) }
+		measures[name] = func() (usage.Volume, error) { return m.measureLocal(ctx, name) }
 	}
 	return m.measureAll(ctx, measures)
 }
@@ -67,6 +68,22 @@ func (m *Manager) measureOne(name string, measure measureFunc) *usage.Volume {
 	}
 	used.Name = name
 	return &used
+}
+
+// measureLocal measures a local volume, or the file system of the Docker volume that it has adopted.
+func (m *Manager) measureLocal(ctx context.Context, name string) (usage.Volume, error) {
+	source, err := m.sourceOfLocal(ctx, name, "")
+	switch {
+	case err != nil:
+		return usage.Volume{}, err
+	case source == "":
+		return m.local.Usage(name)
+	case !filepath.IsAbs(source):
+		return usage.Volume{}, errors.New("only the engine mounts the volume")
+	}
+	used, err := storage.UsageAt(source)
+	used.Shared = true
+	return used, err
 }
 
 // measureFileSystem measures the file system of a volume whose size Mainstay does not enforce.

@@ -87,6 +87,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			declared.PodReplacementController(),
 			declared.EvictedPodController(),
 			declared.JobResultController(),
+			declared.ProjectNodeController(),
 			deployment.Controller(),
 			prepull.Controller(),
 			replicaset.Controller(),

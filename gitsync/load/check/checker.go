@@ -46,6 +46,7 @@ func (c *checker) checkMissing(all []decode.Located, unparsed *decode.Unparsed) 
 		c.checkAccount(d, unparsed)
 	}
 	c.checkClassMappings(unparsed)
+	c.checkProjectNodes(all)
 	c.checkDataSources(all, unparsed)
 	c.checkOrder(unparsed)
 	c.checkIngresses(all, unparsed)

@@ -18,9 +18,14 @@ type Facts struct {
 	Scale     *ScaleFacts
 	Before    yamltree.Position // the position of object.BeforeAnnotation
 	After     yamltree.Position // the position of object.AfterAnnotation
+	// SingleNode is the position of object.SingleNodeAnnotation.
+	SingleNode yamltree.Position
 	// PlainValue is the position of a Secret's first value that is not encrypted, or zero if there is none.
 	PlainValue yamltree.Position
 }
+
+// SingleNodeField is the field path of object.SingleNodeAnnotation.
+const SingleNodeField = "metadata.annotations[" + object.SingleNodeAnnotation + "]"
 
 // Reference names an object that a container needs in order to start. The object must be declared.
 type Reference struct {
@@ -45,6 +50,9 @@ func factsOf(obj object.Object, v *yamltree.Value) Facts {
 	if svc, ok := obj.(*corev1.Service); ok {
 		f.addService(svc, v)
 		f.addLoadBalancer(svc, v)
+	}
+	if namespace, ok := obj.(*corev1.Namespace); ok && object.LacksNode(namespace) {
+		_, f.SingleNode, _ = v.Lookup(SingleNodeField)
 	}
 	if _, ok := obj.(*corev1.Secret); ok {
 		f.PlainValue = plainValueOf(v)

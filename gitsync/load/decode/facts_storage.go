@@ -38,7 +38,7 @@ func (f *Facts) addStorage(obj object.Object, v *yamltree.Value) {
 	for i := range spec.Volumes {
 		field := fmt.Sprintf("%s.volumes[%d]", specPath, i)
 		switch volume := &spec.Volumes[i]; {
-		case volume.PersistentVolumeClaim != nil && !hasClaimTemplate(obj, volume):
+		case volume.PersistentVolumeClaim != nil && !hasClaimTemplate(obj, volume) && !hasImageClaim(obj, volume):
 			name := volume.PersistentVolumeClaim.ClaimName
 			f.addStorageRef("PersistentVolumeClaim", name, field+".persistentVolumeClaim.claimName", v)
 		case volume.Ephemeral != nil && volume.Ephemeral.VolumeClaimTemplate != nil:
@@ -55,6 +55,16 @@ func hasClaimTemplate(obj object.Object, volume *corev1.Volume) bool {
 	return ok && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, func(c corev1.PersistentVolumeClaim) bool {
 		return c.Name == volume.Name
 	})
+}
+
+// hasImageClaim reports whether the cluster creates the claim of a Deployment's volume when it is needed.
+func hasImageClaim(obj object.Object, volume *corev1.Volume) bool {
+	d, ok := obj.(*appsv1.Deployment)
+	if !ok {
+		return false
+	}
+	template := &d.Spec.Template
+	return object.IsImageClaim(template.Annotations, &template.Spec, volume.PersistentVolumeClaim.ClaimName)
 }
 
 // addClaimSpec records the class and the volume that a claim refers to. specPath is the field path of its spec.

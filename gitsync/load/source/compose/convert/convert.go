@@ -57,7 +57,8 @@ type service struct {
 	written      *yamltree.Value // its keys, without defaults
 	variables    *Object         // the Secret with its secret variables, or nil
 	dependencies []dependency
-	mustComplete bool // another service waits for it to complete
+	hostPath     project.Key // the first directory of the node that holds its data, or nil
+	mustComplete bool        // another service waits for it to complete
 }
 
 // pod is the Pod template of a workload.

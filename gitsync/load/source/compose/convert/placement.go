@@ -5,39 +5,37 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
+// imageClaimSuffix ends the name of the claim for the VOLUMEs of an image. No other claim has a dot in its name.
+const imageClaimSuffix = ".image"
+
 // addPlacement keeps a project on its node, and with the data that Compose has left there.
 func (c *converter) addPlacement() {
 	c.addTakeover()
 	node := c.project.Settings().Node
-	if node == "" {
-		return
+	if node != "" {
+		c.annotateNamespace(object.ProjectNodeAnnotation, node, project.Key{project.ExtensionKey, "node"})
 	}
-	c.annotateNamespace(object.ProjectNodeAnnotation, node, project.Key{project.ExtensionKey, "node"})
 	for _, s := range c.services {
-		if spec := &s.pod.template.Spec; s.runsOnEveryNode() { // a DaemonSet chooses its nodes from the template
-			if spec.NodeSelector == nil {
-				spec.NodeSelector = map[string]string{}
-			}
-			spec.NodeSelector[corev1.LabelHostname] = node
+		switch spec, isGlobal := &s.pod.template.Spec, c.kindOf(s.pod) == "DaemonSet"; {
+		case isGlobal && node != "": // A DaemonSet chooses its nodes from the template.
+			spec.NodeSelector = labels.Merge(spec.NodeSelector, labels.Set{corev1.LabelHostname: node})
+		case !isGlobal && s.hostPath != nil:
+			c.needSingleNode(s.hostPath)
 		}
 	}
 }
 
 // useHostPath records that a service has data in a directory of its node.
 func (c *converter) useHostPath(s *service, key project.Key) {
-	if !s.runsOnEveryNode() {
-		c.needSingleNode(key)
+	if s.hostPath == nil {
+		s.hostPath = key
 	}
-}
-
-func (s *service) runsOnEveryNode() bool {
-	deploy := s.pod.owner.Deploy
-	return deploy != nil && deploy.Mode == "global"
 }
 
 // needSingleNode keeps all services on one node. Problems point to the first key that needs it.
@@ -55,13 +53,12 @@ func (c *converter) annotateNamespace(annotation, value string, key project.Key)
 // keepImageVolumes gives each container of a Deployment's Pod a claim for the VOLUMEs of its image. Only a node knows
 // whether there are any, so the claim is not declared. Replicas must not share files, and get none.
 func (c *converter) keepImageVolumes(p *pod) {
-	if p.owner.GetScale() > 1 {
+	if c.kindOf(p) != "Deployment" || p.owner.GetScale() > 1 {
 		return
 	}
 	for i, s := range p.services {
 		volume := corev1.Volume{Name: fmt.Sprint("image-volumes-", i)}
-		// The name of no other claim has a dot.
-		volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: s.name + ".image"}
+		volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: s.name + imageClaimSuffix}
 		p.template.Spec.Volumes = append(p.template.Spec.Volumes, volume)
 		s.options.ImageVolumes = volume.Name
 	}

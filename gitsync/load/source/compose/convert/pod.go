@@ -154,7 +154,7 @@ func architecture(name string) string {
 
 func (p *pod) hasClaim() bool {
 	return slices.ContainsFunc(p.template.Spec.Volumes, func(v corev1.Volume) bool {
-		return v.PersistentVolumeClaim != nil
+		return v.PersistentVolumeClaim != nil && !strings.HasSuffix(v.PersistentVolumeClaim.ClaimName, imageClaimSuffix)
 	})
 }
 

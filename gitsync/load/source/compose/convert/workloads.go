@@ -59,6 +59,7 @@ func (c *converter) isJob(p *pod) bool {
 }
 
 func (c *converter) addWorkload(p *pod) {
+	c.keepImageVolumes(p)
 	origins := c.finishTemplate(p)
 	meta := c.meta(p.owner.name)
 	meta.Labels, meta.Annotations = c.selector(p.owner), p.annotations

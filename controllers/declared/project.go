@@ -1,0 +1,83 @@
+package declared
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// projectNodeRecheck is how often Pods on the wrong node check whether the right one has become Ready.
+const projectNodeRecheck = 5 * time.Second
+
+// ProjectNodeController returns the controller that keeps a Compose project on its node. It remembers the node for
+// when the project has no Pods, and deletes the Pods that run on another node.
+func ProjectNodeController() engine.Controller {
+	return engine.Controller{
+		Name: "project-nodes",
+		Triggers: []engine.Trigger{
+			engine.Each(engine.Self[*corev1.Namespace]),
+			engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
+				return state.Key{Name: pod.Namespace}, pod.Labels[object.ComposeProjectLabel] != ""
+			}),
+		},
+		Reconcile: keepProjectOnNode,
+	}
+}
+
+func keepProjectOnNode(tx *state.Txn, key state.Key, now time.Time) (again time.Duration, _ error) {
+	namespace, ok := state.Get[*corev1.Namespace](tx, key)
+	if !ok {
+		return 0, nil
+	}
+	assignNode(tx, namespace)
+	for _, pod := range misplacedPods(tx, namespace) {
+		name, _ := tables.ProjectNode(tx, pod)
+		if node, ok := state.Get[*corev1.Node](tx, state.Key{Name: name}); ok && object.NodeReady(node) {
+			podcontrol.Delete(tx, pod, now)
+		} else { // A misspelled name must not stop the project.
+			again = projectNodeRecheck
+		}
+	}
+	return again, nil
+}
+
+// assignNode records the node of a project that needs one. A name from Git counts only once a Pod is there.
+func assignNode(tx *state.Txn, namespace *corev1.Namespace) {
+	if namespace.Annotations[object.SingleNodeAnnotation] != "true" {
+		return
+	}
+	node := tables.KnownProjectNode(tx, namespace)
+	if node == "" || node == namespace.Annotations[object.AssignedNodeAnnotation] {
+		return
+	}
+	for pod := range state.List[*corev1.Pod](tx, namespace.Name) {
+		if pod.Spec.NodeName == node {
+			assigned := namespace.DeepCopy()
+			metav1.SetMetaDataAnnotation(&assigned.ObjectMeta, object.AssignedNodeAnnotation, node)
+			tx.Update(assigned)
+			return
+		}
+	}
+}
+
+// misplacedPods returns the Pods that run on another node than their project's. Jobs may finish where they are.
+func misplacedPods(r state.Reader, namespace *corev1.Namespace) []*corev1.Pod {
+	if namespace.Annotations[object.ProjectNodeAnnotation] == "" && !object.LacksNode(namespace) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Collect(state.List[*corev1.Pod](r, namespace.Name)), func(pod *corev1.Pod) bool {
+		if pod.Spec.NodeName == "" || !podcontrol.Active(pod) || object.IsJobPod(pod) || podcontrol.IsPinned(r, pod) {
+			return true
+		}
+		node, _ := tables.ProjectNode(r, pod)
+		return node == "" || node == pod.Spec.NodeName
+	})
+}

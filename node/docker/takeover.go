@@ -1,0 +1,247 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/mount"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/storage"
+	"github.com/mainstay-cluster/mainstay/node/volume"
+)
+
+// Labels that Compose gives its containers. Images that Compose has built have the first two, and pass them on.
+const (
+	composeProjectLabel = "com.docker.compose.project"
+	composeServiceLabel = "com.docker.compose.service"
+	composeOneOffLabel  = "com.docker.compose.oneoff" // "True" for `docker compose run`, else "False"
+)
+
+// adoptAdvice is the setting that lets a project use the volumes of Compose.
+const adoptAdvice = "`x-mainstay: {adopt: true}`"
+
+// anonymousName matches the names that the engine gives to anonymous volumes.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+func waitForTakeover(format string, args ...any) *runtime.WaitError {
+	return &runtime.WaitError{Reason: object.WaitingForTakeover, Message: fmt.Sprintf(format, args...)}
+}
+
+// listForeign returns the containers of others that match the filters, the newest first.
+func (e *engine) listForeign(ctx context.Context, options container.ListOptions) ([]container.Summary, error) {
+	ctx, cancel := withTimeout(ctx, readTimeout, "list containers")
+	defer cancel()
+	list, err := e.cli().ContainerList(ctx, options)
+	if err != nil {
+		return nil, fmt.Errorf("list containers: %w", causeOr(ctx, err))
+	}
+	return slices.DeleteFunc(list, func(c container.Summary) bool {
+		return c.Labels[labelCluster] == e.cluster || c.Labels[labelHelper] != ""
+	}), nil
+}
+
+func ofComposeProject(project string) filters.Args {
+	return filters.NewArgs(filters.Arg("label", composeProjectLabel+"="+project),
+		filters.Arg("label", composeOneOffLabel))
+}
+
+// checkComposeStopped returns a *runtime.WaitError while Compose runs the project of a Pod. Both would write to the
+// same files, and the Pod would take the ports.
+func (e *engine) checkComposeStopped(ctx context.Context, p *corev1.Pod) error {
+	project := p.Annotations[object.PodOptionKey("project")]
+	if project == "" {
+		return nil
+	}
+	running, err := e.listForeign(ctx, container.ListOptions{Filters: ofComposeProject(project)})
+	if err != nil || len(running) == 0 {
+		return err
+	}
+	// Unlike down, stop keeps the containers, and only they know their anonymous volumes.
+	return waitForTakeover("Compose still runs project %s on this node (%s): run `docker compose -p %[1]s stop` there",
+		project, describeContainers(running))
+}
+
+// describeContainers names a few containers.
+func describeContainers(list []container.Summary) string {
+	const shown = 3
+	names := make([]string, len(list))
+	for i, c := range list {
+		names[i] = foreignName(c)
+	}
+	slices.Sort(names)
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}
+
+// foreignName returns a container's own name. Each legacy link adds another one, with a second slash.
+func foreignName(c container.Summary) string {
+	for _, name := range c.Names {
+		if strings.LastIndex(name, "/") == 0 {
+			return name[1:]
+		}
+	}
+	return c.ID
+}
+
+// foreignVolumes implements volume.Foreign.
+type foreignVolumes struct{ own *engineVolumes }
+
+// Find implements volume.Foreign.
+func (f foreignVolumes) Find(ctx context.Context, t object.Takeover, service, path string) (string, error) {
+	if t.Name == "" {
+		return f.findUnnamed(ctx, t, service, path)
+	}
+	switch v, err := f.own.engine.inspectVolume(ctx, t.Name); {
+	case err != nil:
+		return "", err
+	case v == nil && t.External:
+		wait := waitForTakeover("the external volume %s does not exist on this node: "+
+			"run `docker volume create %[1]s` there, or name the node that has it in x-mainstay.node", t.Name)
+		return "", errors.Join(wait, volume.ErrNoExternalVolume)
+	case v == nil:
+		return "", nil
+	case v.Labels[labelCluster] != "":
+		return "", waitForTakeover("the Docker volume %s belongs to Mainstay: give the volume another name", t.Name)
+	case !t.Adopt && !t.External:
+		return "", waitForTakeover("the Docker volume %s on this node may hold the project's data: to use it, add %s "+
+			"to the Compose file; to start empty, run `docker volume rm %[1]s` there", t.Name, adoptAdvice)
+	}
+	return t.Name, nil
+}
+
+// findUnnamed looks at what the service's old container has mounted at a path.
+func (f foreignVolumes) findUnnamed(ctx context.Context, t object.Takeover, service, path string) (string, error) {
+	old, m, err := f.oldMount(ctx, t.Project, service, path)
+	if err != nil || m.Type == mount.TypeVolume && !anonymousName.MatchString(m.Name) {
+		return "", err // The Compose file no longer mounts that volume.
+	}
+	if m.Type == mount.TypeVolume {
+		if m.Source, err = f.Source(ctx, m.Name); err != nil {
+			return "", err
+		}
+		if t.Adopt && strings.HasPrefix(m.Source, "/") {
+			return m.Name, nil
+		}
+	}
+	if !hasFiles(m.Source) {
+		return "", nil
+	}
+	where, advice := "an anonymous volume", "add "+adoptAdvice+" to the Compose file"
+	if m.Type == mount.TypeBind {
+		where, advice = m.Source, "mount that path, or name the old project's directory in x-mainstay.directory"
+	}
+	return "", waitForTakeover("container %s on this node has the data of %s in %s: to use it, %s; "+
+		"to start empty, run `docker rm %[1]s` there", old, path, where, advice)
+}
+
+// oldMount returns the newest container of a service that Compose has left, and its mount at a path. Both may be empty.
+func (f foreignVolumes) oldMount(
+	ctx context.Context, project, service, path string,
+) (name string, _ container.MountPoint, _ error) {
+	list, err := f.own.engine.listForeign(ctx, container.ListOptions{All: true, Filters: ofComposeProject(project)})
+	for _, c := range list {
+		if c.Labels[composeOneOffLabel] == "True" || !isService(c, service) {
+			continue
+		}
+		for _, m := range c.Mounts {
+			if containerPath(m.Destination) == path {
+				return foreignName(c), m, nil
+			}
+		}
+	}
+	return "", container.MountPoint{}, err
+}
+
+// isService reports whether a container of Compose belongs to the service after which a Pod's container is named.
+func isService(c container.Summary, name string) bool {
+	service := strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(c.Labels[composeServiceLabel]))
+	return strings.Trim(service, "-") == name
+}
+
+func hasFiles(dir string) bool {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+	return !storage.IsEmpty(root, ".")
+}
+
+// Source implements volume.Foreign.
+func (f foreignVolumes) Source(ctx context.Context, name string) (string, error) {
+	switch v, err := f.own.engine.inspectVolume(ctx, name); {
+	case v == nil:
+		return "", err
+	case isPrunable(v):
+		return cmp.Or(v.Mountpoint, name), nil
+	}
+	return name, nil // only the engine can mount it
+}
+
+// CheckUnused implements volume.Foreign.
+func (f foreignVolumes) CheckUnused(ctx context.Context, name string) error {
+	byVolume := filters.NewArgs(filters.Arg("volume", name))
+	users, err := f.own.engine.listForeign(ctx, container.ListOptions{Filters: byVolume})
+	if err != nil || len(users) == 0 {
+		return err
+	}
+	return waitForTakeover("the Docker volume %s is in use on this node (%s): run `docker stop %s` there",
+		name, describeContainers(users), foreignName(users[0]))
+}
+
+// Open implements volume.Foreign.
+func (f foreignVolumes) Open(ctx context.Context, name string) (string, func() error, error) {
+	v, err := f.own.engine.inspectVolume(ctx, name)
+	if v == nil {
+		return "", nil, cmp.Or(err, runtime.ErrNoData)
+	}
+	return f.own.openVolume(ctx, v)
+}
+
+func adoptedProtectorName(volume string) string { return protectorName("ms_adopted_" + volume) }
+
+// Protect implements volume.Foreign. See engineVolumes.protectAll.
+func (f foreignVolumes) Protect(ctx context.Context, names ...string) error {
+	defer f.own.locks.Lock(adoptedProtectorName(""))() // Pods that share a volume start at the same time
+	helpers, err := f.own.engine.list(ctx, labelHelper)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if !slices.ContainsFunc(helpers, func(c container.Summary) bool {
+			return c.Labels[labelHelper] == adoptedProtectorName(name) && c.State == container.StateRunning
+		}) {
+			err = errors.Join(err, f.protect(ctx, name))
+		}
+	}
+	return err
+}
+
+func (f foreignVolumes) protect(ctx context.Context, name string) error {
+	v, err := f.own.engine.inspectVolume(ctx, name)
+	if v != nil && isPrunable(v) { // For a volume that is gone, the engine would create an empty one.
+		_, err = f.own.helpers.start(ctx, adoptedProtectorName(name), name, container.RestartPolicyAlways)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot protect volume %s from docker volume prune: %w", name, err)
+	}
+	return nil
+}
+
+// Unprotect implements volume.Foreign.
+func (f foreignVolumes) Unprotect(ctx context.Context, name string) error {
+	return f.own.helpers.removeNamed(ctx, adoptedProtectorName(name))
+}

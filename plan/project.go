@@ -1,0 +1,62 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// checkProjectNodes reports Compose projects that must stay on one of several nodes, and do not say which. A project
+// that got its node before the others joined keeps it.
+func (c *planner) checkProjectNodes() {
+	nodes := state.Len[*corev1.Node](c.reader)
+	if nodes < 2 {
+		return
+	}
+	for i := range c.desired {
+		d := &c.desired[i]
+		namespace, ok := d.Object.(*corev1.Namespace)
+		if !ok || !object.LacksNode(namespace) {
+			continue
+		}
+		live, exists := state.Get[*corev1.Namespace](c.reader, state.KeyOf(namespace))
+		if !exists { // after a rebuild, its Pods may be there already
+			live = namespace
+		}
+		_, wasDeclared := state.Get[*object.Source](c.reader, sourceKey(d.Kind, state.KeyOf(namespace)))
+		node := tables.KnownProjectNode(c.reader, live)
+		if node == "" || wasDeclared && !object.LacksNode(live) {
+			const text = "this keeps project %s on one node, and the cluster has %d: %s"
+			c.addProblem(d, object.CodeMissingField, "metadata.annotations["+object.SingleNodeAnnotation+"]",
+				fmt.Sprintf(text, namespace.Name, nodes, object.NodeAdvice(node)))
+		}
+	}
+}
+
+// takeoverGrants returns the access to Docker volumes that the Pods of a Compose project have.
+func takeoverGrants(namespace *corev1.Namespace) (grants []grant) {
+	annotations := fieldPath{"metadata", "annotations"}
+	adopts := namespace.Annotations[object.AdoptAnnotation] == "true"
+	if adopts {
+		grants = append(grants, grant{
+			message: "can use the anonymous volumes of Compose project " + namespace.Labels[object.ComposeProjectLabel],
+			field:   annotations.to(object.AdoptAnnotation),
+		})
+	}
+	volumes, _ := object.DockerVolumesOf(namespace) // validated
+	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
+		if volume := volumes[claim]; adopts || volume.External {
+			grants = append(grants, grant{
+				message: "can write to the Docker volume " + volume.Name,
+				field:   annotations.to(object.DockerVolumesAnnotation),
+			})
+		}
+	}
+	return grants
+}

@@ -1,0 +1,94 @@
+package sched
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// unknownNode is the name of no node.
+const unknownNode = "?"
+
+// projectNode returns the only node on which a Pod's Compose project lets it run, or "" if any will do.
+func (v *clusterView) projectNode(p *corev1.Pod) string {
+	if node, isPinned := tables.ProjectNode(v.current, p); isPinned {
+		return cmp.Or(node, unknownNode)
+	}
+	return ""
+}
+
+// describeProjectNode explains which node an unschedulable Pod must run on because of its project, or returns "".
+func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
+	node, isPinned := tables.ProjectNode(v.current, p)
+	project := p.Labels[object.ComposeProjectLabel]
+	switch {
+	case !isPinned:
+		return ""
+	case node == "":
+		const text = " Project %s has data that only one node has, and the cluster cannot tell which: %s."
+		return fmt.Sprintf(text, project, object.NodeAdvice(""))
+	}
+	const text = " Project %s runs only on node %s%s. To change that, set x-mainstay.node; host paths are not copied."
+	return fmt.Sprintf(text, project, node, v.describeNodeProblem(node))
+}
+
+// nodeOfSharedVolumes returns the node on which a project's claim must get its volume, or "". If one service mounts the
+// volumes of two others, those two must not create them on different nodes.
+func (v *clusterView) nodeOfSharedVolumes(p *corev1.Pod, claim string) string {
+	if tables.ProjectOf(v.current, p) == nil {
+		return ""
+	}
+	groups := claimsByService(v.current, p.Namespace)
+	for related, i := []string{claim}, 0; i < len(related); i++ {
+		key := state.Key{Namespace: p.Namespace, Name: related[i]}
+		if volume := volumes.LastVolume(v.current, key); volume != nil && object.VolumeNode(volume) != "" {
+			return object.VolumeNode(volume)
+		}
+		groups = slices.DeleteFunc(groups, func(claims []string) bool {
+			isRelated := slices.Contains(claims, key.Name)
+			if isRelated {
+				related = append(related, claims...)
+			}
+			return isRelated
+		})
+	}
+	return ""
+}
+
+// claimsByService returns the claims of each Deployment and each Job in a namespace.
+func claimsByService(r state.Reader, namespace string) (groups [][]string) {
+	add := func(template *corev1.PodTemplateSpec) {
+		var claims []string
+		for _, claim := range object.Claims(&corev1.Pod{Spec: template.Spec}) {
+			claims = append(claims, claim)
+		}
+		groups = append(groups, claims)
+	}
+	for d := range state.List[*appsv1.Deployment](r, namespace) {
+		add(&d.Spec.Template)
+	}
+	for job := range state.List[*batchv1.Job](r, namespace) {
+		add(&job.Spec.Template)
+	}
+	return groups
+}
+
+// lacksImageClaim reports whether a claim is for the VOLUMEs of an image, and does not exist. hasData is set if it is
+// about to be created for a volume that it had before.
+func (v *clusterView) lacksImageClaim(p *corev1.Pod, claim string) (lacks, hasData bool) {
+	key := state.Key{Namespace: p.Namespace, Name: claim}
+	if _, exists := state.Get[*corev1.PersistentVolumeClaim](v.current, key); exists ||
+		!object.IsImageClaim(p.Annotations, &p.Spec, claim) {
+		return false, false
+	}
+	return true, volumes.LastVolume(v.current, key) != nil
+}

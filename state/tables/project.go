@@ -1,0 +1,76 @@
+package tables
+
+import (
+	"cmp"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// ProjectOf returns the Namespace of a Pod that belongs to a Compose project, or nil.
+func ProjectOf(r state.Reader, pod *corev1.Pod) *corev1.Namespace {
+	if pod.Labels[object.ComposeProjectLabel] == "" {
+		return nil
+	}
+	namespace, _ := state.Get[*corev1.Namespace](r, state.Key{Name: pod.Namespace})
+	return namespace
+}
+
+// ProjectNode reports whether a Pod must run on the node of its Compose project, and returns that node. The node is ""
+// if the cluster cannot tell which one has the project's data.
+func ProjectNode(r state.Reader, pod *corev1.Pod) (node string, isPinned bool) {
+	namespace := ProjectOf(r, pod)
+	switch {
+	case namespace == nil || object.PinnedNode(pod) != "": // a DaemonSet has chosen the node
+		return "", false
+	case !object.LacksNode(namespace):
+		node = namespace.Annotations[object.ProjectNodeAnnotation]
+		return node, node != ""
+	}
+	if node = KnownProjectNode(r, namespace); node == "" {
+		node = onlyNodeEver(r)
+	}
+	return node, true
+}
+
+// KnownProjectNode returns the node that a project names, has been assigned, or has all its Pods on. Otherwise it
+// returns "". After a rebuild, only the Pods can tell.
+func KnownProjectNode(r state.Reader, namespace *corev1.Namespace) string {
+	a := namespace.Annotations
+	if node := cmp.Or(a[object.ProjectNodeAnnotation], a[object.AssignedNodeAnnotation]); node != "" {
+		return node
+	}
+	found := ""
+	for pod := range state.List[*corev1.Pod](r, namespace.Name) {
+		switch node := pod.Spec.NodeName; {
+		case node == "" || pod.Labels[object.ComposeProjectLabel] == "" || object.PinnedNode(pod) != "":
+		case found != "" && node != found:
+			return ""
+		default:
+			found = node
+		}
+	}
+	return found
+}
+
+// onlyNodeEver returns the cluster's only node, unless it has joined beside another one. Otherwise it returns "". A
+// rebuilt cluster has forgotten its other nodes, but each node keeps its Pod range, and the first one got the lowest.
+func onlyNodeEver(r state.Reader) string {
+	if state.Len[*corev1.Node](r) != 1 {
+		return ""
+	}
+	all := object.DefaultPodCIDR
+	if cluster := Cluster(r); cluster != nil {
+		all = cmp.Or(cluster.Spec.PodCIDR, all)
+	}
+	lowest, _ := netip.ParsePrefix(all) // validated
+	for node := range state.List[*corev1.Node](r, "") {
+		if own, err := netip.ParsePrefix(node.Spec.PodCIDR); err != nil || own.Contains(lowest.Masked().Addr()) {
+			return node.Name
+		}
+	}
+	return ""
+}

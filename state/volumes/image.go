@@ -1,0 +1,42 @@
+package volumes
+
+import (
+	"maps"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// ImageClaim returns the claim of this name with which a Pod keeps the VOLUMEs of an image, or nil if its Deployment
+// has no such claim. The claim is deleted with the Deployment.
+func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.PersistentVolumeClaim {
+	creator, top := tables.Owners(r, pod)
+	d, ok := top.(*appsv1.Deployment)
+	if !ok {
+		return nil
+	}
+	template := tables.TemplateOf(r, creator, pod) // A node may have invented the Pod's own spec.
+	if !object.IsImageClaim(template.Annotations, &template.Spec, name) {
+		return nil
+	}
+	claim := &corev1.PersistentVolumeClaim{}
+	claim.Namespace, claim.Name = pod.Namespace, name
+	claim.Labels = maps.Clone(d.Spec.Selector.MatchLabels)
+	claim.Annotations = map[string]string{object.SizeAnnotation: object.OpenSize}
+	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, object.KindOf(d).GroupVersionKind)}
+	claim.Spec = corev1.PersistentVolumeClaimSpec{
+		AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+		StorageClassName: ptr.To(object.DefaultStorageClass),
+		VolumeMode:       ptr.To(corev1.PersistentVolumeFilesystem),
+	}
+	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
+	claim.Status.Phase = corev1.ClaimPending
+	return claim
+}
