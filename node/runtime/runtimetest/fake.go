@@ -37,6 +37,7 @@ type Behaviour struct {
 	Output      string // what Logs returns
 
 	HealthCheck *runtime.HealthCheck // its image's
+	HasVolume   bool                 // its image has a VOLUME that no mount covers
 }
 
 // Call is a call of one of runtime.Runtime's methods, as Intercept and Calls see it.

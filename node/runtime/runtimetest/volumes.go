@@ -15,7 +15,11 @@ import (
 
 // mount creates the volumes of the claims that a container uses. The caller holds mu.
 func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
-	for _, m := range cfg.Container.VolumeMounts {
+	mounts, kept := cfg.Container.VolumeMounts, object.ImageVolume(cfg.Pod.Annotations, cfg.Container.Name)
+	if kept != "" && f.behave(cfg).HasVolume {
+		mounts = append(slices.Clip(mounts), corev1.VolumeMount{Name: kept})
+	}
+	for _, m := range mounts {
 		i := slices.IndexFunc(cfg.Pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name })
 		if i < 0 || cfg.Pod.Spec.Volumes[i].PersistentVolumeClaim == nil {
 			continue
@@ -31,7 +35,9 @@ func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 			}
 			pod.claims[claim] = given.Name
 		}
-		if _, exists := f.volumes[pod.claims[claim]]; !exists {
+		if _, exists := f.volumes[pod.claims[claim]]; !exists && m.Name == kept {
+			return &runtime.WaitError{Reason: object.RequestingVolume, Message: "waiting for claim " + claim}
+		} else if !exists {
 			return &runtime.MountError{Volume: m.Name, Err: fmt.Errorf("PVC %s is not bound", claim)}
 		}
 	}

@@ -1,0 +1,257 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// projectCluster runs the Compose project shop in virtual time. The image app:2 has a VOLUME.
+type projectCluster struct {
+	*lifeCluster
+	git      *lifeRepo
+	takeover atomic.Pointer[object.Takeover] // the last one that a node got
+}
+
+// runProject starts a cluster that has only the node n1.
+func runProject(t *testing.T, compose string, test func(*testing.T, *projectCluster)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := &projectCluster{git: newLifeRepo(t)}
+		c.lifeCluster = newLifeCluster(t, c.git.dir, nil)
+		for _, n := range c.nodes {
+			n.engine.Behave(c.behave)
+			n.stop = func() {}
+		}
+		t.Cleanup(func() {
+			c.nodes["n1"].stop()
+			c.nodes["n2"].stop()
+			c.stop()
+			c.peers.Wait()
+		})
+		c.git.commit(projectFiles(compose, ""), "begin")
+		c.startServer()
+		c.join("n1")
+		test(t, c)
+	})
+}
+
+func (c *projectCluster) behave(cfg runtime.ContainerConfig) runtimetest.Behaviour {
+	for _, volume := range cfg.Volumes {
+		if takeover, ok := object.TakeoverOf(&volume); ok {
+			c.takeover.Store(&takeover)
+		}
+	}
+	return runtimetest.Behaviour{HasVolume: cfg.Container.Image == "app:2"}
+}
+
+func projectFiles(compose, manifests string) map[string][]byte {
+	files := map[string][]byte{"shop/compose.yaml": []byte(compose)}
+	if manifests != "" {
+		files["cluster.yaml"] = []byte(manifests)
+	}
+	return files
+}
+
+func (c *projectCluster) settle() {
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+func (c *projectCluster) join(node string) {
+	c.startAgent(node)
+	c.settle()
+}
+
+func (c *projectCluster) push(compose, manifests string) {
+	c.git.commit(projectFiles(compose, manifests), "change")
+	c.settle()
+}
+
+// rebuild stops everything, and starts a server without a store.
+func (c *projectCluster) rebuild() {
+	c.nodes["n1"].stop()
+	c.nodes["n2"].stop()
+	c.stop()
+	must(c.t, os.RemoveAll(filepath.Join(c.dataDir, "raft")))
+	c.startServer()
+}
+
+func (c *projectCluster) view() state.Reader { return c.server.Load().store.View() }
+
+// describe returns what the tests compare: each Pod's node or problem, the claims, and why the head was rejected.
+func (c *projectCluster) describe() string {
+	var lines []string
+	for pod := range state.List[*corev1.Pod](c.view(), "shop") {
+		line := pod.Labels[object.ComposeServiceLabel] + " runs on " + pod.Spec.NodeName
+		if !object.PodReady(pod) {
+			line = pod.Labels[object.ComposeServiceLabel] + " waits: " + object.DiagnosePod(pod).Summary()
+		}
+		lines = append(lines, line)
+	}
+	for volume := range state.List[*corev1.PersistentVolume](c.view(), "") {
+		lines = append(lines, fmt.Sprintf("%s is %s on %s", volume.Spec.ClaimRef.Name, volume.Status.Phase,
+			object.VolumeNode(volume)))
+	}
+	for revision := range state.List[*object.Revision](c.view(), "") {
+		for _, p := range revision.Status.Problems {
+			lines = append(lines, fmt.Sprintf("%s:%d: %s", p.Path, p.Line, p.Message))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+func (c *projectCluster) want(parts ...string) {
+	c.t.Helper()
+	for _, part := range parts {
+		if got := c.describe(); !strings.Contains(got, part) {
+			c.t.Fatalf("want %q in:\n%s", part, got)
+		}
+	}
+}
+
+func (c *projectCluster) wantStarts(node string, want int) {
+	c.t.Helper()
+	calls := slices.DeleteFunc(c.nodes[node].engine.Calls(), func(call runtimetest.Call) bool {
+		return call.Method != "StartContainer"
+	})
+	if len(calls) != want {
+		c.t.Fatalf("%d containers were started on %s, want %d:\n%s", len(calls), node, want, c.describe())
+	}
+}
+
+const (
+	hostPathProject = "services:\n  web: {image: app:1}\n  db:\n    image: app:1\n    volumes: [/srv/db:/data]\n"
+	drainedNode     = "{apiVersion: v1, kind: Node, metadata: {name: n1}, " +
+		"spec: {taints: [{key: retired, effect: NoExecute}]}}"
+)
+
+func TestP13ProjectWithHostPathsStaysOnItsNode(t *testing.T) {
+	runProject(t, hostPathProject, func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		c.rebuild()
+		c.join("n2")
+		time.Sleep(10 * time.Minute)
+		c.want("db waits", "x-mainstay: {node: NAME}")
+		c.join("n1")
+		c.want("db runs on n1\nweb runs on n1")
+		c.wantStarts("n1", 2)
+
+		c.push(hostPathProject, drainedNode)
+		c.want("db waits", "Project shop runs only on node n1")
+		c.push(hostPathProject, "")
+		c.want("db runs on n1\nweb runs on n1")
+		c.push(hostPathProject+"x-mainstay: {node: n1}\n", "")
+		c.push(hostPathProject+"x-mainstay: {node: misspelled}\n", "")
+		c.want("db runs on n1\nweb runs on n1")
+		c.wantStarts("n1", 4)
+		c.wantStarts("n2", 0)
+
+		c.push(hostPathProject+"x-mainstay: {node: n2}\n", "")
+		c.want("db runs on n2\nweb runs on n2")
+	})
+}
+
+func TestProjectWithHostPathsNamesOneOfSeveralNodes(t *testing.T) {
+	runProject(t, "services: {web: {image: app:1}}", func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		c.push(hostPathProject, "")
+		c.want("shop/compose.yaml:5: ", "the cluster has 2: add `x-mainstay: {node: n1}`")
+	})
+}
+
+func TestP13ImageVolumesAreKept(t *testing.T) {
+	const stateless = "services:\n  web: {image: app:1}\n"
+	const project = stateless + "  db: {image: app:2}\n"
+	runProject(t, project, func(t *testing.T, c *projectCluster) {
+		c.want("db runs on n1\ndb.image is Bound on n1\nweb runs on n1")
+		if claims := state.Len[*corev1.PersistentVolumeClaim](c.view()); claims != 1 {
+			t.Errorf("%d claims, want none for web", claims)
+		}
+		c.join("n2")
+		c.push(stateless, "")
+		c.want("db.image is Released on n1")
+		c.push(project, "")
+		c.want("db runs on n1\ndb.image is Bound on n1\nweb runs on n1")
+
+		c.rebuild()
+		c.join("n1")
+		c.join("n2")
+		c.want("db runs on n1\ndb.image is Bound on n1\nweb runs on n1")
+		c.push(project, drainedNode)
+		c.want("db runs on n2\ndb.image is Bound on n2\ndb.image is Released on n1\nweb runs on n2")
+	})
+}
+
+func TestImageVolumeWaitsForItsNodeAfterRebuild(t *testing.T) {
+	const project = "services: {db: {image: app:2}, web: {image: app:1, deploy: {mode: global}}}"
+	const nodes = "{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" +
+		"{apiVersion: v1, kind: Node, metadata: {name: n2}}"
+	runProject(t, project, func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		c.push(project, nodes)
+		c.rebuild()
+		c.join("n2")
+		time.Sleep(10 * time.Minute)
+		c.want("db waits", "waiting for node n1")
+		c.join("n1")
+		c.want("db runs on n1\ndb.image is Bound on n1\nweb runs")
+	})
+}
+
+func TestServicesThatShareVolumesShareANode(t *testing.T) {
+	runProject(t, "services: {web: {image: app:1}}", func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		c.push(`
+services:
+  a: {image: app:1, volumes: [one:/one], deploy: {resources: {reservations: {cpus: "1"}}}}
+  b: {image: app:1, volumes: [two:/two], deploy: {resources: {reservations: {cpus: "0.5"}}}}
+  c: {image: app:1, volumes: [one:/one, two:/two], depends_on: [a, b]}
+volumes: {one: , two: }`, "")
+		c.want("c runs on")
+	})
+}
+
+func TestTakeoverWaitsAndSaysWhy(t *testing.T) {
+	const project = "services: {db: {image: app:1, volumes: [data:/data]}}\nvolumes: {data: }\n"
+	runProject(t, "services: {web: {image: app:1}}", func(t *testing.T, c *projectCluster) {
+		var isStopped atomic.Bool
+		c.nodes["n1"].engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
+			if call.Method == "EnsureSandbox" && !isStopped.Load() {
+				return &runtime.WaitError{Reason: object.WaitingForTakeover, Message: "stop Compose"}
+			}
+			return nil
+		})
+		c.push(project, "")
+		c.want("db waits: WaitingForTakeover: stop Compose")
+		c.push(project+"x-mainstay: {adopt: true}", "")
+		revision, _ := state.Get[*object.Revision](c.view(), state.Key{Name: tables.Cluster(c.view()).Status.Revision})
+		if !strings.Contains(revision.Status.Message, "stop Compose") {
+			t.Errorf("the revision is %s: %s", revision.Status.Phase, revision.Status.Message)
+		}
+
+		isStopped.Store(true)
+		time.Sleep(2 * time.Second)
+		c.want("db runs on n1")
+		want := object.Takeover{DockerVolume: object.DockerVolume{Name: "shop_data"}, Project: "shop", Adopt: true}
+		if got := c.takeover.Load(); got == nil || *got != want {
+			t.Errorf("the node got %+v, want %+v", got, want)
+		}
+	})
+}
