@@ -61,7 +61,10 @@ func (c *projectCluster) behave(cfg runtime.ContainerConfig) runtimetest.Behavio
 }
 
 func projectFiles(compose, manifests string) map[string][]byte {
-	files := map[string][]byte{"shop/compose.yaml": []byte(compose)}
+	files := map[string][]byte{
+		"mainstay.yaml":     []byte("{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: lives}}"),
+		"shop/compose.yaml": []byte(compose),
+	}
 	if manifests != "" {
 		files["cluster.yaml"] = []byte(manifests)
 	}

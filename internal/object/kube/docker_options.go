@@ -149,6 +149,9 @@ func (c *optionCheck) checkContainerOptions(o *object.ContainerOptions) {
 	c.checkLifecycle(o)
 	c.checkTmpfs(o)
 	c.checkMounts(o)
+	c.require(slices.ContainsFunc(c.spec.Volumes, func(v corev1.Volume) bool {
+		return v.Name == o.ImageVolumes && v.PersistentVolumeClaim != nil
+	}), "imageVolumes", "must name a volume of the Pod that has a persistentVolumeClaim")
 	c.checkDevices(o)
 	c.checkSysctls(o)
 	c.checkLimits(o)
