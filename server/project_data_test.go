@@ -143,6 +143,8 @@ const (
 	hostPathProject = "services:\n  web: {image: app:1}\n  db:\n    image: app:1\n    volumes: [/srv/db:/data]\n"
 	drainedNode     = "{apiVersion: v1, kind: Node, metadata: {name: n1}, " +
 		"spec: {taints: [{key: retired, effect: NoExecute}]}}"
+	twoNodes = "{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" +
+		"{apiVersion: v1, kind: Node, metadata: {name: n2}}"
 )
 
 func TestP13ProjectWithHostPathsStaysOnItsNode(t *testing.T) {
@@ -176,6 +178,8 @@ func TestProjectWithHostPathsNamesOneOfSeveralNodes(t *testing.T) {
 		c.join("n2")
 		c.push(hostPathProject, "")
 		c.want("shop/compose.yaml:5: ", "the cluster has 2: add `x-mainstay: {node: n1}`")
+		c.push(hostPathProject, twoNodes)
+		c.want("shop/compose.yaml:5: ", "the repository declares 2")
 	})
 }
 
@@ -204,11 +208,9 @@ func TestP13ImageVolumesAreKept(t *testing.T) {
 
 func TestImageVolumeWaitsForItsNodeAfterRebuild(t *testing.T) {
 	const project = "services: {db: {image: app:2}, web: {image: app:1, deploy: {mode: global}}}"
-	const nodes = "{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" +
-		"{apiVersion: v1, kind: Node, metadata: {name: n2}}"
 	runProject(t, project, func(t *testing.T, c *projectCluster) {
 		c.join("n2")
-		c.push(project, nodes)
+		c.push(project, twoNodes)
 		c.rebuild()
 		c.join("n2")
 		time.Sleep(10 * time.Minute)

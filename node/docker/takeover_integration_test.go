@@ -125,9 +125,10 @@ func (f *fixture) testNamedTakeover(t *testing.T) {
 
 func keepingImageVolumes(name, script string) *corev1.Pod {
 	p := podWith(name, script, database, func(spec *corev1.PodSpec, c *corev1.Container) {
-		claim := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
+		claim := corev1.Volume{Name: "kept"}
+		claim.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
 		emptyDir(corev1.VolumeMount{})(spec, c) // above the VOLUME
-		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: "kept", VolumeSource: claim})
+		spec.Volumes = append(spec.Volumes, claim)
 	})
 	p.Annotations = map[string]string{}
 	object.ContainerOptions{ImageVolumes: "kept"}.Annotate(p.Annotations, p.Spec.Containers[0].Name)

@@ -264,7 +264,7 @@ func (m *Manager) allAdopted() (names []string, _ error) {
 	return names, err
 }
 
-// eraseLocal deletes a volume's own files. The Docker volumes that it has adopted stay, and belong to their owner again.
+// eraseLocal deletes a volume's own files. The Docker volumes that it has adopted stay, unprotected.
 func (m *Manager) eraseLocal(ctx context.Context, name string) error {
 	adopted, _ := m.local.Adopted(name) // A damaged volume must be erased, too.
 	if err := m.local.Erase(ctx, name); err != nil || len(adopted) == 0 {
