@@ -49,7 +49,7 @@ func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *
 	r := &repo{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}, Spec: spec}
 	cluster.Status.Level = object.Level
-	r.store = statetest.New(t, cluster)
+	r.store = statetest.NewAt(t, storeTime, cluster)
 	statetest.Put(t, r.store, append(reported, nodeThatIsReady("n1"))...)
 	r.settler = engine.NewSerialRunner(r.store, append(garbagecollector.Controllers(),
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),

@@ -29,6 +29,9 @@ type sim struct {
 	stuck       func(*corev1.Pod) bool // Pods that never become Ready
 }
 
+// storeTime is the creation time of all objects in a sim or a repo. Their controllers start years later.
+var storeTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
 func newSim(t *testing.T, controllers ...engine.Controller) *sim {
 	s := &sim{
 		t:           t,
@@ -36,7 +39,7 @@ func newSim(t *testing.T, controllers ...engine.Controller) *sim {
 		controllers: controllers,
 		stuck:       func(*corev1.Pod) bool { return false },
 	}
-	s.store = statetest.New(t)
+	s.store = statetest.NewAt(t, storeTime)
 	for _, name := range []string{"n1", "n2"} {
 		s.put(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}})
 	}

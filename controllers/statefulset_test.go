@@ -43,7 +43,7 @@ func statefulSetOf(replicas int32) *appsv1.StatefulSet {
 
 func newSetSim(t *testing.T, set *appsv1.StatefulSet) *sim {
 	s := newSim(t, statefulset.Controller(), prepull.Controller())
-	s.now = time.Now() // The store's clock sets a Pod's creation time, which the controller compares with s.now.
+	s.now = storeTime // The controller compares a Pod's creation time with s.now.
 	s.put(currentCluster(), set)
 	return s
 }

@@ -42,6 +42,13 @@ func New(t testing.TB, objects ...object.Object) *state.Store {
 	return Run(t, state.New(tables.Schema(), time.Now), objects...)
 }
 
+// NewAt is like New, but the store's clock stands still. A test that keeps its own time needs that: otherwise creation
+// times, which are whole seconds, would depend on when the test runs.
+func NewAt(t testing.TB, now time.Time, objects ...object.Object) *state.Store {
+	t.Helper()
+	return Run(t, state.New(tables.Schema(), func() time.Time { return now }), objects...)
+}
+
 // Run lets a store accept writes until the test ends, and writes objects to it. The test fails if any code changes a
 // stored object instead of a copy.
 func Run(t testing.TB, s *state.Store, objects ...object.Object) *state.Store {
