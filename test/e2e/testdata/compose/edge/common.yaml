@@ -1,0 +1,4 @@
+services:
+  base:
+    image: witness:1
+    environment: {INHERITED: "1"}

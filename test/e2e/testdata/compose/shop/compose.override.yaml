@@ -1,0 +1,3 @@
+services:
+  api:
+    environment: {FROM_OVERRIDE: "yes"}
