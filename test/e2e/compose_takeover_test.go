@@ -76,7 +76,8 @@ func TestP13ComposeDatabaseIsTakenOverWithItsData(t *testing.T) {
 	waits("adopt: true")
 
 	c.compose(t, "shop", "up", "--detach")
-	adopted := c.commit(t, "adopt", map[string]string{"shop/compose.yaml": "x-mainstay: {adopt: true}\n" + databaseProject})
+	const adopt = "x-mainstay: {adopt: true}\n"
+	adopted := c.commit(t, "adopt", map[string]string{"shop/compose.yaml": adopt + databaseProject})
 	waits("docker compose (down|stop)")
 	write("waiting")
 	c.compose(t, "shop", "down")

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The same projects run under docker-compose and under Mainstay, and their containers must see the same: at first, after
-// a change that replaces some of them, and when they are removed.
+// The same projects run under docker-compose and under Mainstay, and their containers must see the same: at first,
+// after a change that replaces some of them, and when they are removed.
 func TestComposeProjectsBehaveAsUnderCompose(t *testing.T) {
 	t.Parallel()
 	w := newWitnesses(t)
