@@ -143,7 +143,7 @@ const (
 	hostPathProject = "services:\n  web: {image: app:1}\n  db:\n    image: app:1\n    volumes: [/srv/db:/data]\n"
 	drainedNode     = "{apiVersion: v1, kind: Node, metadata: {name: n1}, " +
 		"spec: {taints: [{key: retired, effect: NoExecute}]}}"
-	twoNodes = "{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" +
+	declaredNodes = "{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" +
 		"{apiVersion: v1, kind: Node, metadata: {name: n2}}"
 )
 
@@ -178,7 +178,7 @@ func TestProjectWithHostPathsNamesOneOfSeveralNodes(t *testing.T) {
 		c.join("n2")
 		c.push(hostPathProject, "")
 		c.want("shop/compose.yaml:5: ", "the cluster has 2: add `x-mainstay: {node: n1}`")
-		c.push(hostPathProject, twoNodes)
+		c.push(hostPathProject, declaredNodes)
 		c.want("shop/compose.yaml:5: ", "the repository declares 2")
 	})
 }
@@ -210,7 +210,7 @@ func TestImageVolumeWaitsForItsNodeAfterRebuild(t *testing.T) {
 	const project = "services: {db: {image: app:2}, web: {image: app:1, deploy: {mode: global}}}"
 	runProject(t, project, func(t *testing.T, c *projectCluster) {
 		c.join("n2")
-		c.push(project, twoNodes)
+		c.push(project, declaredNodes)
 		c.rebuild()
 		c.join("n2")
 		time.Sleep(10 * time.Minute)
