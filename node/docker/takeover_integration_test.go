@@ -118,9 +118,24 @@ func (f *fixture) testNamedTakeover(t *testing.T) {
 		t.Errorf("a backup has read %q", got)
 	}
 
+	f.testDockerVolumeIsNewerThanBackup(t, takingOver("restored", takeover))
 	check(t, f.EraseVolume(ctx, "named"))
 	check(t, f.engine.forceRemove(ctx, f.composeUp(t, "shop", busybox, "grep new /v/rows", "shop_data:/v")))
 	check(t, f.engine.cli().VolumeRemove(ctx, "shop_data", false)) // nothing holds it any more
+}
+
+// A cluster that has lost its data directory restores each claim, although the Docker volume is still there.
+func (f *fixture) testDockerVolumeIsNewerThanBackup(t *testing.T, pv corev1.PersistentVolume) {
+	restored := pv.DeepCopy()
+	restored.Annotations = map[string]string{object.RestoredFromAnnotation: "history"}
+	dir, err := f.StageVolume(t.Context(), restored)
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(dir, "rows"), []byte("old\n"), 0o644))
+	check(t, f.PublishVolume(t.Context(), restored))
+	if got := f.withPV(pv).runScript(t, "restored", "cat /v/rows"); got != "old\nnew\n" {
+		t.Errorf("after a restore, the Pod has read %q", got)
+	}
+	check(t, f.EraseVolume(t.Context(), pv.Name))
 }
 
 func keepingImageVolumes(name, script string) *corev1.Pod {
