@@ -58,11 +58,18 @@ PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 # The detector would also sleep for a second whenever a process exits. Its reports need no debug information.
 RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACE_FLAGS := -race -gcflags=all=-dwarf=false -tags integration,kustomize_disable_go_plugin_support
-RACE_PACKAGES = $$($(GO) list -tags integration ./... | grep -vE '/test/(e2e|compat|gettingstarted)$$')
+# These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
+# concurrently, in the tests of server and gitsync/load.
+PURE := ./controllers/... ./plan/... ./sched ./gitsync/load/policy ./gitsync/load/source/... ./internal/object/... \
+	./internal/ingress/...
+NOT_PURE := ./controllers/engine ./controllers/autoscaler ./gitsync/load/source/helm
+RACE_PACKAGES = $(NOT_PURE) $$($(GO) list -tags integration ./... | \
+	grep -vxF "$$($(GO) list $(PURE) ./test/e2e ./test/compat ./test/gettingstarted)")
 # These mostly wait, so they start first.
 SLOW := ./node/docker ./server ./node/network/...
-integration: ## part of test-all: every package with the race detector and real engines
+integration: ## part of test-all: long random tests, real engines and the race detector
 	hack/prerequisites.sh test
+	$(TEST) -tags integration -vet=off $(PURE)
 	$(STATIC) $(TOOL) gotestsum --format standard-quiet --raw-command -- env $(RACE) $(GO) test $(RACE_FLAGS) \
 		-json -vet=off -p $(PACKAGES) -parallel 4 -timeout 45m $(SLOW) $(RACE_PACKAGES)
 
