@@ -1,7 +1,9 @@
 package docker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -29,7 +32,11 @@ type containerManager struct {
 
 // StartContainer implements runtime.Runtime. It makes three calls to the engine if all goes well.
 func (cm *containerManager) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
-	if err := cm.startContainer(ctx, s, cfg); err != nil {
+	err := cm.startContainer(ctx, s, cfg)
+	if wait, ok := errors.AsType[*runtime.WaitError](err); ok && wait.Reason == object.WaitingForTakeover {
+		err = cmp.Or(cm.sandboxes.yieldToCompose(ctx, cfg.Pod), err)
+	}
+	if err != nil {
 		return fmt.Errorf("start container %s of pod %s: %w", cfg.Container.Name, podName(cfg.Pod), err)
 	}
 	return nil

@@ -72,6 +72,20 @@ func (e *engine) checkComposeStopped(ctx context.Context, p *corev1.Pod) error {
 		project, describeContainers(running))
 }
 
+// yieldToCompose stops the sandbox of a waiting Pod if Compose runs its project again, and returns why. The sandbox
+// would otherwise receive the connections to the project's ports. A Pod that has started a container keeps it.
+func (sm *sandboxManager) yieldToCompose(ctx context.Context, p *corev1.Pod) error {
+	why := sm.engine.checkComposeStopped(ctx, p)
+	if _, isRunning := errors.AsType[*runtime.WaitError](why); !isRunning {
+		return why
+	}
+	containers, err := sm.engine.list(ctx, labelUID+"="+string(p.UID))
+	if err == nil && len(containers) == 1 {
+		err = sm.EndSandbox(ctx, p.UID)
+	}
+	return cmp.Or(err, why)
+}
+
 // describeContainers names a few containers.
 func describeContainers(list []container.Summary) string {
 	const shown = 3
