@@ -40,6 +40,7 @@ func TestP13ComposeDatabaseIsTakenOverWithItsData(t *testing.T) {
 	c.host.PostgresImage(t, "postgres:15")
 	c.buildImage(t, "postgres:official", map[string]string{"Dockerfile": officialLayout, "data/README": "data"})
 	sql := func(statement string) (out string) {
+		t.Helper()
 		eventually(t, statement, func() (err error) {
 			address := "host=127.0.0.1 port=" + databasePort + " user=postgres connect_timeout=10"
 			out, err = c.run(testhost.PostgresProgram(t, "psql"), "-XqAt", "-d", address, "-c", statement)
@@ -70,7 +71,7 @@ func TestP13ComposeDatabaseIsTakenOverWithItsData(t *testing.T) {
 	write("compose")
 
 	c.up(t)
-	waits("docker compose (down|stop)")
+	waits("docker compose -p shop stop")
 	write("beside")
 	c.compose(t, "shop", "down")
 	waits("adopt: true")
@@ -78,7 +79,7 @@ func TestP13ComposeDatabaseIsTakenOverWithItsData(t *testing.T) {
 	c.compose(t, "shop", "up", "--detach")
 	const adopt = "x-mainstay: {adopt: true}\n"
 	adopted := c.commit(t, "adopt", map[string]string{"shop/compose.yaml": adopt + databaseProject})
-	waits("docker compose (down|stop)")
+	waits("docker compose -p shop stop")
 	write("waiting")
 	c.compose(t, "shop", "down")
 	c.converge(t, adopted)

@@ -39,6 +39,7 @@ func TestComposeProjectsBehaveAsUnderCompose(t *testing.T) {
 	observe := func() []string { return w.observe(t) }
 
 	check(t, os.RemoveAll(w.hostDir))
+	w.git(t, "reset", "--hard")
 	w.git(t, "clean", "-dfq")
 	w.commit(t, "variables", w.variables("first"))
 	w.up(t)

@@ -153,10 +153,10 @@ func (w *witnesses) observe(t testing.TB) []string {
 	for _, name := range witnessNames {
 		query.Add("peer", name+"="+name)
 	}
-	for _, service := range []string{"db", "proxy", "retry", "web"} { // each has one address
+	for _, service := range []string{"db", "helper", "proxy", "retry"} { // each has one address, and no published port
 		out, _ := w.docker(t, "exec", ids[service], "sh", "-c", `ip -o -4 address show scope global | awk '{print $4}'`)
 		address, _, _ := strings.Cut(strings.TrimSpace(out), "/")
-		query.Add("peer", "address of "+service+"="+address+":8080")
+		query.Add("peer", "address of "+service+"="+address+":"+witnessPorts[service])
 	}
 	reports := make([][]string, len(services))
 	var group sync.WaitGroup

@@ -48,7 +48,8 @@ func reportLines(w io.Writer, name string, prefixes ...string) {
 
 func reportProcess(w io.Writer) {
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
-		if !strings.HasPrefix(variable, "HOSTNAME=") {
+		// docker-compose 1 adds a hint for Swarm to a container that it replaces.
+		if !strings.HasPrefix(variable, "HOSTNAME=") && !strings.HasPrefix(variable, "affinity:") {
 			fmt.Fprintf(w, "variable %q\n", variable)
 		}
 	}
