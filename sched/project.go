@@ -8,7 +8,10 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -20,10 +23,30 @@ const unknownNode = "?"
 
 // projectNode returns the only node on which a Pod's Compose project lets it run, or "" if any will do.
 func (v *clusterView) projectNode(p *corev1.Pod) string {
+	if tables.ProjectOf(v.current, p) != nil && isSurplus(v.current, p) {
+		return unknownNode
+	}
 	if node, isPinned := tables.ProjectNode(v.current, p); isPinned {
 		return cmp.Or(node, unknownNode)
 	}
 	return ""
+}
+
+// isSurplus reports whether a Pod's ReplicaSet has enough Pods on nodes, and is about to delete it. That is so when a
+// node returns late to a rebuilt cluster. The Pod would start beside the one that it stands in for, on the same files.
+func isSurplus(r state.Reader, p *corev1.Pod) bool {
+	creator, _ := tables.Owners(r, p)
+	rs, ok := creator.(*appsv1.ReplicaSet)
+	if !ok || p.UID == "" { // FindNodes asks for the successor of a running Pod.
+		return false
+	}
+	missing, selector := ptr.Deref(rs.Spec.Replicas, 1), labels.SelectorFromValidatedSet(rs.Spec.Selector.MatchLabels)
+	for other := range state.List[*corev1.Pod](r, p.Namespace) {
+		if other.Spec.NodeName != "" && podcontrol.Active(other) && selector.Matches(labels.Set(other.Labels)) {
+			missing--
+		}
+	}
+	return missing <= 0
 }
 
 // describeProjectNode explains which node an unschedulable Pod must run on because of its project, or returns "".
