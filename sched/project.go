@@ -26,8 +26,30 @@ func (v *clusterView) projectNode(p *corev1.Pod) string {
 	if tables.ProjectOf(v.current, p) != nil && isSurplus(v.current, p) {
 		return unknownNode
 	}
-	if node, isPinned := tables.ProjectNode(v.current, p); isPinned {
-		return cmp.Or(node, unknownNode)
+	node, isPinned := tables.ProjectNode(v.current, p)
+	switch {
+	case !isPinned:
+		return ""
+	case stoppingElsewhere(v.current, p, node) != "":
+		return unknownNode
+	}
+	return cmp.Or(node, unknownNode)
+}
+
+// stoppingElsewhere returns a Ready node other than home on which a Pod of p's service is stopping, or "". Both Pods
+// would use the same files if a host path is a network mount.
+func stoppingElsewhere(r state.Reader, p *corev1.Pod, home string) string {
+	if p.UID == "" { // FindNodes asks for the successor of a running Pod.
+		return ""
+	}
+	for other := range state.List[*corev1.Pod](r, p.Namespace) {
+		if other.DeletionTimestamp == nil || other.Spec.NodeName == home || object.PodFinished(other) ||
+			other.Labels[object.ComposeServiceLabel] != p.Labels[object.ComposeServiceLabel] {
+			continue
+		}
+		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: other.Spec.NodeName}); ok && object.NodeReady(node) {
+			return node.Name
+		}
 	}
 	return ""
 }
@@ -35,10 +57,14 @@ func (v *clusterView) projectNode(p *corev1.Pod) string {
 // isSurplus reports whether a Pod's ReplicaSet has enough Pods on nodes, and is about to delete it. That is so when a
 // node returns late to a rebuilt cluster. The Pod would start beside the one that it stands in for, on the same files.
 func isSurplus(r state.Reader, p *corev1.Pod) bool {
-	creator, _ := tables.Owners(r, p)
+	creator, top := tables.Owners(r, p)
 	rs, ok := creator.(*appsv1.ReplicaSet)
 	if !ok || p.UID == "" { // FindNodes asks for the successor of a running Pod.
 		return false
+	}
+	d, ok := top.(*appsv1.Deployment)
+	if ok && object.ConfigChanges(p.Annotations) == 0 && podcontrol.LostConfigChanges(r, d) > 0 {
+		return true // Its Deployment is about to return to the template of the Pods that run.
 	}
 	missing, selector := ptr.Deref(rs.Spec.Replicas, 1), labels.SelectorFromValidatedSet(rs.Spec.Selector.MatchLabels)
 	for other := range state.List[*corev1.Pod](r, p.Namespace) {
@@ -59,6 +85,9 @@ func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 	case node == "":
 		const text = " Project %s has data that only one node has, and the cluster cannot tell which: %s."
 		return fmt.Sprintf(text, project, object.NodeAdvice(""))
+	}
+	if old := stoppingElsewhere(v.current, p, node); old != "" {
+		return fmt.Sprintf(" The service starts on node %s once it has stopped on node %s.", node, old)
 	}
 	const text = " Project %s runs only on node %s%s. To change that, set x-mainstay.node; host paths are not copied."
 	return fmt.Sprintf(text, project, node, v.describeNodeProblem(node))

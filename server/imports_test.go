@@ -47,7 +47,7 @@ var foreign = map[string]string{
 	"k8s.io/pod-security-admission/":           "gitsync/load/policy",
 	"github.com/hiddeco/sshsig":                "gitsync/verify gitsync/verify/verifytest",
 	"github.com/ProtonMail/go-crypto":          "gitsync/verify",
-	"github.com/miekg/dns":                     "node/network/dns",
+	"github.com/miekg/dns":                     "node/network/dns test/e2e/witness",
 	"github.com/go-acme/lego/":                 "server/issuer/dnsprovider",
 	"github.com/aws/":                          "server/issuer/dnsprovider",
 	"github.com/aws/aws-sdk-go-v2/aws":         "internal/restic server/issuer/dnsprovider",

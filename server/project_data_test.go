@@ -173,6 +173,58 @@ func TestP13ProjectWithHostPathsStaysOnItsNode(t *testing.T) {
 	})
 }
 
+// P15: a commit that names another node converges only when the services run there. They never run on both.
+func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
+	const project = "services:\n  db: {image: app:1, volumes: [/srv/db:/data]}\nx-mainstay: {node: %s}\n"
+	runProject(t, fmt.Sprintf(project, "n1"), func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		c.git.commit(projectFiles(fmt.Sprintf(project, "n2"), ""), "move")
+		store := c.server.Load().store
+		before := tables.Cluster(store.View()).Status.Revision
+		for view := store.View(); ; {
+			nodes := map[string]bool{}
+			for pod := range state.List[*corev1.Pod](view, "shop") {
+				nodes[pod.Spec.NodeName] = object.PodReady(pod)
+			}
+			_, isOnOld := nodes["n1"]
+			if _, isOnNew := nodes["n2"]; isOnOld && isOnNew {
+				t.Fatal("the service has Pods on both nodes")
+			}
+			active, _ := state.Get[*object.Revision](view, state.Key{Name: tables.Cluster(view).Status.Revision})
+			if active.Name != before && active.Status.Phase != object.RevisionActive {
+				if active.Status.Phase != object.RevisionConverged || !nodes["n2"] {
+					t.Fatalf("the commit is %s, and:\n%s", active.Status.Phase, c.describe())
+				}
+				return
+			}
+			var err error
+			view, err = store.Wait(t.Context(), view.Version+1)
+			must(t, err)
+		}
+	})
+}
+
+// P4: the Pod has the counter of a configuration change, which the rebuilt cluster has lost.
+func TestServiceKeepsRunningWhenItsNodeReturnsLate(t *testing.T) {
+	const project = "services:\n  db: {image: app:1, env_file: db.env}\nx-mainstay: {node: n2}\n"
+	runProject(t, "services:\n  db: {image: app:1, profiles: [later]}\n", func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		for _, password := range []string{"first", "second"} {
+			files := projectFiles(project, "")
+			files["shop/db.env"] = []byte("PASSWORD=" + password)
+			c.git.commit(files, "change")
+			c.settle()
+		}
+		c.wantStarts("n2", 2)
+		c.rebuild()
+		c.join("n1")
+		time.Sleep(10 * time.Minute)
+		c.join("n2")
+		c.want("db runs on n2")
+		c.wantStarts("n2", 2)
+	})
+}
+
 func TestProjectWithHostPathsNamesOneOfSeveralNodes(t *testing.T) {
 	runProject(t, "services: {web: {image: app:1}}", func(t *testing.T, c *projectCluster) {
 		c.join("n2")

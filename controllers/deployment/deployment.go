@@ -28,6 +28,7 @@ func Controller() engine.Controller {
 		Triggers: append(podcontrol.OrderTriggers[*appsv1.Deployment](),
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(deploymentsForReplicaSet),
+			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
 		),
