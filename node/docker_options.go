@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// This file holds the agent's part of the Docker options of containers. The runtime carries out the others.
+// This file holds the agent's part of the Docker options of containers. The runtime applies the others.
 
 // Docker's defaults for a health check.
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// This file carries out the Docker options of containers: see object.ContainerOptions.
+// This file applies the Docker options of containers: see object.ContainerOptions.
 
 const (
 	labelLimits      = "mainstay.dev/limits"       // limitOptions as JSON, if any is set

@@ -46,7 +46,7 @@ func (c *converter) setLabels(s *service) {
 	}
 }
 
-// setRestartTime carries out x-mainstay.restarted_at. The services of one Pod restart together.
+// setRestartTime applies x-mainstay.restarted_at. The services of one Pod restart together.
 func (c *converter) setRestartTime(s *service) {
 	const annotation = "kubectl.kubernetes.io/restartedAt"
 	key := s.key.Child(project.ExtensionKey, "restarted_at")

@@ -198,7 +198,7 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 var globalGuard = regexp.MustCompile(`(?s)^entrypoints\b.*\b(middlewares|tls\.options)\b|` +
 	`^tls\.options\.default\b.*clientauth`)
 
-// readTraefikSettings records the entry points, and refuses guards that would be lost. They cannot be carried out,
+// readTraefikSettings records the entry points, and refuses guards that would be lost. They cannot be enforced,
 // because they also apply to the routers of other projects.
 func (c *converter) readTraefikSettings(s *service, settings traefikSettings) {
 	refused, problems := map[string]bool{}, len(c.Problems)
