@@ -60,3 +60,64 @@ func BenchmarkKustomize(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkLargeKustomization loads one kustomization of 1 000 objects, and one of 10 000. ratio compares their CPU
+// times.
+func BenchmarkLargeKustomization(b *testing.B) {
+	b.Run("files", func(b *testing.B) { benchmarkGrowth(b, applications) })
+	b.Run("overlays", func(b *testing.B) { benchmarkGrowth(b, allOverlays) })
+}
+
+func benchmarkGrowth(b *testing.B, tree func(objects int) (files map[string]string, count int)) {
+	r := loadtest.NewRepo(b)
+	cpuSeconds := func(objects int) float64 {
+		files, count := tree(objects)
+		commit := r.Commit(r.Files(files))
+		start := loadtest.CPUTime(b)
+		loadtest.LoadCommit(b, new(load.Loader), r, commit, count)
+		return (loadtest.CPUTime(b) - start).Seconds()
+	}
+	cpuSeconds(100) // the first build also parses the OpenAPI schema
+	var small, large float64
+	for b.Loop() {
+		small += cpuSeconds(1000)
+		large += cpuSeconds(10_000)
+	}
+	b.ReportMetric(small/float64(b.N), "small-cpu-s")
+	b.ReportMetric(large/float64(b.N), "large-cpu-s")
+	b.ReportMetric(large/small, "ratio")
+	b.ReportMetric(0, "ns/op")
+}
+
+// applications returns a kustomization with a file for each four objects. All Deployments use one generated ConfigMap.
+func applications(objects int) (files map[string]string, count int) {
+	files = map[string]string{}
+	text := `namePrefix: shop-
+labels: [{pairs: {team: shop}}]
+images: [{name: hello, newTag: "2"}]
+configMapGenerator: [{name: shared, literals: [a=b]}]
+patches:
+- target: {kind: Deployment}
+  patch: |-
+    - {op: add, path: /spec/template/spec/containers/0/envFrom, value: [{configMapRef: {name: shared}}]}
+resources:
+`
+	for i := range objects / 4 {
+		files[fmt.Sprintf("app-%d.yaml", i)] = loadtest.FourObjects(i)
+		text += fmt.Sprintf("- app-%d.yaml\n", i)
+	}
+	files["kustomization.yaml"] = text
+	return files, objects + 1
+}
+
+// allOverlays returns a kustomization that includes overlays of one base.
+func allOverlays(objects int) (files map[string]string, count int) {
+	n := objects / 20
+	files = overlays(n)
+	text := "resources:\n"
+	for i := range n {
+		text += fmt.Sprintf("- customer-%d\n", i)
+	}
+	files["customers/kustomization.yaml"] = text
+	return files, n * 21
+}

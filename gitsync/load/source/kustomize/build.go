@@ -26,8 +26,9 @@ type build struct {
 	inputs       map[string]*inputFile
 	rendered     map[int]*rendered // the outputs of other units, by index in files
 	hasOwnSchema bool
-	deadline     time.Time // zero if there is no deadline
-	program      string    // see Loader.Program
+	cost         time.Duration // see library.Task
+	deadline     time.Time     // zero if there is no deadline
+	program      string        // see Loader.Program
 	problems     []object.Problem
 	encrypted    []source.EncryptedFile
 	placeholders encrypted.Placeholders // those of all encrypted files

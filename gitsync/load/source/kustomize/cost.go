@@ -27,7 +27,7 @@ const (
 // isTooSlow reports whether there are so many patches and objects that comparing them alone takes too long.
 func (o *origins) isTooSlow() bool { return time.Duration(o.comparisons)*objectCost > library.MaxTime }
 
-// cost estimates the duration of the build, which is quadratic in the number of objects.
+// cost estimates the duration of a build in one part, which is quadratic in the number of objects.
 func (o *origins) cost() time.Duration {
 	passes := 0
 	for _, from := range o.list {

@@ -73,6 +73,9 @@ func TestKustomizationsThatMultiplyAreRejected(t *testing.T) {
 	}
 }
 
+// inOnePart is a field that keeps a kustomization from being built in parts.
+const inOnePart = "sortOptions: {order: fifo}\n"
+
 // The kustomize library cannot be interrupted, so a pull request could keep the leader busy for an hour.
 func TestBuildThatWouldMissDeadlineDoesNotStart(t *testing.T) {
 	many := ""
@@ -80,7 +83,8 @@ func TestBuildThatWouldMissDeadlineDoesNotStart(t *testing.T) {
 		many += loadtest.ConfigMap(fmt.Sprintf("a%d", i)) + "---\n"
 	}
 	r := loadtest.NewRepo(t)
-	tree := r.At(r.Files(map[string]string{"kustomization.yaml": "resources: [a.yaml]\n", "a.yaml": many}), "")
+	files := map[string]string{"kustomization.yaml": "resources: [a.yaml]\n" + inOnePart, "a.yaml": many}
+	tree := r.At(r.Files(files), "")
 	synctest.Test(t, func(t *testing.T) { // so that a busy machine does not matter
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

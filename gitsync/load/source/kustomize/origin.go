@@ -208,8 +208,11 @@ func (o *origins) files(from *origin) []string {
 	}
 	for _, l := range from.changedBy {
 		all = append(all, o.build.index(l.file))
+		if !from.generated {
+			continue
+		}
 		for _, use := range l.uses {
-			if from.generated && use.As == library.Data {
+			if use.As == library.Data {
 				all = append(all, o.build.index(use.file.Path))
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
@@ -56,9 +57,14 @@ func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(sour
 		b.checkMatches(origins)
 	}
 	objects, err := b.runChecked(ctx)
+	slow, isSlow := errors.AsType[*library.SlowError](err)
 	switch {
 	case len(b.problems) > 0:
 		return source.Output{Problems: b.problems}, nil
+	case isSlow && slow.Cost > library.MaxTime:
+		return b.reject(object.CodeLimitExceeded, slowMessage, library.MaxTime), nil
+	case isSlow:
+		return source.Output{}, source.ErrSlow
 	case err != nil && ctx.Err() != nil:
 		return source.Output{}, context.Cause(ctx)
 	case errors.Is(err, child.ErrUnavailable):
@@ -93,8 +99,8 @@ func (b *build) editLayers(origins *origins) {
 	}
 }
 
-// checkCost records a problem if the build would be too large or too slow. It returns ErrSlow if the build is within
-// the limits, but cannot finish before its deadline.
+// checkCost records a problem if the build would be too large or too slow. It returns ErrSlow if the deadline has
+// passed. The library checks the time for comparing objects with each other, since it can avoid most of it.
 func (b *build) checkCost(origins *origins) error {
 	tooLarge := origins.tooLarge || b.copiedBytes(origins) > limits.TreeBytes
 	switch {
@@ -105,12 +111,8 @@ func (b *build) checkCost(origins *origins) error {
 	case tooLarge:
 		const text = "builds more than %d objects, or more than %d bytes"
 		b.reject(object.CodeLimitExceeded, text, limits.Objects, limits.TreeBytes)
-	case len(b.problems) > 0: // invalid patches were found while collecting the origins
-	case origins.cost() > library.MaxTime:
-		b.reject(object.CodeLimitExceeded, slowMessage, library.MaxTime)
-	case b.missesDeadline(origins.cost()):
-		return source.ErrSlow
 	}
+	b.cost = origins.cost()
 	return nil
 }
 
@@ -165,6 +167,10 @@ func (b *build) runChecked(ctx context.Context) ([][]byte, error) {
 // run runs kustomize on the given files, and returns each built object as JSON.
 func (b *build) run(ctx context.Context, texts map[string][]byte) ([][]byte, error) {
 	task := library.Task{Files: texts, Dir: b.root.dir, OwnSchema: b.hasOwnSchema}
+	task.Cost, task.Budget = b.cost, library.MaxTime
+	if b.missesDeadline(task.Budget) {
+		task.Budget = time.Until(b.deadline)
+	}
 	size := 0
 	for _, text := range texts {
 		size += len(text)

@@ -69,6 +69,28 @@ func TestBuildStopsAtDeadline(t *testing.T) {
 	}
 }
 
+func TestKustomizationHasSameProblemsInParts(t *testing.T) {
+	var many strings.Builder
+	for i := range 210 { // just enough to be built in parts
+		many.WriteString(loadtest.ConfigMap(fmt.Sprint("c", i)) + "---\n")
+	}
+	for last, want := range map[string]string{
+		loadtest.ConfigMap("c7"):                     "is declared twice",
+		loadtest.Deployment("web") + "  colour: red": "base/many.yaml:1063:3",
+	} {
+		problems := func(field string) string {
+			return loadtest.ProblemsOf(t, map[string]string{
+				"app/kustomization.yaml":  "resources: [../base]\n" + field,
+				"base/kustomization.yaml": "resources: [many.yaml]\n",
+				"base/many.yaml":          many.String() + last,
+			})
+		}
+		if got, whole := problems(""), problems(inOnePart); got != whole || !strings.Contains(got, want) {
+			t.Errorf("in parts: %s\nwhole: %s\nwant: %s", got, whole, want)
+		}
+	}
+}
+
 func TestBuildOfTooManyObjectsIsRejectedEarly(t *testing.T) {
 	var many strings.Builder
 	for i := range 20_000 {
@@ -76,7 +98,7 @@ func TestBuildOfTooManyObjectsIsRejectedEarly(t *testing.T) {
 	}
 	start := loadtest.CPUTime(t)
 	got := loadtest.ProblemsOf(t, map[string]string{
-		"kustomization.yaml": "resources: [many.yaml]\n",
+		"kustomization.yaml": "resources: [many.yaml]\n" + inOnePart,
 		"many.yaml":          many.String(),
 	})
 	if want := "kustomization.yaml:1:1: takes more than 2m0s to build"; !strings.HasPrefix(got, want) {

@@ -13,7 +13,7 @@ import (
 // Job is the name under which a child process runs Serve.
 const Job = "kustomize"
 
-// MaxTime limits the CPU time of one build. Building 5 000 objects takes half a minute.
+// MaxTime limits the CPU time of one build. Building 5 000 objects in one part takes half a minute.
 const MaxTime = 2 * time.Minute
 
 // maxMemory limits the memory of a build. It is a hundred times the size of the largest allowed input.
@@ -22,6 +22,7 @@ const maxMemory = 3 << 30
 type response struct {
 	Objects [][]byte
 	Error   string
+	Slow    *SlowError
 }
 
 // BuildInChild is like Build but runs program as a child process, because the kustomize library cannot be interrupted.
@@ -39,6 +40,9 @@ func BuildInChild(ctx context.Context, program string, task Task) ([][]byte, err
 	if err := p.Receive(&got); err != nil {
 		return nil, err
 	}
+	if got.Slow != nil {
+		return nil, got.Slow
+	}
 	if got.Error != "" {
 		return nil, errors.New(got.Error)
 	}
@@ -54,6 +58,7 @@ func Serve(from *json.Decoder, to *json.Encoder) (err error) {
 	var result response
 	if result.Objects, err = Build(task); err != nil {
 		result.Error = err.Error()
+		result.Slow, _ = errors.AsType[*SlowError](err)
 	}
 	return to.Encode(result)
 }

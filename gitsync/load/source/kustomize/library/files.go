@@ -14,6 +14,10 @@ type files struct {
 
 	texts map[string][]byte // by path without the leading slash
 	dirs  map[string]bool   // by absolute path
+
+	// The following are set for the build of a part.
+	pieces   map[string][]byte   // by name, in any directory
+	versions map[string][][]byte // the texts of a kustomization file, one for each time that kustomize reads it
 }
 
 func newFiles(texts map[string][]byte) files {
@@ -27,7 +31,15 @@ func newFiles(texts map[string][]byte) files {
 }
 
 func (f files) ReadFile(name string) ([]byte, error) {
-	text, ok := f.texts[strings.TrimPrefix(path.Clean(name), "/")]
+	file := strings.TrimPrefix(path.Clean(name), "/")
+	if versions := f.versions[file]; len(versions) > 0 {
+		f.versions[file] = versions[1:]
+		return versions[0], nil
+	}
+	text, ok := f.texts[file]
+	if !ok {
+		text, ok = f.pieces[path.Base(file)]
+	}
 	if !ok {
 		return nil, &fs.PathError{Op: "read", Path: name, Err: fs.ErrNotExist}
 	}
