@@ -5,10 +5,14 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
+	"unicode/utf8"
 )
 
-// loginName matches the names that may appear in the audit log as they are.
-var loginName = regexp.MustCompile(`^[\pL\pN._@\\$-]{1,64}$`)
+// loginName matches the names that may appear in the audit log as they are, up to maxLoginName characters. With the
+// length in the pattern, compiling it would cost every process 7 ms and 2 MB.
+var loginName = regexp.MustCompile(`^[\pL\pN._@\\$-]+$`)
+
+const maxLoginName = 64
 
 // createSessionToken responds with a token for exec and port-forward. Its client is in package cli, and may be of
 // another version.
@@ -28,7 +32,7 @@ func localAdminName(ctx context.Context, server, sudoUser string) string {
 	switch {
 	case sudoUser == "":
 		return name
-	case !loginName.MatchString(sudoUser):
+	case !loginName.MatchString(sudoUser) || utf8.RuneCountInString(sudoUser) > maxLoginName:
 		sudoUser = "?"
 	}
 	return name + " (sudo: " + sudoUser + ")"

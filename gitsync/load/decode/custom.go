@@ -32,7 +32,7 @@ type candidate struct {
 func mayBeCustom(version, kind string) bool {
 	group, _, ok := strings.Cut(version, "/")
 	return ok && strings.Contains(group, ".") && !object.IsBuiltInGroup(group) &&
-		apiVersionPattern.MatchString(version) && kind != ""
+		apiVersionPattern().MatchString(version) && kind != ""
 }
 
 // decodeCustom reads v as a candidate and returns true. It returns false if v cannot be a custom resource.

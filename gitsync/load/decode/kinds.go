@@ -27,7 +27,7 @@ func (d *Decoder) resolveKind(v *yamltree.Value) (object.Kind, bool) {
 		return object.Kind{}, false
 	}
 	pos := v.Get("kind").Position
-	if suggestion.Kind == name || !apiVersionPattern.MatchString(version) {
+	if suggestion.Kind == name || !apiVersionPattern().MatchString(version) {
 		pos = v.Get("apiVersion").Position
 	}
 	d.markPossiblyDeclared(v, suggestion)
@@ -72,7 +72,7 @@ func kindProblem(version, name string, suggestion object.Kind) (code object.Prob
 	case known:
 		return object.CodeUnsupportedKind,
 			kind.Kind + " objects are created by Mainstay and cannot be declared: remove this one"
-	case !apiVersionPattern.MatchString(version):
+	case !apiVersionPattern().MatchString(version):
 		return object.CodeUnknownKind, "apiVersion is not of the form group/version, such as apps/v1"
 	case strings.EqualFold(suggestion.Kind, name):
 		const text = "apiVersion and kind do not match: want apiVersion: %s and kind: %s"
@@ -172,7 +172,9 @@ func supportedKinds() (names []string) {
 
 var (
 	kindPattern = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
-	// A group with a dot may name its versions freely, as in v1api20230131.
-	apiVersionPattern = regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$|` +
-		`^[a-z0-9-]{1,63}\.[a-z0-9.-]{1,189}/v[0-9][a-z0-9-]{0,61}$`)
+	// A group with a dot may name its versions freely, as in v1api20230131. The long repetitions are slow to compile.
+	apiVersionPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$|` +
+			`^[a-z0-9-]{1,63}\.[a-z0-9.-]{1,189}/v[0-9][a-z0-9-]{0,61}$`)
+	})
 )
