@@ -69,6 +69,13 @@ func New(pin string) Token {
 // HasWellFormedID reports whether the ID has the length that New gives it.
 func (t Token) HasWellFormedID() bool { return len(t.ID) == encoding.EncodedLen(idBytes) }
 
+// MachineID returns the id of the host that asks to join under a node name, with a certificate signing request for a
+// new key. A host that repeats its request gets the same id.
+func MachineID(node, request string) string {
+	sum := sha256.Sum256([]byte(node + "\n" + request))
+	return encoding.EncodeToString(sum[:machineBytes])
+}
+
 // NewMachineID returns a random id that distinguishes a host from others that had the same node name.
 func NewMachineID() string {
 	random := make([]byte, machineBytes)

@@ -103,10 +103,10 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 			"this host is a node of cluster %s, but the token is for cluster %s: "+
 				"run `mainstay agent --cleanup` on this host first, or omit --token", req.Cluster, cluster.Name))
 	}
-	if _, err := g.checkNodeJoin(g.Store.View(), token, req.Node); err != nil {
+	machine := jointoken.MachineID(req.Node, req.Request)
+	if _, err := g.checkNodeJoin(g.Store.View(), token, req.Node, machine); err != nil {
 		return nodeproto.Membership{}, err // reject before signing a certificate
 	}
-	machine := jointoken.NewMachineID()
 	certificate, err := g.signNodeCertificate(ctx, pki.Identity{Name: req.Node, Machine: machine}, req.Request, from)
 	if err != nil {
 		return nodeproto.Membership{}, err
@@ -124,13 +124,16 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 // admitNode records a use of the token. If two hosts use a one-time token concurrently, the second transaction
 // conflicts, is retried, and is rejected. If another host had the node's name, the new host takes it over.
 func (g *Gate) admitNode(tx *state.Txn, token jointoken.Token, node, machine string) error {
-	stored, err := g.checkNodeJoin(tx, token, node)
+	stored, err := g.checkNodeJoin(tx, token, node, machine)
 	if err != nil {
 		return err
 	}
-	used := stored.DeepCopy()
-	used.Spec.Uses++
-	tx.Update(used)
+	if !isRetry(stored, machine) {
+		used := stored.DeepCopy()
+		used.Spec.Uses++
+		metav1.SetMetaDataAnnotation(&used.ObjectMeta, object.MachineAnnotation, machine)
+		tx.Update(used)
+	}
 	if existing, ok := state.Get[*corev1.Node](tx, state.Key{Name: node}); ok {
 		updated := existing.DeepCopy()
 		metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.MachineAnnotation, machine)
@@ -140,25 +143,21 @@ func (g *Gate) admitNode(tx *state.Txn, token jointoken.Token, node, machine str
 }
 
 // checkNodeJoin checks whether a host may join with a token under a name, and returns the stored token.
-func (g *Gate) checkNodeJoin(r state.Reader, token jointoken.Token, node string) (*object.JoinToken, error) {
-	stored, err := g.validToken(r, token, object.RoleAgent)
+func (g *Gate) checkNodeJoin(r state.Reader, token jointoken.Token, node, machine string) (*object.JoinToken, error) {
+	stored, err := g.validToken(r, token, object.RoleAgent, machine)
 	if err != nil {
 		return nil, err
 	}
-	if existing, ok := state.Get[*corev1.Node](r, state.Key{Name: node}); ok && object.NodeReady(existing) {
-		return nil, withStatus(http.StatusConflict, fmt.Errorf(
-			"node %s already exists and is Ready: choose another name with --node-name; to replace that node, "+
-				"stop it and wait until `mainstay get nodes` shows it NotReady", node))
-	}
-	return stored, nil
+	return stored, checkNodeName(r, stored, node, machine)
 }
 
-// validToken returns the stored token if it is valid for the role.
-func (g *Gate) validToken(r state.Reader, token jointoken.Token, role string) (*object.JoinToken, error) {
+// validToken returns the stored token if it is valid for the role. A one-time token stays valid for the machine that
+// has used it. machine is "" for a server.
+func (g *Gate) validToken(r state.Reader, token jointoken.Token, role, machine string) (*object.JoinToken, error) {
 	stored, _ := state.Get[*object.JoinToken](r, state.Key{Name: token.ID})
 	err := checkToken(token, stored, role, g.Clock())
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, errUsedUp) && isRetry(stored, machine):
 		return stored, nil
 	case errors.Is(err, errUnknownToken):
 		return nil, withStatus(http.StatusUnauthorized, err)

@@ -61,7 +61,7 @@ func checkServer(s *nodeproto.JoiningServer) error {
 // admitServer counts a use of the token and records the new server as Pending. A server that never became a member may
 // be admitted again.
 func (g *Gate) admitServer(tx *state.Txn, token jointoken.Token, joining *nodeproto.JoiningServer) error {
-	stored, err := g.validToken(tx, token, object.RoleServer)
+	stored, err := g.validToken(tx, token, object.RoleServer, "")
 	if err != nil {
 		return err
 	}

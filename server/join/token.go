@@ -15,6 +15,9 @@ import (
 // errUnknownToken is the only error that a caller without the right secret gets.
 var errUnknownToken = errors.New("unknown token: it may be truncated, expired, or for another cluster")
 
+// errUsedUp rejects a token that is valid in every other respect.
+var errUsedUp = errors.New("is a one-time token and has already been used")
+
 // tokenMatches reports whether t matches the stored token, which may be nil.
 func tokenMatches(t jointoken.Token, stored *object.JoinToken) bool {
 	return stored != nil && hmac.Equal(t.Hash(), stored.Spec.Hash)
@@ -35,8 +38,10 @@ func checkToken(t jointoken.Token, stored *object.JoinToken, role string, now ti
 		return fmt.Errorf("token %s has been revoked: %s", t.ID, hint)
 	case !now.Before(spec.Expires.Time):
 		return fmt.Errorf("token %s expired at %s: %s", t.ID, spec.Expires.UTC().Format(time.RFC3339), hint)
-	case spec.Once && spec.Uses > 0:
-		return fmt.Errorf("token %s is a one-time token and has already been used: %s", t.ID, hint)
+	case isUsedUp(&spec):
+		return fmt.Errorf("token %s %w: %s", t.ID, errUsedUp, hint)
 	}
 	return nil
 }
+
+func isUsedUp(spec *object.JoinTokenSpec) bool { return spec.Once && spec.Uses > 0 }

@@ -28,6 +28,8 @@ type TokenRequest struct {
 	TTL  time.Duration `json:"ttl"`  // lifetime, encoded in nanoseconds
 	Once bool          `json:"once"`
 	For  string        `json:"for,omitempty"` // the user or system that gets the token
+
+	node string // the only node name that the token admits; "" for any
 }
 
 // Check returns an error if no such token can be created.
@@ -80,7 +82,10 @@ func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Tok
 		Expires: metav1.NewTime(g.Clock().Add(req.TTL)),
 	}
 	if req.For != "" {
-		stored.Annotations = map[string]string{object.HolderAnnotation: req.For}
+		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, object.HolderAnnotation, req.For)
+	}
+	if req.node != "" {
+		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, nodeAnnotation, req.node)
 	}
 	_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
 		tx.Create(stored)
@@ -122,7 +127,7 @@ func tokenState(spec *object.JoinTokenSpec, now time.Time) string {
 		return "revoked"
 	case !now.Before(spec.Expires.Time):
 		return "expired"
-	case spec.Once && spec.Uses > 0:
+	case isUsedUp(spec):
 		return "used"
 	}
 	return StateValid
