@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
+	"github.com/mainstay-cluster/mainstay/server/provider"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
@@ -67,6 +68,8 @@ type Config struct {
 	NewDNSProviders  func(nameservers []string) issuer.DNS // nil disables DNS-01
 
 	AlertHosts []string // likewise, for the receivers of alerts
+
+	NodeProvider provider.Provider // creates and deletes the machines of node pools; may be nil
 
 	OIDC oidc.Config // the issuer whose ID tokens the API accepts; see docs/guides/users.md
 

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/server"
 	"github.com/mainstay-cluster/mainstay/server/issuer/dnsprovider"
+	"github.com/mainstay-cluster/mainstay/server/provider"
 )
 
 // gitTokenEnv is the environment variable that holds the repository's token, if --git-token-file is not set.
@@ -129,6 +130,11 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringSliceVar(&cfg.DNS01Nameservers, "dns01-nameservers", nil,
 		"`ADDRESSES` of the name servers at which DNS-01 solvers look up zones (default: this host's)")
 	cfg.NewDNSProviders = dnsprovider.New
+	f.Func("node-provider", "`PROGRAM` that creates and deletes the machines of node pools",
+		func(name string) (err error) {
+			cfg.NodeProvider, err = findNodeProvider(name)
+			return err
+		})
 	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "`DIRECTORY` in which the server stores its state")
 	f.StringVar(&cfg.Advertise, "advertise", "",
 		"`HOST:PORT` to advertise to agents, Pods and other servers "+
@@ -136,6 +142,14 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	addOIDCFlags(f, &cfg.OIDC)
 	f.StringVar(&cfg.UIURL, "ui-url", "", "public `URL` of the web UI, such as https://ops.example.com")
 	cli.AddMinimumFlags(f, &cfg.Minimum)
+}
+
+// findNodeProvider returns the provider that --node-provider names, or nil for "".
+func findNodeProvider(name string) (provider.Provider, error) {
+	if name == "" {
+		return nil, nil
+	}
+	return provider.NewProgram(name)
 }
 
 // readCredentials sets the Git token and the key.

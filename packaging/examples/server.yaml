@@ -27,6 +27,9 @@ repo: https://git.example.com/ops/deploy.git
 # A file with a token for the Git host, to set commit statuses and to comment on pull requests.
 #forge-token: /etc/mainstay/forge-token
 
+# The program that creates and deletes the machines of node pools. Every server needs it.
+#node-provider: /usr/local/bin/hetzner-provider
+
 # Let users sign in with OpenID Connect.
 #oidc-issuer-url: https://login.example.com
 #oidc-client-id: mainstay
