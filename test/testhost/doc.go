@@ -16,7 +16,7 @@
 //	func TestMain(m *testing.M) { testhost.Main(m) }
 //	func TestX(t *testing.T)    { host := testhost.Local(t) … }
 //
-// NewDisk creates a disk that can lose power.
+// NewDisk creates a disk that can lose power. A Provider creates hosts for node pools.
 //
 // Everything is removed when the test ends. If a test process was killed, the next test that creates a host finds the
 // leftovers by their names (mst0, mst1, …) and recorded owner, and removes them. If a required program is missing, the

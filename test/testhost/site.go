@@ -92,10 +92,13 @@ func (s *site) host(t testing.TB, number int) *Host {
 	return h
 }
 
+// switchPort returns the name of the switch's link to a host.
+func switchPort(host int) string { return "h" + strconv.Itoa(host) }
+
 // attach creates the host's network namespace and links it to the switch.
 func (s *site) attach(t testing.TB, h *Host, number int) {
 	t.Helper()
-	h.switchNS, h.port = s.netns("sw"), "h"+strconv.Itoa(number)
+	h.switchNS, h.port = s.netns("sw"), switchPort(number)
 	run(t, "ip", "netns", "add", h.Name)
 	run(t, "ip", "link", "add", h.port, "netns", h.switchNS, "type", "veth", "peer", "name", "eth0", "netns", h.Name)
 	run(t, "ip", "-n", h.switchNS, "link", "set", h.port, "master", switchBridge, "up")

@@ -1,0 +1,61 @@
+// Command provider creates the machines of node pools as test hosts on this machine. It needs root. Pass it to
+// --node-provider: see docs/reference/node-providers.md.
+//
+// In addition to the protocol's verbs, "provider network" creates the hosts' network. It removes the network and all
+// hosts when it is interrupted. Tests use their own testhost.Network instead.
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/server/provider"
+	"github.com/mainstay-cluster/mainstay/test/testhost"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) (err error) {
+	if slices.Equal(args, []string{"network"}) {
+		return runNetwork()
+	}
+	p := testhost.Provider{Network: os.Getenv("TESTHOST_NETWORK"), Images: map[string]string{}}
+	if p.Network == "" {
+		return fmt.Errorf("TESTHOST_NETWORK is not set: `%s network` creates a network and prints its name", os.Args[0])
+	}
+	if p.Agent, err = exec.LookPath(cmp.Or(os.Getenv("TESTHOST_AGENT"), "mainstay")); err != nil {
+		return fmt.Errorf("%w: set TESTHOST_AGENT to the mainstay binary", err)
+	}
+	for image := range strings.FieldsSeq(os.Getenv("TESTHOST_IMAGES")) {
+		name, path, ok := strings.Cut(image, "=")
+		if !ok {
+			return fmt.Errorf("TESTHOST_IMAGES: %q is not of the form IMAGE=PROGRAM", image)
+		}
+		p.Images[name] = path
+	}
+	return provider.Serve(context.Background(), p, args, os.Stdin, os.Stdout)
+}
+
+func runNetwork() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return testhost.Do(ctx, func(t testing.TB) {
+		network := testhost.NewNetwork(t)
+		fmt.Printf("For the server: TESTHOST_NETWORK=%s --listen %s:7443\n", network.Name(), network.Gateway())
+		fmt.Println("Press Ctrl-C to remove the network and its hosts.")
+		<-ctx.Done()
+	})
+}
