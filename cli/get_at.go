@@ -22,7 +22,7 @@ import (
 var liveColumns = []string{
 	"Active", "Address", "Age", "Allowed Disruptions", "Available", "Completions", "Container-Runtime", "Current",
 	"Duration", "IP", "Internal-IP", "Kernel-Version", "Last Schedule", "Last Sync", "Nominated Node", "OS-Image",
-	"Ready", "Reason", "Replicas", "Restarts", "Status", "Up-to-date", "Version",
+	"Provided", "Ready", "Reason", "Replicas", "Restarts", "Status", "Up-to-date", "Version",
 }
 
 // assignedColumns are the columns that a cluster fills if the manifest does not.

@@ -326,6 +326,7 @@ var kinds = []Kind{
 		New:              newObject[autoscalingv2.HorizontalPodAutoscaler],
 		Since:            workloadsLevel,
 	},
+	verticalAutoscalerKind,
 	{
 		GroupVersionKind: schedulingv1.SchemeGroupVersion.WithKind("PriorityClass"),
 		Resource:         "priorityclasses",
@@ -513,6 +514,7 @@ var internalKinds = []Kind{
 	},
 	remotePinsKind,
 	remotePartKind,
+	usageCheckpointKind,
 	{
 		GroupVersionKind: GroupVersion.WithKind("RevisionPlan"),
 		Resource:         "revisionplans",

@@ -67,6 +67,7 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule("apps", "controllerrevisions daemonsets daemonsets/status"),
 		readRule("apps", withSubresources("scale status", "deployments replicasets statefulsets")),
 		readRule("autoscaling", withSubresources("status", "horizontalpodautoscalers")),
+		readRule(object.VerticalAutoscalingVersion.Group, "verticalpodautoscalers"),
 		readRule("batch", withSubresources("status", "cronjobs jobs")),
 		readRule(object.CertManagerVersion.Group, "certificates issuers"),
 		readRule("discovery.k8s.io", "endpointslices"),

@@ -86,6 +86,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	if t.Survey {
 		survey.Objects = slices.Clone(all)
 	}
+	verticalProblems, verticalNotes := checkVerticalAutoscalers(all, &in.unparsed)
 	custom := decode.CustomResolver{
 		Partial:  incomplete && len(in.problems) == 0,
 		Unparsed: &in.unparsed,
@@ -116,7 +117,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 	c.checkCustom(custom.Objects, &in.unparsed)
 	c.checkTenants(withCustom, &in.unparsed)
 	plainSecrets := c.checkEncryption(all)
-	problems := slices.Concat(in.problems, skipper.problems, custom.Problems, c.problems)
+	problems := slices.Concat(in.problems, skipper.problems, custom.Problems, verticalProblems, c.problems)
 	if len(all)+len(problems)+len(custom.Notes)+len(skipped) == 0 {
 		problems = append(problems, noObjects(t.Prefix, len(t.Listing.Files)))
 	}
@@ -124,6 +125,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		c.notes(all, custom.Objects),
 		remarkNotes(withCustom),
 		custom.Notes,
+		verticalNotes,
 		external,
 		certificates,
 		middlewares,

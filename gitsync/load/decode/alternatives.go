@@ -24,7 +24,6 @@ VolumeAttributesClass: use a StorageClass with the parameters
 TCPRoute TLSRoute UDPRoute: use a Service of type LoadBalancer
 ListenerSet XListenerSet: add its listeners to the Gateway
 BackendTLSPolicy: set appProtocol: https in the port of the Service; the certificate is not checked
-VerticalPodAutoscaler: set resources in each container
 MutatingAdmissionPolicy MutatingAdmissionPolicyBinding: objects are stored as declared, so use a Kustomize patch
 APIService: nothing would call it, so remove it
 ServiceMonitor PodMonitor PrometheusRule: remove it, or add its CustomResourceDefinition if a program here reads it

@@ -164,7 +164,7 @@ func (r *CustomResolver) reportUndefined(d Located) {
 		if d.File.Renderer != nil {
 			p.Message = withSkipAdvice(p.Message)
 		}
-		if isExternalKind(d.candidate.gvk) || isTraefikKind(d.candidate.gvk) {
+		if isAlsoBuiltIn(d.candidate.gvk) {
 			r.Problems = append(r.Problems, d.Relocate(p))
 			continue
 		}

@@ -138,7 +138,7 @@ func (d *Decoder) decodeObject(v *yamltree.Value) {
 // declareObject decodes, completes, defaults and validates an object, and rejects what Mainstay does not support.
 func (d *Decoder) declareObject(v *yamltree.Value) {
 	d.remarks = nil
-	if !d.decodeExternal(v) && !d.decodeTraefik(v) && !d.decodeCustom(v) {
+	if !d.decodeExternal(v) && !d.decodeTraefik(v) && !d.decodeVerticalAutoscaler(v) && !d.decodeCustom(v) {
 		d.declareBuiltIn(v)
 	}
 }

@@ -36,6 +36,8 @@ func withoutOtherFields(
 	others := otherFields
 	if kind.Group == object.CertManagerVersion.Group {
 		others, v = otherCertManagerFields, v.Without(ignored, "") // the types also lack the fields without effect
+	} else if kind.Group == object.VerticalAutoscalingVersion.Group {
+		others = otherVerticalFields
 	} else if kind.Group != object.ExternalSecretsVersion.Group {
 		return v
 	}
@@ -113,9 +115,14 @@ func isExternalKind(gvk schema.GroupVersionKind) bool {
 	return builtIn
 }
 
+// isAlsoBuiltIn reports whether a kind is built in, although a repository may define it.
+func isAlsoBuiltIn(gvk schema.GroupVersionKind) bool {
+	return isExternalKind(gvk) || isTraefikKind(gvk) || isVerticalAutoscaler(gvk)
+}
+
 // inertNotes says why Mainstay does not act on an object of a built-in kind that stays a custom resource.
 func inertNotes(d Located) (notes []object.Problem) {
-	if !isExternalKind(d.candidate.gvk) && !isTraefikKind(d.candidate.gvk) {
+	if !isAlsoBuiltIn(d.candidate.gvk) {
 		return nil
 	}
 	for _, p := range d.candidate.problemsIfUndefined {

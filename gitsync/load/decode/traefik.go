@@ -36,9 +36,16 @@ func (d *Decoder) decodeTraefik(v *yamltree.Value) bool {
 	}
 	current := yamltree.CloneOf(v)
 	current.Set("apiVersion", yamltree.NewString(object.TraefikVersion.String(), v.Get("apiVersion").Position))
+	d.declareBuiltInOrCustom(current, v)
+	return true
+}
+
+// declareBuiltInOrCustom declares current as a built-in object that can still become the custom resource v. If current
+// has problems, it declares v as a candidate instead.
+func (d *Decoder) declareBuiltInOrCustom(current, v *yamltree.Value) {
 	if d.isDecrypting || d.placeholders.SizeIn(v) > 0 { // it must get the same kind with and without the key
 		d.declareBuiltIn(current)
-		return true
+		return
 	}
 	trial := *d
 	trial.Problems, trial.declarations, trial.unparsed = yamltree.Problems{}, nil, Unparsed{}
@@ -46,13 +53,12 @@ func (d *Decoder) decodeTraefik(v *yamltree.Value) bool {
 	d.decodeCustom(v)
 	last := &d.declarations[len(d.declarations)-1]
 	last.candidate.problemsIfUndefined = trial.Problems.List
-	last.candidate.unparsed.Add(kind, yamltree.StringOf(v.Get("metadata").Get("name")))
+	last.candidate.unparsed.Add(last.candidate.gvk.Kind, yamltree.StringOf(v.Get("metadata").Get("name")))
 	if len(trial.Problems.List) == 0 {
 		custom := *last
 		*last = trial.declarations[0]
 		last.asCustom = &custom
 	}
-	return true
 }
 
 // withoutTraefikFields removes the fields of Traefik's kinds that are ignored, or rejected with a reason. Mainstay's
@@ -80,7 +86,8 @@ var otherTraefikFields = strings.Fields(`accessControlAllowOriginListRegex allow
 // leaveToTraefik turns the objects of Traefik's kinds back into candidates if routers must not serve them.
 func (r *CustomResolver) leaveToTraefik(all []Located) {
 	isDefined := func(d Located) bool {
-		return d.asCustom != nil && r.definitions[d.asCustom.candidate.gvk.GroupKind()] != nil
+		return d.asCustom != nil && isTraefikKind(d.asCustom.candidate.gvk) &&
+			r.definitions[d.asCustom.candidate.gvk.GroupKind()] != nil
 	}
 	first := slices.IndexFunc(all, isDefined)
 	if first < 0 {

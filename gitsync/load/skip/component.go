@@ -76,7 +76,7 @@ func Storage(cluster object.ClusterSpec) *Component {
 // NetworkPolicies are missing, because other workloads may rely on them.
 const supportKinds = "ServiceAccount Role ClusterRole RoleBinding ClusterRoleBinding Service ConfigMap Job " +
 	"APIService MutatingWebhookConfiguration ValidatingWebhookConfiguration PodDisruptionBudget IngressClass " +
-	"HorizontalPodAutoscaler ResourceQuota PodSecurityPolicy FlowSchema"
+	"HorizontalPodAutoscaler VerticalPodAutoscaler ResourceQuota PodSecurityPolicy FlowSchema"
 
 // Supports reports whether an object that is declared together with the component's workloads belongs to them.
 func (c *Component) Supports(id source.ID, labels map[string]string) bool {

@@ -90,6 +90,10 @@ var components = []Component{
 		images:  "*/metrics-server",
 		names:   "*metrics-server* v1beta1.metrics.k8s.io",
 	}, {
+		Name:    "vertical-pod-autoscaler",
+		Instead: "Mainstay acts on VerticalPodAutoscalers, and `top --recommend` covers every workload",
+		charts:  "vpa vertical-pod-autoscaler goldilocks",
+	}, {
 		Name:    "prometheus-adapter",
 		Instead: "set spec.prometheus.url for autoscalers",
 		charts:  "prometheus-adapter",
@@ -222,11 +226,6 @@ var components = []Component{
 		Instead:  "use a HorizontalPodAutoscaler",
 		charts:   "keda",
 		urls:     "*/kedacore/keda/*",
-		Operator: true,
-	}, {
-		Name:     "vertical-pod-autoscaler",
-		Instead:  "set resources in each container",
-		charts:   "vpa vertical-pod-autoscaler goldilocks",
 		Operator: true,
 	}, {
 		Name:     "descheduler",

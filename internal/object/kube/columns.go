@@ -193,6 +193,7 @@ var printers = map[schema.GroupKind]printer{
 	groupKind[*batchv1.Job]():                           jobPrinter,
 	groupKind[*batchv1.CronJob]():                       cronJobPrinter,
 	groupKind[*autoscalingv2.HorizontalPodAutoscaler](): autoscalerPrinter,
+	groupKind[*object.VerticalPodAutoscaler]():          verticalAutoscalerPrinter,
 	groupKind[*schedulingv1.PriorityClass]():            priorityClassPrinter,
 	groupKind[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
 	groupKind[*corev1.ResourceQuota]():                  quotaPrinter,

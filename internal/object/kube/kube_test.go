@@ -161,6 +161,7 @@ func TestListedFieldsExist(t *testing.T) {
 			// Our own types for external secrets omit the fields that are rejected.
 			isOmitted := k.Kind.Group == object.ExternalSecretsVersion.Group && !f.supported()
 			isOmitted = isOmitted || k.Kind.Group == object.CertManagerVersion.Group && !f.supported()
+			isOmitted = isOmitted || k.Kind.Group == object.VerticalAutoscalingVersion.Group && !f.supported()
 			// Those for Traefik also omit the fields that have no effect.
 			isOmitted = isOmitted || k.Kind.Group == object.TraefikVersion.Group && !f.supported()
 			if err := checkFieldPath(reflect.TypeOf(k.Kind.New()).Elem(), f.Path); err != "" && !isOmitted {
@@ -184,6 +185,9 @@ func checkFieldPath(t reflect.Type, path string) string {
 		next, ok := jsonField(t, step)
 		if !ok {
 			return "no field " + step
+		}
+		if next.Kind() == reflect.Pointer { // to a list that may be missing or empty
+			next = next.Elem()
 		}
 		if t = next; list != (t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8) {
 			return step + ": lists, and only lists, need []"

@@ -70,7 +70,7 @@ func TestColumnsMatchKubernetes(t *testing.T) {
 		ours := k.Group == object.GroupVersion.Group || k.Group == gatewayv1.GroupName ||
 			k.Group == object.ExternalSecretsVersion.Group || k.Kind == "CustomResourceDefinition"
 		ours = ours || k.Group == object.CertManagerVersion.Group
-		ours = ours || k.Group == object.TraefikVersion.Group
+		ours = ours || k.Group == object.TraefikVersion.Group || k.Group == object.VerticalAutoscalingVersion.Group
 		// For these, Kubernetes shows the default columns.
 		unprinted := k.Kind == "LimitRange" || k.Kind == "Role" || k.Kind == "ClusterRole"
 		if obj := k.New(); !ours && !unprinted {

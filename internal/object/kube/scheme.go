@@ -75,7 +75,7 @@ func toInternal(obj object.Object) runtime.Object {
 		return obj
 	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName, object.ExternalSecretsVersion.Group:
 		return obj
-	case object.TraefikVersion.Group:
+	case object.TraefikVersion.Group, object.VerticalAutoscalingVersion.Group:
 		return obj
 	}
 	gvk.Version = runtime.APIVersionInternal

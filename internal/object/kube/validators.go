@@ -160,6 +160,7 @@ var validatorsByType = map[reflect.Type]validators{
 		update: onUpdate(validateAutoscalerUpdate),
 		strict: strictFor(strictAutoscaler),
 	},
+	reflect.TypeFor[*object.VerticalPodAutoscaler](): verticalAutoscalerValidators,
 	reflect.TypeFor[*schedulingv1.PriorityClass](): {
 		create: onCreate(validatePriorityClassCreate),
 		strict: strictFor(strictMeta[*schedulingv1.PriorityClass]),
