@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/apiserver/metricsapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -65,6 +66,7 @@ func usageOfN1() *usage.Report {
 func TestRequestsAboutUsage(t *testing.T) {
 	reports := &usage.Table{}
 	reports.Put(usageOfN1())
+	reports.PutNeeds([]usage.Need{{Subject: usage.Subject{Kind: "Pod", Namespace: "default", Name: "db"}}})
 	s := serve(t, apiserver.Config{Usage: reports}, measuredCluster()...)
 	for _, tc := range []struct {
 		token, request string
@@ -82,6 +84,9 @@ func TestRequestsAboutUsage(t *testing.T) {
 		{"viewer", "GET " + metricsAPI + "/pods?watch=true", nil, 405, ""},
 		{"viewer", "DELETE " + metricsAPI + "/nodes/n1", nil, 405, ""},
 		{"stranger", "GET " + metricsAPI + "/pods", nil, 403, ""},
+		{"viewer", "GET " + metricsapi.NeedsPath + "?namespace=shop", nil, 200, "[]"},
+		{"viewer", "POST " + metricsapi.NeedsPath, nil, 405, ""},
+		{"stranger", "GET " + metricsapi.NeedsPath + "?namespace=default", nil, 403, ""},
 		{"n2", "POST " + nodeproto.PathUsage, usageOfN1(), 403, "may not act on behalf of"},
 		{"n3", "POST " + nodeproto.PathUsage, usage.Report{Node: "n3"}, 404, ""},
 		{"n1", "POST " + request.ServerPrefix + "usage", []*usage.Report{usageOfN1()}, 403, ""},

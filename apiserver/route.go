@@ -23,7 +23,7 @@ var mainstayEndpoints = []string{
 	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
-	"node/scrape", "logs",
+	"node/scrape", "logs", "recommendations",
 }
 
 // noImpersonation is the response to `kubectl --as`.
@@ -74,6 +74,9 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	if r.URL.Path == podlog.ListPath {
 		return a.logs.ServeList(w, r) // the handler authorizes access to the Pods in the query
+	}
+	if r.URL.Path == metricsapi.NeedsPath && a.cfg.Usage != nil {
+		return a.usage.ServeNeeds(w, r) // the handler authorizes access to the namespace in the query
 	}
 	access := auth.AccessOf(r)
 	if auth.RequiredPermissions(access) == nil {

@@ -24,6 +24,7 @@ type topOptions struct {
 	output        *Output
 	allNamespaces bool
 	containers    bool
+	recommend     bool
 	selector      string
 	sortBy        string
 }
@@ -53,7 +54,10 @@ func topCommand() *cobra.Command {
 		Short:   "Show CPU and memory usage of Pods or nodes",
 		Long: `Show the CPU and memory usage of Pods or nodes. CPU is the average over the last ten seconds, in
 millicores. Memory is the working set, which excludes reclaimable file cache. Autoscalers and
-"kubectl top" use the same metrics.`,
+"kubectl top" use the same metrics.
+
+With --recommend, print the requests to commit for each workload, or for the one named as KIND/NAME.
+They are the 90th percentile of its usage plus 15%, and more after an OOM kill.`,
 		Example: `  # Show Pods in the default namespace
   mainstay top
 
@@ -64,7 +68,10 @@ millicores. Memory is the working set, which excludes reclaimable file cache. Au
   mainstay top pods -l app=web --containers
 
   # Show nodes
-  mainstay top nodes`,
+  mainstay top nodes
+
+  # Print the requests to commit for a Deployment
+  mainstay top --recommend deployment/web`,
 		ValidArgs: []string{"pods", "nodes"},
 		Args:      cobra.ArbitraryArgs,
 		RunE:      o.run,
@@ -75,6 +82,7 @@ millicores. Memory is the working set, which excludes reclaimable file cache. Au
 	f := cmd.Flags()
 	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "show Pods in all namespaces")
 	f.BoolVar(&o.containers, "containers", false, "show the usage of each container")
+	f.BoolVar(&o.recommend, "recommend", false, "print the requests to commit for each workload")
 	f.StringVarP(&o.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
 	f.StringVar(&o.sortBy, "sort-by", "", "`RESOURCE` to sort by, highest first: cpu or memory")
 	return cmd
@@ -124,6 +132,9 @@ func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]strin
 }
 
 func (o *topOptions) run(cmd *cobra.Command, args []string) error {
+	if o.recommend {
+		return o.runRecommend(cmd, args)
+	}
 	args, err := o.resolveCompose(cmd.Context(), args)
 	if err != nil {
 		return err

@@ -2,15 +2,13 @@ package plan
 
 import (
 	"cmp"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
-	resourcehelper "k8s.io/component-helpers/resource"
-	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admission"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -25,7 +23,7 @@ func (c *planner) preferInPlaceUpdate(change *Change) {
 		change.Action = Update
 		return
 	}
-	if !isResizable(c.withMutableFields(before, after), after) || !c.nodeFitsResize(before, after) {
+	if !admission.IsResizable(c.withMutableFields(before, after), after) || !c.nodeFitsResize(before, after) {
 		return
 	}
 	change.Action = Update
@@ -35,49 +33,6 @@ func (c *planner) preferInPlaceUpdate(change *Change) {
 	c.resized[change.Key] = after
 }
 
-// isResizable reports whether a live Pod can change to after without being replaced, if its node has room.
-func isResizable(before, after *corev1.Pod) bool {
-	return apiequality.Semantic.DeepEqual(before.Spec, object.WithSizesOf(after, before).Spec) &&
-		qos.ComputePodQOS(before) == qos.ComputePodQOS(after) &&
-		requestsWithinLimits(after) && agentSupportsResize(before) && restartsAfterResize(before, after)
-}
-
-// requestsWithinLimits reports whether no request exceeds its limit. A request can exceed its limit if the limit is a
-// LimitRange default that has changed since the Pod was created.
-func requestsWithinLimits(pod *corev1.Pod) bool {
-	for c := range object.Containers(&pod.Spec) {
-		for name, limit := range c.Resources.Limits {
-			if limit.Cmp(c.Resources.Requests[name]) < 0 {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// agentSupportsResize reports whether the Pod is running on a node that can resize it. As in Kubernetes, an agent shows
-// this by reporting the resources of containers. Older agents do not report resources, and no agent reports them for
-// gVisor or Kata.
-func agentSupportsResize(pod *corev1.Pod) bool {
-	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-	return !object.PodFinished(pod) &&
-		slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return s.Resources != nil })
-}
-
-// restartsAfterResize reports whether every container that the resize stops, because of its resizePolicy, would start
-// again. With any restart policy but Always, a container that exits cleanly stays down.
-func restartsAfterResize(before, after *corev1.Pod) bool {
-	if after.Spec.RestartPolicy == corev1.RestartPolicyAlways {
-		return true
-	}
-	for i := range after.Spec.Containers {
-		if object.ResizeRestarts(&after.Spec.Containers[i], before.Spec.Containers[i].Resources) {
-			return false
-		}
-	}
-	return true
-}
-
 // nodeFitsResize reports whether the Pod's node can hold the new requests, in addition to the resizes planned so far.
 // If the requests do not fit, the Pod is replaced, so that the scheduler may find another node.
 func (c *planner) nodeFitsResize(before, after *corev1.Pod) bool {
@@ -85,31 +40,11 @@ func (c *planner) nodeFitsResize(before, after *corev1.Pod) bool {
 	if !ok {
 		return false
 	}
-	var others []*corev1.Pod
+	var pods []*corev1.Pod
 	for pod := range state.ListBy(c.reader, tables.PodsByNode, node.Name) {
-		if pod.UID != before.UID && !object.PodFinished(pod) {
-			others = append(others, cmp.Or(c.resized[state.KeyOf(pod)], pod))
-		}
+		pods = append(pods, cmp.Or(c.resized[state.KeyOf(pod)], pod))
 	}
-	for _, name := range object.ResizableResources() {
-		total := milliRequest(after, name)
-		if total <= milliRequest(before, name) {
-			continue
-		}
-		for _, pod := range others {
-			total += milliRequest(pod, name)
-		}
-		if allocatable := node.Status.Allocatable[name]; total > allocatable.MilliValue() {
-			return false
-		}
-	}
-	return true
-}
-
-// milliRequest returns the Pod's effective request for a resource, in thousandths.
-func milliRequest(pod *corev1.Pod, name corev1.ResourceName) int64 {
-	amount := resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})[name]
-	return amount.MilliValue()
+	return admission.ResizeFits(node, before, after, pods)
 }
 
 // isResize reports whether the change resizes a Pod in place.

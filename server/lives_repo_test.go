@@ -29,7 +29,7 @@ func firstVariables() variables {
 		"rollback": "false", "level": "1", "banner": "1", "password": "1", "greeting": "1",
 		"migrate.image": "1",
 		"web.image":     "1", "web.replicas": "2", "web.minReady": "0",
-		"api.image": "1", "api.replicas": "1",
+		"api.image": "1", "api.replicas": "1", "api.cpu": "1",
 		"db.image": "1", "db.replicas": "1", "db.size": "1",
 		"files.image": "1", "files.claim": "1",
 		"logs.image":   "1",

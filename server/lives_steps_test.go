@@ -62,7 +62,7 @@ func (l *life) edited(n int) variables {
 	for range n {
 		name := pick(l, l.pickApp("migrate", "backup")+".image", l.pickApp()+".image",
 			"level", "banner", "password", "greeting", "web.replicas", "api.replicas", "db.replicas", "db.size",
-			"web.minReady", "backup.minutes", pick(l, chartVariables...))
+			"api.cpu", "web.minReady", "backup.minutes", pick(l, chartVariables...))
 		value := 1 + l.random.IntN(3)
 		switch name {
 		case "web.minReady":

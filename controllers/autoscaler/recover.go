@@ -27,14 +27,20 @@ func Recover(tx *state.Txn) {
 	}
 }
 
-// replicasInUse returns the lowest replica count at which a workload keeps all Pods that it has or will adopt.
-func replicasInUse(r state.Reader, workload object.Object) int32 {
+// RunningPods returns the active Pods that a workload has or will adopt.
+func RunningPods(r state.Reader, workload object.Object) []*corev1.Pod {
 	pods := activePodsOf(r, workload)
 	for pod := range state.ListBy(r, tables.OrphanPods, workload.GetNamespace()) {
 		if willAdopt(r, workload, pod) {
 			pods = append(pods, pod)
 		}
 	}
+	return pods
+}
+
+// replicasInUse returns the lowest replica count at which a workload keeps all its RunningPods.
+func replicasInUse(r state.Reader, workload object.Object) int32 {
+	pods := RunningPods(r, workload)
 	count := len(pods)
 	if set, ok := workload.(*appsv1.StatefulSet); ok { // Cover the highest ordinal: there may be gaps.
 		first := 0

@@ -123,6 +123,7 @@ type Table struct {
 	entries map[string]entry // by node; guarded by mu
 	count   Cursor           // the number of reports so far; guarded by mu
 	arrived chan struct{}    // closed by the next Put; nil if nobody waits; guarded by mu
+	needs   []Need           // guarded by mu
 }
 
 // Cursor is a position in the sequence of a Table's reports. The zero value is before the first one.

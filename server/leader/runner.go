@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
+	"github.com/mainstay-cluster/mainstay/controllers/autoscaler/vertical"
 	"github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/builtinservices"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
@@ -106,6 +107,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			serviceaccount.Controller(),
 			volumetask.Controller(sched.FindNodes),
 			restore.Controller(),
+			vertical.PendingController(sched.ReplacementFits),
 		},
 		classes.Controllers(),
 		timed,
@@ -235,6 +237,7 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
 	g.Go(func() error { return clusterbackup.Run(ctx, r.Store, r.ClusterBackup, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
+	g.Go(func() error { return vertical.Run(ctx, r.Store, r.Usage, sched.ReplacementFits, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {
 		g.Go(func() error { return c.Run(ctx, r.Store, r.Log, r.Metrics.engine) })

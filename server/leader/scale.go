@@ -3,19 +3,22 @@ package leader
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
+	"github.com/mainstay-cluster/mainstay/controllers/autoscaler/vertical"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// recoverScale sets the replicas of a rebuilt cluster's autoscaled workloads to the number of Pods that are running.
+// recoverScale gives a rebuilt cluster's autoscalers the number and the size of the Pods that are running.
 func (r *Runner) recoverScale(ctx context.Context) error {
 	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
 		autoscaler.Recover(tx)
+		vertical.Recover(tx, time.Now())
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("recover the replicas of autoscaled workloads: %w", err)
+		return fmt.Errorf("recover the scale of autoscaled workloads: %w", err)
 	}
 	return nil
 }

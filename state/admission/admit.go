@@ -9,6 +9,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/kubectl/pkg/util/qos"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -18,6 +19,7 @@ func AdmitPod(r state.Reader, pod *corev1.Pod) { policyFor(r, pod).Admit(pod) }
 
 // Undo returns a Pod as it was before admission. If admission added nothing, it returns pod itself.
 func Undo(pod *corev1.Pod) *corev1.Pod {
+	pod = WithDeclaredSize(pod)
 	added := recordedAdditions(pod)
 	if _, admitted := pod.Annotations[recordAnnotation]; !admitted && added.empty() {
 		return pod
@@ -35,7 +37,11 @@ func Redo(pod, live *corev1.Pod) { recordedAdditions(live).unsetIn(pod).addTo(po
 // container.
 func Readmit(r state.Reader, pod *corev1.Pod) (*corev1.Pod, bool) {
 	recorded := recordedAdditions(pod)
-	bare := recorded.removeFrom(pod)
+	unsized := pod
+	if pod.Spec.NodeName == "" {
+		unsized = WithDeclaredSize(pod)
+	}
+	bare := recorded.removeFrom(unsized)
 	policy := policyFor(r, bare)
 	want := recorded
 	if pod.Spec.NodeName == "" {
@@ -52,6 +58,11 @@ func Readmit(r state.Reader, pod *corev1.Pod) (*corev1.Pod, bool) {
 		return pod, false
 	}
 	want.addTo(bare)
+	if pod.Spec.NodeName != "" {
+		bare = object.WithSizesOf(bare, pod) // an autoscaler may have replaced the defaults
+	} else if unsized != pod {
+		ApplyRecommendation(r, bare)
+	}
 	bare.Status.QOSClass = qos.ComputePodQOS(bare)
 	return bare, true
 }

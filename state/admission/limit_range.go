@@ -8,7 +8,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	resourcehelper "k8s.io/component-helpers/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -83,12 +82,7 @@ func (c *checker) checkBounds(i int, specPath string, pod *corev1.Pod, l *corev1
 				}
 			}
 		case corev1.LimitTypePod:
-			options := resourcehelper.PodResourcesOptions{ExcludeOverhead: true}
-			total := corev1.ResourceRequirements{
-				Requests: resourcehelper.PodRequests(pod, options),
-				Limits:   resourcehelper.PodLimits(pod, options),
-			}
-			for _, v := range violations(&item, total) {
+			for _, v := range violations(&item, totalResources(pod)) {
 				c.addViolation(i, specPath+".containers", v, l)
 			}
 		}

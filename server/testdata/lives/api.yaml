@@ -30,3 +30,14 @@ spec:
         envFrom: [{configMapRef: {name: settings}}, {secretRef: {name: db}}]
         readinessProbe: {exec: {command: [check]}, periodSeconds: 20}
         terminationMessagePolicy: FallbackToLogsOnError
+        resources: {requests: {cpu: 10m}}
+---
+apiVersion: autoscaling.k8s.io/v1
+kind: VerticalPodAutoscaler
+metadata: {name: api, namespace: shop}
+spec:
+  targetRef: {apiVersion: apps/v1, kind: Deployment, name: api}
+  updatePolicy: {updateMode: InPlaceOrRecreate}
+  resourcePolicy:
+    containerPolicies:
+    - {containerName: app, controlledResources: [cpu], minAllowed: {cpu: "${api.cpu}0m"}}

@@ -1,0 +1,254 @@
+// Package vertical implements VerticalPodAutoscalers. It learns what the containers of all workloads use, writes the
+// recommendations, and resizes or evicts the Pods that are too far from them. New Pods get their size from package
+// admission, so plans show it too. Measurements are not in the store, so Run works on a timer. Start at Run;
+// history.recommend and updater.update hold the policy.
+package vertical
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+const (
+	// syncPeriod is shorter than the first restart backoff, so that a killed container restarts with more memory.
+	syncPeriod = 5 * time.Second
+	// statusPeriod limits how often a status is written, unless a container needs more memory.
+	statusPeriod = time.Minute
+	// checkpointPeriod is the most history that a change of leader loses.
+	checkpointPeriod = 15 * time.Minute
+	// searchPeriod is the delay after a search for room that found none. A search reads every Pod of the cluster.
+	searchPeriod = time.Minute
+	// significantChange is the relative change that is worth a status write, or the update of a long-running Pod.
+	significantChange = 0.1
+	// component is the source of Events, named as in Kubernetes.
+	component = "vpa-updater"
+)
+
+type vpa = object.VerticalPodAutoscaler
+
+// FitsFunc is sched.ReplacementFits.
+type FitsFunc func(r state.Reader) func(changed *corev1.Pod) bool
+
+// Run learns and scales until ctx is done. It reads the nodes' reports from reports, and publishes there what
+// containers need.
+func Run(ctx context.Context, store *state.Store, reports *usage.Table, fits FitsFunc, log *slog.Logger) error {
+	s := &scaler{
+		learner: newLearner(store.View(), reports, time.Now()),
+		store:   store,
+		fits:    fits,
+		log:     log.With("controller", "vertical-autoscaler"),
+	}
+	reports.PutNeeds(s.needs())
+	defer reports.PutNeeds(nil)
+	ticker := time.NewTicker(syncPeriod)
+	defer ticker.Stop()
+	for {
+		s.syncAll(ctx, time.Now())
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// scaler is the state of one term as leader.
+type scaler struct {
+	*learner
+	store  *state.Store
+	fits   FitsFunc
+	log    *slog.Logger
+	states map[types.UID]autoscalerState // by autoscaler; replaced after each round
+}
+
+// autoscalerState is the leader's in-memory state of one autoscaler.
+type autoscalerState struct {
+	statusWrittenAt     time.Time
+	checkpointWrittenAt time.Time
+	resizedAt           time.Time // when a Pod was last resized in place
+	searchedAt          time.Time // when a search for room last found none
+	blocked             obstacle
+}
+
+// syncAll evaluates every autoscaler once. They take turns, so that each sees the room that the others have taken.
+func (s *scaler) syncAll(ctx context.Context, now time.Time) {
+	view := s.store.View()
+	s.sampleIfDue(view, now)
+	states := map[types.UID]autoscalerState{}
+	for a := range state.List[*vpa](view, "") {
+		next := s.states[a.UID]
+		states[a.UID] = next
+		if s.write(ctx, a, func(tx *state.Txn) { next = s.reconcile(tx, state.KeyOf(a), s.states[a.UID], now) }) {
+			states[a.UID] = next
+		}
+	}
+	s.states = states
+	for c := range state.List[*object.UsageCheckpoint](view, "") {
+		if _, isUsed := state.Get[*vpa](view, state.KeyOf(c)); !isUsed {
+			s.write(ctx, c, func(tx *state.Txn) { tx.Delete(c) })
+		}
+	}
+}
+
+// write reports whether a transaction has succeeded. The next round is the retry.
+func (s *scaler) write(ctx context.Context, about object.Object, fn func(*state.Txn)) bool {
+	_, err := s.store.Update(ctx, func(tx *state.Txn) error {
+		fn(tx)
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("scaling failed", "key", state.KeyOf(about).String(), "err", err, "retry", syncPeriod)
+	}
+	return err == nil
+}
+
+// reconcile updates one autoscaler's status, Pods and checkpoint. It is safe to repeat after a conflict.
+func (s *scaler) reconcile(tx *state.Txn, key state.Key, last autoscalerState, now time.Time) autoscalerState {
+	stored, ok := state.Get[*vpa](tx, key)
+	if !ok {
+		return last
+	}
+	a, workload := stored.DeepCopy(), targetOf(tx, stored)
+	if workload == nil { // lint rejects this, but a rollback may delete only the workload
+		a.Status.Recommendation = object.PodRecommendation{}
+		setStatus(tx, a, 0, obstacle{}, now)
+		return last
+	}
+	m, pods := s.of(workload), 0
+	if settled := last.resizedAt.Add(syncPeriod); settled.After(m.sameSizeSince) {
+		m.sameSizeSince = settled
+	}
+	for pod := range tables.PodsOf(tx, workload) {
+		m.addKills(tx, workload, pod, now)
+		pods++
+	}
+	recommendation := recommendPod(a, workload, &m.WorkloadUsage)
+	isUrgent := a.Status.ObservedGeneration != a.Generation || needsMore(a.Status.Recommendation, recommendation)
+	mayWrite := isUrgent || now.Sub(last.statusWrittenAt) >= statusPeriod
+	isNews := isUrgent || mayWrite && differs(a.Status.Recommendation, recommendation)
+	if isNews {
+		a.Status.Recommendation = recommendation
+	}
+	if isNews || now.Sub(last.searchedAt) >= searchPeriod {
+		u := &updater{tx: tx, a: a, workload: workload, now: now, holdUntil: m.HoldUntil.Time, newFits: s.fits}
+		u.update()
+		last.record(u)
+	}
+	if writes := tx.Writes(); mayWrite {
+		if setStatus(tx, a, pods, last.blocked, now); tx.Writes() > writes {
+			last.statusWrittenAt = now
+		}
+	}
+	if isNews || now.Sub(last.checkpointWrittenAt) >= checkpointPeriod {
+		putCheckpoint(tx, key, &m.WorkloadUsage)
+		last.checkpointWrittenAt = now
+	}
+	return last
+}
+
+func (s *autoscalerState) record(u *updater) {
+	s.blocked = u.blocked
+	if u.resized > 0 {
+		s.resizedAt = u.now
+	}
+	if u.fits != nil && u.tx.Writes() == 0 {
+		s.searchedAt = u.now
+	}
+}
+
+// targetOf returns an autoscaler's workload, or nil.
+func targetOf(r state.Reader, a *vpa) object.Object {
+	kind, ok := a.TargetKind()
+	if !ok {
+		return nil
+	}
+	workload, ok := state.GetKind(r, kind, state.Key{Namespace: a.Namespace, Name: a.Spec.TargetRef.Name})
+	if !ok {
+		return nil
+	}
+	return workload
+}
+
+// needsMore reports whether a container needs more memory than before, or has its first recommendation for a resource.
+func needsMore(before, after object.PodRecommendation) bool {
+	return slices.ContainsFunc(after.ContainerRecommendations, func(c object.ContainerRecommendation) bool {
+		old := before.For(c.ContainerName).Target
+		return len(c.Target) > len(old) || c.Target.Memory().Cmp(*old.Memory()) > 0
+	})
+}
+
+// differs reports whether a target has changed at all, or a bound significantly.
+func differs(before, after object.PodRecommendation) bool {
+	return len(before.ContainerRecommendations) != len(after.ContainerRecommendations) ||
+		slices.ContainsFunc(after.ContainerRecommendations, func(c object.ContainerRecommendation) bool {
+			old := before.For(c.ContainerName)
+			return !apiequality.Semantic.DeepEqual(old.Target, c.Target) ||
+				max(change(old.LowerBound, c.LowerBound), change(old.UpperBound, c.UpperBound),
+					change(old.UncappedTarget, c.UncappedTarget)) >= significantChange
+		})
+}
+
+// change returns the sum of the relative changes of the resources in after.
+func change(before, after corev1.ResourceList) (sum float64) {
+	for name, amount := range after {
+		if old := before[name]; !old.Equal(amount) {
+			sum += math.Abs(amount.AsApproximateFloat64()/old.AsApproximateFloat64() - 1)
+		}
+	}
+	return sum
+}
+
+// setStatus completes the status of a, which must not be shared, and writes it if it has changed.
+func setStatus(tx *state.Txn, a *vpa, pods int, blocked obstacle, now time.Time) {
+	set := func(conditionType string, status metav1.ConditionStatus, reason, message string) {
+		apimeta.SetStatusCondition(&a.Status.Conditions, metav1.Condition{
+			Type:               conditionType,
+			Status:             status,
+			Reason:             reason,
+			Message:            message,
+			LastTransitionTime: metav1.NewTime(now.Truncate(time.Second)),
+		})
+	}
+	if len(a.Status.Recommendation.ContainerRecommendations) > 0 {
+		set(object.RecommendationProvided, metav1.ConditionTrue, "Measured", "")
+	} else {
+		set(object.RecommendationProvided, metav1.ConditionFalse, "NotMeasured", "no scaled container was measured yet")
+	}
+	if pods == 0 {
+		set(object.NoPodsMatched, metav1.ConditionTrue, object.NoPodsMatched, "the workload has no Pods")
+	} else {
+		apimeta.RemoveStatusCondition(&a.Status.Conditions, object.NoPodsMatched)
+	}
+	if blocked.reason != "" {
+		set(object.UpdateBlocked, metav1.ConditionTrue, blocked.reason, blocked.message)
+	} else {
+		apimeta.RemoveStatusCondition(&a.Status.Conditions, object.UpdateBlocked)
+	}
+	a.Status.ObservedGeneration = a.Generation
+	tx.SetStatus(a)
+}
+
+func putCheckpoint(tx *state.Txn, key state.Key, w *object.WorkloadUsage) {
+	checkpoint := &object.UsageCheckpoint{Spec: *w.DeepCopy()}
+	if old, ok := state.Get[*object.UsageCheckpoint](tx, key); ok {
+		checkpoint.ObjectMeta = old.ObjectMeta
+		tx.Update(checkpoint)
+		return
+	}
+	checkpoint.Namespace, checkpoint.Name = key.Namespace, key.Name
+	tx.Create(checkpoint)
+}
