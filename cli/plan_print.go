@@ -44,6 +44,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	if err := printPods(w, r.Pods); err != nil {
 		return err
 	}
+	printMachines(w, &r.Pods)
 	if r.Counts.NotCompared > 0 {
 		fmt.Fprintln(w)
 		printUnknownSecrets(w, r.Counts.NotCompared)

@@ -19,7 +19,7 @@ var (
 	// subjectKinds are the kinds whose objects are subjects, besides the workloads.
 	subjectKinds = []string{
 		kindService, kindClaim, kindNode, "ExternalSecret", "Certificate", kindRevision, "JoinToken",
-		kindBackup, kindTask,
+		kindBackup, kindTask, kindNodePool,
 	}
 	// routeKinds define the hosts.
 	routeKinds = []string{
@@ -141,6 +141,8 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *corev1.Node:
 		s.subjects[RefOf(o)], s.read[RefOf(o)] = true, true
 		s.subjects[resticOf(o.Name)], s.read[Ref{Kind: kindNode}] = true, true
+	case *object.NodePool:
+		s.subjects[RefOf(o)], s.read[Ref{Kind: kindNodePool}] = true, true
 	case *object.Source:
 		declared := Ref{Kind: o.Spec.Kind, Namespace: namespace, Name: o.Spec.Name}
 		if declared.Kind == kindJob || dampsFlapping(declared) {

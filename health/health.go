@@ -167,6 +167,7 @@ const (
 	kindEvent     = "Event"
 	kindJob       = "Job"
 	kindNode      = "Node"
+	kindNodePool  = "NodePool"
 	kindPod       = "Pod"
 	kindRevision  = "Revision"
 	kindSecret    = "Secret"

@@ -82,6 +82,8 @@ func (j *judge) object(obj object.Object) verdict {
 		return j.claim(o)
 	case *corev1.Node:
 		return j.node(o)
+	case *object.NodePool:
+		return j.nodePool(o)
 	case *object.Backup:
 		return j.backup(o)
 	case *object.VolumeTask:

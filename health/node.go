@@ -48,6 +48,8 @@ func (j *judge) node(node *corev1.Node) verdict {
 	switch {
 	case len(node.Status.Conditions) == 0:
 		return newVerdict(subject, Suspended, reasonNotJoined, name+" has not joined", command)
+	case slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == object.ScaleDownTaint }):
+		return newVerdict(subject, Suspended, reasonScalingDown, name+" is leaving its pool", "mainstay get machines")
 	case !object.NodeReady(node) && (isDrained && node.Spec.Unschedulable || isOutOfService(node)):
 		return j.nodeInMaintenance(node, reasonDrained, name+" is drained and not Ready")
 	case !object.NodeReady(node):

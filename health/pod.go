@@ -245,7 +245,7 @@ func (s *Step) setLog(log Log) {
 
 // barePod checks a Pod that no workload owns.
 func (j *judge) barePod(pod *corev1.Pod) verdict {
-	h := classifyPod(pod, j.now)
+	h := j.classifyPod(pod)
 	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		h = task.podHealth(h)
 	}

@@ -18,7 +18,7 @@ const eventUnhealthy = "Unhealthy"
 
 // explainPod returns the steps that say why a Pod does not run, and the subjects that may be the cause.
 func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
-	h := classifyPod(pod, j.now)
+	h := j.classifyPod(pod)
 	step := podStep(pod, h)
 	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		step.Text = "Pod " + pod.Name + " is waiting for its data"
@@ -70,7 +70,7 @@ func (j *judge) explainUnscheduled(pod *corev1.Pod, step Step) (steps []Step, de
 	if node := j.onlyNodeFor(pod); node != nil && rejects(node, pod) {
 		return []Step{pending}, []Ref{RefOf(node)}
 	}
-	return []Step{step}, claimsOf(pod)
+	return []Step{step}, append(claimsOf(pod), j.stalledPools()...)
 }
 
 // whyVolumeStays completes a sentence about a local volume that a drain does not move. Otherwise it returns "".

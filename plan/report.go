@@ -181,6 +181,18 @@ type PodReport struct {
 	Workloads           []Workload `json:"workloads"`            // workloads whose Pods change, in sorted order
 	// Preempted are the Pods that would be stopped to make room for Pods of higher priority.
 	Preempted []Preemption `json:"preempted,omitempty"`
+	// Machines are what the node pools would add. The Pods that they take are not unschedulable.
+	Machines []AddedMachines `json:"machines,omitempty"`
+	// NoNodeProvider is set if Pods would be unschedulable, and pools are declared that no provider serves.
+	NoNodeProvider bool `json:"noNodeProvider,omitempty"`
+}
+
+// AddedMachines is how many machines a node pool would get.
+type AddedMachines struct {
+	Pool  string `json:"pool"`
+	Added int    `json:"added"`
+	Total int    `json:"total"` // with those that it has
+	Max   int    `json:"max"`
 }
 
 // Preemption is a Pod that would be preempted.

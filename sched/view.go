@@ -66,7 +66,7 @@ type nodeInfo struct {
 // newUncachedView returns a view of all nodes of r and the Pods bound to them.
 func newUncachedView(r state.Reader) *clusterView { return newView(r, newRequirementsCache()) }
 
-func newView(r state.Reader, cache *requirementsCache) *clusterView {
+func newView(r state.Reader, cache *requirementsCache, added ...*corev1.Node) *clusterView {
 	v := &clusterView{
 		reader:            r,
 		current:           r,
@@ -85,6 +85,9 @@ func newView(r state.Reader, cache *requirementsCache) *clusterView {
 	for n := range state.List[*corev1.Node](r, "") {
 		v.byName[n.Name] = int32(len(v.nodes))
 		v.nodes = append(v.nodes, newNodeInfo(n))
+	}
+	for _, n := range added {
+		v.addNode(n)
 	}
 	v.zones = v.newTopology(func(n *corev1.Node) (string, bool) { return n.Labels[corev1.LabelTopologyZone], true })
 	v.siblings = siblingCounts{onNode: make([]int32, len(v.nodes)), inZone: make([]int32, v.zones.numDomains)}

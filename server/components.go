@@ -38,6 +38,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
 	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/server/members"
+	"github.com/mainstay-cluster/mainstay/server/nodepools"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/secretstore"
@@ -256,6 +257,11 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Webhooks:    s.webhooks,
 		HadNodes:    identity.HadNodes,
 		QuietPeriod: leader.DefaultQuietPeriod,
+	}
+	s.runner.NodePools = nodepools.Config{
+		Provider: s.cfg.NodeProvider,
+		NewToken: s.gate.CreateNodeToken,
+		CAPin:    s.ca.Pin,
 	}
 	s.observer = healthcheck.New(s.peers, toPeers, s.health, s.runner.Forge)
 	s.users = &users.Users{Store: s.store, ReadIndex: s.peers.ReadIndex, Log: s.log}

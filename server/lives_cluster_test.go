@@ -33,6 +33,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/server/provider"
 )
 
 var lifeNodes = []string{"n1", "n2"}
@@ -51,6 +52,8 @@ type lifeCluster struct {
 	output  lockedBuffer // logs, webhooks, plans and health reports
 	outages lockedBuffer // the failures that health has reported
 	alerts  lockedBuffer // the alerts that were sent
+
+	provider provider.Provider // may be nil
 }
 
 type lifeNode struct {
@@ -130,7 +133,11 @@ func (c *lifeCluster) startServer() {
 		DataDir: c.dataDir,
 		Version: "test",
 		Log:     c.log("server"),
-		Key:     c.key.forServer(),
+
+		NodeProvider: c.provider,
+	}
+	if c.key != nil {
+		cfg.Key = c.key.forServer()
 	}
 	s, err := newServer(c.t.Context(), cfg, addressOnly{})
 	must(c.t, err)

@@ -81,6 +81,12 @@ func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
 			hidden.Status.Repository = ""
 			obj = &hidden
 		}
+	case *object.Machine:
+		if o.Status.Message != "" && !f.authz.Allows(ListEverything) { // it may name a Pod of any namespace
+			hidden := *o
+			hidden.Status.Message = detailsHidden
+			obj = &hidden
+		}
 	case *object.Revision:
 		if !f.Unredacted {
 			return withoutDetails(o)

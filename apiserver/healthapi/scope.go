@@ -39,6 +39,7 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 	)
 	return namespaced, []object.Kind{
 		object.KindFor[*corev1.Node](),
+		object.KindFor[*object.NodePool](),
 		object.KindFor[*object.Server](),
 		object.KindFor[*object.Cluster](),
 		object.KindFor[*object.Revision](),

@@ -164,7 +164,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	}
 	out := commonRegistrationResponse(tx, cluster)
 	before, known := state.Get[*corev1.Node](tx, state.Key{Name: name})
-	node := nodeFrom(before, req)
+	node := tables.WithPoolSettings(tx, nodeFrom(before, req))
 	if node.Spec.PodCIDR == "" {
 		cidr, err := allocatePodCIDR(tx, out.ClusterCIDR, req)
 		if err != nil {

@@ -25,6 +25,8 @@ const (
 	// rateDivisor limits the rate of evictions from NotReady nodes: each second, evictions begin on at most
 	// 1/rateDivisor of all nodes, or on one node in smaller clusters.
 	rateDivisor = 100
+	// spareInterval is how often a scale-down checks whether a Pod's successor is Ready. No trigger fires for that.
+	spareInterval = 2 * time.Second
 )
 
 // Reasons of Events.
@@ -230,6 +232,10 @@ func (p *evictionPass) evictForTaint(
 	}
 	if !object.NodeUnreachable(node) && podcontrol.IsMoving(p.tx, pod) {
 		return "" // Package volumetask evicts it once its volumes are copied.
+	}
+	if taint.Key == object.ScaleDownTaint && !podcontrol.CanSpare(p.tx, pod) {
+		p.deferUntil(p.now.Add(spareInterval))
+		return ""
 	}
 	if budget := p.budgets.TryEvict(pod); budget != "" {
 		return budget

@@ -15,7 +15,8 @@ import (
 
 // IsDrainTaint reports whether Git declares a taint, and the taint evicts Pods.
 func IsDrainTaint(taint *corev1.Taint) bool {
-	return taint.Effect == corev1.TaintEffectNoExecute && !IsReadinessTaint(taint)
+	return taint.Effect == corev1.TaintEffectNoExecute && !IsReadinessTaint(taint) &&
+		taint.Key != object.ScaleDownTaint
 }
 
 // DrainTime returns when a drain evicts a Pod from a node. evicted is false if the Pod may stay.

@@ -95,11 +95,12 @@ func (c *progressCheck) enforceDeadline(w *pendingWorkload) {
 	if w.failed && lists(c.baseline.Retried, w.object) && !c.hasPassed(c.activatedAt.Add(deadline)) {
 		w.failed, w.missed = false, ""
 	}
-	if w.failed || w.progress == nil || !c.hasPassed(c.activatedAt.Add(deadline)) {
-		return
-	}
-	if c.hasPassed(w.progress(c.now).Add(deadline)) {
+	if !w.failed && w.progress != nil && c.hasPassed(c.activatedAt.Add(deadline)) &&
+		c.hasPassed(w.progress(c.now).Add(deadline)) {
 		w.failed, w.missed = true, object.NoProgressFor(deadline)
+	}
+	if w.missed != "" && c.isDelayedByMachines(w.object, deadline) {
+		w.failed, w.missed = false, ""
 	}
 }
 

@@ -33,6 +33,8 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.FixedKey[*object.Cluster](activeKey)),
 		engine.Each(engine.FixedKey[*object.Revision](activeKey)),
+		engine.Each(engine.FixedKey[*object.NodePool](activeKey)),
+		engine.Each(engine.FixedKey[*object.Machine](activeKey)),
 		engine.Each(engine.FixedKey[*object.JobResult](activeKey)),
 		engine.Each(engine.FixedKey[*object.ExternalSecret](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
@@ -79,6 +81,9 @@ func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.
 	check := newProgressCheck(tx, rev, now)
 	pending := check.pending()
 	updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
+	if updated.Status.Phase != object.RevisionConverged {
+		updated.Status.Message += machinesMessage(tx)
+	}
 	updated.Status.ContainerFailed = tables.Level(tx) >= object.HealthLevel && containerFailed(tx, pending)
 	if updated.Status.Phase == object.RevisionConverged {
 		updated.Status.Message = check.ignoredMessage()

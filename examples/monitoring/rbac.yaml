@@ -20,7 +20,9 @@ rules:
   - {verbs: [list], apiGroups: [external-secrets.io], resources: [externalsecrets]}
   - {verbs: [list], apiGroups: [cert-manager.io], resources: [certificates]}
   - {verbs: [list], apiGroups: [gateway.networking.k8s.io], resources: [grpcroutes, httproutes]}
-  - {verbs: [list], apiGroups: [mainstay.dev], resources: [clusters, revisions, servers, volumebackups, volumetasks]}
+  - verbs: [list]
+    apiGroups: [mainstay.dev]
+    resources: [clusters, nodepools, revisions, servers, volumebackups, volumetasks]
   - {verbs: [list], apiGroups: [monitoring.coreos.com], resources: [podmonitors, servicemonitors]}
   - {verbs: [list], apiGroups: [networking.k8s.io], resources: [ingresses]}
   - {verbs: [list], apiGroups: [traefik.io], resources: [ingressroutes]}

@@ -142,6 +142,9 @@ func changeSummary(report *plan.Report) string {
 			parts = append(parts, fmt.Sprintf("%d %s", part.n, part.text))
 		}
 	}
+	for _, m := range pods.Machines {
+		parts = append(parts, "pool "+m.Pool+" gets "+pluralize(m.Added, "machine"))
+	}
 	if len(parts) > 0 {
 		return strings.Join(parts, ", ")
 	}

@@ -62,6 +62,8 @@ type ClusterSpec struct {
 	Alerts *AlertsSpec `json:"alerts,omitempty"`
 	// Backups says where and when volumes are backed up. If it is nil, they are not.
 	Backups *BackupsSpec `json:"backups,omitempty"`
+	// NodePools are the machines that the cluster creates and deletes by itself. The first pool that helps is used.
+	NodePools []NodePoolSpec `json:"nodePools,omitempty"`
 
 	// RepositoryURLs are the addresses under which objects of Flux and Argo CD refer to this repository.
 	RepositoryURLs []string `json:"repositoryURLs,omitempty"`
@@ -143,6 +145,9 @@ func clusterRequiredLevel(obj Object) int {
 		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
 	if usesLoadFields && c.Status.Level < loadFieldsLevel {
 		return loadFieldsLevel
+	}
+	if c.Spec.NodePools != nil && c.Status.Level < NodePoolsLevel {
+		return NodePoolsLevel
 	}
 	if c.Spec.Backups != nil && c.Status.Level < BackupsLevel {
 		return BackupsLevel

@@ -447,6 +447,8 @@ var kinds = []Kind{
 	inventoryKind,
 	backupKind,
 	volumeTaskKind,
+	nodePoolKind,
+	machineKind,
 }
 
 // internalKinds are stored but not served by the API. They do not appear in repositories, plans or commands.

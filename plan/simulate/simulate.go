@@ -153,7 +153,7 @@ func (m *memoryLog) Append(_ context.Context, entry []byte) ([]error, error) {
 func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *plan.Report) error {
 	// A rollout with very many steps may not finish here. The second call of converge then reports that rollout as
 	// unfinished.
-	if err := f.converge(ctx); err != nil && !errors.Is(err, errNotConverged) {
+	if err := f.convergeWithMachines(ctx); err != nil && !errors.Is(err, errNotConverged) {
 		return fmt.Errorf("simulate the current state: %w", err)
 	}
 	before := f.store.View()
@@ -164,7 +164,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	activated := f.store.View()
 	markManualRuns(report.Objects, before, activated, f.now)
 	unfinished := ""
-	if err := f.converge(ctx); errors.Is(err, errNotConverged) {
+	if err := f.convergeWithMachines(ctx); errors.Is(err, errNotConverged) {
 		unfinished = err.Error()
 	} else if err != nil {
 		return fmt.Errorf("simulate the rollout: %w", err)
@@ -174,6 +174,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	markWaiting(report.Pods.Workloads, activated)
 	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after))
 	report.Pods.ServicesWithoutPods = servicesWithoutPods(before, after)
+	reportMachines(&report.Pods, before, after)
 	report.Pods.Preempted = preemptedPods(before, after, f.preempted)
 	report.Volumes = releasedVolumes(before, after, undeclaredClaims(commit.Deletes, desired))
 	report.Transfers = f.reportTransfers(before, after)

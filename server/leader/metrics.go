@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/server/nodepools"
 )
 
 // Metrics are created once per process, because the leader's loops start again in each term.
@@ -15,6 +16,7 @@ type Metrics struct {
 	sched  *sched.Metrics
 	engine *engine.Metrics
 	nodes  *nodelifecycle.Metrics
+	pools  *nodepools.Metrics
 }
 
 // NewMetrics registers the metrics of the leader's loops.
@@ -24,5 +26,6 @@ func NewMetrics(registry *prometheus.Registry) Metrics {
 		sched:  sched.NewMetrics(registry),
 		engine: engine.NewMetrics(registry),
 		nodes:  nodelifecycle.NewMetrics(registry),
+		pools:  nodepools.NewMetrics(registry),
 	}
 }

@@ -57,12 +57,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool"
 	"github.com/mainstay-cluster/mainstay/server/acme"
 	"github.com/mainstay-cluster/mainstay/server/clusterbackup"
 	"github.com/mainstay-cluster/mainstay/server/externalsecret"
 	"github.com/mainstay-cluster/mainstay/server/heartbeats"
 	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/server/members"
+	"github.com/mainstay-cluster/mainstay/server/nodepools"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 	"github.com/mainstay-cluster/mainstay/server/usagecheck"
@@ -108,6 +110,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			volumetask.Controller(sched.FindNodes),
 			restore.Controller(),
 			vertical.PendingController(sched.ReplacementFits),
+			nodepool.Controller(),
 		},
 		classes.Controllers(),
 		timed,
@@ -148,6 +151,7 @@ type Runner struct {
 	ExternalSecrets externalsecret.Config
 	Issuers         issuer.Config
 	ClusterBackup   clusterbackup.Config
+	NodePools       nodepools.Config
 
 	Forge    *forge.Access     // its TokenFile may be ""
 	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
@@ -238,6 +242,7 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 	g.Go(func() error { return clusterbackup.Run(ctx, r.Store, r.ClusterBackup, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
 	g.Go(func() error { return vertical.Run(ctx, r.Store, r.Usage, sched.ReplacementFits, r.Log) })
+	g.Go(func() error { return nodepools.Run(ctx, r.Store, r.NodePools, r.Metrics.pools, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {
 		g.Go(func() error { return c.Run(ctx, r.Store, r.Log, r.Metrics.engine) })

@@ -43,6 +43,7 @@ func defaultCluster(c *object.Cluster) {
 	}
 	defaultAlerts(c.Spec.Alerts)
 	defaultBackups(c.Spec.Backups)
+	defaultNodePools(c.Spec.NodePools)
 }
 
 // PodCIDR returns the range of a cluster's Pod addresses. c is nil while there is no Cluster.
@@ -100,6 +101,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	errs = append(errs, validateSecretsSpec(spec.Child("secrets"), c.Spec.Secrets)...)
 	errs = append(errs, validateAlerts(spec.Child("alerts"), c.Spec.Alerts)...)
 	errs = append(errs, validateBackups(spec.Child("backups"), c.Spec.Backups)...)
+	errs = append(errs, validateNodePools(spec.Child("nodePools"), c.Spec.NodePools, pods)...)
 	errs = append(errs, validateLoadFields(spec, &c.Spec)...)
 	return append(errs, validateForge(c.Spec.Forge, spec.Child("forge"))...)
 }

@@ -262,6 +262,8 @@ var printers = map[schema.GroupKind]printer{
 	groupKind[*object.Inventory]():  inventoryPrinter,
 	groupKind[*object.Backup]():     backupPrinter,
 	groupKind[*object.VolumeTask](): volumeTaskPrinter,
+	groupKind[*object.NodePool]():   nodePoolPrinter,
+	groupKind[*object.Machine]():    machinePrinter,
 
 	groupKind[*object.Cluster](): newPrinter(func(c *object.Cluster) []any {
 		return []any{c.Name, c.Spec.PodCIDR, c.Spec.ServiceCIDR, age(c.CreationTimestamp)}

@@ -1,0 +1,61 @@
+package revision
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// isDelayedByMachines reports whether a workload has missed its deadline only because a Pod had to wait for a machine.
+// The Pod's time begins when its machine has joined.
+func (c *progressCheck) isDelayedByMachines(workload object.Object, deadline time.Duration) bool {
+	if state.Len[*object.Machine](c) == 0 {
+		return false
+	}
+	isAwaited := c.awaitsMachine(deadline)
+	for _, pod := range unreadyPods(c, workload) {
+		if pod.Spec.NodeName == "" && isAwaited {
+			return true
+		}
+		m, isMachine := state.Get[*object.Machine](c, state.Key{Name: pod.Spec.NodeName})
+		if isMachine && m.Status.Phase == object.MachineRunning && m.Status.Since.After(pod.CreationTimestamp.Time) &&
+			!c.hasPassed(m.Status.Since.Add(deadline)) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsMachine reports whether a machine is about to take Pods. Once its pool has failed to add one, the deadline
+// applies again: otherwise a commit would wait for a broken provider forever. Machines that are requested after the
+// deadline do not count either.
+func (c *progressCheck) awaitsMachine(deadline time.Duration) bool {
+	for m := range state.List[*object.Machine](c, "") {
+		pool, ok := state.Get[*object.NodePool](c, state.Key{Name: m.Spec.Pool})
+		if ok && pool.Status.Upcoming > 0 && pool.Status.Reason != object.PoolNoProvider &&
+			pool.Status.Failure == nil && m.CreationTimestamp.Time.Before(c.activatedAt.Add(deadline)) &&
+			(m.IsUpcoming() || m.Status.Since.After(c.activatedAt)) {
+			return true
+		}
+	}
+	return false
+}
+
+// machinesMessage completes the message of a revision that has not converged, or returns "".
+func machinesMessage(r state.Reader) string {
+	upcoming := 0
+	for m := range state.List[*object.Machine](r, "") {
+		if m.IsUpcoming() {
+			upcoming++
+		}
+	}
+	switch upcoming {
+	case 0:
+		return ""
+	case 1:
+		return "; 1 machine is being added"
+	}
+	return fmt.Sprintf("; %d machines are being added", upcoming)
+}
