@@ -7,7 +7,7 @@ STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
 TOOL := $(GO) tool -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
-.PHONY: compile-integration browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: bench-compare compile-integration browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -103,6 +103,11 @@ govulncheck: ## list known vulnerabilities in code that the binary calls; needs 
 bench: ## run the benchmarks; docs/reference/benchmarks.md holds the results and how they were taken
 	hack/prerequisites.sh test
 	hack/bench.sh
+
+RUNS ?= 3
+bench-compare: ## run the headline benchmarks on BASE=COMMIT and on this tree, and print ratios; ONLY=PATTERN chooses others
+	hack/prerequisites.sh test
+	hack/bench-compare.sh '$(BASE)' '$(filter-out .,$(ONLY))' $(RUNS)
 
 fuzz: ## fuzz each decoder of untrusted input for a minute
 	hack/fuzz.sh 60s
