@@ -96,7 +96,7 @@ func TestP15HealthSaysWhatItDoesNotCover(t *testing.T) {
 	for request, want := range map[[2]string]string{
 		{"root", ""}:                  `"home" [] []`,
 		{"overseer", ""}:              `"home" [] [nodes]`,
-		{"reader", ""}:                `"" [shop] [clusters nodes revisions servers]`,
+		{"reader", ""}:                `"" [shop] [clusters nodepools nodes revisions servers]`,
 		{"reader", "?namespace=shop"}: `"" [shop] []`,
 	} {
 		r := g.report(request[0], request[1])

@@ -126,7 +126,7 @@ func TestP15HealthAndStatusExitCodes(t *testing.T) {
 
 func TestHealthOfOneNamespace(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"), crashing("alone"))
-	c.says(t, "health", exitOK, " in namespace shop\n", "lack permission to list them: clusters, nodes")
+	c.says(t, "health", exitOK, " in namespace shop\n", "lack permission to list them: clusters, nodepools, nodes")
 	c.says(t, "health -n default", exitError, "cannot see the health of namespace default", "with -n")
 	c.editKubeconfig(t, "grace-token", testToken)
 	c.says(t, "health", exitNegative, "Pod alone keeps crashing")
