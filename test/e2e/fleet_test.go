@@ -63,6 +63,14 @@ func newFleet(t testing.TB, n int, files map[string]string) *fleet {
 // newServer starts a server without nodes. From files, it commits only mainstay.yaml, the cluster's settings.
 func newServer(t testing.TB, files map[string]string) *fleet {
 	t.Helper()
+	f := prepareServer(t, files)
+	f.startServer(t)
+	return f
+}
+
+// prepareServer is like newServer, but does not start the server.
+func prepareServer(t testing.TB, files map[string]string) *fleet {
+	t.Helper()
 	network := testhost.NewNetwork(t)
 	f := &fleet{network: network}
 	f.cluster = f.newHostCluster(t, network.BareHost(t))
@@ -70,7 +78,6 @@ func newServer(t testing.TB, files map[string]string) *fleet {
 	f.repo = filepath.Join(f.host.Dir, "repo")
 	f.initRepository(t, map[string]string{"mainstay.yaml": files["mainstay.yaml"]})
 	t.Cleanup(func() { f.stop(t) })
-	f.startServer(t)
 	return f
 }
 
