@@ -42,8 +42,10 @@ func newGate(t *testing.T, objects ...object.Object) *gate {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
+	cluster.Status.Level = object.NodePoolsLevel
 	g.Gate = join.NewGate(join.Config{
-		Store: statetest.New(t, append(objects, &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}})...),
+		Store: statetest.New(t, append([]object.Object{cluster}, objects...)...),
 		CA:    ca,
 		Clock: clock,
 		Log:   slog.New(slog.NewTextHandler(&g.log, nil)),

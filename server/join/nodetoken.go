@@ -15,7 +15,7 @@ import (
 // nodeAnnotation of a JoinToken is the only node name that the token admits.
 const nodeAnnotation = "mainstay.dev/node"
 
-// CreateNodeToken creates a token that admits one agent, and only under the given node name.
+// CreateNodeToken creates a token that admits one agent, under the name of a Machine, until that Machine is deleted.
 func (g *Gate) CreateNodeToken(ctx context.Context, node string, ttl time.Duration) (string, error) {
 	token, err := g.CreateToken(ctx, TokenRequest{
 		Role: object.RoleAgent,
@@ -28,6 +28,16 @@ func (g *Gate) CreateNodeToken(ctx context.Context, node string, ttl time.Durati
 		return "", err
 	}
 	return token.String(), nil
+}
+
+// isOrphaned reports whether a token is for a Machine that is gone, or about to be deleted.
+func isOrphaned(r state.Reader, stored *object.JoinToken) bool {
+	name, isBound := stored.Annotations[nodeAnnotation]
+	if !isBound {
+		return false
+	}
+	machine, exists := state.Get[*object.Machine](r, state.Key{Name: name})
+	return !exists || machine.Status.Phase == object.MachineDeleting
 }
 
 // isRetry reports whether machine was the last to join with the token. If it asks again, it has not received the
@@ -43,6 +53,10 @@ func checkNodeName(r state.Reader, stored *object.JoinToken, node, machine strin
 	if isBound && bound != node {
 		return withStatus(http.StatusForbidden, fmt.Errorf(
 			"token %s is only for the node %s, not for %s: pass --node-name %[2]s", stored.Name, bound, node))
+	}
+	if isOrphaned(r, stored) {
+		return withStatus(http.StatusForbidden, fmt.Errorf(
+			"token %s has been revoked, because the cluster has deleted the machine %s", stored.Name, node))
 	}
 	existing, ok := state.Get[*corev1.Node](r, state.Key{Name: node})
 	if !ok {

@@ -24,6 +24,10 @@ func (g *gate) nodeToken(t *testing.T, node string) string {
 	return token
 }
 
+func machine(name string, phase object.MachinePhase) *object.Machine {
+	return &object.Machine{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: object.MachineStatus{Phase: phase}}
+}
+
 // newRequest returns the request of a new machine.
 func newRequest(t *testing.T, token, node string) nodeproto.JoinRequest {
 	t.Helper()
@@ -49,7 +53,7 @@ func (g *gate) mustReject(t *testing.T, req nodeproto.JoinRequest, says string) 
 }
 
 func TestNodeTokenAdmitsOneAgentUnderItsName(t *testing.T) {
-	g := newGate(t)
+	g := newGate(t, machine("big-1", object.MachineCreating))
 	token := g.nodeToken(t, "big-1")
 	server := &nodeproto.JoiningServer{Name: "big-1", Address: "192.0.2.7:7443"}
 	g.mustReject(t, nodeproto.JoinRequest{Token: token, Server: server}, "is for the role agent")
@@ -61,16 +65,26 @@ func TestNodeTokenAdmitsOneAgentUnderItsName(t *testing.T) {
 	g.mustReject(t, newRequest(t, token, "big-1"), "has already been used")
 }
 
+func TestNodeTokenEndsWithItsMachine(t *testing.T) {
+	g := newGate(t, machine("deleting", object.MachineDeleting))
+	for _, name := range []string{"deleting", "gone"} {
+		g.mustReject(t, newRequest(t, g.nodeToken(t, name), name), "has deleted the machine "+name)
+	}
+	if list := g.Tokens(); list[0].State != "revoked" || list[1].State != "revoked" {
+		t.Errorf("the tokens are listed as %+v", list)
+	}
+}
+
 // Each attempt to create a machine has a token of its own.
 func TestNodeTokenReplacesNoMachine(t *testing.T) {
-	g := newGate(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "big-1"}})
+	g := newGate(t, machine("big-1", object.MachineJoining), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "big-1"}})
 	first, second := g.nodeToken(t, "big-1"), g.nodeToken(t, "big-1")
 	g.mustAdmit(t, newRequest(t, first, "big-1"))
 	g.mustReject(t, newRequest(t, second, "big-1"), "another machine has joined")
 }
 
 func TestJoinIsRepeatedAfterLostResponse(t *testing.T) {
-	g := newGate(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "big-1"}})
+	g := newGate(t, machine("big-1", object.MachineJoining), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "big-1"}})
 	holder := func() string {
 		node, _ := state.Get[*corev1.Node](g.Store.View(), state.Key{Name: "big-1"})
 		return node.Annotations[object.MachineAnnotation]

@@ -101,9 +101,9 @@ func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Tok
 
 // Tokens lists all tokens that have not been removed yet, the newest first.
 func (g *Gate) Tokens() []TokenInfo {
-	now := g.Clock()
+	now, view := g.Clock(), g.Store.View()
 	list := []TokenInfo{}
-	for t := range state.List[*object.JoinToken](g.Store.View(), "") {
+	for t := range state.List[*object.JoinToken](view, "") {
 		list = append(list, TokenInfo{
 			ID:      t.Name,
 			Role:    t.Spec.Role,
@@ -111,7 +111,7 @@ func (g *Gate) Tokens() []TokenInfo {
 			Uses:    t.Spec.Uses,
 			Created: t.CreationTimestamp.Time,
 			Expires: t.Spec.Expires.Time,
-			State:   tokenState(&t.Spec, now),
+			State:   tokenState(view, t, now),
 			For:     t.Annotations[object.HolderAnnotation],
 		})
 	}
@@ -121,14 +121,16 @@ func (g *Gate) Tokens() []TokenInfo {
 	return list
 }
 
-func tokenState(spec *object.JoinTokenSpec, now time.Time) string {
-	switch {
+func tokenState(r state.Reader, t *object.JoinToken, now time.Time) string {
+	switch spec := &t.Spec; {
 	case spec.Revoked:
 		return "revoked"
 	case !now.Before(spec.Expires.Time):
 		return "expired"
 	case isUsedUp(spec):
 		return "used"
+	case isOrphaned(r, t):
+		return "revoked"
 	}
 	return StateValid
 }
