@@ -50,7 +50,23 @@ func clusterOf(t testing.TB, first Config) ([]*member, *testNetwork) {
 			t.Fatal(err)
 		}
 	}
+	awaitReplication(t, members[0], members...)
 	return members, network
+}
+
+// awaitReplication waits until the members have the leader's whole log. AddVoter returns once a quorum has the change,
+// so the new server may not know yet that it is a voter. Until it does, it never starts an election.
+func awaitReplication(t testing.TB, leader *member, members ...*member) {
+	t.Helper()
+	last, ctx := leader.raft.LastIndex(), withTimeout(t, HangTimeout)
+	for _, m := range members {
+		for m.raft.LastIndex() < last {
+			if ctx.Err() != nil {
+				t.Fatalf("%s has %d of %d entries", m.id, m.raft.LastIndex(), last)
+			}
+			time.Sleep(pollInterval)
+		}
+	}
 }
 
 // awaitLeader waits until one of the members accepts writes, and returns it.
@@ -211,7 +227,11 @@ func TestPreVoteKeepsLeaderWhenFollowerReturns(t *testing.T) {
 		members, network := threeServers(t)
 		term := members[0].raft.CurrentTerm()
 		network.isolate(members[2].address())
+		ctx := withTimeout(t, HangTimeout)
 		for asked := 0; asked < 6; { // It asks both other servers for pre-votes, three times.
+			if ctx.Err() != nil {
+				t.Fatalf("the follower sent %d pre-vote requests, want 6", asked)
+			}
 			if receive(t, "a call for votes", network.refused) == members[2].address() {
 				asked++
 			}

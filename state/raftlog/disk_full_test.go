@@ -185,6 +185,7 @@ func TestFullDiskLeaderIsReplaced(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		awaitReplication(t, full, members...)
 		acked := full.write(t, "before", 5)
 		fillDisk(t, filepath.Join(mount, "ballast"))
 		var refused error
