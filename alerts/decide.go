@@ -221,7 +221,7 @@ func (d *decision) startNew(problems []*problem) {
 func (d *decision) fire(p *problem, since metav1.Time, subjects []string) {
 	a := object.Alert{
 		ID:        fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.ID, " ", d.now.UnixNano()))),
-		Subject:   cleanText(p.Root.String()),
+		Subject:   cleanText(p.NameOf(p.Root)),
 		Namespace: p.Root.Namespace,
 		Reason:    p.Reason,
 		StartsAt:  since,

@@ -76,7 +76,7 @@ func (s *Service) Status() Status {
 func statusOf(
 	p *problem, firingFor map[string][]string, pending map[string]bool, silences []object.AlertSilence,
 ) ProblemStatus {
-	status := ProblemStatus{Severity: severityOf(p.State), Subject: cleanText(p.Root.String())}
+	status := ProblemStatus{Severity: severityOf(p.State), Subject: cleanText(p.NameOf(p.Root))}
 	status.Cause = cleanText(p.Cause)
 	for _, subject := range p.subjects {
 		status.Receivers = append(status.Receivers, firingFor[subject]...)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -212,6 +214,8 @@ func runningProject(t *testing.T, name string) (objects []object.Object) {
 			pod.Labels, pod.Spec.Containers = d.Spec.Template.Labels, d.Spec.Template.Spec.Containers
 			pod.Spec.InitContainers = d.Spec.Template.Spec.InitContainers
 			objects = append(objects, d.DeepCopy(), pod)
+		} else if service, ok := obj.(*corev1.Service); ok {
+			objects = append(objects, service.DeepCopy())
 		}
 	}
 	return append(objects, &corev1.Namespace{ObjectMeta: meta("", name)})
@@ -234,10 +238,38 @@ func TestCommandsFindComposeServicesByName(t *testing.T) {
 	})
 	for command, want := range map[string]string{
 		"describe service shop/web": "example.com/web:1",
-		"status":                    "shop: db (not ready), log-shipper (not ready), web (not ready)",
+		"status":                    "shop: db (not ready), log_shipper (not ready), web (not ready)",
 	} {
 		if got := c.run(t, strings.Fields(command)...); !strings.Contains(got.out, want) {
 			t.Errorf("%s: %+v", command, got)
 		}
+	}
+}
+
+func TestStatusNamesTheComposeServiceOfAHost(t *testing.T) {
+	in := &statusInput{}
+	files := shopFiles("  db:\n", "  db:\n    x-mainstay: {host: db.example.com, port: 80}\n")
+	for _, obj := range loadFiles(t, files) {
+		if service, ok := obj.(*corev1.Service); ok {
+			in.services = append(in.services, service)
+		}
+	}
+	p := &statusPrinter{find: in.finder()}
+	if got := p.servicesText([]ingress.Target{{Services: []string{"shop/route-db:80"}}}); got != "shop/db" {
+		t.Errorf("the host routes to %s", got)
+	}
+}
+
+func TestAlsoAffectsNamesEachComposeServiceOnce(t *testing.T) {
+	f := health.Finding{ComposeNames: map[string]string{}}
+	for _, name := range []string{"db", "web"} {
+		for _, kind := range []string{"Deployment", "Service"} {
+			ref := health.Ref{Kind: kind, Namespace: "shop", Name: "my-" + name}
+			f.Affected, f.ComposeNames[ref.String()] = append(f.Affected, ref), "service shop/my_"+name
+		}
+	}
+	f.Steps = []health.Step{{Ref: f.Affected[0]}}
+	if diff := cmp.Diff([]string{"service shop/my_web"}, otherSubjects(f)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -67,13 +67,17 @@ func (p *statusPrinter) finding(f health.Finding, output ...string) {
 // otherSubjects returns the affected subjects that a finding's cause does not pass through. Hosts come first.
 func otherSubjects(f health.Finding) []string {
 	var hosts, others []string
+	named := map[string]bool{} // a Compose service consists of several subjects
+	for _, step := range f.Steps {
+		named[f.NameOf(step.Ref)] = true
+	}
 	for _, ref := range f.Affected {
-		switch {
-		case slices.ContainsFunc(f.Steps, func(step health.Step) bool { return step.Ref == ref }):
+		switch name := f.NameOf(ref); {
+		case named[name]:
 		case ref.Host != "":
-			hosts = append(hosts, ref.String())
+			hosts, named[name] = append(hosts, name), true
 		default:
-			others = append(others, ref.String())
+			others, named[name] = append(others, name), true
 		}
 	}
 	return append(hosts, others...)
@@ -90,7 +94,7 @@ func (p *statusPrinter) moreFindings(findings []health.Finding, command string) 
 func (p *statusPrinter) suspended(findings []health.Finding) {
 	var names []string
 	for _, f := range findings {
-		names = append(names, f.Root.String())
+		names = append(names, f.NameOf(f.Root))
 	}
 	if len(names) > 0 {
 		p.note("Suspended: " + object.FirstFew(names))

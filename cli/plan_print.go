@@ -6,7 +6,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -276,9 +275,6 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 // placementText says where a workload's new Pods would be scheduled.
 func placementText(w *plan.Workload) string {
 	parts := []string{nodeCountsText(w.Nodes), countText(w.Gated, "held by scheduling gates")}
-	if w.Compose != nil {
-		return joinCounts(parts, oneLine(composeview.Waiting(w.Waits)))
-	}
 	return joinCounts(parts, oneLine(w.Waits))
 }
 

@@ -42,7 +42,8 @@ func (p *statusPrinter) services(issues []ServiceIssue) [][]cell {
 	text := plural(len(issues), "Service") + " not exposed as declared"
 	rows := [][]cell{p.label("Services", text)}
 	for _, issue := range issues[:min(len(issues), shownServices)] {
-		rows = append(rows, []cell{{"", ""}, {issue.Namespace + "/" + issue.Name + ": " + issue.Reason, yellow}})
+		name := knownAs[*corev1.Service](p.find, issue.Namespace+"/"+issue.Name)
+		rows = append(rows, []cell{{"", ""}, {name + ": " + issue.Reason, yellow}})
 	}
 	if more := len(issues) - shownServices; more > 0 {
 		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more", more)))

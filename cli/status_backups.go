@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
@@ -148,9 +149,10 @@ func (p *statusPrinter) backups(s *BackupSummary) [][]cell {
 			cmp.Or(a.LastBackup, &metav1.Time{}).Compare(cmp.Or(b.LastBackup, &metav1.Time{}).Time))
 	})
 	for _, c := range claims[:min(len(claims), shownBackups)] {
-		row := plainCells("", c.Claim+": "+backupText(c, p.now))
+		text := knownAs[*corev1.PersistentVolumeClaim](p.find, c.Claim) + ": " + backupText(c, p.now)
+		row := plainCells("", text)
 		if c.Problem != "" {
-			row[1] = cell{c.Claim + ": " + backupText(c, p.now) + " · failing", yellow}
+			row[1] = cell{text + " · failing", yellow}
 		}
 		rows = append(rows, row)
 	}
@@ -190,7 +192,7 @@ func backupText(c ClaimBackup, now time.Time) string {
 func (p *statusPrinter) transfers(all []Transfer) (rows [][]cell) {
 	all = without(all, func(t Transfer) bool { return p.explained(health.RefOf(t.task)) })
 	for _, t := range all[:min(len(all), shownBackups)] {
-		rows = append(rows, plainCells("", oneLine(health.DescribeTask(t.task))))
+		rows = append(rows, plainCells("", oneLine(composeview.Reword(nil, health.DescribeTask(t.task), p.find))))
 	}
 	if more := len(all) - shownBackups; more > 0 {
 		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more: `mainstay get volumetasks -A`", more)))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -18,7 +19,7 @@ type ComposeProject struct {
 }
 
 // composeProjects returns the projects, sorted by name.
-func (in *statusInput) composeProjects(notReady []Workload) (projects []ComposeProject) {
+func (in *statusInput) composeProjects(notReady []Workload, find composeview.Finder) (projects []ComposeProject) {
 	byName := map[string]*ComposeProject{}
 	for _, obj := range in.workloads {
 		part := composeview.PartOf(obj)
@@ -31,7 +32,7 @@ func (in *statusInput) composeProjects(notReady []Workload) (projects []ComposeP
 		names := []string{part.Name}
 		for c := range object.Containers(spec) {
 			if c.Name != obj.GetName() {
-				names = append(names, c.Name)
+				names = append(names, composeview.ServiceOf(obj.GetNamespace(), c.Name, find))
 			}
 		}
 		p.Services = append(p.Services, names...)
@@ -45,6 +46,47 @@ func (in *statusInput) composeProjects(notReady []Workload) (projects []ComposeP
 	}
 	slices.SortFunc(projects, func(a, b ComposeProject) int { return cmp.Compare(a.Name, b.Name) })
 	return projects
+}
+
+// finder finds the workloads, Services and claims of Compose projects.
+func (in *statusInput) finder() composeview.Finder {
+	byRef := map[health.Ref]object.Object{}
+	add := func(obj object.Object) {
+		if composeview.PartOf(obj) != nil {
+			byRef[health.RefOf(obj)] = obj
+		}
+	}
+	for _, workload := range in.workloads {
+		add(workload)
+	}
+	for _, service := range in.services {
+		add(service)
+	}
+	for _, claim := range in.claims {
+		add(claim)
+	}
+	return func(kind object.Kind, namespace, name string) object.Object {
+		return byRef[health.Ref{Kind: kind.Kind, Namespace: namespace, Name: name}]
+	}
+}
+
+// knownAs returns PROJECT/NAME for the namespace/name of a Compose project's Service or claim, and otherwise the key.
+func knownAs[T object.Object](find composeview.Finder, key string) string {
+	namespace, name, _ := strings.Cut(key, "/")
+	if part := composeview.NamedPart(find(object.KindFor[T](), namespace, name)); part != nil {
+		return part.Project + "/" + part.Name
+	}
+	return key
+}
+
+// inComposeTerms rewords the reason, but not what a container or a healthcheck has written.
+func (w *Workload) inComposeTerms() {
+	if w.output == "" || !strings.Contains(w.Reason, w.output) {
+		w.Reason = composeview.Terms(w.Reason)
+		return
+	}
+	before, after, _ := strings.Cut(w.Reason, w.output)
+	w.Reason = composeview.Terms(before) + w.output + after
 }
 
 // projects returns a row for each of the first projects. Those with services that are not ready come first.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
@@ -31,7 +33,7 @@ func (p *statusPrinter) hosts(names []ingress.Name) [][]cell {
 		if i == 0 {
 			label = "Hosts"
 		}
-		text := name.Name + " routes to " + servicesText(name.Targets)
+		text := name.Name + " routes to " + p.servicesText(name.Targets)
 		if len(name.Addresses) == 0 {
 			text += " · not served by any node"
 		}
@@ -47,13 +49,13 @@ func (p *statusPrinter) hosts(names []ingress.Name) [][]cell {
 }
 
 // servicesText lists up to three distinct Services that a host routes to, and counts the rest.
-func servicesText(routes []ingress.Target) string {
+func (p *statusPrinter) servicesText(routes []ingress.Target) string {
 	const limit = 3
 	var services []string
 	for _, route := range routes {
 		for _, service := range route.Services {
 			service, _, _ = strings.Cut(service, ":")
-			if !slices.Contains(services, service) {
+			if service = knownAs[*corev1.Service](p.find, service); !slices.Contains(services, service) {
 				services = append(services, service)
 			}
 		}

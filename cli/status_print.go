@@ -30,10 +30,11 @@ type statusPrinter struct {
 	err error
 
 	findings []health.Finding // those that have been printed
+	find     composeview.Finder
 }
 
 func printStatus(w io.Writer, s Status, now time.Time) error {
-	p := &statusPrinter{w: w, now: now}
+	p := &statusPrinter{w: w, now: now, find: s.find}
 	p.health(s)
 	p.printHeadline(s)
 	s = p.withoutRepeats(s)
@@ -285,51 +286,6 @@ func (p *statusPrinter) notes(s Status) {
 	for _, n := range head.Notes {
 		p.line("  " + wrapIndented(problemLine(n), widthOf(p.w), "    "))
 	}
-}
-
-func (p *statusPrinter) notReady(workloads []Workload) {
-	if len(workloads) == 0 {
-		return
-	}
-	p.heading("Not ready")
-	var rows [][]cell
-	for _, w := range workloads[:min(shownNotReady, len(workloads))] {
-		reason := w.Reason
-		if w.Pod != "" && w.Pod != w.Name {
-			reason = w.Pod + ": " + reason
-		}
-		name := strings.ToLower(w.Kind) + "/" + w.Name
-		if w.Compose != nil {
-			name, reason = w.Compose.Kind+" "+w.Compose.Name, composeview.Waiting(reason)
-		}
-		rows = append(rows, []cell{
-			{w.Namespace, ""},
-			{name, ""},
-			{progressText(w), yellow},
-			{reason, ""},
-		})
-	}
-	for i, line := range gridLines(p.w, "  ", rows, wrapCell) {
-		p.line(line)
-		for _, logged := range workloads[i].LogTail {
-			p.line(colorize(p.w, faint, "      │ "+logged))
-		}
-	}
-	if remaining := len(workloads) - shownNotReady; remaining > 0 {
-		p.line(fmt.Sprintf("  … and %d more", remaining))
-	}
-}
-
-// progressText describes what the workload is waiting for. It counts ready Pods until enough are ready, then updated
-// Pods until enough are updated, then the old Pods that remain.
-func progressText(w Workload) string {
-	switch {
-	case w.Ready >= w.Desired && w.Updated != nil && *w.Updated < w.Desired:
-		return fmt.Sprintf("%d of %d updated", *w.Updated, w.Desired)
-	case w.Ready >= w.Desired && w.Old > 0:
-		return fmt.Sprintf("%d to replace", w.Old)
-	}
-	return fmt.Sprintf("%d of %d", w.Ready, w.Desired)
 }
 
 func (p *statusPrinter) warnings(events []EventSummary) {

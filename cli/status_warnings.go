@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -29,13 +30,14 @@ func (in *statusInput) latestWarnings(now time.Time) []EventSummary {
 		if e.Type != corev1.EventTypeWarning || now.Sub(eventTime(e)) > warningAge || isOutdated(e, pods) {
 			continue
 		}
+		pod := pods[types.NamespacedName{Namespace: e.Namespace, Name: e.InvolvedObject.Name}]
 		recent = append(recent, EventSummary{
 			Time:      metav1.NewTime(eventTime(e)),
 			Count:     max(e.Count, 1),
 			Namespace: e.Namespace,
 			Object:    eventObject(e),
 			Reason:    oneLine(e.Reason),
-			Message:   oneLine(e.Message),
+			Message:   oneLine(composeview.EventMessage(e, pod)),
 		})
 	}
 	return recent
@@ -80,5 +82,5 @@ func (in *statusInput) probeMessage(pod *corev1.Pod) string {
 	if last == nil {
 		return ""
 	}
-	return oneLine(last.Message)
+	return oneLine(composeview.EventMessage(last, pod))
 }

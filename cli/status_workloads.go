@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -94,7 +95,7 @@ func podPhase(p *corev1.Pod) string {
 // notReady lists the top-level workloads that are not completely ready, by namespace, kind and name. Pods that are
 // being deleted do not count.
 func (in *statusInput) notReady() []Workload {
-	owned := in.podsByOwner()
+	owned, find := in.podsByOwner(), in.finder()
 	all := []Workload{}
 	for _, obj := range in.workloads {
 		if metav1.GetControllerOf(obj) != nil {
@@ -117,7 +118,8 @@ func (in *statusInput) notReady() []Workload {
 			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
 		}
 		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
-			all = append(all, in.withReason(w, owned[obj.GetUID()], oneLine(cmp.Or(rollout.Message, rollout.Failed))))
+			reason := composeview.Reword(obj, oneLine(cmp.Or(rollout.Message, rollout.Failed)), find)
+			all = append(all, in.withReason(w, owned[obj.GetUID()], reason))
 		}
 	}
 	for _, p := range in.pods {
@@ -177,6 +179,9 @@ func (in *statusInput) withReason(w Workload, pods []*corev1.Pod, workloadReason
 			w.output = message
 		}
 	}
+	if w.Compose != nil {
+		w.inComposeTerms()
+	}
 	if w.Reason == "" {
 		w.Reason = "waiting"
 	}
@@ -201,4 +206,49 @@ func podProblem(p *corev1.Pod) (string, object.Severity) {
 		return fmt.Sprintf("%s: %s, %s", object.CrashLoop, reason, restarts), problem.Severity
 	}
 	return reason, problem.Severity
+}
+
+func (p *statusPrinter) notReady(workloads []Workload) {
+	if len(workloads) == 0 {
+		return
+	}
+	p.heading("Not ready")
+	var rows [][]cell
+	for _, w := range workloads[:min(shownNotReady, len(workloads))] {
+		reason := w.Reason
+		if w.Pod != "" && w.Pod != w.Name {
+			reason = w.Pod + ": " + reason
+		}
+		name := strings.ToLower(w.Kind) + "/" + w.Name
+		if w.Compose != nil {
+			name = w.Compose.Kind + " " + w.Compose.Name
+		}
+		rows = append(rows, []cell{
+			{w.Namespace, ""},
+			{name, ""},
+			{progressText(w), yellow},
+			{reason, ""},
+		})
+	}
+	for i, line := range gridLines(p.w, "  ", rows, wrapCell) {
+		p.line(line)
+		for _, logged := range workloads[i].LogTail {
+			p.line(colorize(p.w, faint, "      │ "+logged))
+		}
+	}
+	if remaining := len(workloads) - shownNotReady; remaining > 0 {
+		p.line(fmt.Sprintf("  … and %d more", remaining))
+	}
+}
+
+// progressText describes what the workload is waiting for. It counts ready Pods until enough are ready, then updated
+// Pods until enough are updated, then the old Pods that remain.
+func progressText(w Workload) string {
+	switch {
+	case w.Ready >= w.Desired && w.Updated != nil && *w.Updated < w.Desired:
+		return fmt.Sprintf("%d of %d updated", *w.Updated, w.Desired)
+	case w.Ready >= w.Desired && w.Old > 0:
+		return fmt.Sprintf("%d to replace", w.Old)
+	}
+	return fmt.Sprintf("%d of %d", w.Ready, w.Desired)
 }

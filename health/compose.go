@@ -7,28 +7,57 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
-// withComposeNames returns a check whose steps name the services and volumes of Compose projects as Compose does.
-func (j *judge) withComposeNames(check *Check) *Check {
+// inComposeWords returns a check whose texts and commands name the services and volumes of Compose projects as Compose
+// does. check may be nil.
+func (j *judge) inComposeWords(check *Check) *Check {
 	if check == nil {
 		return nil
 	}
-	renamed := *check
-	renamed.Steps = slices.Clone(check.Steps)
-	for i := range renamed.Steps {
-		step := &renamed.Steps[i]
-		obj := j.get(step.Ref)
-		if obj == nil {
-			continue
-		}
-		if part := composeview.PartOf(obj); part != nil && part.IsMain(step.Kind) {
-			asClaim := "claim " + step.Namespace + "/" + step.Name
-			step.Text = strings.NewReplacer(step.Ref.String(), part.String(), asClaim, part.String()).Replace(step.Text)
-			step.Text = composeview.Waiting(step.Text)
-		}
+	subject, reworded := j.get(check.Subject), *check
+	if part := composeview.NamedPart(j.namedAfter(check.Subject)); part != nil {
+		reworded.ComposeName = part.String()
 	}
-	return &renamed
+	reworded.Steps = slices.Clone(check.Steps)
+	for i := range reworded.Steps {
+		step := &reworded.Steps[i]
+		step.Text = composetext.Reword(j.view, subject, step.Text)
+		step.Command = j.withServiceArgument(step.Command)
+	}
+	return &reworded
+}
+
+// namedAfter returns the object whose name users know a subject by, or nil. Backups and tasks have that of their claim.
+func (j *judge) namedAfter(subject Ref) object.Object {
+	if subject.Host != "" {
+		return nil
+	}
+	switch obj := j.get(subject).(type) {
+	case *object.Backup:
+		return j.get(Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Name})
+	case *object.VolumeTask:
+		return j.get(Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Spec.Claim})
+	default:
+		return obj
+	}
+}
+
+// withServiceArgument turns `mainstay VERB KIND/NAME -n NAMESPACE` into `mainstay VERB PROJECT/SERVICE`, if it can.
+func (j *judge) withServiceArgument(command string) string {
+	words := strings.Fields(command)
+	if len(words) != 5 || words[3] != "-n" {
+		return command
+	}
+	kindName, name, _ := strings.Cut(words[2], "/")
+	kind, _ := object.ByName(kindName)
+	obj := j.get(Ref{Kind: kind.Kind, Namespace: words[4], Name: name})
+	if argument := composeview.NamedPart(obj).Argument(); argument != "" {
+		return "mainstay " + words[1] + " " + argument
+	}
+	return command
 }
 
 // memoryAdvice completes the text about a container that ran out of memory, if it is a Compose service with a limit.
@@ -44,7 +73,8 @@ func memoryAdvice(pod *corev1.Pod, container string) string {
 // notReadyText says that a running Pod is not ready. A Compose service has no other probe than its healthcheck.
 func notReadyText(pod *corev1.Pod) string {
 	isUnhealthy := func(c corev1.ContainerStatus) bool { return c.State.Running != nil && !c.Ready }
-	if composeview.PartOf(pod) != nil && slices.ContainsFunc(pod.Status.ContainerStatuses, isUnhealthy) {
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	if composeview.PartOf(pod) != nil && slices.ContainsFunc(statuses, isUnhealthy) {
 		return "Pod " + pod.Name + " does not pass its healthcheck"
 	}
 	return "Pod " + pod.Name + " is not ready"

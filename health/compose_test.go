@@ -1,6 +1,7 @@
 package health
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func composeLabels() map[string]string {
@@ -30,15 +33,36 @@ func TestComposeRemediesNameKeys(t *testing.T) {
 	pod.Spec.Containers = []corev1.Container{{Name: "app"}}
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")}
 	podIsNotReady(pod)
-	later := time.Now().Add(time.Hour)
-	if got := JudgePod(pod, later).Steps[0].Text; got != "Pod my-api-0 does not pass its healthcheck" {
+	view, later := statetest.New(t).View(), time.Now().Add(time.Hour)
+	if got := JudgePod(view, pod, later).Steps[0].Text; got != "replica my-api-0 does not pass its healthcheck" {
 		t.Errorf("not ready: %s", got)
 	}
 	podIsCrashing(pod)
 	pod.Status.ContainerStatuses[0].LastTerminationState.Terminated.Reason = "OOMKilled"
-	const want = "Pod my-api-0 keeps crashing: container app ran out of memory; " +
+	const want = "replica my-api-0 keeps crashing: container app ran out of memory; " +
 		"raise its mem_limit or deploy.resources.limits.memory"
-	if got := JudgePod(pod, time.Now()).Steps[0].Text; got != want {
+	if got := JudgePod(view, pod, time.Now()).Steps[0].Text; got != want {
 		t.Errorf("out of memory: %s", got)
+	}
+}
+
+func TestFullComposeVolumeNamesItsKey(t *testing.T) {
+	f := newClaimFixture()
+	f.claim.Labels = map[string]string{object.ComposeProjectLabel: "shop", object.ComposeVolumeLabel: "db_data"}
+	check := JudgeVolumeUsage(f.view(t), f.claim, usage.Volume{Bytes: spaceWith(0, 1<<30)}, Check{}, f.now)
+	const want = "volume shop/db_data is full → raise its x-mainstay.size above 1Gi in shop/db.yaml:12"
+	if got := summarizeCheck(check, nil); !strings.Contains(got, want) {
+		t.Error(got)
+	}
+}
+
+func TestHealthCheckMayFailAsOftenAsItsRetriesAllow(t *testing.T) {
+	pod := &corev1.Pod{ObjectMeta: inShop("my-api-0")}
+	pod.Annotations = map[string]string{}
+	options := object.ContainerOptions{HealthCheck: &object.HealthCheck{StartPeriodSeconds: 60}}
+	options.Annotate(pod.Annotations, "app")
+	c := &corev1.Container{Name: "app", ReadinessProbe: &corev1.Probe{PeriodSeconds: 30, FailureThreshold: 10}}
+	if got := secondsToStart(pod, c); got != 360 {
+		t.Errorf("it has %d seconds, want 360", got)
 	}
 }

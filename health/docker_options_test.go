@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -40,7 +41,7 @@ func TestCompletedOneShotIsHealthy(t *testing.T) {
 		s.setPods(completed, "web-0", "web-1")
 		s.expect(Healthy)
 		pod := s.newPod("web", "web-0", completed)
-		if got := JudgePod(pod, pod.CreationTimestamp.Time).Steps[0].Text; got != "Pod web-0 has completed" {
+		if got := JudgePod(s.store.View(), pod, time.Now()).Steps[0].Text; got != "Pod web-0 has completed" {
 			t.Error(got)
 		}
 	})

@@ -119,6 +119,8 @@ type Check struct {
 	Steps []Step `json:"steps,omitempty"`
 	// DependsOn lists the subjects whose problems would explain this one. The first that has a problem is the cause.
 	DependsOn []Ref `json:"dependsOn,omitempty"`
+	// ComposeName is the subject's name in its Compose project, such as "service shop/web". Subjects may share it.
+	ComposeName string `json:"composeName,omitempty"`
 }
 
 // Report is the health of everything that one user may read. It is the output of `mainstay health -o json`.
@@ -151,6 +153,13 @@ type Finding struct {
 	Log      *Log      `json:"log,omitempty"`
 	Steps    []Step    `json:"steps"`    // from the symptom that users notice to the root cause
 	Affected []Ref     `json:"affected"` // the subjects with this root cause, including Root; sorted
+	// ComposeNames has the ComposeName of each affected subject that has one, by the String of its Ref.
+	ComposeNames map[string]string `json:"composeNames,omitempty"`
+}
+
+// NameOf returns the name by which users know an affected subject.
+func (f *Finding) NameOf(subject Ref) string {
+	return cmp.Or(f.ComposeNames[subject.String()], subject.String())
 }
 
 // Filter reports whether a user may see a Ref. A nil Filter allows everything.

@@ -65,7 +65,7 @@ func (j *judge) failedJob(subject Ref, job *batchv1.Job) verdict {
 	command := "mainstay logs job/" + subject.Name + " -n " + subject.Namespace
 	v := newVerdict(subject, Degraded, reasonJobFailed, subject.String()+" has failed", command)
 	if pod := j.lastFailedPod(job); pod != nil {
-		v.Steps = append(v.Steps, JudgePod(pod, j.now).Steps...)
+		v.Steps = append(v.Steps, podStep(pod, j.classify(pod)))
 	}
 	return v
 }

@@ -9,6 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 const (
@@ -42,7 +44,12 @@ type podHealth struct {
 }
 
 // JudgePod returns the health of one Pod. It always has one Step.
-func JudgePod(pod *corev1.Pod, now time.Time) Check { return podCheck(pod, classifyPod(pod, now)) }
+func JudgePod(view state.Reader, pod *corev1.Pod, now time.Time) Check {
+	j := &judge{view: view, now: now}
+	check := podCheck(pod, j.classify(pod))
+	check.Steps[0].Text = composetext.Reword(view, pod, check.Steps[0].Text)
+	return check
+}
 
 func podCheck(pod *corev1.Pod, h podHealth) Check {
 	return Check{
@@ -117,26 +124,6 @@ func latest(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// readinessDeadline returns when a running Pod should be Ready.
-func readinessDeadline(pod *corev1.Pod) time.Time {
-	var allowed int64 // seconds
-	for c := range object.Containers(&pod.Spec) {
-		var seconds int64
-		if p := c.StartupProbe; p != nil {
-			seconds = int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
-		}
-		if p := c.ReadinessProbe; p != nil {
-			seconds += int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.SuccessThreshold)
-		}
-		if o, _ := object.ContainerOptionsOf(pod.Annotations, c.Name); o.HealthCheck != nil {
-			seconds += int64(o.HealthCheck.StartPeriodSeconds) + int64(o.HealthCheck.IntervalSeconds)
-		}
-		allowed = max(allowed, seconds)
-	}
-	const limit = 30 * 24 * 60 * 60 // keeps the duration from overflowing
-	return lastStart(pod).Add(time.Duration(min(allowed, limit))*time.Second + readinessGrace)
 }
 
 // crashedContainer returns a container that has exited unexpectedly and is not ready again, or nil.
@@ -245,7 +232,7 @@ func (s *Step) setLog(log Log) {
 
 // barePod checks a Pod that no workload owns.
 func (j *judge) barePod(pod *corev1.Pod) verdict {
-	h := classifyPod(pod, j.now)
+	h := j.classify(pod)
 	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		h = task.podHealth(h)
 	}

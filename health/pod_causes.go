@@ -18,7 +18,7 @@ const eventUnhealthy = "Unhealthy"
 
 // explainPod returns the steps that say why a Pod does not run, and the subjects that may be the cause.
 func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
-	h := classifyPod(pod, j.now)
+	h := j.classify(pod)
 	step := podStep(pod, h)
 	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		step.Text = "Pod " + pod.Name + " is waiting for its data"

@@ -51,7 +51,7 @@ func (c *Checks) Explain(subject Ref, visible Filter) (f Finding, ok bool) {
 	}
 	f = newFinding(c.pathToRoot(check, visible), visible)
 	f.State, f.Since, f.Advisory = check.State, check.Since, check.Advisory
-	f.Affected = []Ref{subject}
+	f.addAffected(check)
 	return f, true
 }
 
@@ -202,7 +202,7 @@ func (g *group) finding(visible Filter) Finding {
 	f := newFinding(g.path, visible)
 	f.State, f.Since, f.Advisory = impact(g.path[0]), g.path[0].Since, true
 	for _, member := range g.members {
-		f.Affected = append(f.Affected, member.Subject)
+		f.addAffected(member)
 		if impact(member) == f.State && member.Since.Before(f.Since) {
 			f.Since = member.Since
 		}
@@ -213,6 +213,17 @@ func (g *group) finding(visible Filter) Finding {
 	f.Advisory = f.Advisory && f.State.IsFailing()
 	slices.SortFunc(f.Affected, Ref.Compare)
 	return f
+}
+
+func (f *Finding) addAffected(check *Check) {
+	f.Affected = append(f.Affected, check.Subject)
+	if check.ComposeName == "" {
+		return
+	}
+	if f.ComposeNames == nil {
+		f.ComposeNames = map[string]string{}
+	}
+	f.ComposeNames[check.Subject.String()] = check.ComposeName
 }
 
 // newFinding describes a path from a symptom to its root. The steps that are closest to the root supply the command,

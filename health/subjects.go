@@ -139,7 +139,7 @@ func (s *subjects) checkOne(j *judge, subject Ref) (changed bool) {
 	v := j.judge(subject)
 	v.Subject = subject
 	e.history = e.next(v, j.now)
-	e.check = j.withComposeNames(e.check)
+	e.check = j.inComposeWords(e.check)
 	s.setWatched(subject, e, j.watched)
 	s.setTimer(subject, e.recheckAt)
 

@@ -8,6 +8,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -56,7 +57,7 @@ func JudgeVolumeUsage(
 	check.Since = sinceOfUsage(check.State, previous, now)
 	j := &judge{view: view, now: now}
 	check.Steps = append(check.Steps, j.spaceRemedy(c, used)...)
-	return check
+	return *j.inComposeWords(&check)
 }
 
 // sinceOfUsage returns when a subject entered a state.
@@ -103,6 +104,9 @@ func (j *judge) spaceRemedy(c *corev1.PersistentVolumeClaim, used usage.Volume) 
 		}
 	}
 	text := "request more than " + c.Status.Capacity.Storage().String() + " of storage"
+	if composeview.PartOf(c) != nil {
+		text = "raise its x-mainstay.size above " + c.Status.Capacity.Storage().String()
+	}
 	source := j.sourceOfClaim(c)
 	if source == nil {
 		return []Step{{Ref: RefOf(c), Text: text}}

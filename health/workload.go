@@ -157,7 +157,7 @@ func (j *judge) surveyPods(workload object.Object) (s podSurvey) {
 		}
 		task := j.taskAwaitedBy(pod)
 		s.task = s.task.worse(task)
-		switch h := classifyPod(pod, j.now); {
+		switch h := j.classify(pod); {
 		case h.reason == "":
 		case h.reason == reasonTerminating:
 			s.freesRoom = s.freesRoom || pod.Spec.NodeName != ""

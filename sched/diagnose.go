@@ -1,9 +1,15 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 // failureReasons records why a Pod fits on no node: for each reason, the number of nodes that it applies to. A node
@@ -66,6 +72,44 @@ func (n *nodeInfo) addResourceReasons(in *incomingPod, reasons failureReasons) {
 			reasons["Insufficient "+string(name)]++
 		}
 	}
+}
+
+// describeFailure says why the incoming Pod fits on no node.
+func (v *clusterView) describeFailure(in *incomingPod, reasons failureReasons) string {
+	text := reasons.inWordsOf(in.pod).message(len(v.nodes))
+	text += v.describeProjectNode(in.pod) + v.describeDataLocation(in.volumes)
+	if in.pod.Labels[object.ComposeProjectLabel] == "" {
+		return text
+	}
+	return composetext.Reword(v.current, in.pod, text)
+}
+
+// composeReasons has the reasons that name a key for the service of a Compose project.
+var composeReasons = map[string]string{
+	reasonPortConflict:         "node(s) already use a port that the service publishes under ports",
+	reasonNodeAffinity:         "node(s) didn't match deploy.placement.constraints, platform or the project's node",
+	reasonAntiAffinity:         reasonMaxReplicas,
+	reasonExistingAntiAffinity: reasonMaxReplicas,
+	reasonVolumeNodeAffinity:   "node(s) don't have its volumes",
+	reasonNoVolume:             "node(s) can't provide a volume of its x-mainstay.class and size",
+	reasonVolumeOnOtherNode:    "node(s) can't mount a volume that is used on another node",
+	reasonVolumeInUse:          "node(s) can't mount a volume until its last user has stopped",
+	reasonUnschedulable:        "node(s) are cordoned",
+	reasonTaint:                "node(s) are drained or have another taint",
+}
+
+const reasonMaxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
+
+// inWordsOf returns the reasons in the words of the file that declares a Pod.
+func (r failureReasons) inWordsOf(p *corev1.Pod) failureReasons {
+	if p.Labels[object.ComposeProjectLabel] == "" {
+		return r
+	}
+	reworded := failureReasons{}
+	for reason, count := range r {
+		reworded[cmp.Or(composeReasons[reason], reason)] += count
+	}
+	return reworded
 }
 
 // message returns the reasons as kube-scheduler words them; nodes is the total number of nodes.

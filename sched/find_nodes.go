@@ -48,7 +48,7 @@ func (v *clusterView) findNodeFor(request *volumes.NodeRequest) volumes.NodeChoi
 		v.setReserved(pi, true)
 	}
 	if i < 0 {
-		return volumes.NodeChoice{Why: reasons.message(len(v.nodes))}
+		return volumes.NodeChoice{Why: reasons.inWordsOf(p).message(len(v.nodes))}
 	}
 	if request.Pod != nil {
 		if owner := ownerOf(p); owner != "" {

@@ -69,7 +69,7 @@ func (b *binder) postFilter(in *incomingPod, reasons failureReasons) {
 	}
 	u := Unschedulable{
 		Pod:     p,
-		Message: reasons.message(len(b.nodes)) + b.describeProjectNode(p) + b.describeDataLocation(in.volumes),
+		Message: b.describeFailure(in, reasons),
 		retryOn: in.retryEvents(),
 	}
 	b.deleteNominatedPod(p)

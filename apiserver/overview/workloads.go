@@ -221,7 +221,7 @@ type Pod struct {
 func (v *Viewer) podItem(pod *corev1.Pod) Item {
 	item := v.itemOf(health.RefOf(pod))
 	if metav1.GetControllerOfNoCopy(pod) != nil {
-		check := health.JudgePod(pod, v.Now)
+		check := health.JudgePod(v.View, pod, v.Now)
 		if item.State = check.State; item.State != health.Healthy {
 			item.Cause, item.Log = check.Steps[0].Text, check.Steps[0].Log
 		}

@@ -78,7 +78,7 @@ func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.
 	updated := rev.DeepCopy()
 	check := newProgressCheck(tx, rev, now)
 	pending := check.pending()
-	updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
+	updatePhase(tx, &updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
 	updated.Status.ContainerFailed = tables.Level(tx) >= object.HealthLevel && containerFailed(tx, pending)
 	if updated.Status.Phase == object.RevisionConverged {
 		updated.Status.Message = check.ignoredMessage()
@@ -102,7 +102,7 @@ func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revisi
 
 // updatePhase derives phase and message from the pending workloads. A failed revision stays Failed until
 // it converges, even if other workloads advance.
-func updatePhase(status *object.RevisionStatus, pending []pendingWorkload, now metav1.Time) {
+func updatePhase(r state.Reader, status *object.RevisionStatus, pending []pendingWorkload, now metav1.Time) {
 	failed := slices.IndexFunc(pending, func(w pendingWorkload) bool { return w.failed })
 	switch {
 	case len(pending) == 0:
@@ -114,12 +114,12 @@ func updatePhase(status *object.RevisionStatus, pending []pendingWorkload, now m
 			status.EndedAt = &now
 		}
 		status.Phase = object.RevisionFailed
-		status.Message = pending[failed].describe()
+		status.Message = pending[failed].describe(r)
 	default:
-		status.Message = pending[0].describe()
+		status.Message = pending[0].describe(r)
 		more := len(pending) - 1
 		if held := slices.IndexFunc(pending[1:], func(w pendingWorkload) bool { return w.held }); held >= 0 {
-			status.Message += "; " + pending[1+held].describe()
+			status.Message += "; " + pending[1+held].describe(r)
 			more--
 		}
 		if more > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -48,7 +49,7 @@ func rollBackOnFailure(
 		check.activatedAt = activated.Time
 	}
 	if reason := check.skipReason(pending); reason != "" {
-		failed.Status.Message += " (not rolled back: " + reason + ")"
+		failed.Status.Message += " (not rolled back: " + composetext.Reword(tx, nil, reason) + ")"
 		updateStatus(tx, tables.Cluster(tx), failed)
 		return recheckInterval
 	}

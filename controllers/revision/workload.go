@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 // pendingWorkload is something that the revision waits for, usually a declared workload or Pod that is not up to date
@@ -32,11 +32,12 @@ type pendingWorkload struct {
 }
 
 // describe returns the whole message.
-func (w *pendingWorkload) describe() string {
-	if w.missed == "" {
-		return w.message()
+func (w *pendingWorkload) describe(r state.Reader) string {
+	message := w.message()
+	if w.missed != "" {
+		message += " (" + w.missed + ")"
 	}
-	return w.message() + " (" + w.missed + ")"
+	return composetext.Reword(r, w.object, message)
 }
 
 // pendingf returns a pendingWorkload with a message that needs no Pods.
@@ -97,7 +98,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 // checkWorkload describes what a workload is waiting for. It returns nil if the workload is up to date and available.
 func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 	kind := object.KindOf(obj)
-	name := composeview.Title(obj)
+	name := kind.Kind + " " + state.KeyOf(obj).String()
 	rollout := kind.Workload.Rollout(obj)
 	switch {
 	case rollout.Settled():
@@ -106,9 +107,6 @@ func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
 	if rollout.Held {
-		if composeview.PartOf(obj) != nil {
-			rollout.Message = composeview.Waiting(rollout.Message)
-		}
 		return &pendingWorkload{held: true, message: func() string { return name + " " + rollout.Message }}
 	}
 	pending := &pendingWorkload{object: obj, message: func() string {

@@ -75,15 +75,6 @@ func Title(obj object.Object) string {
 	return kind + " " + strings.TrimPrefix(obj.GetNamespace()+"/"+obj.GetName(), "/")
 }
 
-// Waiting rewords a message that says which workload a Compose service waits for.
-func Waiting(message string) string { return waitsForService.Replace(message) }
-
-var waitsForService = strings.NewReplacer(
-	"waits for Deployment ", "waits for service ",
-	"waits for DaemonSet ", "waits for service ",
-	"waits for Job ", "waits for service ",
-)
-
 // ContainerOf returns the container of a service if the workload runs it, and otherwise "". A workload also runs the
 // services that use its network.
 func ContainerOf(workload object.Object, service string) string {

@@ -1,0 +1,59 @@
+package health
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// readinessDeadline returns when a running Pod should be Ready.
+func readinessDeadline(pod *corev1.Pod) time.Time {
+	var allowed int64 // seconds
+	for c := range object.Containers(&pod.Spec) {
+		allowed = max(allowed, secondsToStart(pod, c))
+	}
+	const limit = 30 * 24 * 60 * 60 // keeps the duration from overflowing
+	return lastStart(pod).Add(time.Duration(min(allowed, limit))*time.Second + readinessGrace)
+}
+
+// secondsToStart returns how long the probes or the health check of a container allow it to take.
+func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
+	if p := c.StartupProbe; p != nil {
+		seconds = int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
+	}
+	options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name)
+	switch check, p := options.HealthCheck, c.ReadinessProbe; {
+	case check != nil && p != nil: // as long as Docker says "starting"
+		seconds += int64(check.StartPeriodSeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
+	case check != nil:
+		seconds += int64(check.StartPeriodSeconds) + int64(check.IntervalSeconds)*int64(max(check.Retries, 1))
+	case p != nil:
+		seconds += int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.SuccessThreshold)
+	}
+	return seconds
+}
+
+// classify is like classifyPod, but also allows for the start period of an image's own health check. Only the node
+// knows that period. It reports no failed check before the period is over.
+func (j *judge) classify(pod *corev1.Pod) podHealth {
+	h := classifyPod(pod, j.now)
+	if h.reason != reasonNotReady || wasReady(pod) || !mayUseImageCheck(pod) {
+		return h
+	}
+	if deadline := lastStart(pod).Add(creationGrace); j.now.Before(deadline) && j.lastProbeFailure(pod) == nil {
+		h.state, h.reason, h.deadline = Progressing, reasonStarting, deadline
+	}
+	return h
+}
+
+func mayUseImageCheck(pod *corev1.Pod) bool {
+	for c := range object.Containers(&pod.Spec) {
+		options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name)
+		if options.HealthCheck != nil && c.ReadinessProbe == nil {
+			return true
+		}
+	}
+	return false
+}
