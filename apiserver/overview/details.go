@@ -3,6 +3,7 @@ package overview
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -33,6 +34,8 @@ type Details struct {
 type Section struct {
 	Entries []plan.Entry `json:"entries,omitempty"`
 	Omitted int          `json:"leftOut,omitempty"`
+
+	folded []plan.Entry // the objects of Compose projects, which Entries has as services and volumes
 }
 
 func (s *Section) isEmpty() bool { return s == nil || len(s.Entries)+s.Omitted == 0 }
@@ -126,6 +129,7 @@ func (v *Viewer) section(record []byte, extraKind object.Kind) (*Section, error)
 			s.Omitted += p.Omitted
 		}
 	}
+	s.foldCompose()
 	return s, nil
 }
 
@@ -157,7 +161,7 @@ func (d *Details) Secrets() (secrets []object.Object) {
 	if s == nil {
 		s = d.Declared
 	}
-	for _, e := range s.Entries {
+	for _, e := range slices.Concat(s.Entries, s.folded) {
 		if c := e.Object; c != nil && c.APIVersion == "v1" && c.Kind == "Secret" {
 			meta := metav1.ObjectMeta{Namespace: c.Namespace, Name: c.Name}
 			secrets = append(secrets, &corev1.Secret{ObjectMeta: meta})

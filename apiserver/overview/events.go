@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -26,6 +27,8 @@ type Event struct {
 	Message string     `json:"message"`
 	Count   int32      `json:"count,omitempty"`
 	Time    time.Time  `json:"time"` // when it last happened
+
+	Compose *composeview.Part `json:"compose,omitempty"` // the service or volume that Object belongs to
 }
 
 // Events is the view of many Events.
@@ -35,7 +38,7 @@ type Events struct {
 
 // Events returns the newest Events of an application, or of the whole cluster if app is "".
 func (v *Viewer) Events(app string) Events {
-	return Events{newestEvents(slices.Collect(list[*corev1.Event](v, app)), maxEvents)}
+	return Events{v.newestEvents(slices.Collect(list[*corev1.Event](v, app)), maxEvents)}
 }
 
 func (v *Viewer) eventsOf(objects []object.Object) List[Event] {
@@ -43,10 +46,10 @@ func (v *Viewer) eventsOf(objects []object.Object) List[Event] {
 	for _, obj := range objects {
 		events = slices.AppendSeq(events, listBy(v, tables.EventsByObject, string(obj.GetUID())))
 	}
-	return newestEvents(events, maxObjectEvents)
+	return v.newestEvents(events, maxObjectEvents)
 }
 
-func newestEvents(events []*corev1.Event, limit int) List[Event] {
+func (v *Viewer) newestEvents(events []*corev1.Event, limit int) List[Event] {
 	slices.SortFunc(events, func(a, b *corev1.Event) int {
 		if order := lastSeen(b).Compare(lastSeen(a)); order != 0 {
 			return order
@@ -66,6 +69,7 @@ func newestEvents(events []*corev1.Event, limit int) List[Event] {
 			Count:   e.Count,
 			Time:    lastSeen(e),
 		})
+		v.completeEvent(&out.Items[len(out.Items)-1], e)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -38,7 +39,8 @@ func (v *Viewer) Frame(user string) Frame {
 		Failing: map[string]int{},
 	}
 	for check := range v.Checks.All() {
-		if check.State.IsFailing() && v.shows(check.Subject) && check.Subject != health.AllBackups {
+		isInternal := check.Subject.Kind == "Service" && check.ComposeName != "" && len(check.DependsOn) > 0
+		if check.State.IsFailing() && v.shows(check.Subject) && check.Subject != health.AllBackups && !isInternal {
 			f.Failing[check.Subject.Kind]++
 		}
 	}
@@ -79,6 +81,10 @@ func limitFindings(report health.Report, perState, subjects int) Findings {
 		}
 		if len(f.Affected) > subjects {
 			out.OmittedSubjects[f.ID] = len(f.Affected) - subjects
+			f.ComposeNames = maps.Clone(f.ComposeNames)
+			for _, omitted := range f.Affected[subjects:] {
+				delete(f.ComposeNames, omitted.String())
+			}
 			f.Affected = f.Affected[:subjects]
 		}
 		out.Health.Findings = append(out.Health.Findings, f)

@@ -15,6 +15,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
@@ -37,6 +38,8 @@ type Host struct {
 type Path struct {
 	Path    string     `json:"path"`
 	Service health.Ref `json:"service"`
+	// ComposeService is the name of the Compose service behind Service, if there is one.
+	ComposeService string `json:"composeService,omitempty"`
 }
 
 // Service summarizes a Service. Its Status is its type.
@@ -46,7 +49,8 @@ type Service struct {
 	External []string `json:"external,omitempty"`
 	Ports    []string `json:"ports,omitempty"`
 
-	selector map[string]string
+	selector   map[string]string
+	isInternal bool // see Viewer.isInternal
 }
 
 // Network is the view of hosts and Services.
@@ -58,7 +62,7 @@ type Network struct {
 // Network returns the hosts and Services of an application, or all of them if app is "". names is the response of
 // /mainstay/v1/hosts, or nil if the user may not read it.
 func (v *Viewer) Network(app string, names []ingress.Name) Network {
-	n := Network{Hosts: worstOf(v.hosts(app), maxRows), Services: worstOf(v.services(app), maxRows)}
+	n := Network{Hosts: worstOf(v.hosts(app), maxRows), Services: worstOf(withoutInternal(v.services(app)), maxRows)}
 	for i := range n.Hosts.Items {
 		n.Hosts.Items[i].addDetails(names)
 	}
@@ -127,7 +131,7 @@ func (v *Viewer) hostsOfUI(app string) []Host {
 		return nil
 	}
 	h := v.hostOf(service, name, endpoint{tls: true, port: rules.HTTPSPort}, nil)
-	h.Paths = []Path{{"/ui", health.RefOf(service)}}
+	h.Paths = []Path{{Path: "/ui", Service: health.RefOf(service)}}
 	return []Host{h}
 }
 
@@ -232,12 +236,13 @@ func (v *Viewer) hostOf(origin object.Object, name string, at endpoint, served [
 	for _, rule := range served {
 		for _, b := range rule.Backends {
 			service := health.Ref{Kind: "Service", Namespace: b.Namespace, Name: b.Service}
-			if path := (Path{cmp.Or(rule.Match.Path.Value, "/"), service}); b.Service != "" {
-				h.Paths = append(h.Paths, path)
+			if b.Service != "" {
+				path := cmp.Or(rule.Match.Path.Value, "/")
+				h.Paths = append(h.Paths, Path{path, service, v.composeServiceOf(service)})
 			}
 		}
 	}
-	h.Paths = slices.Compact(h.Paths)
+	h.Paths, h.Compose = slices.Compact(h.Paths), composeview.NamedPart(origin)
 	return h
 }
 
@@ -269,6 +274,7 @@ func (v *Viewer) services(app string) (all []Service) {
 			Address:  cmp.Or(svc.Spec.ExternalName, svc.Spec.ClusterIP),
 			selector: svc.Spec.Selector,
 		}
+		s.Compose, s.isInternal = composeview.NamedPart(svc), v.isInternal(svc)
 		s.Status = string(cmp.Or(svc.Spec.Type, corev1.ServiceTypeClusterIP))
 		for _, lb := range svc.Status.LoadBalancer.Ingress {
 			s.External = append(s.External, cmp.Or(lb.IP, lb.Hostname))

@@ -26,7 +26,8 @@ type Picture struct {
 	Volumes   List[Volume]          `json:"volumes"`
 	Nodes     List[Node]            `json:"nodes"`
 	// Edges lead from hosts to Services to workloads, from Pods to volumes and nodes, and from volumes to nodes. Each
-	// end is a key: kind/namespace/name, followed by /host for a Host. An end may be an object that was omitted.
+	// end is a key: kind/namespace/name, followed by /host for a Host. An end may be an object that was omitted. The
+	// host of a Compose service leads directly to its workload.
 	Edges [][2]string `json:"edges"`
 }
 
@@ -66,7 +67,8 @@ func (v *Viewer) diagram(app string) *Picture {
 	}
 	p.Hosts = worstOf(hosts, maxPictureRows)
 	p.connectHosts()
-	p.Services, p.Volumes = connectedOf(p, services), connectedOf(p, volumes)
+	p.bypassInternal(services)
+	p.Services, p.Volumes = connectedOf(p, withoutInternal(services)), connectedOf(p, volumes)
 	p.connectVolumes()
 	return p
 }

@@ -83,7 +83,7 @@ type Item struct {
 	Finding string       `json:"finding,omitempty"` // the ID of the finding that it belongs to
 	Log     *health.Log  `json:"log,omitempty"`
 
-	Compose *composeview.Part `json:"compose,omitempty"` // set for the workload of a Compose service
+	Compose *composeview.Part `json:"compose,omitempty"` // the service or volume that it belongs to
 }
 
 // itemOf returns the health of a subject that the user may see.

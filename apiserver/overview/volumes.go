@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -18,7 +19,7 @@ const maxUsers = 3
 // Volume summarizes a PersistentVolumeClaim. Its Status is its phase. If its node is Down, it has the node's health.
 type Volume struct {
 	Item
-	Size  int64        `json:"size"` // in bytes; what it has, or else what it requests
+	Size  int64        `json:"size"` // in bytes; what it has, or else what it requests; 0 for no limit
 	Class string       `json:"class,omitempty"`
 	Node  string       `json:"node,omitempty"` // where its data is; needs permission to list PersistentVolumes
 	Pods  List[string] `json:"pods"`
@@ -48,15 +49,22 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 		Size:  cmp.Or(claim.Status.Capacity.Storage().Value(), claim.Spec.Resources.Requests.Storage().Value()),
 		Class: ptr.Deref(claim.Spec.StorageClassName, ""),
 	}
-	volume.Status = string(claim.Status.Phase)
+	volume.Status, volume.Compose = string(claim.Status.Phase), composeview.NamedPart(claim)
+	if claim.Annotations[object.SizeAnnotation] == object.OpenSize {
+		volume.Size = 0
+	}
 	if pv, ok := get[*corev1.PersistentVolume](v, "", claim.Spec.VolumeName); ok {
 		volume.Node = object.VolumeNode(pv)
 		if node := v.itemOf(health.Ref{Kind: "Node", Name: volume.Node}); node.State == health.Down {
 			node.Ref, node.Status = volume.Ref, volume.Status
+			node.Compose = volume.Compose
 			volume.Item = node
 		}
 	}
 	v.addBackupAndTransfer(&volume)
+	if volume.Compose != nil && volume.Backup != nil {
+		volume.Backup.Skipped = composeview.Terms(volume.Backup.Skipped)
+	}
 	var pods []string
 	for pod := range listBy(v, tables.PodsByClaim, state.KeyOf(claim).String()) {
 		pods = append(pods, pod.Name)

@@ -34,6 +34,10 @@ type Workload struct {
 	// Application is set only in Workloads, and only if that is not the namespace.
 	Application string `json:"application,omitempty"`
 
+	// These are set only for a Compose service.
+	Ports []string `json:"ports,omitempty"` // those that it publishes on its node
+	With  []string `json:"with,omitempty"`  // the services that use its network
+
 	obj object.Object
 }
 
@@ -170,7 +174,7 @@ func (v *Viewer) workloadItem(obj object.Object) Item {
 		return v.podItem(pod)
 	}
 	item := v.itemOf(health.RefOf(obj))
-	item.Compose = composeview.PartOf(obj)
+	item.Compose = composeview.NamedPart(obj)
 	switch o := obj.(type) {
 	case *batchv1.CronJob:
 		item.Status = o.Spec.Schedule
@@ -186,7 +190,9 @@ func (v *Viewer) workloadItem(obj object.Object) Item {
 func (v *Viewer) workloadOf(obj object.Object) Workload {
 	w := Workload{Item: v.workloadItem(obj), obj: obj}
 	spec, _ := object.PodSpec(obj)
-	w.Images = imagesOf(spec)
+	if w.Images = imagesOf(spec); w.Compose != nil {
+		v.completeService(&w, spec)
+	}
 	if source, ok := v.sourceOf(obj); ok {
 		w.Commit, w.File = shortHash(source.Spec.Commit), fmt.Sprintf("%s:%d", source.Spec.Path, source.Spec.Line)
 	}
@@ -226,9 +232,13 @@ func (v *Viewer) podItem(pod *corev1.Pod) Item {
 			item.Cause, item.Log = check.Steps[0].Text, check.Steps[0].Log
 		}
 	}
-	item.Status = cmp.Or(object.DiagnosePod(pod).Reason, string(pod.Status.Phase), string(corev1.PodPending))
-	if pod.DeletionTimestamp != nil {
+	switch problem := object.DiagnosePod(pod); {
+	case pod.DeletionTimestamp != nil:
 		item.Status = "Terminating"
+	case problem.CrashLooping && problem.Reason == "":
+		item.Status = "Restarting"
+	default:
+		item.Status = cmp.Or(problem.Reason, string(pod.Status.Phase), string(corev1.PodPending))
 	}
 	return item
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"sync/atomic"
 	"testing"
 
@@ -128,6 +129,26 @@ func TestBrowserShowsApplicationsOfHelmFluxAndArgoCD(t *testing.T) {
 	s.inspectEverywhere("releases-app")
 	s.eval(`[...document.querySelectorAll('.buttons a')].find(a => a.textContent === 'Logs').click()`)
 	s.waitForText("Logs for Deployment checkout")
+}
+
+func TestBrowserShowsComposeProjectInItsWords(t *testing.T) {
+	s := startDemo(t, "healthy", composeProject(t)...)
+	s.waitForText("Compose project")
+	for _, view := range []struct{ name, path, text string }{
+		{"app", "apps/" + url.PathEscape(projectApp), "Replicas"},
+		{"services", "workloads/" + url.PathEscape(projectApp), "0/3 ready"},
+		{"volumes", "volumes/" + url.PathEscape(projectApp), "web_data"},
+		{"commit", "commits/" + commitHash(6), "Created"},
+		{"service", "workload/Deployment/blog/my-web", "mainstay blame my_web -n blog"},
+	} {
+		s.show(view.path, view.text)
+		s.want(`document.body.innerText.match(/\b(Deployment|Pods?|Claim)\b/)?.[0] ?? ''`, "")
+		s.inspectEverywhere("compose-" + view.name)
+	}
+	s.eval(`document.querySelector('[data-target=manifest]').click()`)
+	s.waitForText("kind: Deployment")
+	s.eval(`document.querySelector('.line > .button').click()`)
+	s.waitForText("Logs for service my_web")
 }
 
 func TestBrowserShowsBackupsAndTransfers(t *testing.T) {

@@ -91,7 +91,8 @@ export function linkTo({kind, namespace, name, host}) {
   switch (kind) {
     case 'Deployment': case 'StatefulSet': case 'DaemonSet': case 'ReplicaSet': case 'Job': case 'CronJob': case 'Pod':
       return link('workload', kind, namespace, name);
-    case 'Service': case 'Ingress': case 'HTTPRoute': case 'GRPCRoute': return link('network', namespace);
+    case 'Service': case 'Ingress': case 'IngressRoute': case 'HTTPRoute': case 'GRPCRoute':
+      return link('network', namespace);
     case 'PersistentVolumeClaim': case 'Backup': case 'VolumeTask': return link('volumes', namespace);
     case 'Node': return link('nodes', name);
     case 'Server': return link('nodes');
@@ -101,7 +102,14 @@ export function linkTo({kind, namespace, name, host}) {
 }
 
 // nameOf returns the name by which users know an object.
-export const nameOf = ({name, host}) => host === '*' ? `any host (${name})` : host?.replace('**', '*') ?? name;
+export const nameOf = ({name, host, compose}) =>
+  host === '*' ? `any host (${name})` : host?.replace('**', '*') ?? compose?.name ?? name;
+
+// kindOf returns the kind by which users know an object.
+export const kindOf = ({kind, compose}) => compose?.kind ?? kind;
+
+// areCompose reports whether a list has only parts of Compose projects, and so can use Compose's words.
+export const areCompose = items => items.length > 0 && items.every(item => item.compose);
 
 export function objectLink(ref, text = nameOf(ref), style = 'name') {
   const href = linkTo(ref);

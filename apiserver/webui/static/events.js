@@ -4,17 +4,25 @@ import {badge, formatNumber, metaLine, objectLink, timeAgo, withQuery} from './c
 import {views} from './frame.js';
 import {listHeader, table} from './tables.js';
 
+function eventObject({object, compose}) {
+  const isReplica = compose && object.kind === 'Pod';
+  return [
+    objectLink(object, compose && !isReplica ? compose.name : object.name, 'quiet'),
+    metaLine(isReplica ? `replica of ${compose.name}` : compose?.kind ?? object.kind, object.namespace),
+  ];
+}
+
 export const eventTable = (state, list) => table(state, {
   noun: 'Events',
   list,
   key: event => event.id,
-  fieldsOf: event => [event.object, event.reason, event.message, event.warning ? 'Warning' : 'Normal'],
+  fieldsOf: event => [event.object, event.compose, event.reason, event.message, event.warning ? 'Warning' : 'Normal'],
   columns: {
     Event: ({warning, reason, message}) => [
       warning ? badge('Degraded', `Warning: ${reason}`) : h('span', {class: 'name'}, reason),
       h('p', {class: 'message'}, message),
     ],
-    Object: ({object}) => [objectLink(object, object.name, 'quiet'), metaLine(object.kind, object.namespace)],
+    Object: eventObject,
     'Last seen': ({time, count}) => [timeAgo(time), count > 1 && metaLine(`${formatNumber(count)} times`)],
   },
 });

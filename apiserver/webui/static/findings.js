@@ -34,11 +34,14 @@ export const commandLine = (state, command) => h('div', {class: 'command'},
   h('button', {'data-action': 'copy', 'data-target': command, 'aria-label': `Copy ${command}`},
     state.copied === command ? 'Copied' : 'Copy'));
 
-function alsoAffected(state, {id, steps, affected}) {
-  const named = new Set(steps?.map(keyOf));
-  const others = affected.filter(ref => !named.has(keyOf(ref)));
+function alsoAffected(state, {id, steps, affected, composeNames = {}}) {
+  // A Compose service consists of several subjects. The first is its workload.
+  const composeName = ref => !ref.host && composeNames[`${ref.kind} ${ref.namespace}/${ref.name}`];
+  const identity = ref => composeName(ref) || keyOf(ref);
+  const named = new Set(steps?.map(identity));
+  const others = affected.filter(ref => !named.has(identity(ref)) && named.add(identity(ref)));
   const omitted = state.data.omittedSubjects?.[id];
-  const label = ref => ref.host ? nameOf(ref) : ref.part ?? `${ref.kind} ${ref.name}`;
+  const label = ref => ref.host ? nameOf(ref) : ref.part ?? (composeName(ref) || `${ref.kind} ${ref.name}`);
   return others.length > 0 && h('p', {class: 'affected'}, 'Also affects ',
     others.map((ref, i) => [i > 0 && ', ', objectLink(ref, label(ref), 'quiet')]),
     omitted && ` and ${formatNumber(omitted)} more`);

@@ -53,7 +53,7 @@ const tabs = {
   home: ['Overview'],
   apps: ['Applications'],
   workloads: ['Workloads', 'Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'Job', 'CronJob', 'Pod'],
-  network: ['Network', 'Ingress', 'HTTPRoute', 'GRPCRoute', 'Service'],
+  network: ['Network', 'Ingress', 'IngressRoute', 'HTTPRoute', 'GRPCRoute', 'Service'],
   volumes: ['Volumes', 'PersistentVolumeClaim', 'Backup', 'VolumeTask'],
   cronjobs: ['CronJobs', 'CronJob'],
   nodes: ['Nodes', 'Node', 'Server'],

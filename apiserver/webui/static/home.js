@@ -80,13 +80,13 @@ const applicationCards = apps => apps.length === 0 ? empty('No applications to s
   : h('ul', {class: 'apps', role: 'list'}, apps.map(app => h('li', {'data-key': app.name}, applicationCard(app))));
 
 function applicationCard(app) {
-  const {name, origin} = splitApp(app.name);
+  const {name, origin, isProject} = splitApp(app.name);
   return h('a', {class: `card app ${toneOf(app.state)}`, href: link('apps', app.name)},
     h('span', {class: 'subject'}, healthIcon(app.state),
       h('span', {class: 'body'}, h('span', {class: 'name'}, name), h('b', {'aria-hidden': 'true'}, app.state))),
     origin && h('small', {}, origin),
     stateBar(app.workloads),
-    h('small', {}, pluralize(total(app.workloads), 'workload')));
+    h('small', {}, pluralize(total(app.workloads), isProject ? 'service' : 'workload')));
 }
 
 export function applicationsView(state) {

@@ -40,8 +40,9 @@ const emptyLogs = () => ({
 let shownLogs = emptyLogs();
 let lastLogControl = null; // the key of the link that the user has just followed, which keeps the focus
 
-function logsTitle({commit, pod, kind, name, namespace}) {
+function logsTitle({commit, pod, kind, name, namespace, service, project}) {
   if (commit) return `Logs for commit ${commit.slice(0, 7)}`;
+  if (!pod && (service || project)) return service ? `Logs for service ${service}` : `Logs for project ${project}`;
   return `Logs for ${pod || (kind ? `${kind} ${name}` : `namespace ${namespace}`)}`;
 }
 

@@ -1,26 +1,29 @@
 // Hosts with their certificates, and Services.
 import {h} from './dom.js';
-import {badge, empty, heading, metaLine, nameOf, objectLink, section, siteLink, timeUntil, withQuery}
+import {badge, empty, heading, kindOf, metaLine, nameOf, objectLink, section, siteLink, timeUntil, withQuery}
   from './components.js';
 import {views} from './frame.js';
 import {findingCards} from './findings.js';
 import {graphs} from './graphs.js';
 import {appLink, breadcrumbs, listHeader, subjectCell, table} from './tables.js';
 
-function certificateOf({tls, certificate}) {
+function certificateOf({tls, certificate, compose}) {
   if (!certificate) return tls ? 'TLS' : 'None';
+  if (compose && !certificate.secret) return 'Self-signed';
   const verb = Date.parse(certificate.until) < Date.now() ? 'Expired ' : 'Expires ';
   return [
     certificate.until && h('span', {}, verb, timeUntil(certificate.until)),
-    metaLine(certificate.secret, certificate.problem),
+    metaLine(!compose && certificate.secret, certificate.problem),
   ];
 }
 
 const pathsOf = ({paths = []}, limit) => [
-  paths.slice(0, limit).map(({path, service}) =>
-    h('div', {class: 'route'}, h('code', {}, path), ' → ', objectLink(service, service.name, 'quiet'))),
+  paths.slice(0, limit).map(({path, service, composeService}) =>
+    h('div', {class: 'route'}, h('code', {}, path), ' → ', objectLink(service, composeService ?? service.name, 'quiet'))),
   paths.length > limit && metaLine(`and ${paths.length - limit} more`),
 ];
+
+const originOf = host => `${kindOf(host)} ${host.compose?.name ?? host.name}`;
 
 function networkView(state, app) {
   const {hosts, services} = state.data;
@@ -30,18 +33,20 @@ function networkView(state, app) {
       noun: 'hosts',
       list: hosts,
       columns: {
-        Host: host => subjectCell(host, [`${host.kind} ${host.name}`, appLink(host.namespace)]),
+        Host: host => subjectCell(host, [originOf(host), appLink(host.namespace)]),
         Routes: host => pathsOf(host, 3),
         Certificate: certificateOf,
         Site: host => siteLink(host.url, 'Open', 'button'),
       },
     })),
-    section('Services', null, table(state, {
+    services.items.length > 0 && section('Services', null, table(state, {
       noun: 'Services',
       list: services,
       columns: {
-        Service: item =>
-          subjectCell(item, [item.status, appLink(item.namespace)], h('span', {class: 'name'}, item.name)),
+        Service: item => subjectCell(item,
+          [item.compose && item.status === 'LoadBalancer' ? 'published on all nodes' : item.status,
+            appLink(item.namespace)],
+          h('span', {class: 'name'}, nameOf(item))),
         Address: item => [item.address, item.external && metaLine(...item.external)],
         Ports: item => item.ports?.join(', '),
       },
@@ -57,7 +62,7 @@ function hostView(state, kind, namespace, name, hostName) {
     breadcrumbs(application),
     h('div', {class: 'line'},
       h('div', {class: 'title'}, heading(nameOf(host)), badge(host.state)), siteLink(host.url, 'Open', 'button')),
-    metaLine(`${kind} ${name}`),
+    metaLine(originOf(host)),
     findingCards(state, health.findings),
     graphs(state, 'requests', 'errors'),
     section('Routing', null, h('dl', {class: 'card details'},

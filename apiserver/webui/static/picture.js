@@ -1,13 +1,14 @@
 // One application as a picture: host → Service → workload → Pods → volumes and nodes.
 import {h, svg} from './dom.js';
-import {badge, empty, formatBytes, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton,
-  metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
+import {areCompose, badge, empty, formatBytes, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo,
+  logButton, metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
 import {render, views} from './frame.js';
 import {failingFindings, findingCards, moreFindings} from './findings.js';
 import {applicationsView} from './home.js';
 import {breadcrumbs, splitApp} from './tables.js';
 
 const columnTitles = ['Hosts', 'Services', 'Workloads', 'Pods', 'Volumes and nodes'];
+const composeTitles = ['Hosts', 'Published ports', 'Services', 'Replicas', 'Volumes and nodes'];
 const [hostColumn, serviceColumn, workloadColumn, podColumn, placeColumn] = columnTitles.keys();
 const [boxHeight, rowHeight, groupGap, titleHeight] = [50, 58, 14, 34]; // in pixels
 const columnShares = [1.2, 0.9, 1.05, 1.05, 0.95];
@@ -17,9 +18,10 @@ let pointedAt = ''; // the key of the box whose connections are highlighted
 
 function pictureView(state, name) {
   const {data} = state;
-  const {name: title, origin} = splitApp(name);
+  const {name: title, origin, isProject} = splitApp(name);
   const [boxes, failing] = [boxesOf(data), failingFindings(data)];
-  const lists = ['Workloads', 'Network', 'Volumes', 'CronJobs', 'Events'];
+  const titles = areCompose(data.workloads.items) ? composeTitles : columnTitles;
+  const lists = ['Workloads', 'Network', 'Volumes', !isProject && 'CronJobs', 'Events'].filter(Boolean);
   const omitted = ['hosts', 'services', 'workloads', 'volumes', 'nodes'].filter(kind => data[kind].omitted)
     .map(kind => `${formatNumber(data[kind].omitted)} ${kind}`);
   return [
@@ -28,12 +30,13 @@ function pictureView(state, name) {
       h('div', {class: 'title'}, heading(title), data.state && badge(data.state)),
       h('div', {class: 'buttons'},
         data.hosts.items.slice(0, 1).map(host => siteLink(host.url, 'Open', 'button')),
-        lists.map(list => h('a', {class: 'button', href: link(list.toLowerCase(), name)}, list)),
+        lists.map(list => h('a', {class: 'button', href: link(list.toLowerCase(), name)},
+          isProject && list === 'Workloads' ? 'Services' : list)),
         logButton(origin ? logsOf(data.workloads) : {namespace: name}, 'Logs'))),
     origin && metaLine(origin, ...(data.charts ?? []).map(chart => `Chart ${chart}`)),
     findingCards(state, failing.slice(0, 1)),
     boxes.size === 0 ? empty('This application has no objects that you may list.')
-      : h('div', {class: 'card picture'}, narrowScreen.matches ? drawTree(boxes) : drawColumns(boxes)),
+      : h('div', {class: 'card picture'}, narrowScreen.matches ? drawTree(boxes) : drawColumns(boxes, titles)),
     omitted.length > 0 && note(`The diagram shows what needs attention most. It omits ${omitted.join(', ')}.`),
     failing.length > 1 && section('More problems', null,
       findingCards(state, failing.slice(1)), moreFindings(data, 'Down', 'Degraded')),
@@ -43,8 +46,9 @@ function pictureView(state, name) {
 // logsOf selects the logs of the only workload, or else of the namespace that all workloads share.
 function logsOf({items: [first, ...others]}) {
   if (!first || others.some(other => other.namespace !== first.namespace)) return null;
-  const {kind, namespace, name} = first;
-  return others.length > 0 || kind === 'Pod' ? {namespace} : {kind, namespace, name};
+  const {kind, namespace, name, compose} = first;
+  return others.length > 0 || kind === 'Pod' ? {namespace, project: compose?.project}
+    : {kind, namespace, name, service: compose?.name};
 }
 
 // boxesOf returns the boxes by key, each with the boxes that it leads to and comes from.
@@ -54,7 +58,10 @@ function boxesOf({hosts, services, workloads, volumes, nodes, edges}) {
     boxes.set(key, {key, column, item, title, detail, next: [], previous: []}).get(key);
   const connect = (from, to) => from && to && !from.next.includes(to) && from.next.push(to) && to.previous.push(from);
   for (const host of hosts.items) add(hostColumn, host, host.tls ? 'HTTPS' : 'HTTP');
-  for (const service of services.items) add(serviceColumn, service, ['Service', ...service.ports ?? []].join(' · '));
+  for (const service of services.items) {
+    if (service.compose && service.ports) add(serviceColumn, service, 'On all nodes', service.ports.join(', '));
+    else add(serviceColumn, service, ['Service', ...service.ports ?? []].join(' · '));
+  }
   for (const workload of workloads.items) {
     const owner = workload.kind !== 'Pod' && add(workloadColumn, workload, workloadDetail(workload));
     for (const pod of workload.pods.items) {
@@ -64,13 +71,18 @@ function boxesOf({hosts, services, workloads, volumes, nodes, edges}) {
     const rest = {...workload, state: undefined, cause: undefined};
     if (omitted) connect(owner, add(podColumn, rest, 'Show all', `${formatNumber(omitted)} more`, `${owner.key}/more`));
   }
-  for (const volume of volumes.items) add(placeColumn, volume, `Volume · ${formatBytes(volume.size)}`);
+  for (const volume of volumes.items) add(placeColumn, volume, volumeDetail(volume));
   for (const node of nodes.items) add(placeColumn, node, node.status ? `Node · ${node.status}` : 'Node');
   for (const [from, to] of edges) connect(boxes.get(from), boxes.get(to));
   return boxes;
 }
 
-const workloadDetail = ({kind, status}) => kind === 'CronJob' ? kind : `${kind} · ${status.replace(' ready', '')}`;
+const volumeDetail = ({size}) => size ? `Volume · ${formatBytes(size)}` : 'Volume';
+
+function workloadDetail({kind, status, compose, ports = [], with: others}) {
+  if (compose) return [status, others && `with ${others.join(', ')}`, ...ports].filter(Boolean).join(' · ');
+  return kind === 'CronJob' ? kind : `${kind} · ${status.replace(' ready', '')}`;
+}
 
 // shortPodName drops the hash of the template, so that the part in which a workload's Pods differ is not cut off.
 const shortPodName = ({name}, workload) => name.startsWith(`${workload.name}-`) && name.length > 16
@@ -118,7 +130,7 @@ function placeColumnBoxes(boxes, side) {
   }
 }
 
-function drawColumns(boxes) {
+function drawColumns(boxes, titles) {
   const ordered = inFlowOrder(boxes);
   placeBoxes(ordered);
   const used = [...columnTitles.keys()].filter(column => ordered.some(box => box.column === column));
@@ -137,7 +149,7 @@ function drawColumns(boxes) {
   return svg('svg', {class: 'flow', width: '100%', height, 'data-pointed': lit.size > 0},
     svg('svg', {viewBox: `0 0 100 ${height}`, preserveAspectRatio: 'none', 'aria-hidden': 'true'},
       ordered.map(from => from.next.map(to => edge(from, to)))),
-    used.map(column => svg('text', {x: `${xOf(column)}%`, y: 14, 'aria-hidden': 'true'}, columnTitles[column])),
+    used.map(column => svg('text', {x: `${xOf(column)}%`, y: 14, 'aria-hidden': 'true'}, titles[column])),
     ordered.map(box => svg('foreignObject',
       {'data-key': box.key, x: `${xOf(box.column)}%`, y: box.y, width: `${widthOf(box.column)}%`, height: boxHeight},
       boxLink(box, lit.has(box)))));
@@ -159,7 +171,7 @@ function edgePath(fromX, fromTop, toX, toTop) {
 const boxLink = ({key, item, title, detail, next}, isLit = false) => h('a', {
   class: `box ${toneOf(item.state)}`,
   href: linkTo(item),
-  title: [nameOf(item), item.cause].filter(Boolean).join('\n'),
+  title: [nameOf(item), item.compose && detail, item.cause].filter(Boolean).join('\n'),
   'data-box': key,
   'data-lit': isLit,
   'aria-description': next.length > 0 && `${item.kind}, leads to ${next.map(box => box.title).join(', ')}`,

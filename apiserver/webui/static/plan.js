@@ -1,7 +1,7 @@
 // A commit's plan, and its effect on Pods.
 import {h} from './dom.js';
-import {badge, compare, formatNumber, healthIcon, keyOf, metaLine, note, objectLink, pagedList, pluralize, reason,
-  states, toneOf} from './components.js';
+import {areCompose, badge, compare, formatNumber, healthIcon, keyOf, kindOf, metaLine, nameOf, note, objectLink,
+  pagedList, pluralize, reason, states, toneOf} from './components.js';
 import {causeOf} from './tables.js';
 
 const redacted = '(hidden)'; // as package plan writes redacted values
@@ -66,20 +66,19 @@ const rowTitle = (name, label) => h('div', {class: 'line'}, h('span', {class: 'n
 const locationOf = object => object.path && h('code', {}, `${object.path}:${object.line}`);
 
 // remarkOf is like plan.ObjectChange.Remark.
-function remarkOf({restarted, resized, inPlace, compose}) {
-  if (compose?.reloads && !compose.fields) return 'restarts';
+function remarkOf({restarted, resized, inPlace, compose, fields}) {
+  if (compose?.reloads && !fields) return 'restarts';
   if (restarted) return `changed in place, restarts ${restarted.join(', ')}`;
   return resized ? 'resized in place' : inPlace && 'changed in place';
 }
 
 function objectRow({tense}, {object, more}) {
   const action = planActions[object.action];
-  const {compose} = object;
-  const fields = (compose ?? object).fields;
+  const {compose, fields} = object;
   return rowOf(
     h('span', {class: `mark ${toneOf(action.tone)} sign`, 'aria-hidden': 'true'}, action.sign),
     rowTitle(compose ? compose.name ?? compose.project : object.name, badge(action.tone, action[tense])),
-    metaLine(compose ? `${compose.kind} (${object.kind} ${object.name})` : object.kind, object.namespace,
+    metaLine(kindOf(object), compose?.project ?? object.namespace,
       object.path && [object.action === 'delete' && 'was declared at ', locationOf(object)],
       remarkOf(object), object.action === 'replace' && object.kind === 'Job' && 'reruns'),
     object.privileges?.map(privilegeLine),
@@ -139,10 +138,12 @@ function noEffectMessage({effect, partial}) {
 
 const podVerbs = {created: 'started', replaced: 'replaced', deleted: 'stopped', kept: 'kept'};
 
+const unitOf = workloads => areCompose(workloads) ? 'container' : 'Pod';
+
 const podTotals = entries => h('span', {class: 'badges'},
   [['created', 'Healthy'], ['replaced', 'Progressing'], ['deleted', 'Down']].map(([name, tone]) => {
     const n = entries.reduce((sum, entry) => sum + entry.workload[name], 0);
-    return n > 0 && badge(tone, `${pluralize(n, 'Pod')} ${podVerbs[name]}`);
+    return n > 0 && badge(tone, `${pluralize(n, unitOf(entries.map(entry => entry.workload)))} ${podVerbs[name]}`);
   }));
 
 const podCounts = counts => Object.entries(podVerbs)
@@ -153,11 +154,12 @@ function workloadRow({findWorkload}, {workload, more}) {
   const nodes = workload.nodes?.map(share => `${share.node} ×${share.pods}`).join(', ');
   return rowOf(
     item && healthIcon(item.state),
-    rowTitle(item ? objectLink(item) : workload.name, item && badge(item.state, item.status)),
-    metaLine(workload.compose?.kind ?? workload.kind, workload.namespace, h('strong', {}, podCounts(workload)),
+    rowTitle(item ? objectLink(item) : nameOf(workload), item && badge(item.state, item.status)),
+    metaLine(kindOf(workload), workload.namespace, h('strong', {}, podCounts(workload)),
       nodes && `on ${nodes}${more > 0 ? ` and ${pluralize(more, 'more node')}` : ''}`,
       workload.gated && `${workload.gated} held by scheduling gates`),
-    workload.unschedulable?.map(u => reason('Down', `Cannot schedule ${pluralize(u.pods, 'Pod')}: ${u.reason}`)),
+    workload.unschedulable?.map(u =>
+      reason('Down', `Cannot schedule ${pluralize(u.pods, unitOf([workload]))}: ${u.reason}`)),
     item && causeOf(item));
 }
 
@@ -177,6 +179,6 @@ function declaredRow({findWorkload}, {object}) {
   return rowOf(
     item ? healthIcon(item.state) : h('span', {class: 'mark'}),
     rowTitle(item ? objectLink(item) : object.name, item && badge(item.state, item.status)),
-    metaLine(object.kind, object.namespace, locationOf(object)),
+    metaLine(kindOf(item ?? object), object.namespace, locationOf(object)),
     item && causeOf(item));
 }

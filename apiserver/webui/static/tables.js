@@ -9,6 +9,7 @@ const applicationKinds =
 // splitApp takes the key of an application apart: either a namespace, or namespace/kind.name.
 export function splitApp(app) {
   const [, namespace, kind, name] = app.match(/^(.*?)\/(.*?)\.(.*)$/) ?? [];
+  if (kind === 'project') return {name, origin: 'Compose project', isProject: true};
   return name ? {name, origin: `${applicationKinds[kind] ?? kind} in ${namespace}`} : {name: app};
 }
 

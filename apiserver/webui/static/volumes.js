@@ -1,19 +1,22 @@
 // Volumes and their use.
 import {h} from './dom.js';
-import {formatBytes, link, metaLine, note, objectLink, timeAgo, toneOf, withQuery} from './components.js';
+import {formatBytes, link, metaLine, nameOf, note, objectLink, timeAgo, toneOf, withQuery} from './components.js';
 import {views} from './frame.js';
 import {appLink, listHeader, subjectCell, table} from './tables.js';
 
 // volumeUse shows the share of the usable space that is used, as df does.
 function volumeUse(volume, measured) {
-  if (!measured) return [formatBytes(volume.size), metaLine('use unknown')];
+  if (!measured) return [volume.size ? formatBytes(volume.size) : 'No size limit', metaLine('use unknown')];
   const {used, available} = measured.bytes;
   const percent = Math.ceil(100 * used / (used + available || 1));
   return h('div', {class: `use ${toneOf(volume.state)}`},
-    h('progress', {max: 100, value: percent, 'aria-label': `Use of ${volume.name}`}),
+    h('progress', {max: 100, value: percent, 'aria-label': `Use of ${nameOf(volume)}`}),
     metaLine(h('b', {}, `${percent} %`),
       `${formatBytes(used)} of ${formatBytes(used + available)}`, measured.shared && 'the whole disk'));
 }
+
+const volumeFacts = volume => [appLink(volume.namespace),
+  ...volume.compose ? [volume.status === 'Pending' && 'not created yet'] : [volume.status, volume.class]];
 
 const volumeUsers = ({namespace, pods}) => [
   pods.items.map(name => h('div', {}, objectLink({kind: 'Pod', namespace, name}, name, 'quiet'))),
@@ -44,12 +47,11 @@ views.volumes = {
       noun: 'volumes',
       list: state.data.volumes,
       columns: {
-        Claim: item =>
-          subjectCell(item, [appLink(item.namespace), item.status, item.class], h('span', {class: 'name'}, item.name)),
+        Volume: item => subjectCell(item, volumeFacts(item), h('span', {class: 'name'}, nameOf(item))),
         Use: item => [volumeUse(item, state.extra?.[`${item.namespace}/${item.name}`]), volumeTransfer(item)],
         ...state.data.volumes.items.some(item => item.backup) && {'Last backup': volumeBackup},
         Node: item => item.node && h('a', {class: 'quiet', href: link('nodes', item.node)}, item.node),
-        Pods: volumeUsers,
+        'Used by': volumeUsers,
       },
     }),
     state.extraError && note(`The use of volumes is unknown: ${state.extraError.message}.`),

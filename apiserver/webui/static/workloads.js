@@ -1,6 +1,6 @@
 // Workloads and CronJobs, and the page of one workload.
 import {h} from './dom.js';
-import {badge, commitLink, empty, formatDuration, heading, imageTag, link, logButton, metaLine, note,
+import {badge, commitLink, empty, formatDuration, heading, imageTag, kindOf, link, logButton, metaLine, nameOf, note,
   objectLink, pluralize, section, timeAgo, timeUntil, withQuery} from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
@@ -10,6 +10,12 @@ import {appLink, breadcrumbs, listHeader, omittedNote, subjectCell, table} from 
 
 const imageTags = images => h('span', {class: 'images'}, images?.map(imageTag));
 const statusBadge = item => badge(item.state, item.status);
+const composeFacts = workload =>
+  [workload.with && `with ${workload.with.join(', ')}`, workload.ports && `ports ${workload.ports.join(', ')}`];
+
+// placeOf links to a workload's namespace and application. For a Compose project, they are the same.
+const placeOf = ({namespace, application, compose}) =>
+  compose ? [appLink(application ?? namespace)] : [appLink(namespace), application && appLink(application)];
 
 views.workloads = {
   data: app => withQuery('data/workloads', {app}),
@@ -18,10 +24,10 @@ views.workloads = {
     table(state, {
       noun: 'workloads',
       list: state.data.workloads,
-      fieldsOf: item => [item.kind, item.namespace, item.name, item.state, item.images, item.file, item.nodes],
+      fieldsOf: item =>
+        [kindOf(item), item.namespace, nameOf(item), item.with, item.state, item.images, item.file, item.nodes],
       columns: {
-        Workload: item => subjectCell(item,
-          [item.compose?.kind ?? item.kind, appLink(item.namespace), item.application && appLink(item.application)]),
+        Workload: item => subjectCell(item, [kindOf(item), ...placeOf(item), ...composeFacts(item)]),
         Status: statusBadge,
         Images: item => imageTags(item.images),
         Commit: item => item.commit && commitLink(item.commit),
@@ -64,11 +70,11 @@ views.cronjobs = {
 };
 
 // podTable shows Pods with some more columns.
-export const podTable = (state, list, columns) => table(state, {
-  noun: 'Pods',
+export const podTable = (state, list, columns, noun = 'Pod') => table(state, {
+  noun: `${noun}s`,
   list,
   columns: {
-    Pod: pod => [
+    [noun]: pod => [
       subjectCell(pod,
         [pod.created && ['created ', timeAgo(pod.created)], pod.restarts && pluralize(pod.restarts, 'restart')]),
       pod.output && h('pre', {class: 'output'}, pod.output),
@@ -84,25 +90,39 @@ function workloadView(state, kind, namespace, name) {
   const {workload, application, owner, pods, events, cronJob, manifest, health} = state.data;
   if (!workload) return missingWorkload(kind, namespace, name);
   const isPod = workload.kind === 'Pod';
+  const podNoun = (owner ?? workload).compose ? 'Replica' : 'Pod';
+  const logs = {namespace, kind: workload.kind, name: workload.name, service: workload.compose?.name};
   return [
-    breadcrumbs(application, owner && objectLink(owner, owner.name, 'crumb')),
+    breadcrumbs(application, owner && objectLink(owner, nameOf(owner), 'crumb')),
     h('div', {class: 'line'},
-      h('div', {class: 'title'}, heading(workload.name), badge(workload.state)),
-      logButton(isPod ? {namespace, pod: name} : {namespace, kind: workload.kind, name: workload.name}, 'Logs')),
-    metaLine(workload.compose?.kind ?? workload.kind, !cronJob && workload.status, imageTags(workload.images),
-      workload.file && h('code', {}, workload.file), workload.commit && commitLink(workload.commit)),
+      h('div', {class: 'title'}, heading(nameOf(workload)), badge(workload.state)),
+      logButton(isPod ? {namespace, pod: name} : logs, 'Logs')),
+    metaLine(isPod ? podNoun : kindOf(workload), !cronJob && workload.status, imageTags(workload.images),
+      ...composeFacts(workload), workload.file && h('code', {}, workload.file), workload.commit && commitLink(workload.commit)),
     findingCards(state, health.findings),
     cronJob && section('Runs', null, h('dl', {class: 'card details'},
       [['Schedule', scheduleOf], ['Last run', lastRun], ['Next run', nextRun]].map(([title, cell]) =>
         h('div', {}, h('dt', {}, title), h('dd', {}, cell(cronJob)))))),
     !owner && graphs(state, 'cpu', 'memory'),
-    section(isPod ? 'Pod' : 'Pods', null, podTable(state, pods, {
+    section(isPod ? podNoun : `${podNoun}s`, null, podTable(state, pods, {
       Node: pod => pod.node && h('a', {class: 'quiet', href: link('nodes', pod.node)}, pod.node),
       Commit: pod => pod.commit && commitLink(pod.commit),
-    })),
+    }, podNoun)),
     events.items.length > 0 && section('Events', null, eventTable(state, events)),
-    manifest && section('Manifest', null, manifestView(state, workload, manifest)),
+    manifest && (workload.compose ? composeSource(state, workload, manifest)
+      : section('Manifest', null, manifestView(state, workload, manifest))),
   ];
+}
+
+// composeSource leads to the keys of a Compose service. Its manifest is generated, so it is shown only on request.
+function composeSource(state, workload, manifest) {
+  const isOpen = state.open.has('manifest');
+  return section('Definition',
+    h('button', {'data-action': 'toggle', 'data-target': 'manifest', 'aria-expanded': String(isOpen)},
+      'Generated manifest'),
+    note('In a clone of the repository, this shows each key of the service with its line and commit:'),
+    commandLine(state, `mainstay blame ${workload.compose.name} -n ${workload.namespace}`),
+    isOpen && manifestView(state, workload, manifest));
 }
 
 const missingWorkload = (kind = '', namespace = '', name = '') => [
@@ -112,7 +132,7 @@ const missingWorkload = (kind = '', namespace = '', name = '') => [
     logButton(kind === 'Pod' ? {namespace, pod: name} : {namespace, kind, name, deleted: true}, 'Look for its log')),
 ];
 
-function manifestView(state, {kind, namespace, name, commit: newest}, {lines, commits = {}}) {
+function manifestView(state, {kind, namespace, name, compose, commit: newest}, {lines, commits = {}}) {
   const blame = commit => {
     const author = commits[commit];
     return [commitLink(commit), ' ',
@@ -128,7 +148,7 @@ function manifestView(state, {kind, namespace, name, commit: newest}, {lines, co
   return [
     h('div', {class: 'card manifest', tabindex: 0, role: 'group', 'aria-label': 'Manifest'}, lines.items.map(row)),
     omittedNote(lines, 'lines'),
-    lines.items.some(line => !line.commit) && [
+    !compose && lines.items.some(line => !line.commit) && [
       note('The cluster does not know the commit of every line. Git does:'),
       commandLine(state, `mainstay blame ${kind.toLowerCase()}/${name} -n ${namespace}`),
     ],

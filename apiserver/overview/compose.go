@@ -1,0 +1,131 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// find is a composeview.Finder for the visible objects.
+func (v *Viewer) find(kind object.Kind, namespace, name string) object.Object {
+	if !state.HasKind(v.View, kind) {
+		return nil
+	}
+	if obj, ok := state.GetKind(v.View, kind, state.Key{Namespace: namespace, Name: name}); ok {
+		return v.visible(kind, obj)
+	}
+	return nil
+}
+
+// completeService adds the details of a Compose service to its workload.
+func (v *Viewer) completeService(w *Workload, spec *corev1.PodSpec) {
+	w.Images = nil
+	for c := range object.Containers(spec) { // a service that lends its network is an init container
+		w.Images = append(w.Images, c.Image)
+		if c.Name != w.Name {
+			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, v.find))
+		}
+		for _, port := range c.Ports {
+			if port.HostPort != 0 {
+				w.Ports = append(w.Ports, publishedText(port))
+			}
+		}
+	}
+}
+
+// publishedText formats a port in Compose's short syntax.
+func publishedText(p corev1.ContainerPort) string {
+	text := strings.TrimPrefix(fmt.Sprintf("%s:%d:%d", p.HostIP, p.HostPort, p.ContainerPort), ":")
+	if p.Protocol == corev1.ProtocolUDP {
+		text += "/udp"
+	}
+	return text
+}
+
+// isInternal reports whether a Service only gives a Compose service its name or its route, and has no problem of its
+// own. The service's workload then says everything.
+func (v *Viewer) isInternal(svc *corev1.Service) bool {
+	if composeview.PartOf(svc) == nil || svc.Spec.Type == corev1.ServiceTypeLoadBalancer {
+		return false
+	}
+	f, _ := v.Checks.Explain(health.RefOf(svc), v.Health)
+	return f.Root != health.RefOf(svc) || !f.State.IsFailing()
+}
+
+func withoutInternal(services []Service) []Service {
+	return slices.DeleteFunc(slices.Clone(services), func(s Service) bool { return s.isInternal })
+}
+
+// bypassInternal connects hosts directly to the workloads behind internal Services.
+func (p *Picture) bypassInternal(services []Service) {
+	behind := map[string][]string{} // by the key of each internal Service
+	for _, s := range services {
+		if s.isInternal {
+			behind[keyOf(s.Ref)] = []string{}
+		}
+	}
+	p.Edges = slices.DeleteFunc(p.Edges, func(edge [2]string) bool {
+		workloads, isInternal := behind[edge[0]]
+		if isInternal {
+			behind[edge[0]] = append(workloads, edge[1])
+		}
+		return isInternal
+	})
+	edges := [][2]string{}
+	for _, edge := range p.Edges {
+		ends, isInternal := behind[edge[1]]
+		if !isInternal {
+			ends = []string{edge[1]}
+		}
+		for _, end := range ends {
+			edges = append(edges, [2]string{edge[0], end})
+		}
+	}
+	p.Edges = edges
+}
+
+// composeServiceOf returns the Compose service that a visible Service belongs to, or "".
+func (v *Viewer) composeServiceOf(ref health.Ref) string {
+	if svc, ok := get[*corev1.Service](v, ref.Namespace, ref.Name); ok {
+		return svc.Labels[object.ComposeServiceLabel]
+	}
+	return ""
+}
+
+// completeEvent names the service or volume that an Event is about, if the user may see its object.
+func (v *Viewer) completeEvent(out *Event, e *corev1.Event) {
+	kind, ok := object.ByName(out.Object.Kind)
+	if !ok {
+		return
+	}
+	obj := v.find(kind, out.Object.Namespace, out.Object.Name)
+	out.Compose = composeview.NamedPart(obj)
+	if pod, ok := obj.(*corev1.Pod); ok {
+		out.Compose, out.Message = composeview.PartOf(pod), composeview.EventMessage(e, pod)
+	}
+}
+
+// foldCompose replaces the entries of the objects of Compose projects with one for each service, volume or network.
+func (s *Section) foldCompose() {
+	var changes []plan.ObjectChange
+	more := map[string]int{} // by title
+	s.Entries = slices.DeleteFunc(s.Entries, func(e plan.Entry) bool {
+		if e.Object == nil || e.Object.Compose == nil {
+			return false
+		}
+		s.folded, changes = append(s.folded, e), append(changes, *e.Object)
+		more[e.Object.Title()] += e.More
+		return true
+	})
+	for _, c := range plan.Fold(changes) {
+		s.Entries = append(s.Entries, plan.Entry{Object: &c, More: more[c.Title()]})
+	}
+}

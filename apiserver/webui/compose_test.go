@@ -1,0 +1,54 @@
+package webui_test
+
+import (
+	"slices"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/apiserver/overview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const projectApp = "blog/project.blog"
+
+// composeProject returns the project blog. Its service my_web crashes, and has a host and the volume web_data.
+func composeProject(t *testing.T) []object.Object {
+	objects := append(webApp("blog", "my-web", "1.0", crashed), site("blog", "blog.example.com", "/", "my-web"))
+	for _, obj := range objects {
+		labels := map[string]string{object.ComposeProjectLabel: "blog", object.ComposeServiceLabel: "my_web"}
+		for key, value := range obj.GetLabels() {
+			labels[key] = value
+		}
+		obj.SetLabels(labels)
+	}
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("blog", "web-data", nil)}
+	claim.Labels = map[string]string{object.ComposeProjectLabel: "blog", object.ComposeVolumeLabel: "web_data"}
+	inventory := inventoryOf(object.ComposeKind, "blog", "blog")
+	inventory.Spec.Workloads[0].Name = "my-web"
+	deployment, service := objects[0], objects[slices.IndexFunc(objects, isService)]
+	return append(objects, claim, inventory, revision(6, "Add the blog", object.RevisionConverged, ""),
+		recordedPlan(t, 6, nil, change(nil, deployment), change(nil, service)))
+}
+
+func isService(obj object.Object) bool { return object.KindOf(obj).Kind == "Service" }
+
+func TestComposeProjectShowsNoGeneratedObjects(t *testing.T) {
+	c := start(t, append(demo(t, "healthy"), composeProject(t)...)...)
+
+	p := read[overview.Picture](c, "ada", "app?name="+projectApp)
+	wantEqual(t, "its service", p.Workloads.Items[0].Compose.Name, "my_web")
+	wantEqual(t, "Services in the picture", len(p.Services.Items), 0)
+	wantEqual(t, "the first edge", p.Edges[0],
+		[2]string{"Ingress/blog/my-web/blog.example.com", "Deployment/blog/my-web"})
+
+	network := read[overview.Network](c, "ada", "network?app="+projectApp)
+	wantEqual(t, "Services in the list", len(network.Services.Items), 0)
+	wantEqual(t, "the route", network.Hosts.Items[0].Paths[0].ComposeService, "my_web")
+	volumes := read[overview.Volumes](c, "ada", "volumes?app="+projectApp)
+	wantEqual(t, "its volume", volumes.Volumes.Items[0].Compose.Name, "web_data")
+
+	entries := read[overview.Details](c, "ada", "commit?hash="+commitHash(6)).Plan.Entries
+	wantEqual(t, "entries of the plan", len(entries), 1)
+	wantEqual(t, "the entry", entries[0].Object.Title(), "service blog/my_web")
+}
