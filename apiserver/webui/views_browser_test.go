@@ -135,7 +135,7 @@ func TestBrowserShowsComposeProjectInItsWords(t *testing.T) {
 	s := startDemo(t, "healthy", composeProject(t)...)
 	s.waitForText("Compose project")
 	for _, view := range []struct{ name, path, text string }{
-		{"app", "apps/" + url.PathEscape(projectApp), "Replicas"},
+		{"app", "apps/" + url.PathEscape(projectApp), "HTTPS"},
 		{"services", "workloads/" + url.PathEscape(projectApp), "0/3 ready"},
 		{"volumes", "volumes/" + url.PathEscape(projectApp), "web_data"},
 		{"commit", "commits/" + commitHash(6), "Created"},
