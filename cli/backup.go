@@ -2,11 +2,10 @@ package cli
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -19,7 +18,8 @@ func backupCommand() *cobra.Command {
 		GroupID: GroupGit,
 		Short:   "Print what restic needs to open a backup",
 		Long: `Print what restic needs to open the backups of a claim, or of the cluster itself. These commands read a
-clone of the repository, and need no cluster. To list the backups, run "mainstay get backups".`,
+clone of the repository, and need no cluster. To list the backups, run "mainstay get backups".
+A volume of a Compose project is PROJECT/VOLUME.`,
 		Example: `  export RESTIC_REPOSITORY=$(mainstay backup repository shop/data)
   export RESTIC_PASSWORD=$(mainstay backup password shop/data --key-file ~/mainstay.key)
   restic snapshots`,
@@ -76,8 +76,8 @@ func parseBackupArg(arg string) (namespace, claim string, err error) {
 	if arg == clusterBackupArg {
 		return object.ClusterBackupNamespace, object.ClusterBackupName, nil
 	}
-	namespace, claim, _ = strings.Cut(arg, "/")
-	if len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(claim)) > 0 {
+	namespace, claim, ok := composeview.ParseVolume(arg)
+	if !ok {
 		return "", "", fmt.Errorf("%q is neither NAMESPACE/CLAIM, such as shop/data, nor %s", arg, clusterBackupArg)
 	}
 	return namespace, claim, nil

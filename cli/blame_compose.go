@@ -15,13 +15,14 @@ import (
 func composeFields(o *load.Object, name, field string) ([]BlamedField, error) {
 	root := o.ComposeKey("")
 	if service, ok := parseServiceName(name); ok { // it may run in the Pod of another service
-		if container := composeview.ContainerOf(o.Object, service.service); container != o.Object.GetName() {
+		if container := composeview.ContainerOf(o.Object, service.service); container != "" &&
+			container != o.Object.GetName() {
 			root = "services." + service.service
 		}
 	}
 	wanted := field
 	if !isKeyWithin(field, root) {
-		wanted = strings.TrimSuffix(root+"."+field, ".")
+		wanted = strings.Trim(root+"."+field, ".")
 	}
 	settings := slices.DeleteFunc(slices.Clone(o.ComposeSettings()), func(s source.Setting) bool {
 		return !isKeyWithin(s.Key, wanted)

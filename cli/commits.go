@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -53,7 +54,7 @@ func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commitRead
 	reader := &commitReader{
 		repo:      repo,
 		dir:       cleanDir(o.path),
-		namespace: cmp.Or(o.namespace, metav1.NamespaceDefault),
+		namespace: cmp.Or(composeview.NameOf(o.namespace), metav1.NamespaceDefault),
 		loader:    load.Loader{OwnURLs: remoteURLs(".")},
 	}
 	if ref != "" { // report a bad ref even if there is no cluster
@@ -190,7 +191,7 @@ func (r objectRef) text() string {
 	return name + " in namespace " + r.namespace
 }
 
-// openObject is like openCommits, and also resolves KIND/NAME, or a Compose service that the commit declares.
+// openObject is like openCommits, and also resolves KIND/NAME, or a Compose service, volume or project.
 func (o *cloneOptions) openObject(
 	ctx context.Context, name, at string,
 ) (r *commitReader, commit *gitobject.Commit, ref objectRef, err error) {
@@ -204,10 +205,14 @@ func (o *cloneOptions) openObject(
 	}
 	declared, err := r.objects(ctx, commit)
 	s, ambiguous := service.findIn(objectsOf(declared), r.namespace)
-	if s.workload == nil {
+	found := s.workload
+	if found == nil && ambiguous == nil {
+		found, ambiguous = findVolumeOrProject(objectsOf(declared), name)
+	}
+	if found == nil {
 		return nil, nil, ref, cmp.Or(err, ambiguous, notAnObject)
 	}
-	return r, commit, objectRef{object.KindOf(s.workload), s.workload.GetNamespace(), s.workload.GetName()}, nil
+	return r, commit, objectRef{object.KindOf(found), found.GetNamespace(), found.GetName()}, nil
 }
 
 func objectsOf(declared []load.Object) (objects []object.Object) {

@@ -64,6 +64,25 @@ func (n serviceName) findIn(objects []object.Object, namespace string) (found co
 	return found, nil
 }
 
+// findVolumeOrProject returns the claim that VOLUME or PROJECT/VOLUME names, the Namespace of PROJECT, or nil.
+func findVolumeOrProject(objects []object.Object, arg string) (found object.Object, err error) {
+	var names []string
+	for _, obj := range objects {
+		part := composeview.PartOf(obj)
+		switch {
+		case part == nil || !part.IsMain(object.KindOf(obj).Kind):
+		case part.Kind == composeview.Project && arg == part.Project:
+			return obj, nil
+		case part.Kind == composeview.Volume && (arg == part.Name || arg == part.Project+"/"+part.Name):
+			found, names = obj, append(names, part.Project+"/"+part.Name)
+		}
+	}
+	if len(names) > 1 {
+		return nil, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
+	}
+	return found, nil
+}
+
 // findService returns the Compose service that arg names, and makes its namespace the client's. It finds none if a Pod
 // has that name, or if the user may not list workloads.
 func (c *client) findService(ctx context.Context, arg string) (composeService, error) {

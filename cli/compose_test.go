@@ -67,9 +67,7 @@ func TestDiffOfComposeProjectUsesItsKeys(t *testing.T) {
 		},
 		"options": {
 			"    ports:", "    init: true\n    healthcheck: {test: check, retries: 5}\n    ports:",
-			web + "healthcheck.interval set to 30\nhealthcheck.retries set to 5\n" +
-				`healthcheck.test set to ["/bin/sh","-c","check"]` +
-				"\nhealthcheck.timeout set to 30\ninit set to true",
+			web + "healthcheck.retries set to 5\n" + `healthcheck.test set to "check"` + "\ninit set to true",
 		},
 		"mounted file": {
 			"gzip off", "gzip on",
@@ -79,7 +77,7 @@ func TestDiffOfComposeProjectUsesItsKeys(t *testing.T) {
 		"service in another's Pod": {
 			"shipper:1", "shipper:2",
 			"~ service shop/db shop/compose.yaml:11\n" +
-				`services.log-shipper.image "example.com/shipper:1" → "example.com/shipper:2"`,
+				`services.log_shipper.image "example.com/shipper:1" → "example.com/shipper:2"`,
 		},
 		"new service with a volume": {
 			"service:db\n", "service:db\n  cache: {image: cache, volumes: ['data:/data']}\nvolumes:\n  data:\n",

@@ -12,6 +12,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -130,6 +131,7 @@ func (r *commitReader) compare(ctx context.Context, from, to string) (Difference
 // objects.
 func diffObjects(before, after []load.Object) (diffs []ObjectDifference, unchanged int) {
 	diffs = []ObjectDifference{}
+	projects := projectsOf(before, after)
 	for len(before)+len(after) > 0 {
 		order := 0
 		switch {
@@ -147,13 +149,24 @@ func diffObjects(before, after []load.Object) (diffs []ObjectDifference, unchang
 		if order >= 0 {
 			b, after = &after[0], after[1:]
 		}
-		if d, differs := diffObject(a, b); differs {
+		if d, differs := diffObject(a, b, projects); differs {
 			diffs = append(diffs, d)
 		} else {
 			unchanged++
 		}
 	}
 	return diffs, unchanged
+}
+
+func projectsOf(before, after []load.Object) plan.Projects {
+	projects := plan.Projects{Before: composeview.Objects{}, After: composeview.Objects{}}
+	for i := range before {
+		projects.Before.Add(before[i].Object)
+	}
+	for i := range after {
+		projects.After.Add(after[i].Object)
+	}
+	return projects
 }
 
 // compareIdentity compares objects in the order of load.Set.
@@ -166,26 +179,31 @@ func compareIdentity(a, b load.Object) int {
 }
 
 // diffObject compares two versions of an object. before is nil for a new object; after is nil for a deleted one.
-func diffObject(before, after *load.Object) (d ObjectDifference, differs bool) {
+func diffObject(before, after *load.Object, projects plan.Projects) (d ObjectDifference, differs bool) {
 	latest := cmp.Or(after, before)
 	d.APIVersion, d.Kind = latest.Kind.ToAPIVersionAndKind()
 	d.Namespace, d.Name = latest.Object.GetNamespace(), latest.Object.GetName()
 	d.Path, d.Line = latest.Path, latest.Line
+	v := plan.Versions{IsManifest: !latest.IsFromCompose()}
 	switch {
 	case before == nil:
-		d.Action, d.Compose = plan.Create, plan.ComposeChangeOf(nil, after.Object, nil, false)
+		v.After = after.Object
+		d.Action, d.Compose = plan.Create, projects.ChangeOf(v)
 		return d, true
 	case after == nil:
-		d.Action, d.Compose = plan.Delete, plan.ComposeChangeOf(before.Object, nil, nil, false)
+		v.Before = before.Object
+		d.Action, d.Compose = plan.Delete, projects.ChangeOf(v)
 		return d, true
 	case bytes.Equal(before.Declared, after.Declared) && len(before.Encrypted)+len(after.Encrypted) == 0:
 		return d, false
 	}
 	d.Action = plan.Update
-	fields := plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
-	isEncrypted := len(before.Encrypted)+len(after.Encrypted) > 0
-	d.Compose = plan.ComposeChangeOf(before.Object, after.Object, fields, isEncrypted)
-	for _, f := range fields {
+	v.Before, v.After = before.Object, after.Object
+	v.Fields = plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
+	v.IsManifest = v.IsManifest || !before.IsFromCompose()
+	v.IsEncrypted = len(before.Encrypted)+len(after.Encrypted) > 0
+	d.Compose = projects.ChangeOf(v)
+	for _, f := range v.Fields {
 		declaration := after
 		if f.New == "" {
 			declaration = before

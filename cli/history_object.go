@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -71,11 +72,11 @@ func changeText(d ObjectDifference) string {
 		return fmt.Sprintf("deleted from %s:%d", oneLine(d.Path), d.Line)
 	}
 	var parts []string
-	if d.Compose != nil && len(d.Compose.Fields) > 0 {
+	if d.Compose != nil {
 		for _, f := range d.Compose.Fields {
 			parts = append(parts, oneLine(f.Path)+" "+fieldText(f))
 		}
-		return strings.Join(parts, "; ")
+		return cmp.Or(strings.Join(parts, "; "), "changes with other keys of the project")
 	}
 	for _, f := range d.Fields {
 		parts = append(parts, oneLine(f.FieldChange.Path)+" "+fieldText(f.FieldChange))

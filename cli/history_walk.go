@@ -32,6 +32,8 @@ type objectWalk struct {
 type objectVersion struct {
 	commit *gitobject.Commit
 	object *load.Object
+	// project has all objects of the Compose project that object belongs to. A service consists of several.
+	project []load.Object
 }
 
 func (w *objectWalk) run(ctx context.Context, start *gitobject.Commit) error {
@@ -81,7 +83,7 @@ func (w *objectWalk) step(ctx context.Context, current objectVersion) error {
 		if err != nil || w.truncated {
 			return err
 		}
-		if before != nil && sameObject(before.object, current.object) {
+		if before != nil && !differs(before, &current) {
 			w.push(before)
 			return nil
 		}
@@ -89,12 +91,12 @@ func (w *objectWalk) step(ctx context.Context, current objectVersion) error {
 			parents = append(parents, before)
 		}
 	}
-	var before *load.Object
+	before := &objectVersion{}
 	if len(parents) > 0 {
-		before = parents[0].object
+		before = parents[0]
 	}
-	if before != nil || current.object != nil {
-		w.recordChange(current.commit, before, current.object)
+	if before.object != nil || current.object != nil {
+		w.recordChange(current.commit, before, &current)
 	}
 	for _, parent := range parents {
 		w.push(parent)
@@ -116,16 +118,16 @@ func (w *objectWalk) parent(c *gitobject.Commit, i int) (*gitobject.Commit, erro
 	return parent, nil
 }
 
-func sameObject(a, b *load.Object) bool {
-	if a == nil || b == nil {
-		return a == b
+func differs(a, b *objectVersion) bool {
+	if a.object == nil || b.object == nil {
+		return a.object != b.object
 	}
-	_, differs := diffObject(a, b)
-	return !differs
+	_, differs := diffVersions(a, b)
+	return differs
 }
 
-func (w *objectWalk) recordChange(c *gitobject.Commit, before, after *load.Object) {
-	d, _ := diffObject(before, after)
+func (w *objectWalk) recordChange(c *gitobject.Commit, before, after *objectVersion) {
+	d, _ := diffVersions(before, after)
 	subject, _, _ := strings.Cut(c.Message, "\n")
 	w.changes = append(w.changes, ObjectCommit{
 		Commit:           c.Hash.String(),
@@ -148,17 +150,18 @@ func (w *objectWalk) nearestValid(
 		}
 		if child != nil {
 			if same, err := w.isUntouched(c, child); same || err != nil {
-				return &objectVersion{c, child.object}, err
+				return &objectVersion{c, child.object, child.project}, err
 			}
 		}
 		set, problems, err := w.reader.load(ctx, c)
 		switch {
 		case errors.Is(err, load.ErrNoPath):
-			return &objectVersion{c, nil}, nil
+			return &objectVersion{commit: c}, nil
 		case err != nil:
 			return nil, err
 		case len(problems) == 0:
-			return &objectVersion{c, findObject(set.Objects, w.ref)}, nil
+			found := findObject(set.Objects, w.ref)
+			return &objectVersion{c, found, projectOf(found, set.Objects)}, nil
 		case len(c.ParentHashes) == 0:
 			return nil, nil
 		}

@@ -15,6 +15,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 )
 
 // DefaultDataDir returns the default data directory: /var/lib/mainstay for root, and otherwise $XDG_DATA_HOME/mainstay
@@ -61,7 +63,7 @@ func (c *connection) open() (*client, error) {
 		return nil, err
 	}
 	overrides := &clientcmd.ConfigOverrides{}
-	overrides.Context.Namespace = c.namespace
+	overrides.Context.Namespace = composeview.NameOf(c.namespace)
 	loader := clientcmd.NewDefaultClientConfig(*found.Config, overrides)
 	config, err := loader.ClientConfig()
 	if clientcmd.IsEmptyConfig(err) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/go-git/go-git/v5"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
@@ -94,7 +95,7 @@ func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, targ
 	for _, claim := range deletes {
 		if requested == nil || !slices.Contains(requested.Claims, claim) {
 			const format = "%s: %s in the commit message deletes no volume: " +
-				"the claim is still declared, or has no data that Mainstay provisioned"
+				"it is still declared, or has no data that Mainstay provisioned"
 			report.Notes = append(report.Notes, object.Problem{
 				Code:    object.CodeRecommendation,
 				Message: fmt.Sprintf(format, plan.DeleteVolume, claim),
@@ -136,12 +137,14 @@ func structuredReport(report plan.Report) *plan.Report {
 	return &report
 }
 
-// printRequestedDeletions warns about deletions that a revert cannot undo. requested may be nil.
-func printRequestedDeletions(w io.Writer, requested *object.RequestedDeletions) {
+// printRequestedDeletions warns about deletions that a revert cannot undo.
+func printRequestedDeletions(w io.Writer, r *plan.Report) {
+	requested := r.RequestedDeletions()
 	if requested == nil {
 		return
 	}
-	text := "! The commit " + oneLine(requested.String()) + "."
+	requested.Claims = r.DeletedData()
+	text := "! The commit " + oneLine(strings.Replace(requested.String(), "claim", r.Words().Claim, 1)) + "."
 	if requested.ClaimCount > 0 {
 		text += " Reverting the commit does not restore the data."
 	}

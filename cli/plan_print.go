@@ -35,7 +35,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	}
 	rows = append(rows,
 		[]cell{{"Objects", cyan}, {objectCounts(r.Counts), ""}},
-		[]cell{{"Pods", cyan}, {podCounts(r.Pods), ""}},
+		[]cell{{r.Words().Pods, cyan}, {podCounts(r.Pods), ""}},
 	)
 	if err := writeGrid(w, "", rows); err != nil {
 		return err
@@ -49,12 +49,13 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	}
 	printPrivileges(w, r.Privileges())
 	printTransfers(w, r)
+	printHostPaths(w, r.HostPaths)
 	printOversized(w, r.Oversized)
 	if err := printVolumes(w, r.Volumes); err != nil {
 		return err
 	}
-	printRenames(w, r.Renames)
-	printRequestedDeletions(w, r.RequestedDeletions())
+	printRenames(w, r.Renames, r.Words().Claim)
+	printRequestedDeletions(w, r)
 	if r.Held == nil {
 		return nil
 	}
@@ -250,7 +251,7 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		rows = append(rows, plainCells(name, joinCounts(parts, countText(wl.Kept, "kept")), placementText(&wl)))
 		for _, u := range wl.Unschedulable {
 			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
-				name, plural(u.Pods, "Pod"), oneLine(u.Reason)))
+				name, plural(u.Pods, wl.Noun()), oneLine(u.Reason)))
 		}
 	}
 	if err := writeGrid(w, "  ", rows); err != nil {
@@ -260,8 +261,8 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		const text = "%s %s/%s would preempt Pod %s/%s on node %s"
 		warnings = append(warnings, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
 	}
-	for _, service := range pods.ServicesWithoutPods {
-		warnings = append(warnings, "Service "+service+" would have no Pods left to serve traffic")
+	for _, o := range pods.Outages() {
+		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
 	}
 	for _, text := range warnings {
 		fmt.Fprintf(w, "  %s %s\n", colorize(w, red, "!"), text)

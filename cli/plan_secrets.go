@@ -40,7 +40,7 @@ func compareSecrets(ctx context.Context, in planInput, target *planTarget, objec
 		if !known || plan.IsEncryptedSecret(o.Object, o.Encrypted) { // the server compares ciphertexts
 			continue
 		}
-		d, differs := diffObject(before, &o)
+		d, differs := diffObject(before, &o, plan.Projects{})
 		if !differs {
 			s.numUnchanged++
 			continue

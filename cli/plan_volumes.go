@@ -40,6 +40,16 @@ func printTransfers(w io.Writer, r *plan.Report) {
 	}
 }
 
+// printHostPaths prints the data that stays behind when Compose projects move.
+func printHostPaths(w io.Writer, projects []plan.LeftHostPaths) {
+	if len(projects) > 0 {
+		fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Host paths"))
+	}
+	for _, left := range projects {
+		fmt.Fprintf(w, "  %s %s\n", colorize(w, red, "!"), oneLine(left.String()))
+	}
+}
+
 // printOversized prints the claims whose volume would be larger than its disk.
 func printOversized(w io.Writer, claims []plan.OversizedClaim) {
 	if len(claims) == 0 {
@@ -57,17 +67,21 @@ func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 	if len(volumes) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Volumes that lose their claim"))
+	heading := "Removed volumes"
+	if slices.ContainsFunc(volumes, func(v plan.VolumeChange) bool { return v.ComposeName == "" }) {
+		heading = "Volumes that lose their claim"
+	}
+	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, heading))
 	var rows [][]cell
 	var kept []string
 	for _, v := range volumes {
-		claim, colour := v.Namespace+"/"+v.Claim, ""
+		claim, colour := oneLine(v.Name()), ""
 		if v.Deleted {
 			colour = red
 		} else if v.Provisioned {
 			kept = append(kept, claim)
 		}
-		rows = append(rows, []cell{{claim, ""}, {v.Size, ""}, {volumeLocation(v), ""}, {retentionText(v), colour}})
+		rows = append(rows, append(plainCells(claim, v.SizeText(), volumeLocation(v)), cell{retentionText(v), colour}))
 	}
 	if err := writeGrid(w, "  ", rows); err != nil || len(kept) == 0 {
 		return err
@@ -80,10 +94,10 @@ func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 }
 
 // printRenames prints the commit message lines that would give new claims the data of old ones.
-func printRenames(w io.Writer, lines []string) {
+func printRenames(w io.Writer, lines []string, noun string) {
 	if len(lines) > 0 {
-		const text = "\nIf this is a rename, the new claims need the old data. Add to the commit message:\n\n%s\n"
-		fmt.Fprintf(w, text, strings.Join(lines, "\n"))
+		const text = "\nIf this is a rename, the new %ss need the old data. Add to the commit message:\n\n%s\n"
+		fmt.Fprintf(w, text, noun, strings.Join(lines, "\n"))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -14,6 +15,17 @@ import (
 type target struct {
 	kind  object.Kind
 	names []string
+}
+
+// newTarget returns a target. Where Compose projects have objects of the kind, it accepts Compose's names.
+func newTarget(kind object.Kind, names ...string) target {
+	t := target{kind, slices.Clone(names)}
+	if kind.Workload != nil || slices.Contains([]string{"Namespace", "PersistentVolumeClaim", "Backup"}, kind.Kind) {
+		for i, name := range names {
+			t.names[i] = composeview.NameOf(name)
+		}
+	}
+	return t
 }
 
 // parseTargets parses the arguments of get and describe: "pods", "pods,svc", "all", "pod web db" or
@@ -32,7 +44,7 @@ func parseTargets(args []string, custom ...object.Kind) ([]target, error) {
 			return nil, err
 		}
 		for _, k := range kinds {
-			targets = append(targets, target{k, args[1:]})
+			targets = append(targets, newTarget(k, args[1:]...))
 		}
 	}
 	if i := slices.IndexFunc(args[1:], func(s string) bool { return strings.Contains(s, "/") }); i >= 0 {
@@ -60,7 +72,7 @@ func parseKindName(arg string, custom ...object.Kind) (target, error) {
 		return target{}, fmt.Errorf("%q must be KIND/NAME, such as deployment/web", arg)
 	}
 	k, err := kindNamed(word, custom)
-	return target{k, []string{name}}, err
+	return newTarget(k, name), err
 }
 
 // kindsNamed returns the kinds of a category such as "all", or the one kind that word names.

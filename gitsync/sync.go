@@ -37,6 +37,9 @@ func Desired(set load.Set) []plan.Desired {
 			Encrypted: o.Encrypted,
 			Generated: o.Generated,
 		}
+		if o.IsFromCompose() {
+			out[i].ComposeKey = o.ComposeKey
+		}
 		if app := o.Application; app != nil && app.Digest != "" {
 			out[i].Hidden = plan.HiddenValues{Application: app.ID.String(), Digest: app.Digest}
 		}

@@ -50,6 +50,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 		return Plan{}, c.problems
 	}
 	c.sortChanges()
+	c.plan.desired = c.desired
 	return c.plan, nil
 }
 
@@ -251,6 +252,9 @@ func (c *Change) isMove() bool {
 		return false
 	}
 	old, current := &c.OldSource.Spec, &c.Source.Spec
+	if c.desired != nil && c.desired.ComposeKey != nil && old.Path == current.Path {
+		return false // any new line of a Compose file shifts all services below it
+	}
 	return bytes.Equal(old.Declared, current.Declared) && (old.Path != current.Path || old.Line != current.Line)
 }
 

@@ -34,6 +34,7 @@ type Hold struct {
 	Deleted    int      `json:"deleted"`              // objects that the commit would delete
 	Declared   int      `json:"declared"`             // objects that are declared now
 	Namespaces []string `json:"namespaces,omitempty"` // Namespaces that would be deleted with their contents
+	Projects   []string `json:"projects,omitempty"`   // the Compose projects among them, by their own names
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
 	Passwords  []string `json:"passwords,omitempty"`  // Secrets in which generated values would change
@@ -58,6 +59,13 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Protected:  p.protectedDeletions(r),
 		Passwords:  p.changedGeneratedValues(),
 		Mounts:     p.replacedMounts(),
+	}
+	for _, name := range h.Namespaces {
+		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
+			if part := composeview.PartOf(namespace); part != nil {
+				h.Projects = append(h.Projects, part.Project)
+			}
+		}
 	}
 	enabled := p.holdsDeletions(r)
 	if enabled && unrelated != "" && p.changesObjects() {
@@ -181,7 +189,10 @@ func (p *Plan) Deletions() []object.Problem {
 			Code:    object.CodeDeletion,
 		}
 		if c.Before != nil && composeview.PartOf(c.Before) != nil {
-			deletion.Object = composeview.Title(c.Before)
+			deletion.Object = composeview.PartOf(c.Before).String()
+			if !composeview.PartOf(c.Before).IsMain(c.Kind.Kind) {
+				deletion.Message = "has a supporting object that would be deleted"
+			}
 		}
 		if marker := protectionMarker(c.Before); marker != "" {
 			deletion.Message += ", although it has " + marker
@@ -212,12 +223,16 @@ func (h *Hold) Reason() string {
 
 func (h *Hold) deletionReason() string {
 	text := fmt.Sprintf("it would delete %d of %d objects", h.Deleted, h.Declared)
-	switch len(h.Namespaces) {
+	noun, names := "namespace", h.Namespaces
+	if len(h.Projects) == len(names) {
+		noun, names = "project", h.Projects
+	}
+	switch len(names) {
 	case 0:
 	case 1:
-		text += ", with namespace " + h.Namespaces[0] + " and everything in it"
+		text += ", with " + noun + " " + names[0] + " and everything in it"
 	default:
-		text += ", with namespaces " + strings.Join(h.Namespaces, ", ") + " and everything in them"
+		text += ", with " + noun + "s " + strings.Join(names, ", ") + " and everything in them"
 	}
 	if len(h.Protected) > 0 {
 		text += ", including the protected " + object.FirstFew(h.Protected)
@@ -247,6 +262,11 @@ func (h *Hold) ConfirmedBy(message string) bool {
 // namesAll reports whether a message's trailers with a key list all names.
 func namesAll(key, message string, names []string) bool {
 	listed := object.SplitList(strings.Join(trailerValues(key, message), ","))
+	for i, entry := range listed {
+		if project, service, _ := strings.Cut(entry, "/"); key == ReplaceMounts {
+			listed[i] = composeview.ObjectName(project) + "/" + composeview.ObjectName(service)
+		}
+	}
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(listed, name) })
 }
 

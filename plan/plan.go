@@ -20,6 +20,8 @@ type Desired struct {
 	// Position returns where a field is set, so that problems can give the location. The location may be in a file
 	// other than Path. If Position is nil, problems use Path and Line.
 	Position func(field string) (path string, line, column int)
+	// ComposeKey returns the key that a field comes from. It is nil unless the object is generated from a Compose file.
+	ComposeKey func(field string) string
 	// NotCompared means that an existing live object is neither compared nor changed. It is set for Secrets. Otherwise
 	// a caller who may not read a Secret could declare a guess of its value, and learn from the plan whether the guess
 	// is correct.
@@ -35,6 +37,9 @@ type Desired struct {
 	withOldValues   object.Object // Object if those values do not change; nil if there are no old values
 	isIncomparable  bool          // the live Pod has secret values that Object must not be compared with
 }
+
+// isManifest reports whether the object is known to come from a manifest. A recorded declaration does not tell.
+func (d *Desired) isManifest() bool { return d.Position != nil && d.ComposeKey == nil }
 
 // Rules are the defaults and checks that an API server would apply. Package object/kube implements them.
 type Rules struct {
@@ -80,6 +85,7 @@ type Plan struct {
 	Changes []Change
 	Counts  Counts
 
+	desired   []Desired
 	transfers []transferRequest // see RequestTransfers
 }
 

@@ -3,9 +3,12 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -15,11 +18,27 @@ import (
 // rejectUpdate adds a problem for a change that validation forbids, and says what to do instead.
 func (c *planner) rejectUpdate(d *Desired, err *field.Error) {
 	message := c.rules.Message(d.Kind.Kind, err)
+	if claim, ok := d.Object.(*corev1.PersistentVolumeClaim); ok && d.ComposeKey != nil {
+		c.rejectVolumeUpdate(d, claim)
+		return
+	}
 	if err.Type == field.ErrorTypeForbidden || err.Type == field.ErrorTypeInvalid {
 		message += "; to change an immutable field, rename the object, " +
 			"or remove it in one commit and add it in the next"
 	}
 	c.addProblem(d, object.CodeInvalidUpdate, err.Field, message)
+}
+
+// rejectVolumeUpdate adds the problem of a Compose volume whose class or size cannot change.
+func (c *planner) rejectVolumeUpdate(d *Desired, claim *corev1.PersistentVolumeClaim) {
+	const remedy = ": revert this, or add another volume and copy the data"
+	at, message := "spec.resources", "the size of an existing volume can only grow, and only if it has a limit"
+	live, ok := state.Get[*corev1.PersistentVolumeClaim](c.reader, state.KeyOf(claim))
+	if ok && !ptr.Equal(live.Spec.StorageClassName, claim.Spec.StorageClassName) {
+		at, message = "spec.storageClassName", "the class of an existing volume cannot change"
+	}
+	c.addProblem(d, object.CodeInvalidUpdate, at, message+remedy)
+	c.problems = slices.Compact(c.problems) // several fields may have changed
 }
 
 // rejectNameConflict adds a problem if a controller has already created an object of the same name.
@@ -41,11 +60,12 @@ func (c *planner) addProblem(d *Desired, code object.ProblemCode, fieldPath, mes
 	if d.Position != nil {
 		problem.Path, problem.Line, problem.Column = d.Position(fieldPath)
 	}
-	if part := composeview.PartOf(d.Object); part != nil {
-		problem.Object = part.String()
-		if d.Kind.Workload != nil {
-			problem.Field = composeview.SettingOf(d.Object, fieldPath).String()
-		}
+	switch part := composeview.PartOf(d.Object); {
+	case part == nil:
+	case d.ComposeKey != nil:
+		problem.Object, problem.Field = part.String(), d.ComposeKey(fieldPath)
+	case composeview.IsProjectField(fieldPath): // a manifest declares the Namespace of a project
+		problem.Object, problem.Field = part.String(), ""
 	}
 	c.problems = append(c.problems, problem)
 }

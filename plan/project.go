@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -32,9 +33,10 @@ func (c *planner) checkProjectNodes() {
 		_, wasDeclared := state.Get[*object.Source](c.reader, sourceKey(d.Kind, state.KeyOf(namespace)))
 		node := tables.KnownProjectNode(c.reader, live)
 		if node == "" || wasDeclared && !object.LacksNode(live) {
-			const text = "this keeps project %s on one node, and the cluster has %d: %s"
+			const text = "%s, and the cluster has %d: %s"
+			cause := composeview.NeedsNode(namespace, d.ComposeKey != nil)
 			c.addProblem(d, object.CodeMissingField, "metadata.annotations["+object.SingleNodeAnnotation+"]",
-				fmt.Sprintf(text, namespace.Name, nodes, object.NodeAdvice(node)))
+				fmt.Sprintf(text, cause, nodes, object.NodeAdvice(node)))
 		}
 	}
 }

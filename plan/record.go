@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -60,18 +61,18 @@ type Entry struct {
 // before the plan.
 func RecordObjects(p *Plan, live state.Reader) []byte {
 	var r recorder
-	secrets := newRedactor(p, live)
+	secrets, projects := newRedactor(p, live), p.projects()
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.isDescribed() {
 			kind, key := c.displayKindAndKey()
-			r.add(scopeOf(kind, key.Namespace), func() Entry { return objectEntry(c, secrets) })
+			r.add(scopeOf(kind, key.Namespace), func() Entry { return objectEntry(c, secrets, projects) })
 		}
 	}
 	return r.encode()
 }
 
-func objectEntry(c *Change, secrets *redactor) Entry {
-	change := describeChange(c)
+func objectEntry(c *Change, secrets *redactor, projects Projects) Entry {
+	change := describeChange(c, projects)
 	more := max(0, len(change.Fields)-maxFields)
 	change.Fields = change.recorded(change.Fields, secrets)
 	if change.Compose != nil {
@@ -143,16 +144,14 @@ func RecordEffect(report *Report) []byte {
 	for _, p := range report.Pods.Preempted {
 		r.warn(scopeOf(pods, p.Namespace), "Pod %s/%s is preempted on node %s", p.Namespace, p.Pod, p.Node)
 	}
-	for _, service := range report.Pods.ServicesWithoutPods {
-		namespace, _, _ := strings.Cut(service, "/")
-		r.warn(scopeOf(object.KindFor[*corev1.Service](), namespace), "Service %s loses its last Pod", service)
+	for _, o := range report.Pods.Outages() {
+		r.warn(scopeOf(object.KindFor[*corev1.Service](), o.Namespace), "%s loses its last %s", o.Title, o.Noun)
+	}
+	for _, left := range report.HostPaths {
+		r.warn(scopeOf(pods, composeview.ObjectName(left.Project)), "%s", left)
 	}
 	for _, v := range report.Volumes {
-		text := "The volume of claim %s/%s (%s) is released; its data is retained"
-		if v.Deleted {
-			text = "The data of claim %s/%s (%s) is deleted"
-		}
-		entry := Entry{Warning: fmt.Sprintf(text, v.Namespace, v.Claim, v.Size), Destructive: v.Deleted}
+		entry := Entry{Warning: v.warning(), Destructive: v.Deleted}
 		r.add(scopeOf(claims, v.Namespace), func() Entry { return entry })
 	}
 	for i := range report.Transfers {

@@ -11,10 +11,10 @@ import (
 // Describe lists what a plan does to declared objects, and which fields change. It omits Namespaces that every
 // cluster has, unless they are declared.
 func Describe(p Plan) []ObjectChange {
-	out := []ObjectChange{}
+	out, projects := []ObjectChange{}, p.projects()
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.isDescribed() {
-			out = append(out, describeChange(c))
+			out = append(out, describeChange(c, projects))
 		}
 	}
 	return out
@@ -24,7 +24,7 @@ func (c *Change) isDescribed() bool {
 	return (c.Source != nil || c.OldSource != nil) && c.Action != Record && !isInventory(c.Kind)
 }
 
-func describeChange(c *Change) ObjectChange {
+func describeChange(c *Change, projects Projects) ObjectChange {
 	kind, key := c.displayKindAndKey()
 	out := ObjectChange{Action: c.Action, Namespace: key.Namespace, Name: key.Name}
 	out.APIVersion, out.Kind = kind.ToAPIVersionAndKind()
@@ -45,7 +45,13 @@ func describeChange(c *Change) ObjectChange {
 		out.Resized = c.isResize()
 		out.InPlace, out.Restarted = c.isInPlaceUpdate(), c.restartedContainers()
 	}
-	out.Compose = ComposeChangeOf(c.Before, c.After, out.Fields, root.isEncrypted())
+	out.Compose = projects.ChangeOf(Versions{
+		Before:      c.Before,
+		After:       c.After,
+		Fields:      out.Fields,
+		IsManifest:  c.desired != nil && c.desired.isManifest(),
+		IsEncrypted: root.isEncrypted(),
+	})
 	out.Placeholders, out.MayBeRejected = c.desired != nil && c.desired.hasPlaceholders, c.mayBeRejected
 	out.Privileges = c.privileges(&out)
 	return out
@@ -73,6 +79,8 @@ type Report struct {
 	BlockedBudgets []string `json:"blocked,omitempty"`
 	// Oversized are the claims that would get a volume larger than its disk.
 	Oversized []OversizedClaim `json:"oversized,omitempty"`
+	// HostPaths lists the Compose projects that move to another node without their host paths.
+	HostPaths []LeftHostPaths `json:"hostPaths,omitempty"`
 	// Held says why the commit would be held until a user confirms it.
 	Held *Hold `json:"held,omitempty"`
 	// Problems say why the commit would be rejected. If there are any, everything else is empty.
@@ -150,6 +158,8 @@ func (c *ObjectChange) Remark() string {
 		return "changed in place"
 	case c.Compose != nil && c.Compose.Reloads && len(c.Compose.Fields) == 0:
 		return "restarts"
+	case c.Compose != nil && c.Action == Update && len(c.Fields) == 0:
+		return "follows other changes"
 	}
 	return ""
 }
@@ -179,6 +189,8 @@ type PodReport struct {
 	ServicesWithoutPods []string   `json:"deserted,omitempty"`   // Services that lose their last Pod, as namespace/name
 	Unfinished          string     `json:"unfinished,omitempty"` // why the simulation did not finish, or ""
 	Workloads           []Workload `json:"workloads"`            // workloads whose Pods change, in sorted order
+	// ComposeServices has the Compose service of each of the ServicesWithoutPods that has one.
+	ComposeServices map[string]composeview.Part `json:"composeServices,omitempty"`
 	// Preempted are the Pods that would be stopped to make room for Pods of higher priority.
 	Preempted []Preemption `json:"preempted,omitempty"`
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -29,6 +30,8 @@ type Transfer struct {
 	Released string `json:"released,omitempty"`
 	Undo     string `json:"undo,omitempty"`     // the line of a commit message that brings Released back
 	Obstacle string `json:"obstacle,omitempty"` // why the transfer would not complete
+	// ComposeName is set for the volume of a Compose project: see composeview.VolumeName.
+	ComposeName string `json:"composeName,omitempty"`
 }
 
 // RestoredBackup describes the backup that a Transfer restores.
@@ -39,8 +42,8 @@ type RestoredBackup struct {
 	Bytes      int64     `json:"bytes,omitempty"`
 }
 
-// Name returns the claim as namespace/name.
-func (t *Transfer) Name() string { return t.Namespace + "/" + t.Claim }
+// Name returns the claim as people and commit messages name it.
+func (t *Transfer) Name() string { return cmp.Or(t.ComposeName, t.Namespace+"/"+t.Claim) }
 
 // Describe says what happens to the claim's data, such as "moves from node n1 to node n2 (1.5 GiB)".
 func (t *Transfer) Describe() string {
@@ -125,10 +128,14 @@ func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
 	if t.Obstacle != "" {
 		summary = "needs another volume, but cannot get it"
 	}
-	r.warn(scopeOf(claims, t.Namespace), "Claim %s %s", t.Name(), summary)
+	noun := "Claim"
+	if t.ComposeName != "" {
+		noun = "Volume"
+	}
+	r.warn(scopeOf(claims, t.Namespace), "%s %s %s", noun, t.Name(), summary)
 	details := t.Describe()
 	if t.Undo != "" {
 		details += "; to undo that, commit " + t.Undo
 	}
-	r.warn(wildcardScope, "Claim %s %s", t.Name(), details)
+	r.warn(wildcardScope, "%s %s %s", noun, t.Name(), details)
 }

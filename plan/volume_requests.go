@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -54,6 +55,7 @@ func (p *Plan) TransferTrailers() (lines []string) {
 // WasApplied reports whether a volume records that a commit's line of TransferTrailers has been applied.
 func WasApplied(r state.Reader, line, commit string) bool {
 	t, err := parseTransferTrailer(line)
+	t.resolve(r, nil)
 	return err == nil && volumes.WasRestoredBy(r, t.claim, commit)
 }
 
@@ -91,9 +93,10 @@ func (q *requestChecker) check(line string) (*transferRequest, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.resolve(q.r, q.desired)
 	for _, key := range []state.Key{t.claim, t.from} {
 		if key.Name != "" && slices.Contains(q.named, key.String()) {
-			return nil, fmt.Errorf("another line also names claim %s: remove one", key)
+			return nil, fmt.Errorf("another line also names %s: remove one", q.title(key))
 		}
 		q.named = append(q.named, key.String())
 	}
@@ -101,6 +104,8 @@ func (q *requestChecker) check(line string) (*transferRequest, error) {
 	switch {
 	case tables.Level(q.r) < object.BackupsLevel:
 		return nil, errors.New("not all servers support it: upgrade the older ones")
+	case claim == nil && q.isProject(t.claim.Namespace):
+		return nil, fmt.Errorf("the project has no such volume; it has %s", q.volumesOf(t.claim.Namespace))
 	case claim == nil:
 		return nil, fmt.Errorf("the repository declares neither claim %s nor a StatefulSet that creates it", t.claim)
 	}
@@ -151,7 +156,8 @@ func (q *requestChecker) rename(
 	t transferTrailer, claim *corev1.PersistentVolumeClaim,
 ) (spec object.VolumeTaskSpec, err error) {
 	if _, isNeeded := q.declaration(t.from); isNeeded {
-		return spec, fmt.Errorf("claim %s is still declared: remove it, or copy its data with a dataSource", t.from)
+		const text = "%s is still declared: remove it%s"
+		return spec, fmt.Errorf(text, q.title(t.from), q.forManifests(t.from, ", or copy its data with a dataSource"))
 	}
 	volume := volumes.LastVolume(q.r, t.from)
 	if own := volumes.LastVolume(q.r, t.claim); volume == nil && own != nil &&
@@ -159,6 +165,9 @@ func (q *requestChecker) rename(
 		volume = own // The line is repeated.
 	}
 	if volume == nil {
+		if q.isProject(t.from.Namespace) || q.isProject(t.claim.Namespace) {
+			return spec, fmt.Errorf("the cluster has no data of %s: correct the name, or remove the line", t.from)
+		}
 		const text = "claim %s has no volume: see `mainstay get pv`, or use its Backup as a dataSource"
 		return spec, fmt.Errorf(text, t.from)
 	}
@@ -172,8 +181,8 @@ func (q *requestChecker) rebind(
 ) (spec object.VolumeTaskSpec, err error) {
 	volume := volumes.OwnVolume(q.r, t.claim, t.volume)
 	if volume == nil {
-		const text = "%s is neither a date nor a volume of claim %s: see `mainstay get pv`, and %w"
-		return spec, fmt.Errorf(text, t.volume, t.claim, errRestoreSyntax)
+		const text = "%s is neither a date nor a volume of %s: see `mainstay get pv`, and %w"
+		return spec, fmt.Errorf(text, t.volume, q.title(t.claim), errRestoreSyntax)
 	}
 	spec = object.VolumeTaskSpec{Type: object.TaskRebind, Volume: volume.Name, Reason: "a commit requests it"}
 	if holder := volumes.BoundClaim(q.r, volume.Name); holder != nil {
@@ -222,9 +231,43 @@ func (q *requestChecker) restore(
 	}
 	if len(listed) < object.MaxListedSnapshots {
 		oldest := listed[len(listed)-1].Time.UTC().Format(time.RFC3339)
-		return spec, fmt.Errorf("the oldest backup of claim %s is from %s: choose a later time", t.claim, oldest)
+		return spec, fmt.Errorf("the oldest backup of %s is from %s: choose a later time", q.title(t.claim), oldest)
 	}
 	return spec, nil
+}
+
+// isProject reports whether the commit declares a Compose project in a namespace.
+func (q *requestChecker) isProject(namespace string) bool {
+	return slices.ContainsFunc(q.desired, func(d Desired) bool {
+		return d.ComposeKey != nil && d.Object.GetNamespace() == namespace
+	})
+}
+
+// forManifests returns advice unless the claim belongs to a Compose project.
+func (q *requestChecker) forManifests(key state.Key, advice string) string {
+	if q.isProject(key.Namespace) {
+		return ""
+	}
+	return advice
+}
+
+// title names a claim in a message.
+func (q *requestChecker) title(key state.Key) string {
+	if claim, _ := q.declaration(key); claim != nil && composeview.PartOf(claim) != nil {
+		return composeview.Title(claim)
+	}
+	return "claim " + key.String()
+}
+
+// volumesOf lists the declared volumes of a project.
+func (q *requestChecker) volumesOf(namespace string) string {
+	var names []string
+	for i := range q.desired {
+		if claim, ok := q.desired[i].Object.(*corev1.PersistentVolumeClaim); ok && claim.Namespace == namespace {
+			names = append(names, composeview.VolumeName(claim))
+		}
+	}
+	return cmp.Or(object.FirstFew(names), "none")
 }
 
 func (q *requestChecker) hasBackups() bool {

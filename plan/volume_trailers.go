@@ -1,15 +1,18 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -49,10 +52,14 @@ func (t transferTrailer) isRename() bool { return t.from != state.Key{} }
 // backupID matches restic's short and full IDs.
 var backupID = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
 
+const composeSyntax = "; a volume of a Compose project is PROJECT/VOLUME"
+
 var (
-	errRenameSyntax  = errors.New("write " + RenameVolume + ": OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM")
+	errRenameSyntax = errors.New("write " + RenameVolume + ": OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM" +
+		composeSyntax)
 	errRestoreSyntax = errors.New("write " + RestoreVolume + ": NAMESPACE/CLAIM@WHEN, where WHEN is latest, " +
-		"a date such as 2026-03-01, a time such as 2026-03-01T10:00:00Z, a backup's ID, or a released volume")
+		"a date such as 2026-03-01, a time such as 2026-03-01T10:00:00Z, a backup's ID, or a released volume" +
+		composeSyntax)
 )
 
 func parseTransferTrailer(line string) (t transferTrailer, err error) {
@@ -81,13 +88,42 @@ func parseTransferTrailer(line string) (t transferTrailer, err error) {
 	return t, nil
 }
 
-// parseClaim returns the key in namespace/name, or the zero Key if it is invalid.
+// parseClaim returns the key in NAMESPACE/CLAIM or PROJECT/VOLUME, or the zero Key if it is invalid.
 func parseClaim(text string) state.Key {
-	namespace, name, _ := strings.Cut(text, "/")
-	if len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0 {
-		return state.Key{}
+	if namespace, name, ok := composeview.ParseVolume(text); ok {
+		return state.Key{Namespace: namespace, Name: name}
 	}
-	return state.Key{Namespace: namespace, Name: name}
+	return state.Key{}
+}
+
+// resolve replaces the names of Compose volumes with those of their claims. The two differ in more than their spelling
+// if a volume has a name of its own, or a dot.
+func (t *transferTrailer) resolve(r state.Reader, desired []Desired) {
+	var declared []*corev1.PersistentVolumeClaim
+	for i := range desired {
+		if claim, ok := desired[i].Object.(*corev1.PersistentVolumeClaim); ok && claim.Namespace == t.claim.Namespace {
+			declared = append(declared, claim)
+		}
+	}
+	for _, key := range []*state.Key{&t.claim, &t.from} {
+		if key.Name != "" {
+			live := slices.Collect(state.List[*corev1.PersistentVolumeClaim](r, key.Namespace))
+			key.Name, declared = cmp.Or(claimNamed(declared, key.Name), claimNamed(live, key.Name), key.Name), nil
+		}
+	}
+}
+
+// claimNamed returns the claim that has a name, or else the one whose Compose volume has it, or "".
+func claimNamed(claims []*corev1.PersistentVolumeClaim, name string) (found string) {
+	for _, claim := range claims {
+		if claim.Name == name {
+			return name
+		}
+		if composeview.NameOf(claim.Labels[object.ComposeVolumeLabel]) == name {
+			found = claim.Name
+		}
+	}
+	return found
 }
 
 // parseWhen returns a time, or the last second of a date in UTC, or nil.

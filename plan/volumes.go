@@ -1,11 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-
-	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // DeleteVolume is the key of the commit message trailer that deletes a claim's data immediately: "Delete-Volume:
@@ -14,15 +12,10 @@ const DeleteVolume = "Delete-Volume"
 
 // DeletedVolumes returns the claims, as namespace/name, whose data a commit message asks to delete.
 func DeletedVolumes(message string) (claims []string) {
-	for line := range strings.Lines(message) {
-		key, value, _ := strings.Cut(line, ":")
-		claim := strings.TrimSpace(value)
-		namespace, name, _ := strings.Cut(claim, "/")
-		if !strings.EqualFold(key, DeleteVolume) || slices.Contains(claims, claim) ||
-			len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0 {
-			continue
+	for _, value := range trailerValues(DeleteVolume, message) {
+		if claim := parseClaim(value); claim.Name != "" && !slices.Contains(claims, claim.String()) {
+			claims = append(claims, claim.String())
 		}
-		claims = append(claims, claim)
 	}
 	return claims
 }
@@ -38,6 +31,31 @@ type VolumeChange struct {
 	Deleted     bool   `json:"deleted,omitempty"`   // the data is deleted immediately
 	Provisioned bool   `json:"made,omitempty"`      // Mainstay provisioned the volume and can delete its data
 	UsedBy      string `json:"usedBy,omitempty"`    // a Pod that still uses the volume and delays its deletion
+	// ComposeName is set for the volume of a Compose project: see composeview.VolumeName.
+	ComposeName string `json:"composeName,omitempty"`
+	Unlimited   bool   `json:"unlimited,omitempty"` // Size is not enforced
+}
+
+// Name returns the claim as people and commit messages name it.
+func (v *VolumeChange) Name() string { return cmp.Or(v.ComposeName, v.Namespace+"/"+v.Claim) }
+
+// SizeText returns the size, if it means anything.
+func (v *VolumeChange) SizeText() string {
+	if v.Unlimited {
+		return "no size limit"
+	}
+	return v.Size
+}
+
+func (v *VolumeChange) warning() string {
+	released, deleted := "The volume of claim", "The data of claim"
+	if v.ComposeName != "" {
+		released, deleted = "Volume", "The data of volume"
+	}
+	if v.Deleted {
+		return fmt.Sprintf("%s %s (%s) is deleted", deleted, v.Name(), v.SizeText())
+	}
+	return fmt.Sprintf("%s %s (%s) is released; its data is retained", released, v.Name(), v.SizeText())
 }
 
 // OversizedClaim is a claim whose volume is larger than the disk that holds it.

@@ -29,13 +29,14 @@ func (r *Review) Comment(limits CommentLimits) string {
 	r.writeHold(b)
 	r.writePrivileges(b)
 	r.writeOutages(b)
+	r.writeHostPaths(b)
 	r.writeJobReruns(b)
 	r.writePreemptions(b)
 	r.writePods(b)
 	r.writeTransfers(b)
 	r.writeReleasedVolumes(b)
-	b.list("If these claims are renamed, add these lines to the commit message; otherwise the new ones start empty",
-		codeItems(r.Report.Renames))
+	b.list("If these "+r.Report.Words().Claim+"s are renamed, add these lines to the commit message; "+
+		"otherwise the new ones start empty", codeItems(r.Report.Renames))
 	b.list("Add these lines to the merge commit message; they take effect only there", codeItems(r.Trailers))
 	r.writeSignature(b)
 	b.list("Volumes larger than their disk", codeItems(oversizedClaims(&r.Report)))
@@ -57,9 +58,8 @@ func (r *Review) footer() string {
 
 // writeDataDeletions lists the deletions that a revert cannot undo.
 func (r *Review) writeDataDeletions(b *commentBuilder) {
-	if deletions := r.Report.RequestedDeletions(); deletions != nil {
-		b.list("⚠️ DELETES THE DATA of these claims; a revert does not restore it", codeItems(deletions.Claims))
-	}
+	heading := "⚠️ DELETES THE DATA of these " + r.Report.Words().Claim + "s; a revert does not restore it"
+	b.list(heading, codeItems(r.Report.DeletedData()))
 }
 
 // writeProblems says why there is no plan.
@@ -98,25 +98,34 @@ func (r *Review) writePrivileges(b *commentBuilder) {
 // writeOutages lists what stops working.
 func (r *Review) writeOutages(b *commentBuilder) {
 	var items []string
-	for _, service := range r.Report.Pods.ServicesWithoutPods {
-		items = append(items, "- Service "+codeSpan(service)+" loses all of its Pods")
+	for _, o := range r.Report.Pods.Outages() {
+		items = append(items, "- "+titleSpan(o.Title)+" loses all of its "+o.Noun+"s")
 	}
 	for i := range r.Report.Pods.Workloads {
 		w := &r.Report.Pods.Workloads[i]
 		for _, u := range w.Unschedulable {
 			const format = "- %s: %s %s on no node: %s"
-			text := fmt.Sprintf(format, workloadName(w), pluralize(u.Pods, "new Pod"), conjugate(u.Pods, "fit"),
+			text := fmt.Sprintf(format, workloadName(w), pluralize(u.Pods, "new "+w.Noun()), conjugate(u.Pods, "fit"),
 				truncatedCodeSpan(maxMessageLen, u.Reason))
 			items = append(items, text)
 		}
 		if w.Deleted > 0 && w.Kept+w.Replaced+w.Created == 0 {
-			items = append(items, fmt.Sprintf("- %s is deleted, with %s", workloadName(w), pluralize(w.Deleted, "Pod")))
+			items = append(items, "- "+workloadName(w)+" is deleted, with "+pluralize(w.Deleted, w.Noun()))
 		}
 	}
 	if reason := r.Report.Pods.Unfinished; reason != "" {
 		items = append(items, "- "+truncatedCodeSpan(maxMessageLen, reason))
 	}
 	b.list("Stops working", items)
+}
+
+// writeHostPaths lists the data that stays behind when Compose projects move.
+func (r *Review) writeHostPaths(b *commentBuilder) {
+	var items []string
+	for _, left := range r.Report.HostPaths {
+		items = append(items, "- "+truncatedCodeSpan(maxMessageLen, left.String()))
+	}
+	b.list("⚠️ Host paths", items)
 }
 
 // writePreemptions lists the Pods that are preempted by Pods of higher priority.
@@ -142,10 +151,11 @@ func (r *Review) writePods(b *commentBuilder) {
 		}
 		items = append(items, "- "+workloadName(w)+": "+podChanges(w)+placement(w))
 	}
-	b.list("Pods", items)
+	words := r.Report.Words()
+	b.list(words.Pods, items)
 	if len(items) > 0 {
 		b.line("")
-		b.line(fmt.Sprintf("%s %s running.", pluralize(pods.Kept, "Pod"), conjugate(pods.Kept, "keep")))
+		b.line(fmt.Sprintf("%s %s running.", pluralize(pods.Kept, words.Pod), conjugate(pods.Kept, "keep")))
 	}
 }
 
@@ -223,8 +233,8 @@ func (r *Review) writeReleasedVolumes(b *commentBuilder) {
 		if v.Node != "" {
 			place = " on " + codeSpan(v.Node)
 		}
-		claim := codeSpan(v.Namespace + "/" + v.Claim)
-		items = append(items, fmt.Sprintf("- %s (%s%s): %s", claim, codeSpan(v.Size), place, volumeRetention(v)))
+		claim, size := codeSpan(v.Name()), codeSpan(v.SizeText())
+		items = append(items, fmt.Sprintf("- %s (%s%s): %s", claim, size, place, volumeRetention(v)))
 	}
 	b.list("Released volumes", items)
 }

@@ -16,7 +16,7 @@ func composeUpdate(before, after object.Object) plan.ObjectChange {
 	before.SetLabels(labels)
 	after.SetLabels(labels)
 	c := inShop(plan.Update, object.KindOf(after).Kind, after.GetName(), plan.Diff(before, after)...)
-	c.Compose = plan.ComposeChangeOf(before, after, c.Fields, false)
+	c.Compose = plan.Projects{}.ChangeOf(plan.Versions{Before: before, After: after, Fields: c.Fields})
 	return c
 }
 

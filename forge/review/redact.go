@@ -31,6 +31,11 @@ func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
 			redact(&change.Privileges[i].Message)
 		}
 	}
+	for _, left := range report.HostPaths {
+		for i := range left.Paths {
+			redact(&left.Paths[i])
+		}
+	}
 	for i := range report.UnpulledImages {
 		redact(&report.UnpulledImages[i])
 	}

@@ -35,7 +35,7 @@ func (r *Review) applyTrailers(message string) {
 	for _, claim := range plan.DeletedVolumes(message) {
 		for i := range r.Report.Volumes {
 			if v := &r.Report.Volumes[i]; v.Deleted && claim == v.Namespace+"/"+v.Claim {
-				r.Trailers = append(r.Trailers, plan.DeleteVolume+": "+claim)
+				r.Trailers = append(r.Trailers, plan.DeleteVolume+": "+v.Name())
 			}
 		}
 	}

@@ -29,7 +29,7 @@ type Review struct {
 // Verdict reports whether a pull request is safe to merge, with a short reason. The reason contains no text from the
 // repository or the cluster.
 func (r *Review) Verdict() (safe bool, reason string) {
-	outageList := outages(&r.Report.Pods)
+	outageList := outages(&r.Report)
 	losses := lostData(&r.Report)
 	if n := r.Report.Stopped; n > 0 {
 		losses = append(losses, pluralize(n, "undeclared workload")+" "+conjugate(n, "stop"))
@@ -52,13 +52,16 @@ func (r *Review) Verdict() (safe bool, reason string) {
 	if len(parts) == 0 || len(r.Report.Objects) > 0 {
 		parts = append(parts, changeSummary(&r.Report))
 	}
-	transfers, stuck := transferSummary(r.Report.Transfers)
+	transfers, stuck := transferSummary(r.Report.Transfers, r.Report.Words().Claim)
+	if len(r.Report.HostPaths) > 0 {
+		transfers = append(transfers, "host paths are not copied")
+	}
 	return len(losses) == 0 && !stuck, strings.Join(append(parts, transfers...), ", ")
 }
 
 // transferSummary counts the claims that get another volume. stuck reports whether one cannot get the data that it asks
 // for. A volume that cannot move keeps its data, and its Pods tell whether that is an outage.
-func transferSummary(transfers []plan.Transfer) (parts []string, stuck bool) {
+func transferSummary(transfers []plan.Transfer, claim string) (parts []string, stuck bool) {
 	var moved, replaced, blocked int
 	for i := range transfers {
 		switch t := &transfers[i]; {
@@ -75,7 +78,7 @@ func transferSummary(transfers []plan.Transfer) (parts []string, stuck bool) {
 		parts = append(parts, pluralize(moved, "volume")+" "+conjugate(moved, "move"))
 	}
 	if replaced > 0 {
-		parts = append(parts, pluralize(replaced, "claim")+" "+conjugate(replaced, "get")+" other data")
+		parts = append(parts, pluralize(replaced, claim)+" "+conjugate(replaced, "get")+" other data")
 	}
 	if blocked > 0 {
 		parts = append(parts, pluralize(blocked, "volume")+" cannot be transferred")
@@ -109,12 +112,14 @@ func lostData(report *plan.Report) []string {
 }
 
 // outages lists what would stop working.
-func outages(pods *plan.PodReport) (out []string) {
-	if n := len(pods.ServicesWithoutPods); n > 0 {
-		out = append(out, pluralize(n, "Service")+" "+conjugate(n, "lose")+" all Pods")
+func outages(report *plan.Report) (out []string) {
+	pods, pod := &report.Pods, report.Words().Pod
+	if all := pods.Outages(); len(all) > 0 {
+		service, _, _ := strings.Cut(all[0].Title, " ")
+		out = append(out, pluralize(len(all), service)+" "+conjugate(len(all), "lose")+" all "+all[0].Noun+"s")
 	}
 	if n := pods.Unschedulable; n > 0 {
-		out = append(out, pluralize(n, "new Pod")+" "+conjugate(n, "fit")+" on no node")
+		out = append(out, pluralize(n, "new "+pod)+" "+conjugate(n, "fit")+" on no node")
 	}
 	if pods.Unfinished != "" {
 		out = append(out, "a rollout would never complete")
@@ -124,7 +129,7 @@ func outages(pods *plan.PodReport) (out []string) {
 
 // changeSummary summarises what happens to Pods, or to objects if no Pod changes.
 func changeSummary(report *plan.Report) string {
-	pods := report.Pods
+	pods, pod := report.Pods, report.Words().Pod
 	var parts []string
 	for _, part := range []struct {
 		n    int
@@ -137,7 +142,7 @@ func changeSummary(report *plan.Report) string {
 	} {
 		switch {
 		case part.n > 0 && len(parts) == 0:
-			parts = append(parts, pluralize(part.n, "Pod")+" "+part.text)
+			parts = append(parts, pluralize(part.n, pod)+" "+part.text)
 		case part.n > 0:
 			parts = append(parts, fmt.Sprintf("%d %s", part.n, part.text))
 		}
@@ -146,5 +151,5 @@ func changeSummary(report *plan.Report) string {
 		return strings.Join(parts, ", ")
 	}
 	n := len(report.Objects)
-	return pluralize(n, "object") + " " + conjugate(n, "change") + ", no Pod restarts"
+	return pluralize(n, "object") + " " + conjugate(n, "change") + ", no " + pod + " restarts"
 }

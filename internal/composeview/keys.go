@@ -2,143 +2,203 @@ package composeview
 
 import (
 	"cmp"
-	"regexp"
+	"encoding/json"
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	nodev1 "k8s.io/api/node/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// A table gives Compose's key for a field, and for all fields below it. The first match counts.
-type table [][2]string
+// Keys has values by their keys in a Compose file, such as image or environment.MODE. They marshal to JSON in Compose's
+// short syntax. A key with its default value is missing.
+type Keys map[string]any
 
-func (t table) keyOf(field string) string {
-	for _, row := range t {
-		if rest, ok := strings.CutPrefix(field, row[0]); ok && (rest == "" || rest[0] == '.' || rest[0] == '[') {
-			return row[1]
+// Hidden is the value of a key that comes from a Secret.
+type Hidden struct{}
+
+// set adds a value unless it is zero or empty.
+func (k Keys) set(key string, value any) {
+	switch v := reflect.ValueOf(value); {
+	case !v.IsValid() || v.IsZero():
+	case (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0:
+	default:
+		k[key] = value
+	}
+}
+
+// unless returns the zero value in place of a default.
+func unless[T comparable](value, standard T) (other T) {
+	if value == standard {
+		return other
+	}
+	return value
+}
+
+// Objects holds the objects of the Compose projects in one commit. They have the names by which a service knows its
+// volumes, files and dependencies.
+type Objects map[objectID]object.Object
+
+type objectID struct{ kind, namespace, name string }
+
+// Add adds an object if it belongs to a Compose project. obj may be nil.
+func (o Objects) Add(obj object.Object) {
+	if obj != nil && PartOf(obj) != nil {
+		o[objectID{object.KindOf(obj).Kind, obj.GetNamespace(), obj.GetName()}] = obj
+	}
+}
+
+// KeysOf returns the keys that an object was generated from, relative to its part. It is the reverse of the conversion,
+// and omits the fields that only follow from others. The data of ConfigMaps and Secrets has no keys: see DataKeyOf. obj
+// may be nil.
+func (o Objects) KeysOf(obj object.Object) Keys {
+	r := reader{Keys: Keys{}, objects: o, obj: obj}
+	switch obj := obj.(type) {
+	case nil:
+	case *corev1.Namespace:
+		r.readProject(obj)
+	case *corev1.PersistentVolumeClaim:
+		r.readVolume(obj)
+	case *corev1.Service:
+		r.readNames(obj)
+		r.readBalancedPorts(obj)
+	case *networkingv1.NetworkPolicy:
+		for name := range obj.Spec.PodSelector.MatchLabels {
+			if network, ok := strings.CutPrefix(name, networkLabelPrefix); ok {
+				r.set("name", network)
+			}
+		}
+	case *nodev1.RuntimeClass:
+		r.set("runtime", obj.Handler)
+	case *object.IngressRoute:
+		r.readRoute(obj)
+	case *object.Middleware:
+		r.setLeaves("labels.traefik.http.middlewares."+obj.Name, obj.Spec)
+	default:
+		if object.KindOf(obj).Workload != nil {
+			r.readService()
 		}
 	}
-	return ""
+	return r.Keys
 }
 
-var containerKeys = table{
-	{"image", "image"},
-	{"imagePullPolicy", "pull_policy"},
-	{"command", "entrypoint"},
-	{"args", "command"},
-	{"workingDir", "working_dir"},
-	{"stdin", "stdin_open"},
-	{"tty", "tty"},
-	{"env", "environment"},
-	{"ports", "ports"},
-	{"volumeMounts", "volumes"},
-	{"readinessProbe.exec", "healthcheck.test"},
-	{"readinessProbe.periodSeconds", "healthcheck.interval"},
-	{"readinessProbe.timeoutSeconds", "healthcheck.timeout"},
-	{"readinessProbe.failureThreshold", "healthcheck.retries"},
-	{"lifecycle.postStart", "post_start"},
-	{"lifecycle.preStop", "pre_stop"},
-	{"resources.limits.memory", "mem_limit"},
-	{"resources.limits.cpu", "cpus"},
-	{"resources.limits[nvidia.com/gpu]", "gpus"},
-	{"resources.requests.memory", "deploy.resources.reservations.memory"},
-	{"resources.requests.cpu", "deploy.resources.reservations.cpus"},
-	{"securityContext.privileged", "privileged"},
-	{"securityContext.readOnlyRootFilesystem", "read_only"},
-	{"securityContext.capabilities.add", "cap_add"},
-	{"securityContext.capabilities.drop", "cap_drop"},
-	{"securityContext.runAsUser", "user"},
-	{"securityContext.runAsGroup", "user (group)"},
-	{"securityContext.allowPrivilegeEscalation", "security_opt (new privileges)"},
-	{"securityContext.seccompProfile", "security_opt (seccomp)"},
-	{"securityContext.appArmorProfile", "security_opt (apparmor)"},
+// reader is the state of KeysOf.
+type reader struct {
+	Keys
+	objects Objects
+	obj     object.Object
 }
 
-var workloadKeys = table{
-	{"metadata.annotations[mainstay.dev/after]", "depends_on"},
-	{"spec.replicas", "deploy.replicas"},
-	{"spec.strategy", "deploy.update_config"},
-	{"spec.template.metadata.annotations[kubectl.kubernetes.io/restartedAt]", "x-mainstay.restarted_at"},
-	{"spec.template.spec.volumes", "volumes"},
-	{"spec.template.spec.hostnameOverride", "hostname"},
-	{"spec.template.spec.hostNetwork", "network_mode (host)"},
-	{"spec.template.spec.hostPID", "pid (host)"},
-	{"spec.template.spec.hostIPC", "ipc (host)"},
-	{"spec.template.spec.hostAliases", "extra_hosts"},
-	{"spec.template.spec.dnsConfig.nameservers", "dns"},
-	{"spec.template.spec.dnsConfig.searches", "dns_search"},
-	{"spec.template.spec.dnsConfig.options", "dns_opt"},
-	{"spec.template.spec.restartPolicy", "restart"},
-	{"spec.template.spec.runtimeClassName", "runtime"},
-	{"spec.template.spec.terminationGracePeriodSeconds", "stop_grace_period"},
-	{"spec.template.spec.nodeSelector", "placement"},
-	{"spec.template.spec.affinity", "placement"},
+// sibling returns another object of the project, or nil.
+func (r reader) sibling(kind, name string) object.Object {
+	return r.objects[objectID{kind, r.obj.GetNamespace(), name}]
 }
 
-// optionKeys has the Docker options whose key is not their name in snake case.
-var optionKeys = map[string]string{
-	"awaitReady":        "depends_on",
-	"oneShot":           "restart (may exit)",
-	"mounts":            "volumes",
-	"groups":            "group_add",
-	"healthCheck":       "healthcheck",
-	"stopSeconds":       "stop_grace_period",
-	"memorySwap":        "memswap_limit",
-	"memoryReservation": "mem_reservation",
-	"memorySwappiness":  "mem_swappiness",
-	"cpuSet":            "cpuset",
-	"logMaxSize":        "logging.options.max-size",
-	"logMaxFiles":       "logging.options.max-file",
-}
-
-var (
-	containerField = regexp.MustCompile(`^spec\.template\.spec\.(?:initC|c)ontainers\[(?:name=([^\]]+)|\d+)\]\.(.+)`)
-	optionField    = regexp.MustCompile(
-		`^spec\.template\.metadata\.annotations\[(?:([^.]+)\.)?docker\.mainstay\.dev/(\w+)\]$`)
-	networkField  = regexp.MustCompile(`\.labels\[network\.compose\.mainstay\.dev/(.+)\]$`)
-	variableField = regexp.MustCompile(`^env\[name=([^\]]+)\]`)
-	wordBoundary  = regexp.MustCompile(`([a-z])([A-Z])`)
-)
-
-// Setting is a key of a service.
-type Setting struct {
-	Container string // "" for the service that the workload is named after
-	Key       string // such as image or environment.MODE
-}
-
-// IsImplied reports whether the setting has no key of its own, and only comes and goes with others.
-func (s Setting) IsImplied() bool {
-	return slices.Contains([]string{
-		"name", "plain", "restartPolicy", "terminationMessagePath", "terminationMessagePolicy",
-		"readinessProbe.successThreshold",
-	}, s.Key)
-}
-
-// String returns the key. That of another service in the same Pod begins with the service.
-func (s Setting) String() string {
-	if s.Container == "" {
-		return s.Key
+// nameOf returns Compose's name for an object of the project.
+func (r reader) nameOf(kind, name string) string {
+	if obj := r.sibling(kind, name); obj != nil {
+		return cmp.Or(PartOf(obj).Name, name)
 	}
-	return "services." + s.Container + "." + s.Key
+	return name
 }
 
-// SettingOf returns the setting that a field of a service's workload comes from. The field's path is like those in
-// plans: spec.template.spec.containers[name=web].image. A field that no single key stands for keeps its name.
-func SettingOf(workload object.Object, field string) (s Setting) {
-	if m := containerField.FindStringSubmatch(field); m != nil {
-		s = Setting{m[1], cmp.Or(containerKeys.keyOf(m[2]), m[2])}
-		if variable := variableField.FindStringSubmatch(m[2]); variable != nil {
-			s.Key += "." + variable[1]
+// networkName returns the project's name for a network of the engine.
+func (r reader) networkName(name string) string {
+	return strings.TrimPrefix(name, r.obj.GetLabels()[object.ComposeProjectLabel]+"_")
+}
+
+// projectAnnotations are those that readProject stands for.
+var projectAnnotations = []string{
+	object.ProjectNodeAnnotation, object.AdoptAnnotation, object.SingleNodeAnnotation, object.DockerVolumesAnnotation,
+}
+
+// IsProjectField reports whether a field of a Namespace comes from the Compose file, even if a manifest declares it.
+func IsProjectField(field string) bool {
+	return slices.ContainsFunc(projectAnnotations, func(name string) bool { return field == annotationField(name) })
+}
+
+func annotationField(name string) string { return "metadata.annotations[" + name + "]" }
+
+func (r reader) readProject(namespace *corev1.Namespace) {
+	r.set("x-mainstay.node", namespace.Annotations[object.ProjectNodeAnnotation])
+	r.set("x-mainstay.adopt", namespace.Annotations[object.AdoptAnnotation] == "true")
+	volumes, _ := object.DockerVolumesOf(namespace) // validated
+	for claim, v := range volumes {
+		name := claim
+		if obj := r.objects[objectID{"PersistentVolumeClaim", namespace.Name, claim}]; obj != nil {
+			name = PartOf(obj).Name
 		}
-	} else if m := optionField.FindStringSubmatch(field); m != nil {
-		s = Setting{m[1], cmp.Or(optionKeys[m[2]], strings.ToLower(wordBoundary.ReplaceAllString(m[2], "${1}_$2")))}
-	} else if m := networkField.FindStringSubmatch(field); m != nil {
-		s.Key = "networks." + m[1]
-	} else {
-		s.Key = cmp.Or(workloadKeys.keyOf(field), strings.TrimPrefix(field, "spec.template.metadata."))
+		standard := namespace.Labels[object.ComposeProjectLabel] + "_" + name
+		if v.External {
+			standard = name
+		}
+		r.set("volumes."+name+".external", v.External)
+		r.set("volumes."+name+".name", unless(v.Name, standard))
 	}
-	if s.Container == workload.GetName() {
-		s.Container = ""
+}
+
+// volumeKeys has the key for each annotation of a claim.
+var volumeKeys = map[string]string{
+	object.BackupAnnotation:          "x-mainstay.backup",
+	object.BackupScheduleAnnotation:  "x-mainstay.backup.schedule",
+	object.BackupBeforeAnnotation:    "x-mainstay.backup.before",
+	object.BackupAfterAnnotation:     "x-mainstay.backup.after",
+	object.BackupDumpAnnotation:      "x-mainstay.backup.dump",
+	object.BackupContainerAnnotation: "x-mainstay.backup.service",
+	object.BackupStopAnnotation:      "x-mainstay.backup.stop",
+	object.MoveAnnotation:            "x-mainstay.move",
+}
+
+func (r reader) readVolume(claim *corev1.PersistentVolumeClaim) {
+	for annotation, key := range volumeKeys {
+		switch value := claim.Annotations[annotation]; {
+		case value == "true" || value == "false":
+			r.Keys[key] = value == "true"
+		case annotation == object.BackupContainerAnnotation:
+			r.set(key, r.nameOf("Service", value))
+		default:
+			r.set(key, value)
+		}
 	}
-	return s
+	if claim.Annotations[object.SizeAnnotation] != object.OpenSize {
+		r.set("x-mainstay.size", claim.Spec.Resources.Requests.Storage().String())
+	}
+	r.set("x-mainstay.class", unless(ptr.Deref(claim.Spec.StorageClassName, ""), object.DefaultStorageClass))
+	r.set("paths", object.SplitList(claim.Annotations[object.ComposeSourceAnnotation]))
+}
+
+// setLeaves adds each value in a struct under a key of its own, in the style of Traefik's labels.
+func (k Keys) setLeaves(key string, value any) {
+	var plain any
+	text, _ := json.Marshal(value) // it is part of an object
+	_ = json.Unmarshal(text, &plain)
+	fields, _ := plain.(map[string]any)
+	if len(fields) == 0 {
+		k[key] = plain
+	}
+	for name, field := range fields {
+		k.setLeaves(key+"."+strings.ToLower(name), field)
+	}
+}
+
+// duration returns seconds as Compose writes them, or "" for 0.
+func duration[T int32 | int64](seconds T) string {
+	text := (time.Duration(seconds) * time.Second).String()
+	return unless(strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(text), "0s")
+}
+
+// size returns bytes as Compose writes them, or "" for 0.
+func size(bytes int64) string {
+	unit := 0
+	for ; bytes > 0 && bytes%1024 == 0 && unit < 3; unit++ {
+		bytes /= 1024
+	}
+	return unless(fmt.Sprint(bytes)+[]string{"", "k", "m", "g"}[unit], "0")
 }

@@ -1,6 +1,6 @@
 // Package composeview shows the objects of a Compose project in Compose's terms: which service or volume an object
 // belongs to, and which key a field comes from. It needs only the objects, so it also works for those of earlier
-// commits. Start at PartOf and KeyOf.
+// commits. Start at PartOf and Objects.KeysOf.
 package composeview
 
 import (
@@ -43,7 +43,11 @@ func PartOf(obj metav1.Object) *Part {
 		return nil
 	}
 	if path := obj.GetAnnotations()[object.ComposeSourceAnnotation]; path != "" { // a volume without a name
-		name := strings.TrimPrefix(labels[object.ComposeServiceLabel]+":"+strings.TrimPrefix(path, "./"), ":")
+		first, _, _ := strings.Cut(path, ", ")
+		name, _ := SplitDirectory(first)
+		if service := labels[object.ComposeServiceLabel]; service != "" {
+			name = service + ":" + path
+		}
 		return &Part{Kind: Volume, Project: project, Name: name}
 	}
 	for _, kind := range []string{Volume, Network, Secret, Config, Service} {

@@ -1,8 +1,6 @@
 package composeview
 
 import (
-	"cmp"
-	"encoding/json"
 	"regexp"
 	"strings"
 
@@ -11,6 +9,8 @@ import (
 
 var (
 	dataField = regexp.MustCompile(`^(?:data|binaryData)(?:\.(.+)|\[(.+)\])$`)
+	// hiddenWord matches the variable that holds a secret word of a command.
+	hiddenWord = regexp.MustCompile(`^MAINSTAY_(COMMAND|ENTRYPOINT|HEALTHCHECK|POST_START|PRE_STOP)_\d+_*$`)
 	// derivedField matches the fields of a workload that change only because a mounted file or a secret value does.
 	derivedField = regexp.MustCompile(`^spec\.template\.(` +
 		`metadata\.annotations\[(checksum/files|mainstay\.dev/config-change|.*\.mainstay\.dev/files)\]|` +
@@ -33,30 +33,14 @@ func DataKeyOf(obj object.Object, field string) string {
 	if path := object.MountedFiles(obj.GetAnnotations())[key]; path != "" {
 		return path
 	}
-	if strings.HasSuffix(obj.GetName(), ".env") {
-		return "environment." + key
+	switch name, word := obj.GetName(), hiddenWord.FindStringSubmatch(key); {
+	case strings.HasSuffix(name, ".users"):
+		return "labels.traefik.http.middlewares." + strings.TrimSuffix(name, "users") + "basicauth.users"
+	case !strings.HasSuffix(name, ".env"):
+		return key
+	case word != nil:
+		return strings.NewReplacer("healthcheck", "healthcheck.test", "_start", "_start.command",
+			"_stop", "_stop.command").Replace(strings.ToLower(word[1]))
 	}
-	return key
-}
-
-// OptionValue returns the JSON of a Docker option, given the JSON of the annotation that holds it. It returns the value
-// of any other field unchanged.
-func OptionValue(field, value string) string {
-	var text string
-	if optionField.MatchString(field) && json.Unmarshal([]byte(value), &text) == nil && json.Valid([]byte(text)) {
-		return text
-	}
-	return value
-}
-
-// Purpose says what an object does for the part that it supports, such as "name web".
-func Purpose(kind, name string) string {
-	purpose := map[string]string{
-		"Service":       "name",
-		"NetworkPolicy": "firewall rule",
-		"IngressRoute":  "route",
-		"Middleware":    "middleware",
-		"RuntimeClass":  "runtime",
-	}[kind]
-	return cmp.Or(purpose, kind) + " " + name
+	return "environment." + key
 }

@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +39,9 @@ func likelyRenames(before, after state.Reader, deletes []string) (lines []string
 			if len(matches) != 1 || slices.ContainsFunc(gone, isRival) {
 				continue
 			}
-			lines = append(lines, fmt.Sprintf("%s: %s %s", plan.RenameVolume, old, matches[0]))
+			from := cmp.Or(composeName(before, old), old.String())
+			to := cmp.Or(composeName(after, matches[0]), matches[0].String())
+			lines = append(lines, fmt.Sprintf("%s: %s %s", plan.RenameVolume, from, to))
 			gone = filter(gone, func(key state.Key) bool { return key != old })
 			fresh = filter(fresh, func(key state.Key) bool { return key != matches[0] })
 		}

@@ -174,6 +174,8 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	markWaiting(report.Pods.Workloads, activated)
 	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after))
 	report.Pods.ServicesWithoutPods = servicesWithoutPods(before, after)
+	report.Pods.ComposeServices = composeServices(after, report.Pods.ServicesWithoutPods)
+	report.HostPaths = leftHostPaths(before, after)
 	report.Pods.Preempted = preemptedPods(before, after, f.preempted)
 	report.Volumes = releasedVolumes(before, after, undeclaredClaims(commit.Deletes, desired))
 	report.Transfers = f.reportTransfers(before, after)

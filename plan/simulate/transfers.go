@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/composetext"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
@@ -30,8 +31,14 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 		if old := claimOf(before, state.KeyOf(claim)); old == nil || podcontrol.MoveOf(before, old).Reason == "" {
 			t := plan.Transfer{Type: object.TaskMove, Namespace: claim.Namespace, Claim: claim.Name}
 			f.setSource(&t, volumes.BoundVolume(after, claim))
-			t.Obstacle = move.Obstacle
+			t.Obstacle, t.ComposeName = move.Obstacle, composeName(after, state.KeyOf(claim))
 			all = append(all, t)
+		}
+	}
+	for i := range all {
+		if t := &all[i]; t.ComposeName != "" {
+			claim := claimOf(after, state.Key{Namespace: t.Namespace, Name: t.Claim})
+			t.Obstacle = composetext.Reword(after, claim, t.Obstacle)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
@@ -56,6 +63,7 @@ func volumeOf(r state.Reader, key state.Key) string {
 func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeTask) (t plan.Transfer, ok bool) {
 	key := volumes.ClaimOfTask(task)
 	t = plan.Transfer{Type: task.Spec.Type, Namespace: key.Namespace, Claim: key.Name, ToNode: task.Spec.Node}
+	t.ComposeName = composeName(after, key)
 	previous := volumeOf(before, key)
 	if left := tables.Transfer(after, key); left != nil && left.UID == task.UID {
 		if old := tables.Transfer(before, key); old != nil && old.UID == task.UID || isUnwanted(after, left) {

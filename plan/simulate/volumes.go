@@ -35,6 +35,9 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 			Node:        object.VolumeNode(volume),
 			Provisioned: object.IsProvisionedVolume(volume),
 		}
+		change.ComposeName = composeName(before, state.Key{Namespace: change.Namespace, Name: change.Claim})
+		change.Unlimited = volume.Spec.CSI != nil &&
+			volume.Spec.CSI.VolumeAttributes[object.SizeAttribute] == object.OpenSize
 		if exists {
 			change.KeptUntil = current.Annotations[object.KeptUntilAnnotation]
 		}

@@ -10,6 +10,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -173,7 +174,7 @@ func (c *demandCounter) replicas(obj object.Object, pod *corev1.Pod) (n int, des
 		return 1, ""
 	case *appsv1.DaemonSet:
 		n = countDaemonNodes(pod, c.live.Nodes)
-		return n, podsText(n) + ", one per node"
+		return n, podsText(obj, n) + ", one per node"
 	case *batchv1.Job:
 		n = parallelPods(&o.Spec)
 	case *batchv1.CronJob:
@@ -184,10 +185,10 @@ func (c *demandCounter) replicas(obj object.Object, pod *corev1.Pod) (n int, des
 		n = int(kind.Workload.Rollout(obj).Desired)
 		// An autoscaler leaves a workload with zero replicas alone.
 		if limit, scaled := c.maxReplicas[workloadID{kind.Kind, obj.GetNamespace(), obj.GetName()}]; scaled && n > 0 {
-			return limit, podsText(limit) + ", its autoscaler's maxReplicas"
+			return limit, podsText(obj, limit) + ", its autoscaler's maxReplicas"
 		}
 	}
-	return n, podsText(n)
+	return n, podsText(obj, n)
 }
 
 func parallelPods(job *batchv1.JobSpec) int {
@@ -198,9 +199,13 @@ func parallelPods(job *batchv1.JobSpec) int {
 	return int(min(parallelism, ptr.Deref(job.Completions, parallelism)))
 }
 
-func podsText(n int) string {
-	if n == 1 {
-		return "1 Pod"
+func podsText(workload object.Object, n int) string {
+	noun := "Pod"
+	if composeview.PartOf(workload) != nil {
+		noun = "replica"
 	}
-	return fmt.Sprintf("%d Pods", n)
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }

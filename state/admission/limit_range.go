@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	resourcehelper "k8s.io/component-helpers/resource"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -118,7 +120,25 @@ func (c *checker) checkClaims(i int) {
 }
 
 func (c *checker) addViolation(i int, field string, v violation, l *corev1.LimitRange) {
-	c.add(i, field, "%s, but %s %s: change this value or the LimitRange", v.fact, c.describe(l), v.rule)
+	advice := "change this value or the LimitRange"
+	if part := composeview.PartOf(c.all[i].Object); part != nil {
+		v, advice = v.forCompose(part)
+	}
+	c.add(i, field, "%s, but %s %s: %s", v.fact, c.describe(l), v.rule, advice)
+}
+
+// forCompose returns the violation in the terms of a Compose service or volume, and what to do about it.
+func (v violation) forCompose(part *composeview.Part) (_ violation, advice string) {
+	v.rule, _, _ = strings.Cut(v.rule, " per ")
+	switch {
+	case part.Kind == composeview.Volume:
+		v.fact = "the volume counts as " + v.size.String()
+		return v, "use a named volume with x-mainstay.size, or change the LimitRange"
+	case v.list == "request":
+		v.fact = fmt.Sprintf("a Compose service reserves no %s", v.name)
+		return v, "remove that rule"
+	}
+	return v, "set " + composeLimits([]string{string(v.name)})[0] + " accordingly, or change the LimitRange"
 }
 
 // claimField is a claim, or a template for claims, with the field path of its spec.
@@ -160,6 +180,7 @@ func ephemeralClaims(obj object.Object) (claims []claimField) {
 
 // violation is a violated rule of a LimitRange.
 type violation struct {
+	amount
 	field string // field path relative to resources, such as limits[cpu]
 	fact  string // such as "the cpu limit is 4"
 	rule  string // such as "allows at most 2 per Container"
@@ -187,9 +208,10 @@ func (a amount) violates(rule string, bound resource.Quantity, per corev1.LimitT
 		fact = fmt.Sprintf("the %s %s is %s", a.name, a.list, &a.size)
 	}
 	return violation{
-		field: fmt.Sprintf("%ss[%s]", a.list, a.name),
-		fact:  fact,
-		rule:  fmt.Sprintf(rule, &bound) + " per " + string(per),
+		amount: a,
+		field:  fmt.Sprintf("%ss[%s]", a.list, a.name),
+		fact:   fact,
+		rule:   fmt.Sprintf(rule, &bound) + " per " + string(per),
 	}
 }
 

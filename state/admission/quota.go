@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/kubectl/pkg/util/qos"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -68,13 +69,27 @@ func (c *checker) checkRequired(i int, specPath string, pod *corev1.Pod, quotas 
 		}
 		for path, container := range containers(&pod.Spec) {
 			if missing := missingResources(quota, container); len(missing) > 0 {
-				const text = "%s requires %s: set these on the container, " +
-					"or add a LimitRange with defaults to the namespace"
+				text := "%s requires %s: set these on the container, or add a LimitRange with defaults to the namespace"
+				if composeview.PartOf(c.all[i].Object) != nil {
+					text, missing = "%s requires %s: add these to the service", composeLimits(missing)
+				}
 				field := fmt.Sprintf("%s.%s.resources", specPath, path)
 				c.add(i, field, text, c.describe(quota), strings.Join(missing, ", "))
 			}
 		}
 	}
+}
+
+// composeLimits returns the keys of a Compose service that set some requests and limits. Each key sets both.
+func composeLimits(missing []string) (keys []string) {
+	for _, name := range missing {
+		key := "mem_limit"
+		if strings.HasSuffix(name, string(corev1.ResourceCPU)) {
+			key = "cpus"
+		}
+		keys = append(keys, key)
+	}
+	return slices.Compact(keys)
 }
 
 // missingResources returns the requests and limits of cpu and memory that a quota counts and a container lacks.

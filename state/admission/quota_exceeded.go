@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -86,5 +87,8 @@ func (d demand) describe(name corev1.ResourceName) string {
 		details += "; " + d.podCount
 	}
 	size, obj := d.usage[name], d.source.Object
+	if part := composeview.PartOf(obj); part != nil {
+		return fmt.Sprintf("%s for %s (%s)", &size, part, details)
+	}
 	return fmt.Sprintf("%s for %s %s (%s)", &size, object.KindOf(obj).Kind, object.Shorten(obj.GetName()), details)
 }

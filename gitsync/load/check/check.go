@@ -64,6 +64,8 @@ type Result struct {
 	Doubtful    []object.Problem
 	Inventories []Inventory // one for each application
 	Survey      *Survey
+
+	rejected []rejectedObject
 }
 
 // Run resolves hooks and custom resources, and runs all checks that need more than one object. An error means that the
@@ -134,7 +136,7 @@ func Run(ctx context.Context, t Tree) (Result, error) {
 		plainSecrets,
 		dependencyNotes,
 	)
-	result := Result{Objects: withCustom, Problems: sortProblems(problems), Notes: notes}
+	result := Result{Objects: withCustom, Problems: sortProblems(problems), Notes: notes, rejected: in.rejected}
 	result.Inventories = c.apps.inventories()
 	result.setAside(in.problems) // the decoder has already allowed for placeholders
 	if result, err = t.applyPolicies(ctx, result); err == nil && t.Survey {

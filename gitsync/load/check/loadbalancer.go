@@ -97,18 +97,19 @@ func listenerPorts(obj object.Object, classes []*networkingv1.IngressClass) []in
 func portNotes(d decode.Located, taken, others map[string]decode.Located) (notes []object.Problem) {
 	for _, port := range d.Facts.Ports {
 		if first, ok := taken[port.Port]; ok {
-			const text = "port %s on the nodes is also requested by %s at %s, and only one of them gets it: " +
-				"use another port, or give each Service an address with spec.loadBalancer.addresses in %s"
+			const text = "port %s on the nodes is also requested by %s at %s, and only one of them gets it: %s"
+			advice := adviceFor(d, "use another port, or give each Service an address with "+
+				"spec.loadBalancer.addresses in "+source.ClusterFile, "publish another port")
 			notes = append(notes,
 				d.ProblemAt(object.CodeConflict, port.Pos, port.Field, text,
-					port.Port, first.Title(), first.Location(), source.ClusterFile))
+					port.Port, first.Title(), first.Location(), advice))
 			continue
 		}
 		taken[port.Port] = d
 		if other, ok := others[port.Port]; ok {
-			const text = "port %s is not forwarded to this Service on nodes where %s at %s uses it"
+			const text = "port %s is not forwarded to this %s on nodes where %s at %s uses it"
 			notes = append(notes, d.ProblemAt(object.CodeConflict, port.Pos, port.Field, text,
-				port.Port, other.Title(), other.Location()))
+				port.Port, adviceFor(d, "Service", "service"), other.Title(), other.Location()))
 		}
 	}
 	return notes

@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -17,9 +18,13 @@ func (c *checker) checkProjectNodes(all []decode.Located) {
 	}
 	for _, d := range all {
 		if namespace, ok := d.Object.(*corev1.Namespace); ok && nodes > 1 && object.LacksNode(namespace) {
-			const text = "this keeps project %s on one node, and the repository declares %d: %s"
-			c.add(d.ProblemAt(object.CodeMissingField, d.Facts.SingleNode, decode.SingleNodeField, text,
-				namespace.Name, nodes, object.NodeAdvice("")))
+			const text = "%s, and the repository declares %d: %s"
+			field := ""
+			if d.IsFromCompose() { // a manifest that declares the Namespace has no such field
+				field = decode.SingleNodeField
+			}
+			c.add(d.ProblemAt(object.CodeMissingField, d.Facts.SingleNode, field, text,
+				composeview.NeedsNode(namespace, d.IsFromCompose()), nodes, object.NodeAdvice("")))
 		}
 	}
 }

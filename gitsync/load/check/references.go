@@ -23,6 +23,7 @@ func (c *checker) checkNamespace(d decode.Located, unparsed *decode.Unparsed) {
 }
 
 func (c *checker) checkReferences(d decode.Located, unparsed *decode.Unparsed) {
+	alternative := adviceFor(d, "set optional: true", "replace `external` with a `file`")
 	for _, ref := range d.Facts.Refs {
 		id := decode.Identity{Kind: ref.Kind, Namespace: d.ID.Namespace, Name: ref.Name}
 		target, ok := c.byIdentity[id]
@@ -43,13 +44,13 @@ func (c *checker) checkReferences(d decode.Located, unparsed *decode.Unparsed) {
 					id.String(), problem))
 			}
 		case !ok && ref.Kind == "Secret":
-			const text = "Secret %s is not declared in the repository: create it with %s, or set optional: true"
+			const text = "Secret %s is not declared in the repository: create it with %s, or %s"
 			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
-				id.String(), createCommand(id, literalFlags(c.secretKeys()[id]))))
+				id.String(), createCommand(id, literalFlags(c.secretKeys()[id])), alternative))
 		case !ok:
-			const text = "%s %s is not declared in the repository: add it, or set optional: true"
+			const text = "%s %s is not declared in the repository: add it, or %s"
 			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
-				ref.Kind, id.String()))
+				ref.Kind, id.String(), alternative))
 		case ref.Key != "" && !hasKey(target.Object, ref):
 			const text = "%s %s (%s) has no such key in its data%s"
 			c.add(d.ProblemAt(object.CodeInvalidReference, ref.Pos, ref.Field, text,

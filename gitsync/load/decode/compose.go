@@ -3,6 +3,7 @@ package decode
 import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // composeRenderer is the source.Renderer of a Compose project.
@@ -29,4 +30,21 @@ func (d *Declaration) ComposeKey(field string) string {
 // ComposeSettings returns what the files of the object's project set. The object must be from a Compose project.
 func (d *Declaration) ComposeSettings() []source.Setting {
 	return d.File.Renderer.(composeRenderer).Settings()
+}
+
+// composeKeys returns Rejected.ComposeKeys for the problems of an object.
+func (d *Decoder) composeKeys(v *yamltree.Value, problems []object.Problem) map[string]string {
+	if d.file == nil {
+		return nil
+	}
+	renderer, ok := d.file.Renderer.(composeRenderer)
+	if !ok {
+		return nil
+	}
+	keys := map[string]string{}
+	for _, p := range problems {
+		_, pos, _ := v.Lookup(p.Field)
+		keys[p.Field] = renderer.Key(pos)
+	}
+	return keys
 }

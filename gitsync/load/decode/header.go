@@ -25,6 +25,8 @@ type Rejected struct {
 	Header
 	Title   string // the Object of its problems
 	Release string // see source.Document
+	// ComposeKeys has the key for each field with a problem. It is nil unless a Compose file generates the object.
+	ComposeKeys map[string]string
 }
 
 // Header returns the object's header.
@@ -74,5 +76,6 @@ func (d *Decoder) recordRejected(v *yamltree.Value, firstProblem int) {
 			r.Labels[key.Name] = yamltree.StringOf(labels.Get(key.Name))
 		}
 	}
+	r.ComposeKeys = d.composeKeys(v, d.Problems.List[min(firstProblem, len(d.Problems.List)):])
 	d.rejected = append(d.rejected, r)
 }

@@ -19,7 +19,8 @@ func optionViolations(level api.LevelVersion, pod *corev1.PodTemplateSpec, prefi
 	if !object.HasDockerOptions(pod.Annotations) {
 		return nil
 	}
-	const devices, priority = "must be removed, as it gives access to the host's devices", "priority over other Pods"
+	const devices = "must be removed, as it gives access to the host's devices"
+	const priority = "priority over other containers"
 	for _, c := range containersOf(&pod.Spec) {
 		o, _ := object.ContainerOptionsOf(pod.Annotations, c.Name) // validation reports errors
 		forbid := func(isSet bool, option, advice string) {

@@ -160,7 +160,12 @@ func (m *Minimum) unapproved(d decode.Located) []violation {
 		}
 	case *nodev1.RuntimeClass:
 		approved, _ := m.approved[d.ID].(*nodev1.RuntimeClass)
-		if o.Handler != "runc" && (approved == nil || o.Handler != approved.Handler) {
+		switch {
+		case o.Handler == "runc" || approved != nil && o.Handler == approved.Handler:
+		case d.IsFromCompose():
+			const text = "must be removed, or approved by a RuntimeClass %s in the servers' --policies directory"
+			return []violation{{"handler", fmt.Sprintf(text, o.Name)}}
+		default:
 			return []violation{{"handler", needsApproval}}
 		}
 	}

@@ -121,9 +121,12 @@ func (r *run) podSecurity(d decode.Located) (remarks []Remark) {
 	if pod, _ := templateOf(d.Object, d.Kind); pod == nil {
 		return nil
 	}
-	seen := map[string]bool{}
+	seen, find := map[string]bool{}, violationsOf
+	if d.IsFromCompose() {
+		find = composeViolations
+	}
 	for _, s := range r.standardsOf(d.ID.Namespace) {
-		for _, v := range violationsOf(d, s.LevelVersion) {
+		for _, v := range find(d, s.LevelVersion) {
 			remarks = appendNew(remarks, seen, Remark{
 				Code:    object.CodePodSecurity,
 				Field:   v.field,

@@ -22,7 +22,7 @@ func (c *converter) setLabels(s *service) {
 		}
 		if !isNoted {
 			c.note(object.CodeNoEffect, s.key.Child("labels", name), "containers do not get labels, so programs that "+
-				"read them from Docker find none; the Pod gets those that are valid in Kubernetes")
+				"read them from Docker find none")
 			isNoted = true
 		}
 		key := s.key.Child("labels", name)

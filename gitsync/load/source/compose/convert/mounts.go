@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -244,11 +245,7 @@ func (m *mounter) failed(key project.Key, name string, err error) bool {
 func volumeName(prefix, id string) string { return prefix + uniqueName(id) }
 
 // uniqueName returns a part of a DNS label that resembles id, and differs for each id.
-func uniqueName(id string) string {
-	const maxLength = 40
-	name := objectName(id)
-	return strings.Trim(name[max(0, len(name)-maxLength):], "-") + "-" + shortHash(id)
-}
+func uniqueName(id string) string { return composeview.UniqueName(id) }
 
 func withEntry[V any](entries map[string]V, key string, value V) map[string]V {
 	if entries == nil {

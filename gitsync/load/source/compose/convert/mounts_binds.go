@@ -15,24 +15,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-var (
-	// systemPaths exist on every node, and hold none of a project's data. That includes what is below them.
-	systemPaths = []string{
-		"/dev", "/proc", "/sys", "/run", "/var/run", "/lib/modules", "/usr/lib/modules", "/usr/share/zoneinfo",
-		"/etc/localtime", "/etc/timezone", "/etc/machine-id", "/etc/os-release", "/etc/hostname", "/etc/hosts",
-		"/etc/resolv.conf", "/etc/passwd", "/etc/group", "/etc/ssl/certs",
-	}
-	// monitoredPaths are like systemPaths if they are mounted whole and read-only.
-	monitoredPaths = []string{
-		"/", "/etc", "/boot", "/usr/src", "/var/log", "/var/lib/docker", "/var/lib/docker/containers",
-	}
-	// fileExtensions are those that no directory is likely to have.
-	fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
-		".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
-)
+// fileExtensions are those that no directory is likely to have.
+var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
+	".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
 
 // directory is a claim for the relative paths that Git does not have.
 type directory struct {
@@ -55,7 +44,7 @@ func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.Servic
 		return mounted, ok
 	}
 	hostPath := mounted.volume.HostPath.Path
-	mounted.isData = mounted.isData && !(v.ReadOnly && slices.Contains(monitoredPaths, hostPath))
+	mounted.isData = mounted.isData && !(v.ReadOnly && composeview.IsMonitoredPath(hostPath))
 	mounted.options.MustExist = !bool(bind.CreateHostPath)
 	mounted.options.Propagation, mounted.options.Recursive = bind.Propagation, bind.Recursive
 	if v.ReadOnly && bind.Recursive == "" {
@@ -83,9 +72,7 @@ func (m *mounter) isMountable(key project.Key, name string) bool {
 
 func hostMount(name string) mount {
 	name = path.Clean(name)
-	isIn := func(dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
-	isMedia := isIn("/run/media") // removable disks
-	mounted := mount{isData: isMedia || !slices.ContainsFunc(systemPaths, isIn)}
+	mounted := mount{isData: !composeview.IsSystemPath(name)}
 	mounted.volume.Name = volumeName("host--", name)
 	mounted.volume.HostPath = &corev1.HostPathVolumeSource{Path: name}
 	return mounted
@@ -161,20 +148,15 @@ func (m *mounter) dataMount(key project.Key, name string) mount {
 		mounted.volume.Name, mounted.relative = volumeName(object.ComposeDirectoryPrefix, relative), name
 		return mounted
 	}
-	steps := strings.Split(relative, "/")
-	end := 1 + slices.IndexFunc(steps, func(step string) bool { return step != "." && step != ".." })
-	top := strings.Join(steps[:end], "/")
-	claim := "dir." + uniqueName(top)
-	if plain := objectName(top); top == "./"+plain {
-		claim = "dir." + plain
-	}
+	top, rest := composeview.SplitDirectory(relative)
+	claim := composeview.DirectoryClaim(top)
 	if m.directories[claim] == nil {
 		m.directories[claim] = &directory{key: key}
 	}
 	m.directories[claim].paths = append(m.directories[claim].paths, relative)
 	return mount{
 		volume:   claimVolume(volumeName(object.ComposeDirectoryPrefix, top), claim),
-		subPath:  path.Join(steps[end:]...),
+		subPath:  rest,
 		relative: name,
 	}
 }

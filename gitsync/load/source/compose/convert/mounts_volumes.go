@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -90,7 +91,7 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 
 // addAnonymousClaim adds the claim of a service for a path. No named volume's claim has a dot in its name.
 func (m *mounter) addAnonymousClaim(s *service, key project.Key, target string) *mount {
-	claim, _ := m.addClaim(key, s.name+"."+uniqueName(target), "")
+	claim, _ := m.addClaim(key, composeview.AnonymousClaim(s.Name, target), "")
 	claim.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
 	claim.Annotations[object.ComposeSourceAnnotation] = target
 	if s.GetScale() > 1 {

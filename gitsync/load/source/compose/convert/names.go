@@ -1,27 +1,13 @@
 package convert
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"strings"
-
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 )
 
-// objectName returns a name of Compose as a DNS label. A name that is too long ends in a hash.
-func objectName(name string) string {
-	label := strings.Trim(strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
-			return r
-		}
-		return '-'
-	}, strings.ToLower(name)), "-")
-	if label != "" && len(label) <= validation.DNS1123LabelMaxLength {
-		return label
-	}
-	suffix := "-" + shortHash(name)
-	return strings.TrimLeft(label[:min(len(label), validation.DNS1123LabelMaxLength-len(suffix))]+suffix, "-")
-}
+// objectName returns a name of Compose as a DNS label.
+func objectName(name string) string { return composeview.ObjectName(name) }
 
 // labelValue returns a name of Compose as the value of a label: unchanged, if that is valid.
 func labelValue(name string) string {
@@ -31,7 +17,4 @@ func labelValue(name string) string {
 	return objectName(name)
 }
 
-func shortHash(name string) string {
-	sum := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("%x", sum[:4])
-}
+func shortHash(name string) string { return composeview.ShortHash(name) }

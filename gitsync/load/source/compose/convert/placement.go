@@ -8,11 +8,12 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // imageClaimSuffix ends the name of the claim for the VOLUMEs of an image. No other claim has a dot in its name.
-const imageClaimSuffix = ".image"
+const imageClaimSuffix = composeview.ImageClaimSuffix
 
 // addPlacement keeps a project on its node, and with the data that Compose has left there.
 func (c *converter) addPlacement() {

@@ -1,0 +1,74 @@
+package simulate
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// composeServices returns the Compose service of each of some Services, given as namespace/name, that has one.
+func composeServices(r state.Reader, names []string) (parts map[string]composeview.Part) {
+	for _, name := range names {
+		var key state.Key
+		key.Namespace, key.Name, _ = strings.Cut(name, "/")
+		if service, ok := state.Get[*corev1.Service](r, key); ok && composeview.PartOf(service) != nil {
+			if parts == nil {
+				parts = map[string]composeview.Part{}
+			}
+			parts[name] = *composeview.PartOf(service)
+		}
+	}
+	return parts
+}
+
+// composeName returns the name of a claim in its Compose project, or "" if it has none.
+func composeName(r state.Reader, key state.Key) string {
+	if claim := claimOf(r, key); claim != nil && composeview.PartOf(claim) != nil {
+		return composeview.VolumeName(claim)
+	}
+	return ""
+}
+
+// leftHostPaths lists the projects that get another node, with the host paths that they mount on both.
+func leftHostPaths(before, after state.Reader) (all []plan.LeftHostPaths) {
+	for namespace := range state.List[*corev1.Namespace](after, "") {
+		old, ok := state.Get[*corev1.Namespace](before, state.KeyOf(namespace))
+		to := namespace.Annotations[object.ProjectNodeAnnotation]
+		if !ok || to == "" || composeview.PartOf(namespace) == nil {
+			continue
+		}
+		from := tables.KnownProjectNode(before, old)
+		if from == "" || from == to {
+			continue
+		}
+		kept := hostPathsOf(after, namespace.Name)
+		paths := slices.DeleteFunc(hostPathsOf(before, namespace.Name), func(name string) bool {
+			return !slices.Contains(kept, name)
+		})
+		if len(paths) > 0 {
+			project := composeview.PartOf(namespace).Project
+			all = append(all, plan.LeftHostPaths{Project: project, FromNode: from, ToNode: to, Paths: paths})
+		}
+	}
+	return all
+}
+
+// hostPathsOf returns the host paths with data that a project's services mount, in sorted order.
+func hostPathsOf(r state.Reader, namespace string) (paths []string) {
+	for _, kind := range object.Workloads() {
+		for workload := range state.ListKind(r, kind, namespace) {
+			if part := composeview.PartOf(workload); part != nil && part.IsMain(kind.Kind) {
+				paths = append(paths, composeview.HostPaths(&kind.Workload.Template(workload).Spec)...)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
