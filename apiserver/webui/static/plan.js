@@ -138,7 +138,7 @@ function noEffectMessage({effect, partial}) {
 
 const podVerbs = {created: 'started', replaced: 'replaced', deleted: 'stopped', kept: 'kept'};
 
-const unitOf = workloads => areCompose(workloads) ? 'container' : 'Pod';
+const unitOf = workloads => areCompose(workloads) ? 'replica' : 'Pod';
 
 const podTotals = entries => h('span', {class: 'badges'},
   [['created', 'Healthy'], ['replaced', 'Progressing'], ['deleted', 'Down']].map(([name, tone]) => {
