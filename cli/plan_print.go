@@ -6,7 +6,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -36,7 +35,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	}
 	rows = append(rows,
 		[]cell{{"Objects", cyan}, {objectCounts(r.Counts), ""}},
-		[]cell{{"Pods", cyan}, {podCounts(r.Pods), ""}},
+		[]cell{{r.Words().Pods, cyan}, {podCounts(r.Pods), ""}},
 	)
 	if err := writeGrid(w, "", rows); err != nil {
 		return err
@@ -51,12 +50,13 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	}
 	printPrivileges(w, r.Privileges())
 	printTransfers(w, r)
+	printHostPaths(w, r.HostPaths)
 	printOversized(w, r.Oversized)
 	if err := printVolumes(w, r.Volumes); err != nil {
 		return err
 	}
-	printRenames(w, r.Renames)
-	printRequestedDeletions(w, r.RequestedDeletions())
+	printRenames(w, r.Renames, r.Words().Claim)
+	printRequestedDeletions(w, r)
 	if r.Held == nil {
 		return nil
 	}
@@ -252,7 +252,7 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		rows = append(rows, plainCells(name, joinCounts(parts, countText(wl.Kept, "kept")), placementText(&wl)))
 		for _, u := range wl.Unschedulable {
 			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
-				name, plural(u.Pods, "Pod"), oneLine(u.Reason)))
+				name, plural(u.Pods, wl.Noun()), oneLine(u.Reason)))
 		}
 	}
 	if err := writeGrid(w, "  ", rows); err != nil {
@@ -262,8 +262,8 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		const text = "%s %s/%s would preempt Pod %s/%s on node %s"
 		warnings = append(warnings, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
 	}
-	for _, service := range pods.ServicesWithoutPods {
-		warnings = append(warnings, "Service "+service+" would have no Pods left to serve traffic")
+	for _, o := range pods.Outages() {
+		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
 	}
 	for _, text := range warnings {
 		fmt.Fprintf(w, "  %s %s\n", colorize(w, red, "!"), text)
@@ -277,9 +277,6 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 // placementText says where a workload's new Pods would be scheduled.
 func placementText(w *plan.Workload) string {
 	parts := []string{nodeCountsText(w.Nodes), countText(w.Gated, "held by scheduling gates")}
-	if w.Compose != nil {
-		return joinCounts(parts, oneLine(composeview.Waiting(w.Waits)))
-	}
 	return joinCounts(parts, oneLine(w.Waits))
 }
 

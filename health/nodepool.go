@@ -3,8 +3,6 @@ package health
 import (
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -30,18 +28,11 @@ func (j *judge) stalledPools() (refs []Ref) {
 	return refs
 }
 
-// classifyPod gives a Pod that fits nowhere as long as a slow pull while a pool is growing without trouble.
-func (j *judge) classifyPod(pod *corev1.Pod) podHealth {
-	h := classifyPod(pod, j.now)
-	if h.reason != reasonUnschedulable {
-		return h
-	}
-	isGrowing := func(pool *object.NodePool) bool { return pool.Status.Upcoming > 0 && pool.Status.Failure == nil }
-	deadline := pod.CreationTimestamp.Add(creationGrace)
-	if j.now.Before(deadline) && slices.ContainsFunc(j.nodePools(), isGrowing) {
-		h.state, h.reason, h.deadline = Progressing, reasonStarting, deadline
-	}
-	return h
+// anyPoolGrows reports whether machines are on their way, in a pool that has no trouble.
+func (j *judge) anyPoolGrows() bool {
+	return slices.ContainsFunc(j.nodePools(), func(pool *object.NodePool) bool {
+		return pool.Status.Upcoming > 0 && pool.Status.Failure == nil
+	})
 }
 
 func (j *judge) nodePools() []*object.NodePool {
