@@ -36,13 +36,25 @@ type Foreign interface {
 // claimUse is how a container uses a claim.
 type claimUse struct {
 	claim string
-	paths map[string]string // the path in the container, by directory of the volume
+	// paths has the path in the container for each directory of the volume that may be adopted.
+	paths map[string]string
+	// subPaths is like paths for mounts with a subPath. These are never adopted on their own.
+	subPaths map[string]string
 }
 
-// wholeClaim returns the use of a claim that a container has in its volumeMounts.
-func wholeClaim(c *corev1.Container, volume, claim string) claimUse {
-	i := slices.IndexFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == volume })
-	return claimUse{claim, map[string]string{storage.Whole: filepath.Join("/", c.VolumeMounts[i].MountPath)}}
+// mountedClaim returns the use of a claim that a container has in its volumeMounts.
+func mountedClaim(c *corev1.Container, volume, claim string) claimUse {
+	use := claimUse{claim: claim, paths: map[string]string{}, subPaths: map[string]string{}}
+	for _, m := range slices.Backward(c.VolumeMounts) { // the first one counts
+		if m.Name != volume {
+			continue
+		}
+		use.paths[storage.Whole] = filepath.Join("/", m.MountPath)
+		if m.SubPath != "" {
+			use.subPaths[filepath.Clean(m.SubPath)] = use.paths[storage.Whole]
+		}
+	}
+	return use
 }
 
 // MountImageClaim mounts the claim that keeps the given VOLUMEs of a container's image. Each has its own path below the
@@ -57,7 +69,7 @@ func (m *Manager) MountImageClaim(
 			return "", nil, &runtime.WaitError{Reason: object.RequestingVolume, Message: message}
 		}
 	}
-	use := claimUse{claim, map[string]string{}}
+	use := claimUse{claim: claim, paths: map[string]string{}}
 	for _, path := range paths {
 		use.paths[path[1:]] = path
 	}
@@ -106,8 +118,12 @@ func (m *Manager) findToAdopt(
 ) (storage.Adopted, error) {
 	t, ok := object.TakeoverOf(pv)
 	isLost := pv.Annotations[object.ProvisionedAnnotation] == "true" && !m.local.Has(pv.Name)
-	if !ok || isLost || adopted[storage.Whole] != "" {
+	isChosen := pv.Annotations[object.RestoredByAnnotation] != "" // A commit has asked for a backup, even if empty.
+	if !ok || isLost || isChosen || adopted[storage.Whole] != "" {
 		return nil, nil
+	}
+	if err := m.checkSubPaths(ctx, pv.Name, t, container, use); err != nil {
+		return nil, err
 	}
 	if inUse, err := m.isInUse(pv.Name); inUse || err != nil { // All Pods of a volume must see the same files.
 		return nil, err
@@ -124,6 +140,26 @@ func (m *Manager) findToAdopt(
 	}
 	maps.DeleteFunc(found, func(_, name string) bool { return name == "" })
 	return found, nil
+}
+
+// checkSubPaths returns an error if a container would find a directory empty in which Compose has left files. Relative
+// paths such as ./data/db and ./data/web share a claim, so another service may be using it already.
+func (m *Manager) checkSubPaths(
+	ctx context.Context, name string, t object.Takeover, container string, use claimUse,
+) error {
+	if t.Name != "" {
+		return nil
+	}
+	for _, sub := range slices.Sorted(maps.Keys(use.subPaths)) {
+		hasData, err := m.hasOwnData(ctx, name, sub)
+		if err == nil && !hasData {
+			_, err = m.foreign.Find(ctx, t, container, use.subPaths[sub])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ErrNoExternalVolume is wrapped in the error of Foreign.Find for an external volume that does not exist.

@@ -37,7 +37,7 @@ func (m *Manager) MountClaims(ctx context.Context, cfg runtime.ContainerConfig, 
 		if !IsMounted(cfg.Container, volume) {
 			continue
 		}
-		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), wholeClaim(cfg.Container, volume, claim))
+		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), mountedClaim(cfg.Container, volume, claim))
 		if err != nil {
 			return &runtime.MountError{Volume: volume, Err: err}
 		}
