@@ -51,9 +51,9 @@ func mountSorts(workload object.Object) map[containerMount]mountSort {
 		byVolume[spec.Volumes[i].Name] = sortOf(&spec.Volumes[i])
 	}
 	sorts := map[containerMount]mountSort{}
-	for i := range spec.Containers {
-		for _, m := range spec.Containers[i].VolumeMounts {
-			sorts[containerMount{spec.Containers[i].Name, m.MountPath}] = byVolume[m.Name]
+	for c := range object.Containers(spec) { // a service that shares its network is a sidecar
+		for _, m := range c.VolumeMounts {
+			sorts[containerMount{c.Name, m.MountPath}] = byVolume[m.Name]
 		}
 	}
 	return sorts

@@ -14,8 +14,8 @@ func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
 		named = "name: a, persistentVolumeClaim: {claimName: a}"
 		text  = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: default,
   labels: {compose.mainstay.dev/project: shop}}, spec: {selector: {matchLabels: {a: b}}, template: {
-  metadata: {labels: {a: b}}, spec: {volumes: [{%s}],
-  containers: [{name: web, image: app, volumeMounts: [{%s, mountPath: /a}]}]}}}}`
+  metadata: {labels: {a: b}}, spec: {volumes: [{%s}], containers: [{name: guest, image: app}],
+  initContainers: [{name: web, image: app, restartPolicy: Always, volumeMounts: [{%s, mountPath: /a}]}]}}}}`
 		confirm = "Replace-Mounts: default/web"
 	)
 	with := func(volume string) tree {
