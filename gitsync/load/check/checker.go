@@ -47,6 +47,7 @@ func (c *checker) checkMissing(all []decode.Located, unparsed *decode.Unparsed) 
 	}
 	c.checkClassMappings(unparsed)
 	c.checkProjectNodes(all)
+	c.checkOptionsAreScheduled(all)
 	c.checkDataSources(all, unparsed)
 	c.checkOrder(unparsed)
 	c.checkIngresses(all, unparsed)
