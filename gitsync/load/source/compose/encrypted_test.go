@@ -41,6 +41,8 @@ services:
     secrets: [binary, token]
     configs: [yaml, json, text]
     command: [run, "--token=${TOKEN}!"]
+    volumes: [nas:/nas]
+volumes: {nas: {driver_opts: {type: cifs, device: //nas/a, o: "username=a,password=${TOKEN}"}}}
 secrets: {binary: {file: key.bin}, token: {environment: OTHER}}
 configs: {yaml: {file: c.yaml}, json: {file: c.json}, text: {content: "<${TOKEN}>"}}`,
 		"a/.env":     loadtest.Encrypt(t, key, ".env", "PASSWORD", "TAG=2\nPASSWORD='hunter$1 a' # old\n"),
@@ -63,6 +65,7 @@ configs: {yaml: {file: c.yaml}, json: {file: c.json}, text: {content: "<${TOKEN}
 	for _, want := range []string{
 		"|db://hunter$1 a@db|", "|hunter2|", "|hunter3|", "|hunter4\nb|", `|"hunter$x"|`, "|hunter6\xff|",
 		"|a: hunter7\n|", `"hunter8"`, "|<hunter2>|", "|--token=hunter2!|",
+		"|username=a,password=hunter2\n|",
 	} {
 		if !strings.Contains(secrets, want) {
 			t.Errorf("the Secrets lack %q: %q", want, secrets)

@@ -70,6 +70,8 @@ type pod struct {
 	// annotations are those of the workload.
 	annotations map[string]string
 	origins     map[string]project.Key // by field path below the template
+
+	writesHostPath bool // a service may change data in a directory of the node
 }
 
 // Convert returns the objects of a project. An error means that the repository could not be read.

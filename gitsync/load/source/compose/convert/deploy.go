@@ -68,7 +68,7 @@ func (c *converter) updateLimits(p *pod) (surge, unavailable intstr.IntOrString)
 	if update.Order != "start-first" {
 		return surge, step
 	}
-	if p.usesHostPorts() || p.owner.deploy().Placement.MaxReplicas == 1 || p.hasClaim() && p.owner.GetScale() == 1 {
+	if p.usesHostPorts() || p.owner.deploy().Placement.MaxReplicas == 1 || p.isSingleWriter() {
 		c.note(object.CodeNoEffect, p.owner.key.Child("deploy", "update_config", "order"), "start-first has no "+
 			"effect, because the old and the new container cannot share a published port, a volume or a node")
 		return surge, step

@@ -12,7 +12,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -122,9 +121,6 @@ func (m *mounter) inheritedMounts(ctx context.Context, key project.Key, entry st
 func (m *mounter) convertVolume(
 	ctx context.Context, s *service, key project.Key, v types.ServiceVolumeConfig,
 ) (mounted mount, ok bool) {
-	if m.isEncrypted(key, v.Source, v.Target) {
-		return mounted, false
-	}
 	switch v.Type {
 	case types.VolumeTypeVolume:
 		mounted, ok = m.volumeMount(s, key, v)
@@ -140,16 +136,6 @@ func (m *mounter) convertVolume(
 	mounted.key, mounted.target = key, path.Join("/", v.Target)
 	mounted.readOnly = mounted.readOnly || v.ReadOnly
 	return mounted, ok
-}
-
-// isEncrypted refuses a key if one of its names or paths has an encrypted value.
-func (m *mounter) isEncrypted(key project.Key, texts ...string) bool {
-	found := slices.ContainsFunc(texts, encrypted.HasPlaceholder)
-	if found {
-		m.refuse(object.CodeInvalidValue, key, "uses an encrypted variable, but names and paths are public: "+
-			"write the value here")
-	}
-	return found
 }
 
 func imageMount(v types.ServiceVolumeConfig) mount {
@@ -220,7 +206,7 @@ func (m *mounter) attach(s *service, mounted mount) {
 		s.options.Mounts = withEntry(s.options.Mounts, mounted.target, mounted.options)
 	}
 	if mounted.isData {
-		m.useHostPath(s, mounted.key)
+		s.useHostPath(mounted)
 	}
 	s.origins[fmt.Sprintf("volumeMounts[%d]", len(s.container.VolumeMounts))] = mounted.key
 	s.container.VolumeMounts = append(s.container.VolumeMounts, corev1.VolumeMount{

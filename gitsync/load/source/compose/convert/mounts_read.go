@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,15 +19,6 @@ import (
 const (
 	maxMountedFiles = 1000
 	maxMountedBytes = 8 << 20
-)
-
-var (
-	// secretName matches the usual names of files with secrets.
-	secretName = regexp.MustCompile(`(^|[./])(env|key|p12|pfx|htpasswd|netrc|pgpass)$|(^|/)(\.env\.[^/]*$|\.?secrets/)`)
-	// secretContent matches private keys and the manifests of Secrets.
-	secretContent = regexp.MustCompile(`PRIVATE KEY-----|AGE-SECRET-KEY-|kind"?: *"?Secret\b`)
-	// hasCredentials matches mount options with a password or a key.
-	hasCredentials = regexp.MustCompile(`(^|,)(pass\w*|secret)=|(^|,)user(name)?=[^,]*%`)
 )
 
 // file is a file to mount.
@@ -126,7 +116,7 @@ func (m *mounter) readFile(ctx context.Context, key project.Key, e filetree.Entr
 		m.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
 			"by itself", object.Printable(f.display))
 	}
-	f.isSecret = f.isSecret || isEncrypted || secretName.MatchString(f.display) || secretContent.Match(f.data)
+	f.isSecret = f.isSecret || isEncrypted || secretFileName().MatchString(f.display) || hasCredentials(f.data)
 	if target := string(f.data); err == nil && f.isLink && (path.IsAbs(target) || leaves(path.Dir(f.path), target)) {
 		return &source.PathError{Message: "is a symbolic link that leaves the mounted folder: mount its target instead"}
 	}

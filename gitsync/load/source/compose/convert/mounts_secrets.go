@@ -54,9 +54,6 @@ func (m *mounter) referenceMounts(
 		target = path.Join("/run/secrets", target)
 	}
 	target = path.Join("/", target)
-	if m.isEncrypted(key, target) || m.isEncrypted(o.key, o.Name, o.File) {
-		return nil
-	}
 	var mounted mount
 	if hostPath, ok := m.fileOnNode(ctx, o); ok {
 		mounted = hostMount(hostPath)
@@ -149,24 +146,15 @@ func (m *mounter) storeFileObject(ctx context.Context, o fileObject) *fileSet {
 
 // readFileObject returns the content of a secret or config, and the key that it comes from.
 func (m *mounter) readFileObject(ctx context.Context, o fileObject) (project.Key, []file) {
-	content := file{display: o.key.String()}
-	switch {
-	case o.File != "":
+	if o.File != "" {
 		key := o.key.Child("file")
 		return key, m.readPath(ctx, key, o.File)
-	case o.Environment != "":
-		key := o.key.Child("environment")
-		value, isSet := m.project.Variables[o.Environment]
-		if !isSet {
-			m.refuse(object.CodeMissingField, key, "the variable %s is not set: add it to .env",
-				object.Shorten(o.Environment))
-			return key, nil
-		}
-		content.data, content.isSecret = []byte(value), true
-		return key, []file{content}
 	}
-	key := o.key.Child("content")
-	content.data, content.isSecret = []byte(o.Content), m.project.IsSecret(key) || secretContent.MatchString(o.Content)
+	key, content := o.key.Child("content"), file{display: o.key.String(), data: []byte(o.Content)}
+	if o.Environment != "" {
+		key = o.key.Child("environment")
+	}
+	content.isSecret = m.project.IsSecret(key) || hasCredentials(content.data)
 	return key, []file{content}
 }
 

@@ -263,7 +263,8 @@ func TestMountsAreAsUnderCompose(t *testing.T) {
 func TestP11MountedFolderKeepsSecretsOutOfConfigMaps(t *testing.T) {
 	set := webWith("env_file: vars, volumes: ['.:/code:ro'], secrets: [s]", "secrets: {s: {file: db/pass}}").and(
 		"shop/.env", "A=hunter2", "shop/vars", "B=hunter2", "shop/db/pass", "hunter2", "shop/old/prod.env", "C=hunter2",
-		"shop/tls.pem", "-----BEGIN PRIVATE KEY-----\nhunter2").load(t)
+		"shop/tls.pem", "-----BEGIN PRIVATE KEY-----\nhunter2", "shop/app.ini", "password = hunter2",
+		"shop/db_password.txt", "hunter2").load(t)
 	for _, o := range set.Objects {
 		text, _ := json.Marshal(o.Object)
 		if _, isSecret := o.Object.(*corev1.Secret); !isSecret && bytes.Contains(text, []byte("hunter2")) {

@@ -28,7 +28,6 @@ func (m *mounter) addNamedVolumes() {
 		v, key := m.project.Volumes[name], project.Key{"volumes", name}
 		claim := objectName(strings.TrimPrefix(cmp.Or(v.Name, name), m.project.Name+"_"))
 		switch other, isTaken := owners[claim]; {
-		case m.isEncrypted(key, v.Name):
 		case isTaken && m.project.Volumes[other].Name == v.Name && v.Extensions[project.ExtensionKey] == nil:
 			m.named[name] = m.named[other]
 		case isTaken:
@@ -86,7 +85,7 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 	} else {
 		mounted.subPath = options.Subpath
 	}
-	return mounted, !m.isEncrypted(key, options.Subpath)
+	return mounted, true
 }
 
 // addAnonymousClaim adds the claim of a service for a path. No named volume's claim has a dot in its name.
@@ -115,7 +114,6 @@ func (m *mounter) driverMount(key project.Key, name string, v types.VolumeConfig
 	flags := strings.Split(options["o"], ",")
 	isBind := slices.Contains(flags, "bind") || slices.Contains(flags, "rbind")
 	switch {
-	case m.isEncrypted(at, options["type"], options["device"]):
 	case isBind && !path.IsAbs(options["device"]):
 		m.refuse(object.CodeInvalidValue, at.Child("device"),
 			"must be an absolute path on the node: or mount the relative path in the service")
@@ -154,7 +152,7 @@ func (m *mounter) countUsers(volume string) (n int) {
 func (m *mounter) shareMount(key project.Key, name string, options map[string]string) *mount {
 	at := key.Child("driver_opts", "o")
 	content := file{data: []byte(options["o"] + "\n"), display: at.String()}
-	content.isSecret = m.project.IsSecret(at) || hasCredentials.MatchString(options["o"])
+	content.isSecret = m.project.IsSecret(at) || secretMountOption().MatchString(options["o"])
 	set := m.storeFiles(at, "volume."+name, map[string]string{object.ComposeVolumeLabel: labelValue(key[1])}, content)
 	if set == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// imageClaimSuffix ends the name of the claim for the VOLUMEs of an image. No other claim has a dot in its name.
+// imageClaimSuffix ends the name of the claim for the VOLUMEs of an image. No named volume's claim has a dot.
 const imageClaimSuffix = composeview.ImageClaimSuffix
 
 // addPlacement keeps a project on its node, and with the data that Compose has left there.
@@ -33,10 +33,11 @@ func (c *converter) addPlacement() {
 }
 
 // useHostPath records that a service has data in a directory of its node.
-func (c *converter) useHostPath(s *service, key project.Key) {
+func (s *service) useHostPath(mounted mount) {
 	if s.hostPath == nil {
-		s.hostPath = key
+		s.hostPath = mounted.key
 	}
+	s.pod.writesHostPath = s.pod.writesHostPath || !mounted.readOnly
 }
 
 // needSingleNode keeps all services on one node. Problems point to the first key that needs it.

@@ -108,7 +108,7 @@ func (c *converter) parsePort(p publishedPort, config types.ServicePortConfig) (
 // precedence over the update order.
 func needsBalancer(s *service) bool {
 	deploy := s.deploy()
-	startsFirst := deploy.UpdateConfig != nil && deploy.UpdateConfig.Order == "start-first" && !s.pod.hasClaim()
+	startsFirst := deploy.UpdateConfig != nil && deploy.UpdateConfig.Order == "start-first" && !s.pod.isSingleWriter()
 	hasAddress := func(p types.ServicePortConfig) bool {
 		address, err := netip.ParseAddr(p.HostIP)
 		return err == nil && !address.IsUnspecified()

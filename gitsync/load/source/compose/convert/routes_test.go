@@ -208,6 +208,7 @@ func TestP11RoutesShowNoSecretValue(t *testing.T) {
 		{plain, "http.routers.b.rule=Host(`$DOMAIN`) && Header(`Upgrade`, `websocket`)", ""},
 		{plain, "http.routers.b.rule=Header(`Token`, `$VALUE`)", "has a value from .env"},
 		{plain, m + "headers.customrequestheaders.Authorization=$VALUE", "has a value from .env"},
+		{plain + "HOOK_TOKEN=sesame\nHOOK=/$HOOK_TOKEN", "http.routers.b.rule=Path(`$HOOK`)", "has a value from .env"},
 		{encrypted, "http.routers.b.rule=Host(`$DOMAIN`)", "encrypted"},
 	} {
 		set, problems := loadRoutes(t, routedWeb(tc.label), "shop/.env", tc.env)
@@ -221,5 +222,13 @@ func TestP11RoutesShowNoSecretValue(t *testing.T) {
 		if text := routesText(set) + fmt.Sprint(problems); strings.Contains(text, "sesame") {
 			t.Errorf("%s: the value is in\n%s", tc.label, text)
 		}
+	}
+}
+
+func TestP11RulesShowNoVariableOfAnIncludedProject(t *testing.T) {
+	_, problems := loadRoutes(t, "  db: {image: db}\ninclude: [web/part.yaml]", "shop/web/.env", "VALUE=sesame",
+		"shop/web/part.yaml", "services:\n"+routedWeb("http.routers.b.rule=Header(`Token`, `$VALUE`)"))
+	if len(problems) != 1 || !strings.Contains(problems[0], "has a value from .env") {
+		t.Errorf("got %q", problems)
 	}
 }

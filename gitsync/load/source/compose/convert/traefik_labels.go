@@ -104,6 +104,7 @@ func (c *converter) readTraefikLabel(s *service, l traefikLabel, config *traefik
 	sections := map[string]*[]*traefikSection{
 		"routers": &config.routers, "services": &config.services, "middlewares": &config.middlewares,
 	}[kind]
+	isReadable := kind != "middlewares" || option != usersOption
 	switch {
 	case l.name() == "traefik.enable":
 	case protocol == "docker" || protocol == "swarm":
@@ -114,9 +115,11 @@ func (c *converter) readTraefikLabel(s *service, l traefikLabel, config *traefik
 	case protocol != "http" || sections == nil || name == "" || option == "":
 		c.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
 			"traefik.http.routers.NAME.rule, also for what guards the site")
-	case encrypted.HasPlaceholder(l.value) && (kind != "middlewares" || option != usersOption):
+	case isReadable && encrypted.HasPlaceholder(l.value):
 		c.refuse(object.CodeInvalidValue, l.key, "has an encrypted value, but routes are readable: "+
 			"write it in plain text")
+	case isReadable && slices.ContainsFunc(c.project.VariablesOf(l.key), isCredential):
+		c.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 	default:
 		if n := len(*sections); n == 0 || (*sections)[n-1].owner != s || (*sections)[n-1].name != name {
 			*sections = append(*sections, &traefikSection{name, l.key, s, map[string]traefikLabel{}})
@@ -163,6 +166,7 @@ func (c *converter) groupSections(sections []*traefikSection) (groups [][]*traef
 
 // hasVariable reports whether text, which is a part of a label, contains a value from .env.
 func (c *converter) hasVariable(l traefikLabel, text string) bool {
-	return c.project.IsSecret(l.key) && slices.ContainsFunc(slices.Collect(maps.Values(c.project.Variables)),
-		func(value string) bool { return value != "" && strings.Contains(text, value) })
+	return slices.ContainsFunc(c.project.VariablesOf(l.key), func(v project.Variable) bool {
+		return v.Value != "" && strings.Contains(text, v.Value)
+	})
 }

@@ -1,8 +1,6 @@
 package convert
 
 import (
-	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -17,9 +15,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
-
-// filesAnnotation on the template of a Job holds a digest of its ConfigMaps, so that it runs again when they change.
-const filesAnnotation = "compose.mainstay.dev/files"
 
 // addNamespace adds the project's Namespace.
 func (c *converter) addNamespace() {
@@ -148,7 +143,6 @@ func (c *converter) daemonSet(p *pod, meta metav1.ObjectMeta) *appsv1.DaemonSet 
 func (c *converter) job(p *pod, meta metav1.ObjectMeta) *batchv1.Job {
 	j := &batchv1.Job{ObjectMeta: meta}
 	j.APIVersion, j.Kind = "batch/v1", "Job"
-	delete(j.Annotations, object.RollOnConfigAnnotation)
 	j.Spec.Template = p.template
 	j.Spec.Template.Spec.RestartPolicy, j.Spec.BackoffLimit = corev1.RestartPolicyNever, new(int32(0))
 	if policy := c.restartPolicy(p.owner); policy.condition != object.RestartNo {
@@ -158,31 +152,7 @@ func (c *converter) job(p *pod, meta metav1.ObjectMeta) *batchv1.Job {
 	if replicas := clamp32(int64(p.owner.GetScale())); replicas != 1 {
 		j.Spec.Completions, j.Spec.Parallelism = &replicas, &replicas
 	}
-	if digest := c.filesDigest(&p.template.Spec); digest != "" {
-		j.Spec.Template.Annotations[filesAnnotation] = digest
-	}
 	return j
-}
-
-// filesDigest returns a digest of the ConfigMaps that a Pod uses, or "". It omits Secrets: anybody could test guesses
-// of their values against it.
-func (c *converter) filesDigest(spec *corev1.PodSpec) string {
-	used := map[string]bool{}
-	for ref := range object.References(spec) {
-		used[ref.Name] = used[ref.Name] || ref.Kind == "ConfigMap"
-	}
-	var data []any
-	for _, o := range c.Objects {
-		if files, ok := o.Value.(*corev1.ConfigMap); ok && used[files.Name] {
-			data = append(data, files.Data, files.BinaryData)
-		}
-	}
-	if data == nil {
-		return ""
-	}
-	text, _ := json.Marshal(data) // maps of text can always be encoded
-	sum := sha256.Sum256(text)
-	return fmt.Sprintf("%x", sum[:8])
 }
 
 func clamp32(n int64) int32 { return int32(min(n, math.MaxInt32)) }

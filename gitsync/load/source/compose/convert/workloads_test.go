@@ -227,6 +227,15 @@ func TestJobRunsAgainWhenItsFilesChange(t *testing.T) {
 	}
 }
 
+func TestStartFirstNeverRunsTwoWritersOfAHostPath(t *testing.T) {
+	const web = `web: {image: a, ports: ["80:80"], deploy: {update_config: {order: start-first}}, volumes: `
+	result := convertServices(t, web+`["/srv/db:/data"]}`)
+	wantFindings(t, result, "noted services.web.deploy.update_config.order: start-first has no effect")
+	wantFields(t, result, "Deployment/web", `spec strategy: {type: Recreate}, container ports 0 hostPort: 80`)
+	result = convertServices(t, web+`["/srv/www:/www:ro"]}`)
+	wantFields(t, result, "Deployment/web", `spec strategy type: RollingUpdate`)
+}
+
 func TestServicesOnOneNetworkStartInOrder(t *testing.T) {
 	result := convertServices(t, `
 app: {image: a, network_mode: "container:tunnel", depends_on: {setup: {condition: service_completed_successfully}}}

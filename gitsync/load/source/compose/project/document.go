@@ -192,7 +192,7 @@ func (s scope) unsetProblem(m missing, key Key, n *node) object.Problem {
 func mayBeEncrypted(key Key, value string) bool {
 	switch {
 	case len(key) < 3 || key[0] != "services":
-		return key.matches("configs.*.content")
+		return key.matches("configs.*.content") || key.matches("volumes.*.driver_opts.o")
 	case key[2] == "environment" || key[2] == "labels":
 		name, _, _ := strings.Cut(value, "=")
 		_, err := strconv.Atoi(key[len(key)-1])

@@ -75,7 +75,7 @@ func (f envFile) define(r *reader, text string, at source.Place) int {
 		if v, isSet := f.outer[name]; !hasValue && isSet {
 			f.into[name] = v
 		} else if hasValue && !strings.HasPrefix(name, "#") {
-			f.into[name] = variable{value: value, places: []source.Place{at}}
+			f.into[name], r.defined[at] = variable{value: value, places: []source.Place{at}}, Variable{name, value}
 		}
 		return min(len(text), len(line)+1)
 	}
@@ -83,7 +83,7 @@ func (f envFile) define(r *reader, text string, at source.Place) int {
 	e := expansion{lookup: f.lookup}
 	err := e.expand(templateOf(match[2]), 0)
 	if err == nil && r.spend(at, e.text.Len()/bytesPerValue) {
-		err = f.parse(match[0], &e, at)
+		err = f.parse(r, match[0], &e, at)
 	}
 	if err != nil {
 		r.addProblem(at.Problem(object.CodeSyntaxError, "%s", err))
@@ -99,7 +99,7 @@ func (f envFile) lookup(name string) (variable, bool) {
 }
 
 // parse defines the variable of a statement. e is the expansion of its value.
-func (f envFile) parse(text string, e *expansion, at source.Place) error {
+func (f envFile) parse(r *reader, text string, e *expansion, at source.Place) error {
 	v := e.result()
 	v.places = append([]source.Place{at}, v.places...)
 	for _, m := range e.missing {
@@ -117,7 +117,7 @@ func (f envFile) parse(text string, e *expansion, at source.Place) error {
 	}
 	for name, value := range parsed {
 		v.value = value
-		f.into[name] = v
+		f.into[name], r.defined[at] = v, Variable{name, value}
 	}
 	return nil
 }

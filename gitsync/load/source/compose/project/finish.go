@@ -34,10 +34,6 @@ func (r *reader) finish(ctx context.Context) {
 		return
 	}
 	r.Profiles, r.DisabledServices, r.Tree = profiles, disabled, r.root.tree()
-	r.Variables = map[string]string{}
-	for name, v := range r.variables {
-		r.Variables[name] = v.value
-	}
 	r.setTexts()
 	r.checkConsistency()
 }
@@ -162,6 +158,5 @@ func (r *reader) content(key Key) string {
 	r.addProblem(v.unset...)
 	n.variables = appendNew(n.variables, v.places)
 	r.root.get(key[:2]...).fields["content"] = &node{place: n.place, variables: v.places, isImplied: true}
-	r.Variables[n.text()] = v.value
 	return v.value
 }

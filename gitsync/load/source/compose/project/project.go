@@ -33,8 +33,6 @@ type Project struct {
 	Root string // the main Compose file, as problems show it
 	// Tree holds the merged document, with the keys that are written and no defaults.
 	Tree *yamltree.Value
-	// Variables are the values for interpolation. They are secret.
-	Variables map[string]string
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository
 
@@ -49,7 +47,11 @@ type Project struct {
 
 	root      *node
 	namePlace source.Place
+	defined   map[source.Place]Variable
 }
+
+// Variable is a line of .env or of an env file. Its value is secret.
+type Variable struct{ Name, Value string }
 
 // Key is the path of a value in a Project, such as services, web, ports, 0. A list that Compose turns into a map, such
 // as environment, is addressed by name. The index of any other list is that of the Project.
@@ -108,6 +110,16 @@ func (p *Project) Place(key Key) source.Place {
 func (p *Project) IsSecret(key Key) bool {
 	n, isComplete := p.root.find(key)
 	return (isComplete || len(n.fields)+len(n.items) == 0) && len(n.allVariables()) > 0
+}
+
+// VariablesOf returns the variables that a value uses, also through other variables.
+func (p *Project) VariablesOf(key Key) (used []Variable) {
+	if n, _ := p.root.find(key); p.IsSecret(key) {
+		for _, place := range n.allVariables() {
+			used = append(used, p.defined[place])
+		}
+	}
+	return used
 }
 
 // PlainSource returns where a secret value at or below a key is written in a file that is not encrypted at all.

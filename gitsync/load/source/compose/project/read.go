@@ -64,6 +64,7 @@ func Read(ctx context.Context, repository *source.Repository, file string) (*Pro
 	silenceLog()
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
 	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
+	p.defined = map[source.Place]Variable{}
 	p.Dir, _ = source.Join(file, "..")
 	r := &reader{Project: p, variables: variables{}, included: variables{}}
 	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}
