@@ -29,7 +29,7 @@ func configDataOf(before, after object.Object) configData {
 	}
 }
 
-// rollOnConfig triggers a rollout of each workload that has opted in and whose configuration the plan changes.
+// rollOnConfig replaces the Pods of each workload that has opted in and whose configuration the plan changes.
 func (c *planner) rollOnConfig() {
 	var optedIn []*Desired
 	for i := range c.desired {
@@ -51,7 +51,23 @@ func (c *planner) rollOnConfig() {
 		if !exists || !usesChangedConfig(live, d.Object, changed) {
 			continue
 		}
-		c.triggerRollout(c.changeOf(live, workloadIndex))
+		if change := c.changeOf(live, workloadIndex); d.Kind.Kind == "Job" {
+			c.rerunJob(d, change)
+		} else {
+			c.triggerRollout(change)
+		}
+	}
+}
+
+// uncount removes a workload's change from the plan's counts, before it gets another action.
+func (c *planner) uncount(change *Change) {
+	if change.Action == Update {
+		c.plan.Counts.Changed--
+		return
+	}
+	c.plan.Counts.Untouched--
+	if change.isMove() {
+		c.plan.Counts.Moved--
 	}
 }
 
@@ -108,13 +124,9 @@ func (c *planner) changedConfig() (changed map[string]configData, workloads map[
 // triggerRollout triggers a rollout of a workload by incrementing an annotation of its Pod template.
 func (c *planner) triggerRollout(change *Change) {
 	if change.Action == Record {
-		change.Action = Update
-		change.After = change.Before
-		c.plan.Counts.Untouched--
+		c.uncount(change)
 		c.plan.Counts.Changed++
-		if change.isMove() {
-			c.plan.Counts.Moved--
-		}
+		change.Action, change.After = Update, change.Before
 	}
 	if change.Action != Update {
 		return // the workload is being deleted

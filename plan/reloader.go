@@ -21,6 +21,9 @@ type rollPolicy struct {
 // rollPolicyOf returns the policy of a workload. ok is false if no change replaces its Pods.
 func rollPolicyOf(workload object.Object) (p rollPolicy, ok bool) {
 	kind := object.KindOf(workload)
+	if kind.Kind == "Job" { // Compose recreates a service whose variables change.
+		return rollPolicy{always: true}, kind.Workload.Template(workload).Labels[object.ComposeProjectLabel] != ""
+	}
 	if !slices.Contains(object.RollingKinds(), kind.Kind) {
 		return p, false
 	}

@@ -21,7 +21,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// projectCluster runs the Compose project shop in virtual time. The image app:2 has a VOLUME.
+// projectCluster runs the Compose project shop in virtual time. The image app:2 has a VOLUME, once:1 exits, and slow:1
+// needs its whole grace period to stop.
 type projectCluster struct {
 	*lifeCluster
 	git      *lifeRepo
@@ -36,6 +37,8 @@ func runProject(t *testing.T, compose string, test func(*testing.T, *projectClus
 		c.lifeCluster = newLifeCluster(t, c.git.dir, nil)
 		for _, n := range c.nodes {
 			n.engine.Behave(c.behave)
+			n.engine.SetRegistry("once:1", nil)
+			n.engine.SetRegistry("slow:1", nil)
 			n.stop = func() {}
 		}
 		t.Cleanup(func() {
@@ -57,7 +60,8 @@ func (c *projectCluster) behave(cfg runtime.ContainerConfig) runtimetest.Behavio
 			c.takeover.Store(&takeover)
 		}
 	}
-	return runtimetest.Behaviour{HasVolume: cfg.Container.Image == "app:2"}
+	image := cfg.Container.Image
+	return runtimetest.Behaviour{HasVolume: image == "app:2", Exits: image == "once:1", IgnoresTerm: image == "slow:1"}
 }
 
 func projectFiles(compose, manifests string) map[string][]byte {
@@ -175,12 +179,18 @@ func TestP13ProjectWithHostPathsStaysOnItsNode(t *testing.T) {
 
 // P15: a commit that names another node converges only when the services run there. They never run on both.
 func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
-	const project = "services:\n  db: {image: app:1, volumes: [/srv/db:/data]}\nx-mainstay: {node: %s}\n"
+	const project = "services:\n  db: {image: slow:1, volumes: [/srv/db:/data]}\nx-mainstay: {node: %s}\n"
 	runProject(t, fmt.Sprintf(project, "n1"), func(t *testing.T, c *projectCluster) {
 		c.join("n2")
-		c.git.commit(projectFiles(fmt.Sprintf(project, "n2"), ""), "move")
+		c.push(fmt.Sprintf(project, "misspelled"), "")
 		store := c.server.Load().store
 		before := tables.Cluster(store.View()).Status.Revision
+		stuck, _ := state.Get[*object.Revision](c.view(), state.Key{Name: before})
+		if stuck.Status.Phase != object.RevisionActive {
+			t.Fatalf("the commit is %s, although the service has not left n1", stuck.Status.Phase)
+		}
+
+		c.git.commit(projectFiles(fmt.Sprintf(project, "n2"), ""), "move")
 		for view := store.View(); ; {
 			nodes := map[string]bool{}
 			for pod := range state.List[*corev1.Pod](view, "shop") {
@@ -201,6 +211,77 @@ func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
 			view, err = store.Wait(t.Context(), view.Version+1)
 			must(t, err)
 		}
+	})
+}
+
+func TestP13VolumesFollowTheirProjectToAnotherNode(t *testing.T) {
+	const project = `
+services:
+  db: {image: app:2, volumes: [data:/data]}
+  web: {image: app:1, volumes: [data:/data, ./uploads:/uploads], depends_on: [db]}
+volumes: {data: }
+x-mainstay: {node: %s}`
+	runProject(t, fmt.Sprintf(project, "n1"), func(t *testing.T, c *projectCluster) {
+		c.join("n2")
+		for _, move := range [][2]string{{"n1", "n2"}, {"n2", "n1"}} {
+			from, to := move[0], move[1]
+			for _, claim := range []string{"data", "db.image", "dir.uploads"} {
+				must(t, os.WriteFile(c.fileIn(claim, from), []byte(from), 0o600))
+			}
+			c.push(fmt.Sprintf(project, to), "")
+			c.want("db runs on "+to, "web runs on "+to)
+			for _, claim := range []string{"data", "db.image", "dir.uploads"} {
+				if got, err := os.ReadFile(c.fileIn(claim, to)); string(got) != from {
+					t.Errorf("%s on %s has %q (%v), want what was written on %s", claim, to, got, err, from)
+				}
+			}
+		}
+	})
+}
+
+// fileIn returns the path on a node of a file in a claim's volume.
+func (c *projectCluster) fileIn(name, node string) string {
+	c.t.Helper()
+	c.want(name + " is Bound on " + node)
+	claim, _ := state.Get[*corev1.PersistentVolumeClaim](c.view(), state.Key{Namespace: "shop", Name: name})
+	return filepath.Join(c.nodes[node].engine.VolumeDir(claim.Spec.VolumeName), "rows")
+}
+
+func TestOneOffServiceRunsAgainWhenItsVariablesChange(t *testing.T) {
+	const project = `
+services:
+  migrate: {image: once:1, environment: [URL]}
+  web: {image: app:1, environment: [URL], depends_on: {migrate: {condition: service_completed_successfully}}}`
+	runProject(t, "services:\n  db: {image: app:1, profiles: [later]}\n", func(t *testing.T, c *projectCluster) {
+		var started []string
+		wantStarted := func(step string, want ...string) {
+			t.Helper()
+			var got []string
+			for _, call := range c.nodes["n1"].engine.Calls() {
+				if call.Method == "StartContainer" {
+					got = append(got, call.Container)
+				}
+			}
+			if started = append(started, want...); !slices.Equal(got, started) {
+				t.Fatalf("after %s, %v have been started, want %v:\n%s", step, got, started, c.describe())
+			}
+		}
+		push := func(compose, env string, want ...string) {
+			t.Helper()
+			files := projectFiles(compose, "")
+			files["shop/.env"] = []byte(env)
+			c.git.commit(files, "change")
+			c.settle()
+			wantStarted(env, want...)
+		}
+		push(project, "URL=a", "migrate", "web")
+		push(project, "URL=b", "migrate", "web")
+		push("# moves all lines\n"+project, "URL=b\nUNUSED=1")
+		push(project, "URL=a", "migrate", "web")
+		c.rebuild()
+		c.join("n1")
+		wantStarted("a rebuild", "migrate") // The new store does not know of the changes.
+		c.want("web runs on n1")
 	})
 }
 
