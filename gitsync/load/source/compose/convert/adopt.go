@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"path"
-	"path/filepath"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -14,48 +11,49 @@ import (
 
 // adoptVolume records the Docker volume that Compose would use for a claim. name is a key of the project's volumes. It
 // is "" for an anonymous volume or a relative path, whose data the node finds through the service's old container.
-func (c *converter) adoptVolume(claim *metav1.ObjectMeta, name string) {
+func (m *mounter) adoptVolume(claim, name string) {
 	if name == "" {
 		return
 	}
-	declared := c.project.Volumes[name]
-	volume := object.DockerVolume{Name: cmp.Or(declared.Name, c.project.Name+"_"+name)}
+	declared := m.project.Volumes[name]
+	volume := object.DockerVolume{Name: cmp.Or(declared.Name, m.project.Name+"_"+name)}
 	if volume.External = bool(declared.External); volume.External {
 		volume.Name = cmp.Or(declared.Name, name)
-		c.needSingleNode(project.Key{"volumes", name, "external"})
+		m.needSingleNode(project.Key{"volumes", name, "external"})
 	}
-	if c.dockerVolumes == nil {
-		c.dockerVolumes = map[string]object.DockerVolume{}
+	m.dockerVolumes = withEntry(m.dockerVolumes, claim, volume)
+}
+
+// recordDockerVolumes tells the nodes what adoptVolume has found.
+func (m *mounter) recordDockerVolumes() {
+	if len(m.dockerVolumes) > 0 {
+		text, _ := json.Marshal(m.dockerVolumes) // strings and booleans
+		m.annotateNamespace(object.DockerVolumesAnnotation, string(text), project.Key{"volumes"})
 	}
-	c.dockerVolumes[claim.Name] = volume
 }
 
 // directoryPath returns the host path for a path of the repository that Git does not have. ok is false if the project
 // names no directory.
-func (c *converter) directoryPath(key project.Key, source string) (hostPath string, ok bool) {
-	settings := c.project.Settings()
-	relative, _ := filepath.Rel(path.Join("/", c.project.Dir), path.Join("/", source)) // both are absolute
+func (m *mounter) directoryPath(key project.Key, source string) (hostPath string, ok bool) {
+	settings := m.project.Settings()
+	relative := path.Clean(m.git.displayPath(source))
 	if settings.Directory == "" && settings.Adopt {
 		const text = "Git does not have %s, so its data is in the directory where Compose ran: " +
 			"add that directory, such as `x-mainstay: {adopt: true, directory: /srv/%s}`"
-		c.refuse(object.CodeMissingField, key, text, filepath.ToSlash(relative), c.project.Name)
+		m.refuse(object.CodeMissingField, key, text, relative, m.project.Name)
 	}
-	return path.Join(settings.Directory, filepath.ToSlash(relative)), settings.Directory != ""
+	return path.Join(settings.Directory, relative), settings.Directory != ""
 }
 
-// addTakeover tells the nodes which containers and volumes of Compose belong to the project.
+// addTakeover tells the nodes which containers of Compose belong to the project, and whether to adopt their volumes.
 func (c *converter) addTakeover() {
-	for _, s := range c.services {
+	for _, s := range c.all {
 		s.pod.options.Project = c.project.Name
 	}
 	settings := c.project.Settings()
 	if settings.Adopt {
 		c.annotateNamespace(object.AdoptAnnotation, "true", project.Key{project.ExtensionKey, "adopt"})
 		c.needSingleNode(project.Key{project.ExtensionKey, "adopt"})
-	}
-	if len(c.dockerVolumes) > 0 {
-		text, _ := json.Marshal(c.dockerVolumes) // strings and booleans
-		c.annotateNamespace(object.DockerVolumesAnnotation, string(text), project.Key{"volumes"})
 	}
 	if settings.Directory != "" && !path.IsAbs(settings.Directory) {
 		c.refuse(object.CodeInvalidValue, project.Key{project.ExtensionKey, "directory"},

@@ -14,62 +14,65 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// setContainer converts the keys of a service that concern only its own container.
-func (c *converter) setContainer(s *service) {
-	s.container.Name, s.container.WorkingDir = s.name, s.WorkingDir
-	s.container.TTY, s.container.Stdin = s.Tty, s.StdinOpen
-	s.options.Plain, s.options.Init = true, ptr.Deref(s.Init, false)
-	s.options.User, s.options.Groups = s.User, s.GroupAdd
-	s.options.StopSignal, s.options.Domainname = s.StopSignal, s.DomainName
-	if len(s.Sysctls) > 0 {
-		s.options.Sysctls = s.Sysctls
-	}
-	s.origins["workingDir"] = s.key.Child("working_dir")
-	c.setImage(s)
-	c.setEnvironment(s)
-	c.setSecurity(s)
-	c.setResources(s)
-	c.setDevices(s)
-	c.setLogging(s)
-	c.setLabels(s)
-	s.setTmpfs()
+// containerBuilder converts the keys of a service that concern only its own container.
+type containerBuilder struct {
+	*report
+	*output
+	*service
 }
 
-func (c *converter) setImage(s *service) {
-	s.container.Image, s.origins["image"] = s.Image, s.key.Child("image")
+func (b containerBuilder) build() {
+	b.container.Name, b.container.WorkingDir = b.name, b.WorkingDir
+	b.container.TTY, b.container.Stdin = b.Tty, b.StdinOpen
+	b.options.Plain, b.options.Init = true, ptr.Deref(b.Init, false)
+	b.options.User, b.options.Groups = b.User, b.GroupAdd
+	b.options.StopSignal, b.options.Domainname = b.StopSignal, b.DomainName
+	if len(b.Sysctls) > 0 {
+		b.options.Sysctls = b.Sysctls
+	}
+	b.origins["workingDir"] = b.key.Child("working_dir")
+	b.setImage()
+	b.setEnvironment()
+	b.setSecurity()
+	b.setResources()
+	b.setDevices()
+	b.setLogging()
+	b.setLabels()
+	b.setTmpfs()
+}
+
+func (b containerBuilder) setImage() {
+	b.container.Image, b.origins["image"] = b.Image, b.key.Child("image")
 	switch {
-	case s.Build != nil && s.Image == "":
-		c.refuse(object.CodeUnsupportedField, s.key.Child("build"), "Mainstay does not build images: add an image "+
-			"such as registry.example.com/%s:1.0, and publish it with `docker compose build --push`", s.name)
-		c.Problems[len(c.Problems)-1].Subject = "build " + s.Name
-		s.container.Image = s.name // one mistake is one problem
-	case s.Build != nil:
-		c.note(object.CodeNoEffect, s.key.Child("build"), "has no effect, because Mainstay does not build images: "+
+	case b.Build != nil && b.Image == "":
+		b.refuse(object.CodeUnsupportedField, b.key.Child("build"), "Mainstay does not build images: add an image "+
+			"such as registry.example.com/%s:1.0, and publish it with `docker compose build --push`", b.name)
+		b.problems[len(b.problems)-1].Subject = "build " + b.Name
+		b.container.Image = b.name // one mistake is one problem
+	case b.Build != nil:
+		b.note(object.CodeNoEffect, b.key.Child("build"), "has no effect, because Mainstay does not build images: "+
 			"publish the image with `docker compose build --push`")
 	}
-	switch s.PullPolicy {
+	switch b.PullPolicy {
 	case "", types.PullPolicyMissing, types.PullPolicyIfNotPresent:
-		s.container.ImagePullPolicy = corev1.PullIfNotPresent
+		b.container.ImagePullPolicy = corev1.PullIfNotPresent
 	case types.PullPolicyAlways:
-		s.container.ImagePullPolicy = corev1.PullAlways
+		b.container.ImagePullPolicy = corev1.PullAlways
 	case types.PullPolicyNever:
-		s.container.ImagePullPolicy = corev1.PullNever
+		b.container.ImagePullPolicy = corev1.PullNever
 	default:
-		s.container.ImagePullPolicy = corev1.PullIfNotPresent
-		c.note(object.CodeNoEffect, s.key.Child("pull_policy"),
+		b.container.ImagePullPolicy = corev1.PullIfNotPresent
+		b.note(object.CodeNoEffect, b.key.Child("pull_policy"),
 			"has no effect, so the image is pulled only if it is missing: to upgrade, change its tag")
 	}
 }
 
 func (s *service) setTmpfs() {
 	for _, entry := range s.Tmpfs {
-		if s.options.Tmpfs == nil {
-			s.options.Tmpfs = map[string]string{}
-		}
 		path, options, _ := strings.Cut(entry, ":")
-		s.options.Tmpfs[path] = options
+		s.options.Tmpfs = withEntry(s.options.Tmpfs, path, options)
 	}
-	s.options.ShmSize = max(s.options.ShmSize, int64(s.ShmSize))
+	s.options.ShmSize = int64(s.ShmSize)
 }
 
 // optionKeys has the key of each Docker option that is not named like it.

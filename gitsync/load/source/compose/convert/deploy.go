@@ -29,27 +29,27 @@ func (s *service) scaleKey() project.Key {
 }
 
 // checkMode reports a mode or a number of replicas that the service's workload cannot have.
-func (c *converter) checkMode(s *service) {
+func (b podBuilder) checkMode(s *service) {
 	owner, key := s.pod.owner, s.key.Child("deploy", "mode")
 	switch mode := s.deploy().Mode; {
 	case s != owner && s.GetScale() != 1 && s.GetScale() != owner.GetScale():
-		c.refuse(object.CodeConflict, s.scaleKey(),
+		b.refuse(object.CodeConflict, s.scaleKey(),
 			"the service has the network of %s, and so its number of replicas: remove this one", owner.Name)
 	case s != owner && s.deploy().UpdateConfig != nil:
-		c.note(object.CodeNoEffect, s.key.Child("deploy", "update_config"),
+		b.note(object.CodeNoEffect, s.key.Child("deploy", "update_config"),
 			"has no effect, because the service is updated together with %s", owner.Name)
 	case mode == "" || mode == "replicated":
 	case mode != "global" && mode != "replicated-job":
-		c.refuse(object.CodeUnsupportedValue, key, "is not supported: use replicated, global or replicated-job")
-	case c.kindOf(s.pod) == "Deployment":
-		c.note(object.CodeNoEffect, key, "has no effect, because the service has a volume or shares a network")
+		b.refuse(object.CodeUnsupportedValue, key, "is not supported: use replicated, global or replicated-job")
+	case s.pod.kind() == "Deployment":
+		b.note(object.CodeNoEffect, key, "has no effect, because the service has a volume or shares a network")
 	}
 }
 
 // strategy returns how a Deployment is updated. Compose stops a container before it starts the new one.
-func (c *converter) strategy(p *pod) appsv1.DeploymentStrategy {
-	surge, unavailable := c.updateLimits(p)
-	if surge.IntValue() == 0 && unavailable.IntValue() >= p.owner.GetScale() {
+func (b workloadBuilder) strategy() appsv1.DeploymentStrategy {
+	surge, unavailable := b.updateLimits()
+	if surge.IntValue() == 0 && unavailable.IntValue() >= b.owner.GetScale() {
 		return appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
 	}
 	return appsv1.DeploymentStrategy{
@@ -59,8 +59,8 @@ func (c *converter) strategy(p *pod) appsv1.DeploymentStrategy {
 }
 
 // updateLimits returns how many Pods an update may add, and how many it may stop first.
-func (c *converter) updateLimits(p *pod) (surge, unavailable intstr.IntOrString) {
-	update := ptr.Deref(p.owner.deploy().UpdateConfig, types.UpdateConfig{})
+func (b workloadBuilder) updateLimits() (surge, unavailable intstr.IntOrString) {
+	update := ptr.Deref(b.owner.deploy().UpdateConfig, types.UpdateConfig{})
 	step := intstr.FromInt32(int32(min(ptr.Deref(update.Parallelism, 1), math.MaxInt16)))
 	if step.IntValue() == 0 { // all at once
 		step = intstr.FromInt32(math.MaxInt16)
@@ -68,8 +68,8 @@ func (c *converter) updateLimits(p *pod) (surge, unavailable intstr.IntOrString)
 	if update.Order != "start-first" {
 		return surge, step
 	}
-	if p.usesHostPorts() || p.owner.deploy().Placement.MaxReplicas == 1 || p.isSingleWriter() {
-		c.note(object.CodeNoEffect, p.owner.key.Child("deploy", "update_config", "order"), "start-first has no "+
+	if b.usesHostPorts() || b.owner.deploy().Placement.MaxReplicas == 1 || b.isSingleWriter() {
+		b.note(object.CodeNoEffect, b.owner.key.Child("deploy", "update_config", "order"), "start-first has no "+
 			"effect, because the old and the new container cannot share a published port, a volume or a node")
 		return surge, step
 	}
@@ -88,7 +88,7 @@ type restartPolicy struct {
 }
 
 // restartPolicy reads deploy.restart_policy, or else restart.
-func (c *converter) restartPolicy(s *service) (policy restartPolicy) {
+func (s *service) restartPolicy(r *report) (policy restartPolicy) {
 	condition, retries, _ := strings.Cut(cmp.Or(s.Restart, object.RestartNo), ":")
 	key := s.key.Child("restart")
 	if declared := s.deploy().RestartPolicy; declared != nil {
@@ -104,19 +104,19 @@ func (c *converter) restartPolicy(s *service) (policy restartPolicy) {
 	case condition == object.RestartOnFailure && err == nil:
 		return restartPolicy{condition: condition}
 	case condition != "always" && condition != "unless-stopped" && condition != "any":
-		c.refuse(object.CodeInvalidValue, key, `must be "no", always, unless-stopped, on-failure or on-failure:RETRIES`)
+		r.refuse(object.CodeInvalidValue, key, `must be "no", always, unless-stopped, on-failure or on-failure:RETRIES`)
 	case s.mustComplete:
-		c.note(object.CodeNoEffect, key, "the service is restarted only after a failure, because another one waits "+
+		r.note(object.CodeNoEffect, key, "the service is restarted only after a failure, because another one waits "+
 			"for it to complete")
 	case n > 0:
-		c.note(object.CodeNoEffect, key, "max_attempts has no effect unless the condition is on-failure")
+		r.note(object.CodeNoEffect, key, "max_attempts has no effect unless the condition is on-failure")
 	}
 	return policy
 }
 
 // setRestart sets the restart policy of a container that is not part of a Job.
-func (c *converter) setRestart(s *service) {
-	policy := c.restartPolicy(s)
+func (b podBuilder) setRestart(s *service) {
+	policy := s.restartPolicy(b.report)
 	s.options.Restart, s.options.OneShot = policy.condition, policy.condition != ""
 	if policy.retries != nil {
 		s.options.Restart += fmt.Sprint(":", *policy.retries)
@@ -124,16 +124,16 @@ func (c *converter) setRestart(s *service) {
 }
 
 // setConstraints converts deploy.placement.
-func (c *converter) setConstraints(s *service) {
+func (b podBuilder) setConstraints(s *service) {
 	placement, key := s.deploy().Placement, s.key.Child("deploy", "placement")
-	spec, own := &s.pod.template.Spec, &metav1.LabelSelector{MatchLabels: c.selector(s)}
+	spec, own := &s.pod.template.Spec, &metav1.LabelSelector{MatchLabels: b.selector(s)}
 	for i, constraint := range placement.Constraints {
-		c.addConstraint(s, constraint, key.Child("constraints", i))
+		b.addConstraint(s, constraint, key.Child("constraints", i))
 	}
 	for i, preference := range placement.Preferences {
 		label := nodeLabel(preference.Spread)
 		if label == "" {
-			c.refuse(object.CodeUnsupportedValue, key.Child("preferences", i), "must spread by node.labels.NAME")
+			b.refuse(object.CodeUnsupportedValue, key.Child("preferences", i), "must spread by node.labels.NAME")
 			continue
 		}
 		s.pod.origins["spec.topologySpreadConstraints"] = key.Child("preferences")
@@ -150,12 +150,12 @@ func (c *converter) setConstraints(s *service) {
 		apart := []corev1.PodAffinityTerm{{LabelSelector: own, TopologyKey: corev1.LabelHostname}}
 		spec.Affinity.PodAntiAffinity = &corev1.PodAntiAffinity{RequiredDuringSchedulingIgnoredDuringExecution: apart}
 	case limit > 1 && limit < uint64(s.GetScale()):
-		c.refuse(object.CodeUnsupportedValue, key.Child("max_replicas_per_node"),
+		b.refuse(object.CodeUnsupportedValue, key.Child("max_replicas_per_node"),
 			"can only be 1: change it, or remove it, since replicas are spread over the nodes anyway")
 	}
 }
 
-func (c *converter) addConstraint(s *service, constraint string, key project.Key) {
+func (b podBuilder) addConstraint(s *service, constraint string, key project.Key) {
 	operator := corev1.NodeSelectorOpNotIn
 	attribute, value, ok := strings.Cut(constraint, "!=")
 	if !ok {
@@ -165,9 +165,9 @@ func (c *converter) addConstraint(s *service, constraint string, key project.Key
 	attribute, value = strings.TrimSpace(attribute), strings.TrimSpace(value)
 	switch label := nodeLabel(attribute); {
 	case ok && attribute == "node.role":
-		c.note(object.CodeNoEffect, key, "has no effect, because nodes have no role: use node.labels.NAME")
+		b.note(object.CodeNoEffect, key, "has no effect, because nodes have no role: use node.labels.NAME")
 	case !ok || label == "":
-		c.refuse(object.CodeUnsupportedValue, key, "is not supported: compare node.hostname, node.labels.NAME, "+
+		b.refuse(object.CodeUnsupportedValue, key, "is not supported: compare node.hostname, node.labels.NAME, "+
 			"node.platform.os or node.platform.arch with == or !=")
 	case label == corev1.LabelArchStable:
 		s.requireNodes(key, label, operator, architecture(value))

@@ -2,7 +2,6 @@ package convert
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,25 +22,25 @@ const (
 
 // addNames adds the headless Service that gives a service its names. It has no ports, so that every port works. The
 // names are not in the Pod, so that changing them restarts nothing.
-func (c *converter) addNames(s *service, networks []network) {
+func (b *networkBuilder) addNames(s *service, networks []network) {
 	owner := s.pod.owner
-	names := object.ServiceNames{Links: c.linksOf(owner), Internal: isInternal(owner, networks)}
+	names := object.ServiceNames{Links: owner.links(), Internal: isInternal(owner, networks)}
 	if owner.NetworkMode != modeHost {
 		names.Nameservers = usableNameservers(owner.DNS)
 	}
 	for _, n := range networks {
-		names.Networks = append(names.Networks, c.namesOn(s, n))
+		names.Networks = append(names.Networks, b.namesOn(s, n))
 	}
-	svc := &corev1.Service{ObjectMeta: c.ownedBy(s, s.name)}
+	svc := &corev1.Service{ObjectMeta: b.ownedBy(s, s.name)}
 	svc.APIVersion, svc.Kind = "v1", "Service"
 	svc.Annotations = map[string]string{object.NamesAnnotation: names.String()}
-	svc.Spec.ClusterIP, svc.Spec.Selector = corev1.ClusterIPNone, c.selector(s)
+	svc.Spec.ClusterIP, svc.Spec.Selector = corev1.ClusterIPNone, b.selector(s)
 	svc.Spec.PublishNotReadyAddresses = true
-	c.add(svc, s.key)
+	b.add(svc, s.key)
 }
 
 // namesOn returns the names of a service on one network.
-func (c *converter) namesOn(s *service, n network) object.NetworkNames {
+func (b *networkBuilder) namesOn(s *service, n network) object.NetworkNames {
 	names := object.NetworkNames{Network: n.name, Shared: n.isShared}
 	if !n.hasNames {
 		return names
@@ -59,18 +58,18 @@ func (c *converter) namesOn(s *service, n network) object.NetworkNames {
 	add(s.Hostname)
 	for i, alias := range attachment.Aliases {
 		if !object.IsDockerHostName(alias) {
-			c.refuse(object.CodeInvalidValue, s.key.Child("networks", n.title, "aliases", i), notAHostName)
+			b.refuse(object.CodeInvalidValue, s.key.Child("networks", n.title, "aliases", i), notAHostName)
 		}
 		add(alias)
 	}
-	if prefix := c.project.Name + "-" + s.Name + "-"; s.ContainerName == "" && object.IsDockerHostName(prefix+"1") {
+	if prefix := b.project.Name + "-" + s.Name + "-"; s.ContainerName == "" && object.IsDockerHostName(prefix+"1") {
 		names.Numbered = prefix
 	}
 	return names
 }
 
-// linksOf returns the aliases in links and external_links. A link without an alias adds nothing to a shared network.
-func (c *converter) linksOf(s *service) map[string]string {
+// links returns the aliases in links and external_links. A link without an alias adds nothing to a shared network.
+func (s *service) links() map[string]string {
 	links := map[string]string{}
 	for _, link := range slices.Concat(s.Links, s.ExternalLinks) {
 		if target, alias, ok := strings.Cut(link, ":"); ok && alias != target {
@@ -91,47 +90,53 @@ func usableNameservers(servers []string) (usable []string) {
 	return usable
 }
 
+// resolverBuilder converts the keys that say how a service looks up names.
+type resolverBuilder struct {
+	*report
+	*service
+}
+
 // setResolver converts dns_search and dns_opt. It converts dns only on the host's network: elsewhere the node forwards
 // queries, so that the names of services still resolve.
-func (c *converter) setResolver(s *service) {
-	spec := &s.pod.template.Spec
+func (b resolverBuilder) setResolver() {
+	spec := &b.pod.template.Spec
 	var config corev1.PodDNSConfig
-	for _, domain := range s.DNSSearch {
+	for _, domain := range b.DNSSearch {
 		if domain != "." && domain != "" {
 			config.Searches = append(config.Searches, strings.ToLower(domain))
 		}
 	}
-	for _, option := range s.DNSOpts {
+	for _, option := range b.DNSOpts {
 		o := corev1.PodDNSConfigOption{Name: option}
 		if name, value, ok := strings.Cut(option, ":"); ok {
 			o = corev1.PodDNSConfigOption{Name: name, Value: &value}
 		}
 		config.Options = append(config.Options, o)
 	}
-	if servers := c.checkNameservers(s); spec.HostNetwork && len(servers) > 0 {
+	if servers := b.checkNameservers(); spec.HostNetwork && len(servers) > 0 {
 		spec.DNSPolicy, config.Nameservers = corev1.DNSNone, servers
 	}
 	if len(config.Nameservers)+len(config.Searches)+len(config.Options) > 0 {
 		spec.DNSConfig = &config
-		s.pod.origins["spec.dnsConfig.nameservers"] = s.key.Child("dns")
-		s.pod.origins["spec.dnsConfig.searches"] = s.key.Child("dns_search")
-		s.pod.origins["spec.dnsConfig.options"] = s.key.Child("dns_opt")
+		b.pod.origins["spec.dnsConfig.nameservers"] = b.key.Child("dns")
+		b.pod.origins["spec.dnsConfig.searches"] = b.key.Child("dns_search")
+		b.pod.origins["spec.dnsConfig.options"] = b.key.Child("dns_opt")
 	}
 }
 
 // checkNameservers returns the entries of dns that are used, and reports the others.
-func (c *converter) checkNameservers(s *service) (used []string) {
-	for i, text := range s.DNS {
-		key := s.key.Child("dns", i)
+func (b resolverBuilder) checkNameservers() (used []string) {
+	for i, text := range b.DNS {
+		key := b.key.Child("dns", i)
 		switch _, err := netip.ParseAddr(text); {
 		case text == "":
 		case err != nil:
-			c.refuse(object.CodeInvalidValue, key, "is not an IP address: write the nameserver's address")
-		case s.NetworkMode != modeHost && len(usableNameservers([]string{text})) == 0:
+			b.refuse(object.CodeInvalidValue, key, "is not an IP address: write the nameserver's address")
+		case b.NetworkMode != modeHost && len(usableNameservers([]string{text})) == 0:
 			const text = "has no effect: the node sends the queries, and cannot reach a container's loopback address"
-			c.note(object.CodeNoEffect, key, text)
+			b.note(object.CodeNoEffect, key, text)
 		case len(used) == maxNameservers:
-			c.note(object.CodeNoEffect, key, "has no effect: only %d nameservers are used", maxNameservers)
+			b.note(object.CodeNoEffect, key, "has no effect: only %d nameservers are used", maxNameservers)
 		default:
 			used = append(used, text)
 		}
@@ -140,30 +145,28 @@ func (c *converter) checkNameservers(s *service) (used []string) {
 }
 
 // setExtraHosts converts extra_hosts into hostAliases, or into a Docker option where Kubernetes would reject them.
-func (c *converter) setExtraHosts(s *service) {
-	key := s.key.Child("extra_hosts")
-	for _, name := range slices.Sorted(maps.Keys(s.ExtraHosts)) {
-		for _, address := range s.ExtraHosts[name] {
-			c.addExtraHost(s.pod, key.Child(name), name, address)
+func (b resolverBuilder) setExtraHosts() {
+	key := b.key.Child("extra_hosts")
+	for _, name := range sortedKeys(b.ExtraHosts) {
+		for _, address := range b.ExtraHosts[name] {
+			b.addExtraHost(key.Child(name), name, address)
 		}
 	}
-	s.pod.origins["spec.hostAliases"] = key
+	b.pod.origins["spec.hostAliases"] = key
 }
 
-func (c *converter) addExtraHost(p *pod, key project.Key, name, address string) {
+func (b resolverBuilder) addExtraHost(key project.Key, name, address string) {
 	ip, err := netip.ParseAddr(address)
 	switch {
 	case !object.IsDockerHostName(name):
-		c.refuse(object.CodeInvalidValue, key, notAHostName)
+		b.refuse(object.CodeInvalidValue, key, notAHostName)
 	case address != object.HostGateway && (err != nil || ip.Zone() != ""):
-		c.refuse(object.CodeInvalidValue, key, "needs an IP address or %s", object.HostGateway)
+		b.refuse(object.CodeInvalidValue, key, "needs an IP address or %s", object.HostGateway)
 	case err == nil && len(validation.IsDNS1123Subdomain(name)) == 0:
 		alias := corev1.HostAlias{IP: ip.Unmap().String(), Hostnames: []string{name}}
-		p.template.Spec.HostAliases = append(p.template.Spec.HostAliases, alias)
+		b.pod.template.Spec.HostAliases = append(b.pod.template.Spec.HostAliases, alias)
 	default:
-		if p.options.ExtraHosts == nil {
-			p.options.ExtraHosts = map[string][]string{}
-		}
-		p.options.ExtraHosts[name] = append(p.options.ExtraHosts[name], address)
+		options := &b.pod.options
+		options.ExtraHosts = withEntry(options.ExtraHosts, name, append(options.ExtraHosts[name], address))
 	}
 }

@@ -21,24 +21,24 @@ func networkLabel(n network) string {
 
 // addNetworkPolicy lets the project's Pods on a network accept connections from anybody but Compose services that are
 // not on it.
-func (c *converter) addNetworkPolicy(n network) {
+func (b *networkBuilder) addNetworkPolicy(n network) {
 	name := "network-" + n.title
 	if objectName(name) != name {
 		name = objectName(name + "-" + shortHash(name)) // a_b and a-b are two networks
 	}
-	p := newNetworkPolicy(c.meta(name), map[string]string{networkLabel(n): "true"})
+	p := newNetworkPolicy(b.meta(name), map[string]string{networkLabel(n): "true"})
 	p.Labels[object.ComposeNetworkLabel] = labelValue(n.title)
 	p.Annotations = map[string]string{object.BlocksExcludePodsAnnotation: "true"}
 	nodesAndClients := networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}}
 	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	p.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: append(peersOn(n), nodesAndClients)}}
-	c.add(p, n.key)
+	b.add(p, n.key)
 }
 
 // addServicePolicy opens the published ports of a service to all Pods, and keeps an internal service from reaching the
 // outside. A service without networks accepts nothing and reaches nothing.
-func (c *converter) addServicePolicy(s *service, networks []network, published []networkingv1.NetworkPolicyPort) {
-	p := newNetworkPolicy(c.ownedBy(s, objectName("service-"+s.name)), c.selector(s))
+func (b *networkBuilder) addServicePolicy(s *service, networks []network, published []networkingv1.NetworkPolicyPort) {
+	p := newNetworkPolicy(b.ownedBy(s, objectName("service-"+s.name)), b.selector(s))
 	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	switch {
 	case isInternal(s, networks):
@@ -46,10 +46,10 @@ func (c *converter) addServicePolicy(s *service, networks []network, published [
 		if len(networks) > 0 {
 			p.Spec.Egress = []networkingv1.NetworkPolicyEgressRule{{To: peersOn(networks...)}}
 		}
-		c.add(p, s.key.Child("networks"))
+		b.add(p, s.key.Child("networks"))
 	case len(published) > 0:
 		p.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{Ports: published}}
-		c.add(p, s.key.Child("ports"))
+		b.add(p, s.key.Child("ports"))
 	}
 }
 

@@ -2,8 +2,6 @@ package convert
 
 import (
 	_ "embed"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -60,17 +58,17 @@ var keyTable = sync.OnceValue(func() map[string]keyRow {
 })
 
 // checkKeys notes or refuses the keys that the table does not support, unless the conversion has already done so.
-func (c *converter) checkKeys() { c.checkKeysBelow(c.project.Tree, nil, "") }
+func (r *report) checkKeys() { r.checkKeysBelow(r.project.Tree, nil, "") }
 
-func (c *converter) checkKeysBelow(v *yamltree.Value, key project.Key, path string) {
+func (r *report) checkKeysBelow(v *yamltree.Value, key project.Key, path string) {
 	for i, item := range v.Items {
 		if v.Type == yamltree.List {
-			c.checkKeysBelow(item, key.Child(i), path)
+			r.checkKeysBelow(item, key.Child(i), path)
 			continue
 		}
 		name := v.Keys[i].Name
-		if path == "services." && c.serviceNamed(name) == nil {
-			continue // it does not run
+		if _, runs := r.project.Services[name]; path == "services." && !runs {
+			continue
 		}
 		step := name
 		if _, isName := keyTable()[path+"*"]; isName {
@@ -78,12 +76,12 @@ func (c *converter) checkKeysBelow(v *yamltree.Value, key project.Key, path stri
 		}
 		switch row, child := keyTable()[path+step], key.Child(name); {
 		case row.status == keySupported:
-			c.checkKeysBelow(item, child, path+step+".")
-		case row.status == 0 || isUnset(item) || c.isReported(child):
+			r.checkKeysBelow(item, child, path+step+".")
+		case row.status == 0 || isUnset(item) || r.isReported(child):
 		case row.status == keyNoEffect:
-			c.note(object.CodeNoEffect, child, "has no effect: %s", row.text)
+			r.note(object.CodeNoEffect, child, "has no effect: %s", row.text)
 		default:
-			c.refuse(object.CodeUnsupportedField, child, "is not supported: %s", row.text)
+			r.refuse(object.CodeUnsupportedField, child, "is not supported: %s", row.text)
 		}
 	}
 }
@@ -91,24 +89,4 @@ func (c *converter) checkKeysBelow(v *yamltree.Value, key project.Key, path stri
 // isUnset reports whether a value means the same as omitting its key.
 func isUnset(v *yamltree.Value) bool {
 	return len(v.Items) == 0 && (v.Type == yamltree.Null || v.Text == "" || v.Text == "false")
-}
-
-// isReported reports whether there is a problem or a note about a key, or a key below it.
-func (c *converter) isReported(key project.Key) bool {
-	return slices.ContainsFunc(c.reported, func(other project.Key) bool {
-		return len(other) >= len(key) && slices.Equal(other[:len(key)], key)
-	})
-}
-
-// written returns the value of a key as the files have it, or nil.
-func (c *converter) written(key project.Key) *yamltree.Value {
-	v := c.project.Tree
-	for _, step := range key {
-		if i, err := strconv.Atoi(step); err == nil && v != nil && v.Type == yamltree.List && i < len(v.Items) {
-			v = v.Items[i]
-		} else {
-			v = v.Get(step)
-		}
-	}
-	return v
 }

@@ -1,7 +1,6 @@
 package convert
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,48 +12,48 @@ import (
 )
 
 // setLabels gives the Pod a service's annotations, and the labels that a Pod can have.
-func (c *converter) setLabels(s *service) {
-	template := &s.pod.template
+func (b containerBuilder) setLabels() {
+	template := &b.pod.template
 	isNoted := false
-	for _, name := range slices.Sorted(maps.Keys(s.Labels)) {
+	for _, name := range sortedKeys(b.Labels) {
 		if isTraefikLabel(name) {
 			continue
 		}
 		if !isNoted {
-			c.note(object.CodeNoEffect, s.key.Child("labels", name), "containers do not get labels, so programs that "+
+			b.note(object.CodeNoEffect, b.key.Child("labels", name), "containers do not get labels, so programs that "+
 				"read them from Docker find none")
 			isNoted = true
 		}
-		key := s.key.Child("labels", name)
-		if _, isSet := template.Labels[name]; !isSet && isPodLabel(name, s.Labels[name]) && !c.project.IsSecret(key) {
-			template.Labels[name] = s.Labels[name]
-			s.pod.origins["metadata.labels["+name+"]"] = key
+		key := b.key.Child("labels", name)
+		if _, isSet := template.Labels[name]; !isSet && isPodLabel(name, b.Labels[name]) && !b.project.IsSecret(key) {
+			template.Labels[name] = b.Labels[name]
+			b.pod.origins["metadata.labels["+name+"]"] = key
 		}
 	}
-	c.setRestartTime(s)
-	for _, name := range slices.Sorted(maps.Keys(s.Annotations)) {
-		switch key := s.key.Child("annotations", name); {
-		case c.project.IsSecret(key):
-			c.refuse(object.CodeUnsupportedValue, key,
+	b.setRestartTime()
+	for _, name := range sortedKeys(b.Annotations) {
+		switch key := b.key.Child("annotations", name); {
+		case b.project.IsSecret(key):
+			b.refuse(object.CodeUnsupportedValue, key,
 				"has a value from .env, but annotations are not secret: write the value here")
 		case strings.Contains(name, ".mainstay.dev/"):
-			c.refuse(object.CodeUnsupportedValue, key, "is generated from the keys of the service: use those instead")
+			b.refuse(object.CodeUnsupportedValue, key, "is generated from the keys of the service: use those instead")
 		default:
-			template.Annotations[name] = s.Annotations[name]
-			s.pod.origins["metadata.annotations["+name+"]"] = key
+			template.Annotations[name] = b.Annotations[name]
+			b.pod.origins["metadata.annotations["+name+"]"] = key
 		}
 	}
 }
 
 // setRestartTime applies x-mainstay.restarted_at. The services of one Pod restart together.
-func (c *converter) setRestartTime(s *service) {
+func (b containerBuilder) setRestartTime() {
 	const annotation = "kubectl.kubernetes.io/restartedAt"
-	key := s.key.Child(project.ExtensionKey, "restarted_at")
-	switch at := c.project.ServiceSettings(s.Name).RestartedAt; {
-	case c.project.IsSecret(key):
-		c.refuse(object.CodeUnsupportedValue, key, "has a value from .env, but is not secret: write the value here")
-	case at > s.pod.template.Annotations[annotation]:
-		s.pod.template.Annotations[annotation], s.pod.origins["metadata.annotations["+annotation+"]"] = at, key
+	key := b.key.Child(project.ExtensionKey, "restarted_at")
+	switch at := b.project.ServiceSettings(b.Name).RestartedAt; {
+	case b.project.IsSecret(key):
+		b.refuse(object.CodeUnsupportedValue, key, "has a value from .env, but is not secret: write the value here")
+	case at > b.pod.template.Annotations[annotation]:
+		b.pod.template.Annotations[annotation], b.pod.origins["metadata.annotations["+annotation+"]"] = at, key
 	}
 }
 

@@ -2,7 +2,6 @@ package convert
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -12,7 +11,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -24,13 +22,14 @@ const filesChecksum = "checksum/files"
 // mounter is the state of addMounts.
 type mounter struct {
 	*converter
+	git   *fileReader
+	store *fileStore
+
 	named       map[string]*mount     // by key in volumes; nil if it is refused
 	directories map[string]*directory // by the name of the claim
-	fileSets    map[string]*fileSet   // by the name of the first object; nil if it is refused
 	mounts      map[*service][]mount  // without secrets and configs
-	files       int                   // in all fileSets
-	bytes       int
-	err         error // the first error of reading the repository
+
+	dockerVolumes map[string]object.DockerVolume // by claim
 }
 
 // mount is something that a container has at a path.
@@ -51,23 +50,25 @@ type mount struct {
 func (c *converter) addMounts(ctx context.Context) error {
 	m := &mounter{
 		converter:   c,
+		git:         &fileReader{report: c.report},
+		store:       &fileStore{c.output, map[string]*fileSet{}},
 		named:       map[string]*mount{},
 		directories: map[string]*directory{},
-		fileSets:    map[string]*fileSet{},
 		mounts:      map[*service][]mount{},
 	}
 	m.addNamedVolumes()
-	for _, s := range c.services {
+	for _, s := range c.all {
 		m.mountsOf(ctx, s)
 	}
-	for _, s := range c.services {
+	for _, s := range c.all {
 		mounts := slices.Concat(m.mounts[s], m.secretMounts(ctx, s), m.configMounts(ctx, s))
 		for _, mounted := range m.withNestedData(mounts) {
 			m.attach(s, mounted)
 		}
 	}
 	m.addDirectoryClaims()
-	return m.err
+	m.recordDockerVolumes()
+	return m.git.err
 }
 
 // mountsOf returns the volumes of a service, with those of volumes_from.
@@ -100,9 +101,9 @@ func hasTarget(mounts []mount, target string) bool {
 // inheritedMounts returns the mounts for an entry of volumes_from.
 func (m *mounter) inheritedMounts(ctx context.Context, key project.Key, entry string) []mount {
 	name, isReadOnly := strings.CutSuffix(strings.TrimSuffix(entry, ":rw"), ":ro")
-	from := m.serviceNamed(name)
+	from := m.all.named(name)
 	if from == nil {
-		from = m.sharedWith(name)
+		from = m.all.sharedWith(name)
 	}
 	if from == nil {
 		m.refuse(object.CodeUnsupportedValue, key, "names no service of this project: list the volumes under volumes")
@@ -169,7 +170,7 @@ func (m *mounter) withNestedData(mounts []mount) []mount {
 		if outer.files == nil || outer.relative == "" {
 			continue
 		}
-		for _, s := range m.services {
+		for _, s := range m.all {
 			for _, inner := range m.mounts[s] {
 				rest, isNested := cutDir(inner.relative, outer.relative)
 				inner.key, inner.target, inner.readOnly = outer.key, path.Join(outer.target, rest), outer.readOnly
@@ -215,16 +216,6 @@ func (m *mounter) attach(s *service, mounted mount) {
 		SubPath:   mounted.subPath,
 		ReadOnly:  mounted.readOnly || mounted.files != nil && mounted.options.Share == nil,
 	})
-}
-
-// failed reports whether reading a path has failed. A mistake in the repository is refused at key.
-func (m *mounter) failed(key project.Key, name string, err error) bool {
-	if mistake, ok := errors.AsType[*source.PathError](err); ok {
-		m.refuse(object.CodeInvalidFile, key, "%s: %s", object.Printable(m.displayPath(name)), mistake.Message)
-	} else if m.err == nil {
-		m.err = err
-	}
-	return err != nil
 }
 
 // volumeName returns a name for a Pod's volume that differs for each id.

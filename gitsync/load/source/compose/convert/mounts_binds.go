@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -32,7 +31,7 @@ type directory struct {
 // bindMount converts an entry of type bind.
 func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
 	bind := ptr.Deref(v.Bind, types.ServiceVolumeBind{CreateHostPath: true})
-	mounted, ok := hostMount(v.Source), m.isMountable(key, v.Source)
+	mounted, ok := hostMount(v.Source), m.git.isMountable(key, v.Source)
 	if ok && !path.IsAbs(v.Source) {
 		mounted, ok = m.relativeMount(ctx, key, v)
 	}
@@ -57,19 +56,6 @@ func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.Servic
 	return mounted, ok
 }
 
-// isMountable refuses a path that is neither the node's nor the repository's.
-func (m *mounter) isMountable(key project.Key, name string) bool {
-	switch {
-	case strings.HasPrefix(name, "~"):
-		m.refuse(object.CodeUnsupportedValue, key, "a node has no home directory for ~: write the absolute path")
-	case name == ".." || strings.HasPrefix(name, "../"):
-		m.refuse(object.CodeInvalidFile, key, "points outside the repository: write the absolute path on the node")
-	default:
-		return true
-	}
-	return false
-}
-
 func hostMount(name string) mount {
 	name = path.Clean(name)
 	mounted := mount{isData: !composeview.IsSystemPath(name)}
@@ -80,28 +66,28 @@ func hostMount(name string) mount {
 
 // relativeMount converts a relative path: into files if Git has some there, and otherwise into a place for data.
 func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
-	entry, err := m.find(ctx, v.Source)
+	entry, err := m.git.find(ctx, v.Source)
 	missing, _ := errors.AsType[*source.PathError](err)
 	if missing != nil && missing.NotExist {
 		return m.missingMount(key, v, entry)
 	}
-	if m.failed(key, v.Source, err) {
+	if m.git.failed(key, v.Source, err) {
 		return mount{}, false
 	}
-	entries, ok := m.listFiles(ctx, key, entry)
+	entries, ok := m.git.listFiles(ctx, key, entry)
 	if !ok {
 		return mount{}, false
 	}
 	if entry.Mode == filetree.ModeDir && !slices.ContainsFunc(entries, isContent) {
 		for _, e := range entries { // a plan's upload needs them, to tell the directory from a missing path
 			_, err := m.project.Repository.ID(ctx, e)
-			ok = ok && !m.failed(key, e.Path, err)
+			ok = ok && !m.git.failed(key, e.Path, err)
 		}
 		return m.dataMount(key, v.Source), ok
 	}
-	name := "files." + uniqueName(m.displayPath(v.Source))
-	set := m.once(name, func() *fileSet {
-		return m.storeFiles(key, name, nil, m.readFiles(ctx, key, entry, entries)...)
+	name := "files." + uniqueName(m.git.displayPath(v.Source))
+	set := m.store.once(name, func() *fileSet {
+		return m.store.storeFiles(key, name, nil, m.git.readFiles(ctx, key, entry, entries)...)
 	})
 	if set == nil {
 		return mount{}, false
@@ -110,7 +96,7 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 		m.note(object.CodeSubstituted, key, "files of Git are mounted read-only: add :ro, or mount a volume where the "+
 			"service writes")
 	}
-	mounted := set.mount(volumeName("files--", m.displayPath(v.Source)))
+	mounted := set.mount(volumeName("files--", m.git.displayPath(v.Source)))
 	mounted.relative = v.Source
 	return mounted, true
 }
@@ -122,7 +108,7 @@ func isContent(e filetree.Entry) bool {
 
 // missingMount converts a relative path that Git does not have. entry is where the search has ended.
 func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, entry filetree.Entry) (mount, bool) {
-	name := object.Printable(m.displayPath(v.Source))
+	name := object.Printable(m.git.displayPath(v.Source))
 	switch {
 	case m.project.Settings().Directory != "":
 	case v.Bind != nil && !bool(v.Bind.CreateHostPath):
@@ -142,7 +128,7 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 // dataMount returns the mount of a relative path that holds data. All paths that begin with the same directory share
 // a claim. So nested paths see the same files, and no claim depends on what else is mounted.
 func (m *mounter) dataMount(key project.Key, name string) mount {
-	relative := m.displayPath(name)
+	relative := m.git.displayPath(name)
 	if hostPath, ok := m.directoryPath(key, name); ok {
 		mounted := hostMount(hostPath)
 		mounted.volume.Name, mounted.relative = volumeName(object.ComposeDirectoryPrefix, relative), name
@@ -168,23 +154,4 @@ func (m *mounter) addDirectoryClaims() {
 		claim, _ := m.addClaim(d.key, name, "")
 		claim.Annotations[object.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
 	}
-}
-
-// find is Repository.Find for the paths of a Project, whose root is a dot.
-func (m *mounter) find(ctx context.Context, name string) (filetree.Entry, error) {
-	if name == "." {
-		name = ""
-	}
-	return m.project.Repository.Find(ctx, name)
-}
-
-// displayPath returns a path of the repository relative to the project, such as ./data. It stays the same when the
-// project moves.
-func (m *mounter) displayPath(name string) string {
-	relative, _ := filepath.Rel("/"+m.project.Dir, "/"+name) // both are absolute
-	relative = filepath.ToSlash(relative)
-	if relative == "." || relative == ".." || strings.HasPrefix(relative, "../") {
-		return relative
-	}
-	return "./" + relative
 }

@@ -2,8 +2,10 @@ package convert
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -31,29 +33,36 @@ type file struct {
 	isSecret     bool
 }
 
+// fileReader reads the files of Git that a project mounts.
+type fileReader struct {
+	*report
+	files, bytes int   // read so far
+	err          error // the first error of reading the repository
+}
+
 // listFiles returns a file, or the files and links below a directory. ok is false if they are refused.
-func (m *mounter) listFiles(
+func (r *fileReader) listFiles(
 	ctx context.Context, key project.Key, root filetree.Entry,
 ) (files []filetree.Entry, ok bool) {
 	for pending, seen := []filetree.Entry{root}, 0; len(pending) > 0; pending = pending[1:] {
 		var err error
 		switch e := pending[0]; {
 		case len(files) > maxMountedFiles || seen > limits.Entries:
-			m.refuseTooMuch(key)
+			r.refuseTooMuch(key)
 			return nil, false
 		case e.Mode == filetree.ModeFile || e.Mode == filetree.ModeSymlink:
 			files = append(files, e)
 		case e.Mode == filetree.ModeSubmodule:
 			err = &source.PathError{Message: "is a submodule, and submodules are not followed: copy what you need"}
 		case e.Mode == filetree.ModeIgnored:
-			m.note(object.CodeSuspiciousValue, key, "Git ignores some files in %s, so the service does not get them",
-				object.Printable(m.displayPath(root.Path)))
+			r.note(object.CodeSuspiciousValue, key, "Git ignores some files in %s, so the service does not get them",
+				object.Printable(r.displayPath(root.Path)))
 		case e.Mode == filetree.ModeDir:
 			var entries []filetree.Entry
-			entries, err = m.listDir(ctx, e)
+			entries, err = r.listDir(ctx, e)
 			pending, seen = append(pending, entries...), seen+len(entries)
 		}
-		if m.failed(key, pending[0].Path, err) {
+		if r.failed(key, pending[0].Path, err) {
 			return nil, false
 		}
 	}
@@ -61,8 +70,8 @@ func (m *mounter) listFiles(
 }
 
 // listDir returns the entries of a directory, unless one has a name that a node must not write.
-func (m *mounter) listDir(ctx context.Context, dir filetree.Entry) (entries []filetree.Entry, _ error) {
-	all, err := m.project.Repository.List(ctx, dir)
+func (r *fileReader) listDir(ctx context.Context, dir filetree.Entry) (entries []filetree.Entry, _ error) {
+	all, err := r.project.Repository.List(ctx, dir)
 	for _, e := range all {
 		name, _ := cutDir(e.Path, filetree.OrDot(dir.Path))
 		if name == ".git" { // only on disk
@@ -76,28 +85,28 @@ func (m *mounter) listDir(ctx context.Context, dir filetree.Entry) (entries []fi
 	return entries, err
 }
 
-func (m *mounter) refuseTooMuch(key project.Key) {
-	m.refuse(object.CodeLimitExceeded, key, "a project can mount at most %d files of Git, with %d MiB in all: "+
+func (r *fileReader) refuseTooMuch(key project.Key) {
+	r.refuse(object.CodeLimitExceeded, key, "a project can mount at most %d files of Git, with %d MiB in all: "+
 		"mount less, or put the files into the image", maxMountedFiles, maxMountedBytes>>20)
 }
 
 // readFiles reads the entries that listFiles has returned for root. It returns nil if one is refused.
-func (m *mounter) readFiles(
+func (r *fileReader) readFiles(
 	ctx context.Context, key project.Key, root filetree.Entry, entries []filetree.Entry,
 ) (files []file) {
-	declared := m.secretFiles()
+	declared := r.secretFiles()
 	for _, e := range entries {
-		f := file{display: m.displayPath(e.Path), isExecutable: e.Executable, isLink: e.Mode == filetree.ModeSymlink}
+		f := file{display: r.displayPath(e.Path), isExecutable: e.Executable, isLink: e.Mode == filetree.ModeSymlink}
 		if e != root {
 			f.path, _ = cutDir(e.Path, filetree.OrDot(root.Path))
 		}
 		f.isSecret = slices.Contains(declared, e.Path)
-		if m.failed(key, e.Path, m.readFile(ctx, key, e, &f)) {
+		if r.failed(key, e.Path, r.readFile(ctx, key, e, &f)) {
 			return nil
 		}
-		m.files, m.bytes = m.files+1, m.bytes+len(f.data)
-		if m.files > maxMountedFiles || m.bytes > maxMountedBytes {
-			m.refuseTooMuch(key)
+		r.files, r.bytes = r.files+1, r.bytes+len(f.data)
+		if r.files > maxMountedFiles || r.bytes > maxMountedBytes {
+			r.refuseTooMuch(key)
 			return nil
 		}
 		files = append(files, f)
@@ -107,13 +116,13 @@ func (m *mounter) readFiles(
 
 // readFile sets a file's data, and whether it is secret. A SOPS file is decrypted only if the project names it: a
 // folder may hold the files of other projects.
-func (m *mounter) readFile(ctx context.Context, key project.Key, e filetree.Entry, f *file) (err error) {
+func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.Entry, f *file) (err error) {
 	isEncrypted := false
 	if !f.isLink && (f.path == "" || f.isSecret) {
-		f.data, isEncrypted, err = m.project.ReadFile(ctx, e.Path)
-	} else if f.data, err = m.project.Repository.Read(ctx, e); err == nil && encrypted.IsEncrypted(f.data) {
+		f.data, isEncrypted, err = r.project.ReadFile(ctx, e.Path)
+	} else if f.data, err = r.project.Repository.Read(ctx, e); err == nil && encrypted.IsEncrypted(f.data) {
 		isEncrypted = true
-		m.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
+		r.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
 			"by itself", object.Printable(f.display))
 	}
 	f.isSecret = f.isSecret || isEncrypted || secretFileName().MatchString(f.display) || hasCredentials(f.data)
@@ -127,18 +136,80 @@ func (m *mounter) readFile(ctx context.Context, key project.Key, e filetree.Entr
 func leaves(dir, name string) bool { return strings.HasPrefix(path.Join(dir, name)+"/", "../") }
 
 // secretFiles returns the paths of the files that the project uses for variables and secrets.
-func (m *mounter) secretFiles() []string {
-	paths := []string{path.Join(m.project.Dir, ".env")}
-	for _, name := range m.project.Settings().EnvFile {
-		paths = append(paths, path.Join(m.project.Dir, name))
+func (r *fileReader) secretFiles() []string {
+	paths := []string{path.Join(r.project.Dir, ".env")}
+	for _, name := range r.project.Settings().EnvFile {
+		paths = append(paths, path.Join(r.project.Dir, name))
 	}
-	for _, s := range m.project.AllServices() {
+	for _, s := range r.project.AllServices() {
 		for _, envFile := range s.EnvFiles {
 			paths = append(paths, envFile.Path)
 		}
 	}
-	for _, secret := range m.project.Secrets {
+	for _, secret := range r.project.Secrets {
 		paths = append(paths, secret.File)
 	}
 	return paths
+}
+
+// readPath returns the files at a path that Git must have, or nil if it is refused.
+func (r *fileReader) readPath(ctx context.Context, key project.Key, name string) []file {
+	if !r.isMountable(key, name) {
+		return nil
+	}
+	entry, err := r.find(ctx, name)
+	if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist {
+		err = &source.PathError{Message: "Git has no such file: commit it, encrypted with SOPS if it is secret, " +
+			"or write its absolute path on the node"}
+	}
+	if r.failed(key, name, err) {
+		return nil
+	}
+	entries, ok := r.listFiles(ctx, key, entry)
+	if ok && len(entries) == 0 {
+		r.refuse(object.CodeInvalidFile, key, "is an empty directory: commit its files")
+	}
+	return r.readFiles(ctx, key, entry, entries)
+}
+
+// find is Repository.Find for the paths of a Project, whose root is a dot.
+func (r *fileReader) find(ctx context.Context, name string) (filetree.Entry, error) {
+	if name == "." {
+		name = ""
+	}
+	return r.project.Repository.Find(ctx, name)
+}
+
+// displayPath returns a path of the repository relative to the project, such as ./data. It stays the same when the
+// project moves.
+func (r *fileReader) displayPath(name string) string {
+	relative, _ := filepath.Rel("/"+r.project.Dir, "/"+name) // both are absolute
+	relative = filepath.ToSlash(relative)
+	if relative == "." || relative == ".." || strings.HasPrefix(relative, "../") {
+		return relative
+	}
+	return "./" + relative
+}
+
+// isMountable refuses a path that is neither the node's nor the repository's.
+func (r *fileReader) isMountable(key project.Key, name string) bool {
+	switch {
+	case strings.HasPrefix(name, "~"):
+		r.refuse(object.CodeUnsupportedValue, key, "a node has no home directory for ~: write the absolute path")
+	case name == ".." || strings.HasPrefix(name, "../"):
+		r.refuse(object.CodeInvalidFile, key, "points outside the repository: write the absolute path on the node")
+	default:
+		return true
+	}
+	return false
+}
+
+// failed reports whether reading a path has failed. A mistake in the repository is refused at key.
+func (r *fileReader) failed(key project.Key, name string, err error) bool {
+	if mistake, ok := errors.AsType[*source.PathError](err); ok {
+		r.refuse(object.CodeInvalidFile, key, "%s: %s", object.Printable(r.displayPath(name)), mistake.Message)
+	} else if r.err == nil {
+		r.err = err
+	}
+	return err != nil
 }

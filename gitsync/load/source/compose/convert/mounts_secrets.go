@@ -61,7 +61,7 @@ func (m *mounter) referenceMounts(
 		if ref.UID != "" || ref.GID != "" || ref.Mode != nil {
 			m.note(object.CodeNoEffect, key, "uid, gid and mode have no effect on a file of the node")
 		}
-	} else if set := m.once(o.key.String(), func() *fileSet { return m.storeFileObject(ctx, o) }); set != nil {
+	} else if set := m.store.once(o.key.String(), func() *fileSet { return m.storeFileObject(ctx, o) }); set != nil {
 		id := ref.Source + "/" + ref.UID + "/" + ref.GID // containers of one Pod may differ
 		if ref.Mode != nil {
 			id += "/" + strconv.FormatInt(int64(*ref.Mode), 8)
@@ -79,8 +79,9 @@ func (m *mounter) fileOnNode(ctx context.Context, o fileObject) (string, bool) {
 	if o.File == "" || path.IsAbs(o.File) || m.project.Settings().Directory == "" {
 		return o.File, path.IsAbs(o.File)
 	}
-	_, err := m.find(ctx, o.File)
-	if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist && m.isMountable(o.key, o.File) {
+	_, err := m.git.find(ctx, o.File)
+	missing, ok := errors.AsType[*source.PathError](err)
+	if ok && missing.NotExist && m.git.isMountable(o.key, o.File) {
 		return m.directoryPath(o.key.Child("file"), o.File)
 	}
 	return "", false
@@ -137,7 +138,7 @@ func (m *mounter) storeFileObject(ctx context.Context, o fileObject) *fileSet {
 	for i := range files {
 		files[i].isSecret = files[i].isSecret || o.isSecret
 	}
-	set := m.storeFiles(key, name, map[string]string{label: labelValue(o.key[1])}, files...)
+	set := m.store.storeFiles(key, name, map[string]string{label: labelValue(o.key[1])}, files...)
 	if set != nil && o.File == "" {
 		set.projected.DefaultMode = ptr.To[int32](inlineMode)
 	}
@@ -148,7 +149,7 @@ func (m *mounter) storeFileObject(ctx context.Context, o fileObject) *fileSet {
 func (m *mounter) readFileObject(ctx context.Context, o fileObject) (project.Key, []file) {
 	if o.File != "" {
 		key := o.key.Child("file")
-		return key, m.readPath(ctx, key, o.File)
+		return key, m.git.readPath(ctx, key, o.File)
 	}
 	key, content := o.key.Child("content"), file{display: o.key.String(), data: []byte(o.Content)}
 	if o.Environment != "" {
@@ -156,26 +157,6 @@ func (m *mounter) readFileObject(ctx context.Context, o fileObject) (project.Key
 	}
 	content.isSecret = m.project.IsSecret(key) || hasCredentials(content.data)
 	return key, []file{content}
-}
-
-// readPath returns the files at a path that Git must have, or nil if it is refused.
-func (m *mounter) readPath(ctx context.Context, key project.Key, name string) []file {
-	if !m.isMountable(key, name) {
-		return nil
-	}
-	entry, err := m.find(ctx, name)
-	if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist {
-		err = &source.PathError{Message: "Git has no such file: commit it, encrypted with SOPS if it is secret, " +
-			"or write its absolute path on the node"}
-	}
-	if m.failed(key, name, err) {
-		return nil
-	}
-	entries, ok := m.listFiles(ctx, key, entry)
-	if ok && len(entries) == 0 {
-		m.refuse(object.CodeInvalidFile, key, "is an empty directory: commit its files")
-	}
-	return m.readFiles(ctx, key, entry, entries)
 }
 
 // externalFiles refers to the Secret or ConfigMap that a manifest declares. Its key is the name that Compose uses.

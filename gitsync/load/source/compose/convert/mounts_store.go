@@ -43,6 +43,12 @@ type fileSet struct {
 	checksum  string // of the files that are not secret
 }
 
+// fileStore puts files into ConfigMaps and Secrets.
+type fileStore struct {
+	*output
+	fileSets map[string]*fileSet // by the name of the first object; nil if it is refused
+}
+
 // chunk is the content of one ConfigMap or Secret.
 type chunk struct {
 	data  map[string][]byte
@@ -51,22 +57,22 @@ type chunk struct {
 	size  int
 }
 
-func (s *fileSet) mount(volume string) mount {
-	mounted := mount{files: s, subPath: contentPath}
-	mounted.volume.Name, mounted.volume.Projected = volume, &s.projected
+func (set *fileSet) mount(volume string) mount {
+	mounted := mount{files: set, subPath: contentPath}
+	mounted.volume.Name, mounted.volume.Projected = volume, &set.projected
 	return mounted
 }
 
 // once returns the fileSet of a name, and calls store only the first time.
-func (m *mounter) once(name string, store func() *fileSet) *fileSet {
-	if _, known := m.fileSets[name]; !known {
-		m.fileSets[name] = store()
+func (s *fileStore) once(name string, store func() *fileSet) *fileSet {
+	if _, known := s.fileSets[name]; !known {
+		s.fileSets[name] = store()
 	}
-	return m.fileSets[name]
+	return s.fileSets[name]
 }
 
 // storeFiles adds the ConfigMaps and Secrets that hold files. It returns nil if there are no files.
-func (m *mounter) storeFiles(key project.Key, name string, labels map[string]string, files ...file) *fileSet {
+func (s *fileStore) storeFiles(key project.Key, name string, labels map[string]string, files ...file) *fileSet {
 	if len(files) == 0 {
 		return nil
 	}
@@ -84,17 +90,17 @@ func (m *mounter) storeFiles(key project.Key, name string, labels map[string]str
 		}
 	}
 	for i, c := range public {
-		set.projected.Sources = append(set.projected.Sources, m.addConfigMap(key, m.chunkMeta(name, i, labels, c), c))
+		set.projected.Sources = append(set.projected.Sources, s.addConfigMap(key, s.chunkMeta(name, i, labels, c), c))
 	}
 	for i, c := range secret {
-		set.projected.Sources = append(set.projected.Sources, m.addFileSecret(key, m.chunkMeta(name, i, labels, c), c))
+		set.projected.Sources = append(set.projected.Sources, s.addFileSecret(key, s.chunkMeta(name, i, labels, c), c))
 	}
 	return set
 }
 
 // pack adds a file to the last of the chunks, or to new ones. A large file is split, unless that could cut through a
 // placeholder.
-func (s *fileSet) pack(chunks []*chunk, f file) []*chunk {
+func (set *fileSet) pack(chunks []*chunk, f file) []*chunk {
 	whole, parts := path.Join(contentPath, f.path), [][]byte{f.data}
 	if len(f.data) > maxChunkBytes && !encrypted.HasPlaceholder(string(f.data)) {
 		parts = slices.Collect(slices.Chunk(f.data, maxChunkBytes))
@@ -104,7 +110,7 @@ func (s *fileSet) pack(chunks []*chunk, f file) []*chunk {
 		if len(parts) > 1 {
 			item.Key = fmt.Sprintf("%s.%d", uniqueName(f.display), i+1)
 			item.Path = "parts/" + item.Key
-			s.options.Joined = withEntry(s.options.Joined, whole, append(s.options.Joined[whole], item.Path))
+			set.options.Joined = withEntry(set.options.Joined, whole, append(set.options.Joined[whole], item.Path))
 		}
 		if f.isExecutable {
 			item.Mode = ptr.To[int32](executableMode)
@@ -132,32 +138,32 @@ func dataKey(f file) string {
 	return uniqueName(name)
 }
 
-func (m *mounter) chunkMeta(name string, index int, labels map[string]string, c *chunk) metav1.ObjectMeta {
+func (s *fileStore) chunkMeta(name string, index int, labels map[string]string, c *chunk) metav1.ObjectMeta {
 	if index > 0 {
 		name = fmt.Sprintf("%s.%d", name, index+1)
 	}
-	meta := m.meta(name)
+	meta := s.meta(name)
 	maps.Copy(meta.Labels, labels)
 	paths, _ := json.Marshal(c.paths)
 	meta.Annotations = map[string]string{object.ComposeFilesAnnotation: string(paths)}
 	return meta
 }
 
-func (m *mounter) addConfigMap(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
+func (s *fileStore) addConfigMap(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
 	configMap := &corev1.ConfigMap{ObjectMeta: meta}
 	configMap.APIVersion, configMap.Kind = "v1", "ConfigMap"
 	configMap.Data, configMap.BinaryData = c.split()
-	m.add(configMap, key)
+	s.add(configMap, key)
 	projection := &corev1.ConfigMapProjection{Items: c.items}
 	projection.Name = meta.Name
 	return corev1.VolumeProjection{ConfigMap: projection}
 }
 
-func (m *mounter) addFileSecret(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
+func (s *fileStore) addFileSecret(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
 	secret := &corev1.Secret{ObjectMeta: meta}
 	secret.APIVersion, secret.Kind = "v1", "Secret"
 	secret.StringData, secret.Data = c.split()
-	m.add(secret, key)
+	s.add(secret, key)
 	return secretProjection(meta.Name, c.items)
 }
 

@@ -2,7 +2,6 @@ package convert
 
 import (
 	"cmp"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -47,7 +46,8 @@ func (m *mounter) addNamedVolumes() {
 func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConfig) *mount {
 	claim, o := m.addClaim(key, name, key[1])
 	claim.Labels[object.ComposeVolumeLabel] = labelValue(key[1])
-	m.applyVolumeSettings(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey], claim, o)
+	settings := claimSettings{m.report, m.all, claim, o.Origins}
+	settings.apply(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey])
 	return &mount{volume: claimVolume(name, name)}
 }
 
@@ -59,7 +59,7 @@ func (m *mounter) addClaim(key project.Key, name, volume string) (*corev1.Persis
 	claim.Spec.StorageClassName = ptr.To(object.DefaultStorageClass)
 	claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(nominalSize)}
-	m.adoptVolume(&claim.ObjectMeta, volume)
+	m.adoptVolume(name, volume)
 	return claim, m.add(claim, key)
 }
 
@@ -137,7 +137,7 @@ func (m *mounter) driverMount(key project.Key, name string, v types.VolumeConfig
 
 // countUsers returns how many containers mount a named volume.
 func (m *mounter) countUsers(volume string) (n int) {
-	for _, s := range m.services {
+	for _, s := range m.all {
 		for _, v := range s.Volumes {
 			if v.Type == types.VolumeTypeVolume && v.Source == volume {
 				n += s.GetScale()
@@ -153,91 +153,12 @@ func (m *mounter) shareMount(key project.Key, name string, options map[string]st
 	at := key.Child("driver_opts", "o")
 	content := file{data: []byte(options["o"] + "\n"), display: at.String()}
 	content.isSecret = m.project.IsSecret(at) || secretMountOption().MatchString(options["o"])
-	set := m.storeFiles(at, "volume."+name, map[string]string{object.ComposeVolumeLabel: labelValue(key[1])}, content)
+	labels := map[string]string{object.ComposeVolumeLabel: labelValue(key[1])}
+	set := m.store.storeFiles(at, "volume."+name, labels, content)
 	if set == nil {
 		return nil
 	}
 	mounted := set.mount(name)
 	mounted.options.Share = &object.Share{Type: options["type"], Device: options["device"]}
 	return &mounted
-}
-
-// backupSettings are the annotations for the keys of a volume's x-mainstay.backup.
-var backupSettings = map[string]string{
-	"schedule": object.BackupScheduleAnnotation,
-	"before":   object.BackupBeforeAnnotation,
-	"after":    object.BackupAfterAnnotation,
-	"dump":     object.BackupDumpAnnotation,
-	"service":  object.BackupContainerAnnotation,
-	"stop":     object.BackupStopAnnotation,
-}
-
-// applyVolumeSettings applies a volume's x-mainstay to its claim. The validation of claims checks the values.
-func (m *mounter) applyVolumeSettings(key project.Key, value any, claim *corev1.PersistentVolumeClaim, o *Object) {
-	settings, ok := value.(map[string]any)
-	if !ok && value != nil {
-		m.refuse(object.CodeInvalidValue, key, "must be a map with backup, move, size or class")
-	}
-	for _, name := range sortedKeys(settings) {
-		at := key.Child(name)
-		backup, isMap := settings[name].(map[string]any)
-		switch {
-		case name == "backup" && isMap:
-			m.applyBackupSettings(at, backup, claim, o)
-		case name == "backup":
-			m.annotateClaim(at, object.BackupAnnotation, settings[name], claim, o)
-		case name == "move":
-			m.annotateClaim(at, object.MoveAnnotation, settings[name], claim, o)
-		case name == "class":
-			claim.Spec.StorageClassName, o.Origins["spec.storageClassName"] = ptr.To(fmt.Sprint(settings[name])), at
-		case name == "size":
-			size, err := resource.ParseQuantity(fmt.Sprint(settings[name]))
-			if err != nil || size.Cmp(resource.MustParse("1Mi")) < 0 {
-				m.refuse(object.CodeInvalidValue, at, "must be a size of at least 1Mi, such as 10Gi")
-				continue
-			}
-			claim.Spec.Resources.Requests[corev1.ResourceStorage], o.Origins["spec.resources"] = size, at
-			delete(claim.Annotations, object.SizeAnnotation)
-		default:
-			m.refuse(object.CodeUnknownField, at, "is unknown: use backup, move, size or class")
-		}
-	}
-}
-
-func (m *mounter) applyBackupSettings(
-	key project.Key, settings map[string]any, claim *corev1.PersistentVolumeClaim, o *Object,
-) {
-	for _, name := range sortedKeys(settings) {
-		at, value := key.Child(name), settings[name]
-		if name == "service" {
-			s := m.serviceNamed(fmt.Sprint(value))
-			if s == nil {
-				m.refuse(object.CodeUndeclaredReference, at, "names no service of this project")
-				continue
-			}
-			value = s.name
-		}
-		if annotation := backupSettings[name]; annotation != "" {
-			m.annotateClaim(at, annotation, value, claim, o)
-		} else {
-			m.refuse(object.CodeUnknownField, at, "is unknown: use %s", strings.Join(sortedKeys(backupSettings), ", "))
-		}
-	}
-}
-
-func (m *mounter) annotateClaim(
-	key project.Key, annotation string, value any, claim *corev1.PersistentVolumeClaim, o *Object,
-) {
-	if m.project.IsSecret(key) {
-		m.refuse(object.CodeInvalidValue, key, "uses a variable of .env, but this setting is public: "+
-			"write $$NAME to use a variable of the container")
-		return
-	}
-	switch value.(type) {
-	case string, bool:
-		claim.Annotations[annotation] = fmt.Sprint(value)
-		o.Origins["metadata.annotations["+annotation+"]"] = key
-	default:
-		m.refuse(object.CodeInvalidValue, key, "must be text, true or false")
-	}
 }

@@ -2,11 +2,8 @@ package convert
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -29,34 +26,48 @@ type network struct {
 	hasNames   bool
 }
 
+// networkBuilder is the state of addNetworks.
+type networkBuilder struct {
+	*report
+	*output
+	all  serviceList
+	used map[string]network // by title
+}
+
 // addNetworks converts networks, names and ports.
 func (c *converter) addNetworks() {
-	used := map[string]network{}
-	for _, s := range c.services {
-		networks := c.networksOf(s.pod.owner)
-		c.checkStaticAddresses(s)
-		c.addNames(s, networks)
-		if s != s.pod.owner {
-			c.checkGuestNetwork(s)
-			continue
-		}
-		for _, n := range networks {
-			used[n.title] = n
-			s.pod.template.Labels[networkLabel(n)] = "true"
-		}
-		c.setNetworkMode(s)
-		c.setResolver(s)
-		c.setExtraHosts(s)
-		c.addServicePolicy(s, networks, c.addPorts(s, networks))
+	b := &networkBuilder{c.report, c.output, c.all, map[string]network{}}
+	for _, s := range c.all {
+		b.connect(s)
 	}
-	for _, title := range slices.Sorted(maps.Keys(used)) {
-		c.checkNetwork(used[title])
-		c.addNetworkPolicy(used[title])
+	for _, title := range sortedKeys(b.used) {
+		b.checkNetwork(b.used[title])
+		b.addNetworkPolicy(b.used[title])
 	}
 }
 
+// connect puts a service on its networks.
+func (b *networkBuilder) connect(s *service) {
+	networks := b.networksOf(s.pod.owner)
+	b.checkStaticAddresses(s)
+	b.addNames(s, networks)
+	if s != s.pod.owner {
+		b.checkGuestNetwork(s)
+		return
+	}
+	for _, n := range networks {
+		b.used[n.title] = n
+		s.pod.template.Labels[networkLabel(n)] = "true"
+	}
+	b.setNetworkMode(s)
+	resolver := resolverBuilder{b.report, s}
+	resolver.setResolver()
+	resolver.setExtraHosts()
+	b.addServicePolicy(s, networks, portBuilder{b.report, b.output, s}.addPorts(networks))
+}
+
 // networksOf returns the networks of a service that has its own Pod, in the order in which names are looked up.
-func (c *converter) networksOf(s *service) (networks []network) {
+func (b *networkBuilder) networksOf(s *service) (networks []network) {
 	switch mode := s.NetworkMode; {
 	case mode == modeBridge || mode == "default":
 		return []network{{key: s.key.Child("network_mode"), title: "network_mode " + modeBridge, name: modeBridge}}
@@ -68,8 +79,8 @@ func (c *converter) networksOf(s *service) (networks []network) {
 		return []network{n}
 	}
 	for _, title := range s.NetworksByPriority() {
-		config := c.project.Networks[title]
-		ownName := c.project.Name + "_" + title
+		config := b.project.Networks[title]
+		ownName := b.project.Name + "_" + title
 		n := network{key: project.Key{"networks", title}, title: title, name: cmp.Or(config.Name, ownName)}
 		n.isInternal, n.isShared = config.Internal, bool(config.External) || n.name != ownName
 		n.hasNames = n.name != modeBridge
@@ -83,50 +94,50 @@ func isInternal(s *service, networks []network) bool {
 	return s.NetworkMode != modeHost && !slices.ContainsFunc(networks, func(n network) bool { return !n.isInternal })
 }
 
-func (c *converter) setNetworkMode(s *service) {
+func (b *networkBuilder) setNetworkMode(s *service) {
 	if s.NetworkMode == modeHost {
 		s.pod.template.Spec.HostNetwork = true
 		s.pod.origins["spec.hostNetwork"] = s.key.Child("network_mode")
 		return
 	}
-	if strings.Contains(s.NetworkMode, ":") && c.sharedWith(s.NetworkMode) == nil {
+	if strings.Contains(s.NetworkMode, ":") && b.all.sharedWith(s.NetworkMode) == nil {
 		const text = "names no enabled service of this project: move that service into it, and write service:NAME"
-		c.refuse(object.CodeUndeclaredReference, s.key.Child("network_mode"), text)
+		b.refuse(object.CodeUndeclaredReference, s.key.Child("network_mode"), text)
 	}
 	s.pod.options.DockerDNS = true
 }
 
 // checkGuestNetwork refuses what Docker refuses for a container in another one's network.
-func (c *converter) checkGuestNetwork(s *service) {
+func (b *networkBuilder) checkGuestNetwork(s *service) {
 	isSet := func(field string) bool {
-		v := c.written(s.key.Child(field))
+		v := b.valueAt(s.key.Child(field))
 		return v != nil && !isUnset(v)
 	}
 	for _, field := range []string{"ports", "dns", "extra_hosts", "links", "external_links"} {
 		if isSet(field) {
 			const text = "cannot be set for a service that uses the network of %s: move it there"
-			c.refuse(object.CodeInvalidValue, s.key.Child(field), text, s.pod.owner.Name)
+			b.refuse(object.CodeInvalidValue, s.key.Child(field), text, s.pod.owner.Name)
 		}
 	}
 	for _, field := range []string{"dns_search", "dns_opt"} {
 		if isSet(field) {
-			c.note(object.CodeNoEffect, s.key.Child(field), "has no effect: the settings of %s apply", s.pod.owner.Name)
+			b.note(object.CodeNoEffect, s.key.Child(field), "has no effect: the settings of %s apply", s.pod.owner.Name)
 		}
 	}
 }
 
 // checkStaticAddresses refuses an ipv4_address that the project relies on.
-func (c *converter) checkStaticAddresses(s *service) {
-	for _, title := range slices.Sorted(maps.Keys(s.Networks)) {
+func (b *networkBuilder) checkStaticAddresses(s *service) {
+	for _, title := range sortedKeys(s.Networks) {
 		attachment := s.Networks[title]
 		if attachment == nil || attachment.Ipv4Address == "" {
 			continue
 		}
-		for _, user := range c.services {
-			if field := c.fieldWithAddress(user, attachment.Ipv4Address); field != "" {
+		for _, user := range b.all {
+			if field := b.fieldWithAddress(user, attachment.Ipv4Address); field != "" {
 				const text = "the node assigns the address, but %s relies on this one: use the service's name there"
 				key := s.key.Child("networks", title, "ipv4_address")
-				c.refuse(object.CodeUnsupportedField, key, text, user.key.Child(field))
+				b.refuse(object.CodeUnsupportedField, key, text, user.key.Child(field))
 				break
 			}
 		}
@@ -135,13 +146,13 @@ func (c *converter) checkStaticAddresses(s *service) {
 
 // fieldWithAddress returns a field of a service that contains an IPv4 address, or "". It skips secret values, which
 // could otherwise be guessed.
-func (c *converter) fieldWithAddress(s *service, address string) string {
+func (b *networkBuilder) fieldWithAddress(s *service, address string) string {
 	has := func(texts ...string) bool {
 		isSeparator := func(r rune) bool { return r != '.' && (r < '0' || r > '9') }
 		return slices.Contains(strings.FieldsFunc(strings.Join(texts, " "), isSeparator), address)
 	}
 	for name, value := range s.Environment {
-		if value != nil && !c.project.IsSecret(s.key.Child("environment", name)) && has(*value) {
+		if value != nil && !b.project.IsSecret(s.key.Child("environment", name)) && has(*value) {
 			return "environment"
 		}
 	}
@@ -150,7 +161,7 @@ func (c *converter) fieldWithAddress(s *service, address string) string {
 		return "dns"
 	case has(s.ExtraHosts.AsList(" ")...):
 		return "extra_hosts"
-	case has(s.Command...) && !c.project.IsSecret(s.key.Child("command")):
+	case has(s.Command...) && !b.project.IsSecret(s.key.Child("command")):
 		return "command"
 	}
 	return ""
@@ -165,29 +176,22 @@ var restrictingOptions = map[string]struct{ harmless, remedy string }{
 }
 
 // checkNetwork refuses the settings of a network that only Docker's drivers have.
-func (c *converter) checkNetwork(n network) {
-	config := c.project.Networks[n.title]
+func (b *networkBuilder) checkNetwork(n network) {
+	config := b.project.Networks[n.title]
 	if n.name == modeHost || n.name == modeNone {
-		c.refuse(object.CodeUnsupportedValue, n.key, "is Docker's network %s: use network_mode: %[1]s", n.name)
+		b.refuse(object.CodeUnsupportedValue, n.key, "is Docker's network %s: use network_mode: %[1]s", n.name)
 	}
 	if !slices.Contains([]string{"", "default", "bridge", "overlay"}, config.Driver) {
 		const text = "only bridge and overlay are supported: publish ports, or use network_mode: host"
-		c.refuse(object.CodeUnsupportedValue, n.key.Child("driver"), text)
+		b.refuse(object.CodeUnsupportedValue, n.key.Child("driver"), text)
 	}
 	if config.EnableIPv4 != nil && !*config.EnableIPv4 {
-		c.refuse(object.CodeUnsupportedValue, n.key.Child("enable_ipv4"), "the cluster uses only IPv4: remove it")
+		b.refuse(object.CodeUnsupportedValue, n.key.Child("enable_ipv4"), "the cluster uses only IPv4: remove it")
 	}
-	for _, name := range slices.Sorted(maps.Keys(config.DriverOpts)) {
+	for _, name := range sortedKeys(config.DriverOpts) {
 		key := n.key.Child("driver_opts", name)
 		if option, restricts := restrictingOptions[name]; restricts && config.DriverOpts[name] != option.harmless {
-			c.refuse(object.CodeUnsupportedField, key, "is not supported: %s", option.remedy)
+			b.refuse(object.CodeUnsupportedField, key, "is not supported: %s", option.remedy)
 		}
 	}
-}
-
-// ownedBy returns the metadata of an object that exists for one service.
-func (c *converter) ownedBy(s *service, name string) metav1.ObjectMeta {
-	meta := c.meta(name)
-	meta.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
-	return meta
 }

@@ -1,7 +1,6 @@
 package convert
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -20,9 +19,9 @@ type dependency struct {
 }
 
 // listDependencies sets the dependencies of a service. Like Compose, it skips those that have no containers.
-func (c *converter) listDependencies(s *service) {
-	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
-		if on := c.serviceNamed(name); on != nil && on.GetScale() > 0 {
+func (s *service) listDependencies(all serviceList) {
+	for _, name := range sortedKeys(s.DependsOn) {
+		if on := all.named(name); on != nil && on.GetScale() > 0 {
 			d := dependency{s.DependsOn[name], on, s.key.Child("depends_on", name)}
 			s.dependencies = append(s.dependencies, d)
 			on.mustComplete = on.mustComplete || d.Condition == types.ServiceConditionCompletedSuccessfully
@@ -31,23 +30,23 @@ func (c *converter) listDependencies(s *service) {
 }
 
 // setOrder makes each workload wait for those with the dependencies of its services.
-func (c *converter) setOrder() {
+func setOrder(r *report, all serviceList) {
 	after := map[*pod][]*pod{}
 	// Only a service in another's Pod can close a cycle of Pods, so these come last.
 	for _, isOwner := range []bool{true, false} {
-		for _, s := range c.services {
+		for _, s := range all {
 			if isOwner != (s == s.pod.owner) {
 				continue
 			}
 			for _, d := range s.dependencies {
 				switch {
-				case !c.canBeMet(d) || d.on.pod == s.pod:
+				case !d.canBeMet(r) || d.on.pod == s.pod:
 				case !isOwner && reaches(after, d.on.pod, s.pod, map[*pod]bool{}):
-					c.note(object.CodeNoEffect, d.key, "has no effect: %s starts together with %s, which %s waits for",
+					r.note(object.CodeNoEffect, d.key, "has no effect: %s starts together with %s, which %s waits for",
 						s.Name, s.pod.owner.Name, d.on.Name)
 				default:
 					after[s.pod] = append(after[s.pod], d.on.pod)
-					c.addDependency(s.pod, d)
+					s.pod.addDependency(d)
 				}
 			}
 		}
@@ -63,15 +62,15 @@ func reaches(after map[*pod][]*pod, from, to *pod, visited map[*pod]bool) bool {
 }
 
 // canBeMet refuses a dependency that would wait forever.
-func (c *converter) canBeMet(d dependency) bool {
+func (d dependency) canBeMet(r *report) bool {
 	isMain := func(s *service) bool { return !s.isInit() }
 	switch shared := d.on.pod.services; {
 	case d.Condition == types.ServiceConditionHealthy && d.on.isHealthCheckDisabled():
-		c.refuse(object.CodeInvalidReference, d.key, "%s cannot become healthy, because its healthcheck is disabled: "+
+		r.refuse(object.CodeInvalidReference, d.key, "%s cannot become healthy, because its healthcheck is disabled: "+
 			"enable it, or use service_started", d.on.Name)
 	case d.Condition == types.ServiceConditionCompletedSuccessfully && len(shared) > 1 &&
 		(d.on == d.on.pod.owner || !slices.ContainsFunc(shared, isMain)):
-		c.refuse(object.CodeUnsupportedValue, d.key, "cannot wait for %s to complete, because it shares a network "+
+		r.refuse(object.CodeUnsupportedValue, d.key, "cannot wait for %s to complete, because it shares a network "+
 			"through network_mode: remove that, and connect by the service's name", d.on.Name)
 	default:
 		return true
@@ -79,12 +78,12 @@ func (c *converter) canBeMet(d dependency) bool {
 	return false
 }
 
-func (c *converter) addDependency(p *pod, d dependency) {
+func (p *pod) addDependency(d dependency) {
 	entry := object.Dependency{
-		Kind:     c.kindOf(d.on.pod),
+		Kind:     d.on.pod.kind(),
 		Name:     d.on.pod.owner.name,
 		Optional: !d.Required,
-		Restart:  d.Restart && !c.isJob(p),
+		Restart:  d.Restart && !p.isJob(),
 	}
 	switch d.Condition {
 	case types.ServiceConditionHealthy:
@@ -100,7 +99,7 @@ func (c *converter) addDependency(p *pod, d dependency) {
 }
 
 // startOrder returns the services of a Pod: the owner first, and each one after its dependencies.
-func (c *converter) startOrder(p *pod) (order []*service) {
+func (p *pod) startOrder() (order []*service) {
 	visited := map[*service]bool{}
 	var visit func(*service)
 	visit = func(s *service) {
@@ -138,18 +137,18 @@ func (s *service) conditionsInPod() (conditions []string) {
 
 // setRole sets when a container starts and restarts within its Pod. An init container is a sidecar, unless it has to
 // complete.
-func (c *converter) setRole(s *service) {
+func (b podBuilder) setRole(s *service) {
 	switch {
-	case c.isJob(s.pod):
+	case s.pod.isJob():
 	case !s.isInit():
-		c.setRestart(s)
+		b.setRestart(s)
 	case s.mustComplete && s != s.pod.owner:
 		s.container.ReadinessProbe, s.options.HealthCheck = nil, nil
 	default:
 		s.container.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
 		s.options.AwaitReady = slices.Contains(s.conditionsInPod(), types.ServiceConditionHealthy)
-		if c.restartPolicy(s).condition != "" && (s.Restart != "" || s.deploy().RestartPolicy != nil) {
-			c.note(object.CodeNoEffect, s.key.Child("restart"),
+		if s.restartPolicy(b.report).condition != "" && (s.Restart != "" || s.deploy().RestartPolicy != nil) {
+			b.note(object.CodeNoEffect, s.key.Child("restart"),
 				"has no effect: the service is always restarted, because others on its network depend on it")
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
@@ -22,8 +21,8 @@ func (c *converter) addPlacement() {
 	if node != "" {
 		c.annotateNamespace(object.ProjectNodeAnnotation, node, project.Key{project.ExtensionKey, "node"})
 	}
-	for _, s := range c.services {
-		switch spec, isGlobal := &s.pod.template.Spec, c.kindOf(s.pod) == "DaemonSet"; {
+	for _, s := range c.all {
+		switch spec, isGlobal := &s.pod.template.Spec, s.pod.kind() == "DaemonSet"; {
 		case isGlobal && node != "": // A DaemonSet chooses its nodes from the template.
 			spec.NodeSelector = labels.Merge(spec.NodeSelector, labels.Set{corev1.LabelHostname: node})
 		case !isGlobal && s.hostPath != nil:
@@ -40,22 +39,10 @@ func (s *service) useHostPath(mounted mount) {
 	s.pod.writesHostPath = s.pod.writesHostPath || !mounted.readOnly
 }
 
-// needSingleNode keeps all services on one node. Problems point to the first key that needs it.
-func (c *converter) needSingleNode(key project.Key) {
-	if c.namespace.Value.(*corev1.Namespace).Annotations[object.SingleNodeAnnotation] == "" {
-		c.annotateNamespace(object.SingleNodeAnnotation, "true", key)
-	}
-}
-
-func (c *converter) annotateNamespace(annotation, value string, key project.Key) {
-	metav1.SetMetaDataAnnotation(&c.namespace.Value.(*corev1.Namespace).ObjectMeta, annotation, value)
-	c.namespace.Origins["metadata.annotations["+annotation+"]"] = key
-}
-
 // keepImageVolumes gives each container of a Deployment's Pod a claim for the VOLUMEs of its image. Only a node knows
 // whether there are any, so the claim is not declared. Replicas must not share files, and get none.
-func (c *converter) keepImageVolumes(p *pod) {
-	if c.kindOf(p) != "Deployment" || p.owner.GetScale() > 1 {
+func (p *pod) keepImageVolumes() {
+	if p.kind() != "Deployment" || p.owner.GetScale() > 1 {
 		return
 	}
 	for i, s := range p.services {

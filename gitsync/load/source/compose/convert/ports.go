@@ -35,39 +35,46 @@ type publishedPort struct {
 	isBalanced bool // several Pods may share it
 }
 
+// portBuilder converts the ports of a service.
+type portBuilder struct {
+	*report
+	*output
+	*service
+}
+
 // addPorts converts ports and expose. It returns the ports of the container that any Pod may reach.
-func (c *converter) addPorts(s *service, networks []network) []networkingv1.NetworkPolicyPort {
-	key := s.key.Child("ports")
+func (b portBuilder) addPorts(networks []network) []networkingv1.NetworkPolicyPort {
+	key := b.key.Child("ports")
 	switch {
-	case len(s.Ports) == 0:
-	case s.NetworkMode == modeHost:
-		c.note(object.CodeNoEffect, key, "has no effect with network_mode: host, where every port is open")
-	case isInternal(s, networks):
-		c.note(object.CodeNoEffect, key, "has no effect, as in Compose: the service has no network to the outside")
-	case len(s.Ports) > maxPublishedPorts:
+	case len(b.Ports) == 0:
+	case b.NetworkMode == modeHost:
+		b.note(object.CodeNoEffect, key, "has no effect with network_mode: host, where every port is open")
+	case isInternal(b.service, networks):
+		b.note(object.CodeNoEffect, key, "has no effect, as in Compose: the service has no network to the outside")
+	case len(b.Ports) > maxPublishedPorts:
 		const text = "publishes %d ports, but the limit is %d: use a smaller range, or network_mode: host"
-		c.refuse(object.CodeLimitExceeded, key, text, len(s.Ports), maxPublishedPorts)
+		b.refuse(object.CodeLimitExceeded, key, text, len(b.Ports), maxPublishedPorts)
 	default:
-		ports := c.publishedPorts(s)
-		c.publish(s, ports)
-		addExposedPorts(s)
+		ports := b.publishedPorts()
+		b.publish(ports)
+		addExposedPorts(b.service)
 		return openPorts(ports)
 	}
-	addExposedPorts(s)
+	addExposedPorts(b.service)
 	return nil
 }
 
 // publishedPorts returns the ports of a service without duplicates, in the order of their numbers.
-func (c *converter) publishedPorts(s *service) (ports []publishedPort) {
+func (b portBuilder) publishedPorts() (ports []publishedPort) {
 	seen := map[corev1.ContainerPort]bool{}
-	isShared := needsBalancer(s)
-	for i, config := range s.Ports {
-		p := publishedPort{key: s.key.Child("ports", i), isBalanced: isShared && config.Mode != modeHost}
-		p, ok := c.parsePort(p, config)
+	isShared := needsBalancer(b.service)
+	for i, config := range b.Ports {
+		p := publishedPort{key: b.key.Child("ports", i), isBalanced: isShared && config.Mode != modeHost}
+		p, ok := b.parsePort(p, config)
 		if !ok {
 			continue
 		}
-		for _, p.HostPort = range c.hostPortsOf(s, p, config.Published) {
+		for _, p.HostPort = range b.hostPortsOf(p, config.Published) {
 			if !seen[p.portSpec] && len(ports) < maxPublishedPorts {
 				seen[p.portSpec], ports = true, append(ports, p)
 			}
@@ -80,23 +87,23 @@ func (c *converter) publishedPorts(s *service) (ports []publishedPort) {
 }
 
 // parsePort sets all of p but its HostPort. If ok is false, it has reported why the port is not published.
-func (c *converter) parsePort(p publishedPort, config types.ServicePortConfig) (_ publishedPort, ok bool) {
+func (b portBuilder) parsePort(p publishedPort, config types.ServicePortConfig) (_ publishedPort, ok bool) {
 	key := p.key
 	p.ContainerPort = int32(config.Target)
 	p.Protocol = corev1.Protocol(strings.ToUpper(cmp.Or(config.Protocol, "tcp")))
 	address, err := netip.ParseAddr(strings.Trim(cmp.Or(config.HostIP, "0.0.0.0"), "[]"))
 	switch {
 	case p.Protocol != corev1.ProtocolTCP && p.Protocol != corev1.ProtocolUDP:
-		c.refuse(object.CodeUnsupportedValue, key, "only tcp and udp can be published: use network_mode: host")
+		b.refuse(object.CodeUnsupportedValue, key, "only tcp and udp can be published: use network_mode: host")
 	case err != nil:
-		c.refuse(object.CodeInvalidValue, key, "the host's address must be an IP address")
+		b.refuse(object.CodeInvalidValue, key, "the host's address must be an IP address")
 	case !address.Is4():
-		c.note(object.CodeNoEffect, key, "is not published, because the cluster uses only IPv4")
+		b.note(object.CodeNoEffect, key, "is not published, because the cluster uses only IPv4")
 	case address.IsUnspecified():
 		return p, true
 	case p.isBalanced:
 		const text = "a port on one address leads to one container: remove the address, or use one replica"
-		c.refuse(object.CodeUnsupportedValue, key, text)
+		b.refuse(object.CodeUnsupportedValue, key, text)
 	default:
 		p.HostIP = address.String()
 		return p, true
@@ -117,10 +124,10 @@ func needsBalancer(s *service) bool {
 }
 
 // hostPortsOf returns the numbers that published stands for. Of a range, each replica gets one.
-func (c *converter) hostPortsOf(s *service, p publishedPort, published string) (numbers []int32) {
+func (b portBuilder) hostPortsOf(p publishedPort, published string) (numbers []int32) {
 	if published == "" || published == "0" {
-		number := c.dynamicPort(s, p)
-		c.note(object.CodeSubstituted, s.key.Child("ports"), "ports without a number on the host get fixed ones: "+
+		number := b.dynamicPort(p)
+		b.note(object.CodeSubstituted, b.key.Child("ports"), "ports without a number on the host get fixed ones: "+
 			"%d is published as %d", p.ContainerPort, number)
 		return []int32{number}
 	}
@@ -131,31 +138,31 @@ func (c *converter) hostPortsOf(s *service, p publishedPort, published string) (
 	first, firstErr := strconv.ParseUint(from, 10, 16)
 	last, lastErr := strconv.ParseUint(to, 10, 16)
 	if firstErr != nil || lastErr != nil || first == 0 || last < first {
-		c.refuse(object.CodeInvalidValue, p.key, "the published port must be a number up to 65535, or a range")
+		b.refuse(object.CodeInvalidValue, p.key, "the published port must be a number up to 65535, or a range")
 		return nil
 	}
 	numbers = []int32{int32(first)}
-	for number := first + 1; p.isBalanced && number <= last && len(numbers) < s.GetScale(); number++ {
+	for number := first + 1; p.isBalanced && number <= last && len(numbers) < b.GetScale(); number++ {
 		numbers = append(numbers, int32(number))
 	}
 	return numbers
 }
 
 // dynamicPort chooses a host port. It is the same in every commit, and differs for a service's ports up to 16384 apart.
-func (c *converter) dynamicPort(s *service, p publishedPort) int32 {
+func (b portBuilder) dynamicPort(p publishedPort) int32 {
 	hash := fnv.New32a()
-	hash.Write([]byte(c.project.Name + "/" + s.Name))
+	hash.Write([]byte(b.project.Name + "/" + b.Name))
 	return firstDynamicPort + (int32(hash.Sum32()%dynamicPorts)+p.ContainerPort)%dynamicPorts
 }
 
 // publish turns ports into host ports, or into a LoadBalancer on the nodes.
-func (c *converter) publish(s *service, ports []publishedPort) {
-	svc := &corev1.Service{ObjectMeta: c.ownedBy(s, objectName(s.name+"-ports"))}
+func (b portBuilder) publish(ports []publishedPort) {
+	svc := &corev1.Service{ObjectMeta: b.ownedBy(b.service, objectName(b.name+"-ports"))}
 	origins := map[string]project.Key{}
 	for _, p := range ports {
 		if !p.isBalanced {
-			s.origins[fmt.Sprintf("ports[%d]", len(s.container.Ports))] = p.key
-			s.container.Ports = append(s.container.Ports, p.portSpec)
+			b.origins[fmt.Sprintf("ports[%d]", len(b.container.Ports))] = p.key
+			b.container.Ports = append(b.container.Ports, p.portSpec)
 			continue
 		}
 		origins[fmt.Sprintf("spec.ports[%d]", len(svc.Spec.Ports))] = p.key
@@ -170,13 +177,13 @@ func (c *converter) publish(s *service, ports []publishedPort) {
 		return
 	}
 	svc.APIVersion, svc.Kind = "v1", "Service"
-	svc.Spec.Type, svc.Spec.Selector = corev1.ServiceTypeLoadBalancer, c.selector(s)
+	svc.Spec.Type, svc.Spec.Selector = corev1.ServiceTypeLoadBalancer, b.selector(b.service)
 	svc.Spec.LoadBalancerClass, svc.Spec.AllocateLoadBalancerNodePorts = new(object.BalancerOnNodes), new(false)
-	origins[""] = s.key.Child("ports")
-	c.add(svc, origins[""]).Origins = origins
+	origins[""] = b.key.Child("ports")
+	b.add(svc, origins[""]).Origins = origins
 	const text = "several containers share these ports, so they are open on the addresses of all nodes, " +
 		"but not on 127.0.0.1"
-	c.note(object.CodeSubstituted, origins[""], text)
+	b.note(object.CodeSubstituted, origins[""], text)
 }
 
 // addExposedPorts lists the single ports of expose in the container. As in Compose, that is only a description.

@@ -2,7 +2,6 @@ package convert
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -23,34 +22,34 @@ const (
 
 // setResources converts limits and reservations. Compose starts whatever it is told to, so nothing becomes a request
 // that could keep a Pod from its node.
-func (c *converter) setResources(s *service) {
-	limits := ptr.Deref(s.deploy().Resources.Limits, types.Resource{})
-	reserved := ptr.Deref(s.deploy().Resources.Reservations, types.Resource{})
-	cpus := cmp.Or(float64(limits.NanoCPUs), float64(s.CPUS),
-		float64(s.CPUQuota)/float64(cmp.Or(s.CPUPeriod, defaultCPUPeriod)))
+func (b containerBuilder) setResources() {
+	limits := ptr.Deref(b.deploy().Resources.Limits, types.Resource{})
+	reserved := ptr.Deref(b.deploy().Resources.Reservations, types.Resource{})
+	cpus := cmp.Or(float64(limits.NanoCPUs), float64(b.CPUS),
+		float64(b.CPUQuota)/float64(cmp.Or(b.CPUPeriod, defaultCPUPeriod)))
 	if cpus > 0 {
 		milli := max(1, int64(math.Round(cpus*1000)))
-		s.limit(corev1.ResourceCPU, resource.NewMilliQuantity(milli, resource.DecimalSI), "cpu_quota", "cpus")
+		b.limit(corev1.ResourceCPU, resource.NewMilliQuantity(milli, resource.DecimalSI), "cpu_quota", "cpus")
 	}
-	if memory := int64(cmp.Or(limits.MemoryBytes, s.MemLimit)); memory > 0 {
-		s.limit(corev1.ResourceMemory, resource.NewQuantity(memory, resource.BinarySI), "mem_limit")
-		s.options.MemorySwap = cmp.Or(int64(s.MemSwapLimit), 2*memory) // Docker's default
-	} else if s.MemSwapLimit > 0 {
-		c.refuse(object.CodeMissingField, s.key.Child("memswap_limit"), "needs a memory limit: add mem_limit")
+	if memory := int64(cmp.Or(limits.MemoryBytes, b.MemLimit)); memory > 0 {
+		b.limit(corev1.ResourceMemory, resource.NewQuantity(memory, resource.BinarySI), "mem_limit")
+		b.options.MemorySwap = cmp.Or(int64(b.MemSwapLimit), 2*memory) // Docker's default
+	} else if b.MemSwapLimit > 0 {
+		b.refuse(object.CodeMissingField, b.key.Child("memswap_limit"), "needs a memory limit: add mem_limit")
 	}
-	s.options.MemoryReservation = int64(cmp.Or(reserved.MemoryBytes, s.MemReservation))
-	s.options.CPUShares, s.options.CPUSet = s.CPUShares, s.CPUSet
-	if s.CPUShares == 0 && reserved.NanoCPUs > 0 {
-		s.options.CPUShares = max(minCPUShares, int64(reserved.NanoCPUs*sharesPerCPU))
+	b.options.MemoryReservation = int64(cmp.Or(reserved.MemoryBytes, b.MemReservation))
+	b.options.CPUShares, b.options.CPUSet = b.CPUShares, b.CPUSet
+	if b.CPUShares == 0 && reserved.NanoCPUs > 0 {
+		b.options.CPUShares = max(minCPUShares, int64(reserved.NanoCPUs*sharesPerCPU))
 	}
-	s.options.PidsLimit = cmp.Or(limits.Pids, s.PidsLimit)
-	if s.written.Get("mem_swappiness") != nil && s.MemSwappiness >= 0 {
-		s.options.MemorySwappiness = new(int64(s.MemSwappiness))
+	b.options.PidsLimit = cmp.Or(limits.Pids, b.PidsLimit)
+	if b.written.Get("mem_swappiness") != nil && b.MemSwappiness >= 0 {
+		b.options.MemorySwappiness = new(int64(b.MemSwappiness))
 	}
-	if s.written.Get("oom_score_adj") != nil {
-		s.options.OOMScoreAdj = new(int(s.OomScoreAdj))
+	if b.written.Get("oom_score_adj") != nil {
+		b.options.OOMScoreAdj = new(int(b.OomScoreAdj))
 	}
-	s.setUlimits()
+	b.setUlimits()
 }
 
 // limit sets a limit, and a request of zero: a missing request would default to the limit. shortKeys are the
@@ -72,16 +71,13 @@ func (s *service) limit(name corev1.ResourceName, limit *resource.Quantity, shor
 
 func (s *service) setUlimits() {
 	for name, limit := range s.Ulimits {
-		if s.options.Ulimits == nil {
-			s.options.Ulimits = map[string]object.Ulimit{}
-		}
 		soft, hard := cmp.Or(limit.Single, limit.Soft), cmp.Or(limit.Single, limit.Hard)
-		s.options.Ulimits[name] = object.Ulimit{Soft: int64(soft), Hard: int64(hard)}
+		s.options.Ulimits = withEntry(s.options.Ulimits, name, object.Ulimit{Soft: int64(soft), Hard: int64(hard)})
 	}
 }
 
 // setDevices converts devices and GPUs. As under Compose, services share them.
-func (c *converter) setDevices(s *service) {
+func (s *service) setDevices() {
 	s.options.DeviceCgroupRules = s.DeviceCgroupRules
 	for _, d := range s.Devices {
 		device := object.Device{Host: d.Source}
@@ -115,30 +111,30 @@ func (s *service) requestDevices(r types.DeviceRequest) {
 }
 
 // setLogging converts the limits of a log. Logs are always files, so that `mainstay logs` can read them.
-func (c *converter) setLogging(s *service) {
-	if s.Logging == nil {
+func (b containerBuilder) setLogging() {
+	if b.Logging == nil {
 		return
 	}
-	if !slices.Contains([]string{"", "json-file", "local"}, s.Logging.Driver) {
-		c.note(object.CodeNoEffect, s.key.Child("logging", "driver"),
+	if !slices.Contains([]string{"", "json-file", "local"}, b.Logging.Driver) {
+		b.note(object.CodeNoEffect, b.key.Child("logging", "driver"),
 			"has no effect, because logs are always files on the node: read them with `mainstay logs`")
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.Logging.Options)) {
+	for _, name := range sortedKeys(b.Logging.Options) {
 		var err error
 		var size types.UnitBytes
-		value, key := s.Logging.Options[name], s.key.Child("logging", "options", name)
+		value, key := b.Logging.Options[name], b.key.Child("logging", "options", name)
 		switch name {
 		case "max-size":
 			err = size.DecodeMapstructure(value)
-			s.options.LogMaxSize = max(0, int64(size))
+			b.options.LogMaxSize = max(0, int64(size))
 		case "max-file":
-			s.options.LogMaxFiles, err = strconv.Atoi(value)
+			b.options.LogMaxFiles, err = strconv.Atoi(value)
 		default:
-			c.note(object.CodeNoEffect, key, "has no effect: only max-size and max-file apply")
+			b.note(object.CodeNoEffect, key, "has no effect: only max-size and max-file apply")
 		}
 		if err != nil {
-			c.refuse(object.CodeInvalidValue, key, `is not valid: write a size as "10m", and a number of files as "3"`)
+			b.refuse(object.CodeInvalidValue, key, `is not valid: write a size as "10m", and a number of files as "3"`)
 		}
 	}
 }

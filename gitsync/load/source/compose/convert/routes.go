@@ -25,6 +25,7 @@ import (
 // routeBuilder is the state of addRoutes.
 type routeBuilder struct {
 	*converter
+	traefik       *traefikSetup
 	middlewares   map[string]*traefikSection
 	namedServices map[string][]*traefikSection
 	ownServices   map[*service][]*traefikSection
@@ -49,9 +50,10 @@ type site struct {
 }
 
 // addRoutes converts the labels of Traefik, and x-mainstay.host.
-func (c *converter) addRoutes() {
+func (c *converter) addRoutes(traefik *traefikSetup) {
 	r := &routeBuilder{
 		converter:     c,
+		traefik:       traefik,
 		middlewares:   map[string]*traefikSection{},
 		namedServices: map[string][]*traefikSection{},
 		ownServices:   map[*service][]*traefikSection{},
@@ -59,7 +61,7 @@ func (c *converter) addRoutes() {
 		ports:         map[*service][]int32{},
 	}
 	r.addTraefikLabels()
-	for _, s := range c.services {
+	for _, s := range c.all {
 		r.addHosts(s)
 	}
 	secure := map[string]bool{}
@@ -73,15 +75,15 @@ func (c *converter) addRoutes() {
 	for _, site := range r.sites {
 		r.addIngressRoute(site, secure)
 	}
-	for _, s := range c.services {
+	for _, s := range c.all {
 		r.addBackend(s)
 	}
 }
 
 func (r *routeBuilder) addTraefikLabels() {
-	var labels traefikConfig
-	for _, s := range slices.Concat(r.services, r.traefik.skipped) {
-		r.readTraefikLabels(s, &labels)
+	labels := &labelReader{report: r.report, exposesByDefault: r.traefik.exposesByDefault}
+	for _, s := range slices.Concat(r.all, r.traefik.skipped) {
+		labels.readLabels(s)
 	}
 	for _, group := range r.groupSections(labels.services) {
 		r.namedServices[group[0].name] = group
@@ -104,7 +106,7 @@ func (r *routeBuilder) addTraefikLabels() {
 			r.note(object.CodeNoEffect, t.key, "has no effect: no router of this project leads to this service")
 		}
 	}
-	for _, s := range r.traefik.withoutRouter {
+	for _, s := range labels.withoutRouter {
 		if len(r.ports[s])+len(r.ownServices[s]) == 0 {
 			r.note(object.CodeNoEffect, s.key.Child("labels"), "the service gets no route, because Traefik's "+
 				"default rule is not applied: add the label traefik.http.routers.NAME.rule")
@@ -194,7 +196,7 @@ func (r *routeBuilder) addBackend(s *service) {
 	r.refuseOtherGuards(s)
 	backend := &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
-		ObjectMeta: r.routeMeta(backendName(s), s),
+		ObjectMeta: r.ownedBy(s, backendName(s)),
 		Spec:       corev1.ServiceSpec{Selector: r.selector(s)},
 	}
 	for _, port := range slices.Sorted(slices.Values(r.ports[s])) {
@@ -231,7 +233,7 @@ func (s *site) needsTLS() bool { return s.hasTLS || s.onHTTPS && !s.onHTTP }
 
 // addIngressRoute adds the route of a site. secure has the hosts for which the project has a site that needs TLS.
 func (r *routeBuilder) addIngressRoute(s *site, secure map[string]bool) {
-	route := &object.IngressRoute{TypeMeta: traefikType("IngressRoute"), ObjectMeta: r.routeMeta(s.name, s.owner)}
+	route := &object.IngressRoute{TypeMeta: traefikType("IngressRoute"), ObjectMeta: r.ownedBy(s.owner, s.name)}
 	route.Spec.Routes = []object.TraefikRoute{s.route}
 	// Most users turn TLS on for a whole entry point, so a router without tls labels gets HTTPS too. Beside a router
 	// for HTTPS, either choice may open the site: one that redirects would lead past the other's middlewares, and one
@@ -285,13 +287,4 @@ func isPrivateHost(host string) bool {
 
 func traefikType(kind string) metav1.TypeMeta {
 	return metav1.TypeMeta{APIVersion: object.TraefikVersion.String(), Kind: kind}
-}
-
-// routeMeta returns the metadata of an object that the labels of a service declare.
-func (r *routeBuilder) routeMeta(name string, s *service) metav1.ObjectMeta {
-	meta := r.meta(name)
-	if s.pod != nil {
-		meta.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
-	}
-	return meta
 }

@@ -11,36 +11,36 @@ import (
 )
 
 // setSecurity converts privileged, read_only, cap_add, cap_drop and security_opt.
-func (c *converter) setSecurity(s *service) {
+func (b containerBuilder) setSecurity() {
 	var context corev1.SecurityContext
-	if s.Privileged {
-		context.Privileged, s.origins["securityContext.privileged"] = new(true), s.key.Child("privileged")
+	if b.Privileged {
+		context.Privileged, b.origins["securityContext.privileged"] = new(true), b.key.Child("privileged")
 	}
-	if s.ReadOnly {
+	if b.ReadOnly {
 		context.ReadOnlyRootFilesystem = new(true)
-		s.origins["securityContext.readOnlyRootFilesystem"] = s.key.Child("read_only")
+		b.origins["securityContext.readOnlyRootFilesystem"] = b.key.Child("read_only")
 	}
-	if len(s.CapAdd)+len(s.CapDrop) > 0 {
-		context.Capabilities = &corev1.Capabilities{Add: capabilities(s.CapAdd), Drop: capabilities(s.CapDrop)}
-		s.origins["securityContext.capabilities.add"] = s.key.Child("cap_add")
-		s.origins["securityContext.capabilities.drop"] = s.key.Child("cap_drop")
+	if len(b.CapAdd)+len(b.CapDrop) > 0 {
+		context.Capabilities = &corev1.Capabilities{Add: capabilities(b.CapAdd), Drop: capabilities(b.CapDrop)}
+		b.origins["securityContext.capabilities.add"] = b.key.Child("cap_add")
+		b.origins["securityContext.capabilities.drop"] = b.key.Child("cap_drop")
 	}
-	for i, option := range s.SecurityOpt {
-		key := s.key.Child("security_opt", i)
+	for i, option := range b.SecurityOpt {
+		key := b.key.Child("security_opt", i)
 		switch field := applySecurityOption(&context, option); {
 		case field == "":
-			c.refuse(object.CodeUnsupportedValue, key, "is not supported: use no-new-privileges, seccomp=unconfined, "+
+			b.refuse(object.CodeUnsupportedValue, key, "is not supported: use no-new-privileges, seccomp=unconfined, "+
 				"apparmor=PROFILE or label=…, or remove it")
-		case s.Privileged && context.AllowPrivilegeEscalation != nil:
-			c.refuse(object.CodeConflict, key, "no-new-privileges cannot be combined with privileged: "+
+		case b.Privileged && context.AllowPrivilegeEscalation != nil:
+			b.refuse(object.CodeConflict, key, "no-new-privileges cannot be combined with privileged: "+
 				"remove it, or replace privileged with cap_add and devices")
 			context.AllowPrivilegeEscalation = nil
 		default:
-			s.origins["securityContext."+field] = key
+			b.origins["securityContext."+field] = key
 		}
 	}
 	if context != (corev1.SecurityContext{}) {
-		s.container.SecurityContext = &context
+		b.container.SecurityContext = &context
 	}
 }
 

@@ -36,15 +36,19 @@ type traefikSection struct {
 }
 
 // sorted returns the names of the options.
-func (t *traefikSection) sorted() []string { return slices.Sorted(maps.Keys(t.options)) }
+func (t *traefikSection) sorted() []string { return sortedKeys(t.options) }
 
 func (t *traefikSection) equal(other *traefikSection) bool {
 	return maps.EqualFunc(t.options, other.options, func(a, b traefikLabel) bool { return a.value == b.value })
 }
 
-// traefikConfig holds the sections of a project, in the order of its services. A name may repeat.
-type traefikConfig struct {
+// labelReader collects the sections of a project, in the order of its services. A name may repeat.
+type labelReader struct {
+	*report
+	exposesByDefault bool
+
 	routers, services, middlewares []*traefikSection
+	withoutRouter                  []*service // the services with traefik.enable, but without a router
 }
 
 // allLabels returns the labels and deploy.labels of a service, sorted by name.
@@ -70,56 +74,56 @@ func allLabels(s *service) (labels []traefikLabel) {
 // name returns the label's name in lower case.
 func (l traefikLabel) name() string { return strings.ToLower(l.key[len(l.key)-1]) }
 
-// readTraefikLabels adds the labels of a service to config, unless they are disabled.
-func (c *converter) readTraefikLabels(s *service, config *traefikConfig) {
+// readLabels adds the labels of a service, unless they are disabled.
+func (r *labelReader) readLabels(s *service) {
 	labels := slices.DeleteFunc(allLabels(s), func(l traefikLabel) bool { return !isTraefikLabel(l.name()) })
 	var enable *traefikLabel
 	for i, l := range labels {
 		if i > 0 && l.name() == labels[i-1].name() && l.value != labels[i-1].value {
-			c.refuse(object.CodeConflict, l.key, "is also set by %s, with another value: remove one", labels[i-1].key)
+			r.refuse(object.CodeConflict, l.key, "is also set by %s, with another value: remove one", labels[i-1].key)
 		}
 		if l.name() == "traefik.enable" {
 			enable = &l
 		}
 	}
-	if enable != nil && !c.labelIsTrue(*enable) {
+	if enable != nil && !enable.isTrue(r.report) {
 		return
 	}
-	routers, problems := len(config.routers), len(c.Problems)
+	routers, problems := len(r.routers), len(r.problems)
 	for _, l := range labels {
-		c.readTraefikLabel(s, l, config)
+		r.readLabel(s, l)
 	}
-	switch hasRouter := len(config.routers) > routers; {
-	case hasRouter && enable == nil && !c.traefik.exposesByDefault:
-		c.refuse(object.CodeMissingField, config.routers[routers].key, "whether Traefik publishes this depends on its "+
+	switch hasRouter := len(r.routers) > routers; {
+	case hasRouter && enable == nil && !r.exposesByDefault:
+		r.refuse(object.CodeMissingField, r.routers[routers].key, "whether Traefik publishes this depends on its "+
 			"own configuration: add the label traefik.enable=true, or traefik.enable=false")
-	case !hasRouter && enable != nil && s.pod != nil && len(c.Problems) == problems:
-		c.traefik.withoutRouter = append(c.traefik.withoutRouter, s)
+	case !hasRouter && enable != nil && s.pod != nil && len(r.problems) == problems:
+		r.withoutRouter = append(r.withoutRouter, s)
 	}
 }
 
-func (c *converter) readTraefikLabel(s *service, l traefikLabel, config *traefikConfig) {
+func (r *labelReader) readLabel(s *service, l traefikLabel) {
 	parts := append(strings.SplitN(l.name(), ".", 5)[1:], "", "", "")
 	protocol, kind, name, option := parts[0], parts[1], parts[2], parts[3]
 	sections := map[string]*[]*traefikSection{
-		"routers": &config.routers, "services": &config.services, "middlewares": &config.middlewares,
+		"routers": &r.routers, "services": &r.services, "middlewares": &r.middlewares,
 	}[kind]
 	isReadable := kind != "middlewares" || option != usersOption
 	switch {
 	case l.name() == "traefik.enable":
 	case protocol == "docker" || protocol == "swarm":
-		c.note(object.CodeNoEffect, l.key, "has no effect: routers reach a service on any network")
+		r.note(object.CodeNoEffect, l.key, "has no effect: routers reach a service on any network")
 	case protocol == "tcp" || protocol == "udp":
-		c.refuse(object.CodeUnsupportedField, l.key, "routers serve only HTTP: remove the label, and publish the "+
+		r.refuse(object.CodeUnsupportedField, l.key, "routers serve only HTTP: remove the label, and publish the "+
 			"port under ports if everybody may reach it")
 	case protocol != "http" || sections == nil || name == "" || option == "":
-		c.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
+		r.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
 			"traefik.http.routers.NAME.rule, also for what guards the site")
 	case isReadable && encrypted.HasPlaceholder(l.value):
-		c.refuse(object.CodeInvalidValue, l.key, "has an encrypted value, but routes are readable: "+
+		r.refuse(object.CodeInvalidValue, l.key, "has an encrypted value, but routes are readable: "+
 			"write it in plain text")
-	case isReadable && slices.ContainsFunc(c.project.VariablesOf(l.key), isCredential):
-		c.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
+	case isReadable && slices.ContainsFunc(r.project.VariablesOf(l.key), isCredential):
+		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 	default:
 		if n := len(*sections); n == 0 || (*sections)[n-1].owner != s || (*sections)[n-1].name != name {
 			*sections = append(*sections, &traefikSection{name, l.key, s, map[string]traefikLabel{}})
@@ -128,20 +132,20 @@ func (c *converter) readTraefikLabel(s *service, l traefikLabel, config *traefik
 	}
 }
 
-// labelIsTrue returns a label's value as a boolean.
-func (c *converter) labelIsTrue(l traefikLabel) bool {
+// isTrue returns a label's value as a boolean.
+func (l traefikLabel) isTrue(r *report) bool {
 	value, err := strconv.ParseBool(l.value)
 	if err != nil {
-		c.refuse(object.CodeInvalidValue, l.key, "must be true or false")
+		r.refuse(object.CodeInvalidValue, l.key, "must be true or false")
 	}
 	return value
 }
 
-// labelNumber returns a label's value as a number from low to high.
-func (c *converter) labelNumber(l traefikLabel, low, high int64) int64 {
+// number returns a label's value as a number from low to high.
+func (l traefikLabel) number(r *report, low, high int64) int64 {
 	value, err := strconv.ParseInt(l.value, 10, 64)
 	if err != nil || value < low || value > high {
-		c.refuse(object.CodeInvalidValue, l.key, "must be a whole number from %d to %d", low, high)
+		r.refuse(object.CodeInvalidValue, l.key, "must be a whole number from %d to %d", low, high)
 		return low
 	}
 	return value
@@ -149,7 +153,7 @@ func (c *converter) labelNumber(l traefikLabel, low, high int64) int64 {
 
 // groupSections returns the sections of each name. It refuses names that would become the same object, and sections
 // of one name that differ.
-func (c *converter) groupSections(sections []*traefikSection) (groups [][]*traefikSection) {
+func (r *routeBuilder) groupSections(sections []*traefikSection) (groups [][]*traefikSection) {
 	index := map[string]int{}
 	for _, t := range sections {
 		switch i, exists := index[objectName(t.name)]; {
@@ -158,15 +162,15 @@ func (c *converter) groupSections(sections []*traefikSection) (groups [][]*traef
 		case groups[i][0].name == t.name && groups[i][0].equal(t):
 			groups[i] = append(groups[i], t)
 		default:
-			c.refuse(object.CodeConflict, t.key, "%s uses this name too: rename one", groups[i][0].key)
+			r.refuse(object.CodeConflict, t.key, "%s uses this name too: rename one", groups[i][0].key)
 		}
 	}
 	return groups
 }
 
 // hasVariable reports whether text, which is a part of a label, contains a value from .env.
-func (c *converter) hasVariable(l traefikLabel, text string) bool {
-	return slices.ContainsFunc(c.project.VariablesOf(l.key), func(v project.Variable) bool {
+func (r *routeBuilder) hasVariable(l traefikLabel, text string) bool {
+	return slices.ContainsFunc(r.project.VariablesOf(l.key), func(v project.Variable) bool {
 		return v.Value != "" && strings.Contains(text, v.Value)
 	})
 }

@@ -65,8 +65,8 @@ func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
 
 // addMiddleware adds the Middleware of a section, and its Secret.
 func (r *routeBuilder) addMiddleware(t *traefikSection) {
-	m := &object.Middleware{TypeMeta: traefikType("Middleware"), ObjectMeta: r.routeMeta(objectName(t.name), t.owner)}
-	origins, problems := map[string]project.Key{"": t.key}, len(r.Problems)
+	m := &object.Middleware{TypeMeta: traefikType("Middleware"), ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
+	origins, problems := map[string]project.Key{"": t.key}, len(r.problems)
 	for _, option := range t.sorted() {
 		l, steps := t.options[option], strings.Split(option, ".")
 		remedy, isKnown := middlewareRemedies[option]
@@ -88,7 +88,7 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 	if auth := m.Spec.ForwardAuth; auth != nil {
 		auth.Address = r.authAddress(t.options["forwardauth.address"])
 	}
-	if len(r.Problems) == problems && m.Spec.BasicAuth != nil && m.Spec.BasicAuth.Secret == "" {
+	if len(r.problems) == problems && m.Spec.BasicAuth != nil && m.Spec.BasicAuth.Secret == "" {
 		r.refuse(object.CodeMissingField, t.key, "add the label traefik.http.middlewares.%s.%s", t.name, usersOption)
 	}
 	r.add(m, t.key).Origins = origins
@@ -126,11 +126,11 @@ func (r *routeBuilder) setValue(v reflect.Value, l traefikLabel) {
 	case *string:
 		*target = l.value
 	case *bool:
-		*target = r.labelIsTrue(l)
+		*target = l.isTrue(r.report)
 	case *int64:
-		*target = r.labelNumber(l, 0, math.MaxInt64)
+		*target = l.number(r.report, 0, math.MaxInt64)
 	case *int, *int32:
-		v.SetInt(r.labelNumber(l, 0, math.MaxInt32))
+		v.SetInt(l.number(r.report, 0, math.MaxInt32))
 	case *intstr.IntOrString:
 		*target = intstr.Parse(l.value)
 	case *[]string:
@@ -153,10 +153,7 @@ func (r *routeBuilder) setHeader(headers *map[string]string, name string, l trae
 		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 		return
 	}
-	if *headers == nil {
-		*headers = map[string]string{}
-	}
-	(*headers)[name] = l.value
+	*headers = withEntry(*headers, name, l.value)
 }
 
 const variableInRoute = "has a value from .env, which is secret, but routes are readable: " +
@@ -166,7 +163,7 @@ const variableInRoute = "has a value from .env, which is secret, but routes are 
 func (r *routeBuilder) addUsers(t *traefikSection, l traefikLabel) string {
 	secret := &corev1.Secret{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
-		ObjectMeta: r.routeMeta(objectName(t.name)+".users", t.owner),
+		ObjectMeta: r.ownedBy(t.owner, objectName(t.name)+".users"),
 		StringData: map[string]string{"users": strings.Join(l.list(), "\n")},
 	}
 	r.add(secret, l.key)
@@ -176,7 +173,7 @@ func (r *routeBuilder) addUsers(t *traefikSection, l traefikLabel) string {
 // authAddress returns the address of an authentication service. Routers do not resolve the names of services, so such
 // a name is replaced by that of a Service with the port.
 func (r *routeBuilder) authAddress(l traefikLabel) string {
-	backend, err := ingress.AuthBackend(l.value, r.Namespace)
+	backend, err := ingress.AuthBackend(l.value, r.namespace.Name)
 	u, _ := url.Parse(l.value)
 	if err != nil { // validation reports it
 		return l.value
@@ -198,7 +195,7 @@ func (r *routeBuilder) authAddress(l traefikLabel) string {
 
 // serviceByHost returns the service that has a host name on a network, or nil.
 func (r *routeBuilder) serviceByHost(host string) *service {
-	for _, s := range r.services {
+	for _, s := range r.all {
 		names := []string{s.Name, s.ContainerName, s.Hostname}
 		for _, network := range s.Networks {
 			if network != nil {

@@ -58,13 +58,13 @@ func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel
 	case option == "rulesyntax":
 		site.route.Syntax, site.origins["spec.routes[0].syntax"] = l.value, l.key
 	case option == "priority":
-		site.route.Priority = r.labelNumber(l, math.MinInt64, math.MaxInt64)
+		site.route.Priority = l.number(r.report, math.MinInt64, math.MaxInt64)
 	case option == "middlewares":
 		site.route.Middlewares, site.origins["spec.routes[0].middlewares"] = r.middlewareRefs(l), l.key
 	case option == "entrypoints":
 		r.setEntryPoints(site, l)
 	case option == "tls":
-		site.hasTLS = r.labelIsTrue(l)
+		site.hasTLS = l.isTrue(r.report)
 	case option == "tls.certresolver":
 		site.hasTLS = true
 		if l.value != "" {
@@ -162,7 +162,7 @@ func (r *routeBuilder) servicesOf(router *traefikSection) []*traefikSection {
 	if group := r.namedServices[name]; group != nil {
 		return group
 	}
-	for _, s := range r.services {
+	for _, s := range r.all {
 		if len(r.ownServices[s]) == 0 && objectName(name) == objectName(s.Name+"-"+r.project.Name) {
 			return []*traefikSection{{name: name, key: l.key, owner: s}}
 		}
@@ -197,15 +197,15 @@ func (r *routeBuilder) setServiceOption(b *object.TraefikService, s *service, op
 	}
 	switch group, _, _ := strings.Cut(setting, "."); {
 	case setting == "server.port":
-		b.Port = intstr.FromInt32(int32(r.labelNumber(l, 1, math.MaxUint16)))
+		b.Port = intstr.FromInt32(int32(l.number(r.report, 1, math.MaxUint16)))
 	case setting == "server.scheme":
 		if b.Scheme = strings.ToLower(l.value); !slices.Contains([]string{"http", "https", "h2c"}, b.Scheme) {
 			r.refuse(object.CodeUnsupportedValue, l.key, "must be http, https or h2c")
 		}
 	case setting == "server.weight":
-		b.Weight = new(int32(r.labelNumber(l, 0, math.MaxUint16)))
+		b.Weight = new(int32(l.number(r.report, 0, math.MaxUint16)))
 	case setting == "passhostheader":
-		b.PassHostHeader = new(r.labelIsTrue(l))
+		b.PassHostHeader = new(l.isTrue(r.report))
 	case group == "sticky" && (s.GetScale() > 1 || len(r.namedServices[strings.Split(l.name(), ".")[3]]) > 1):
 		r.refuse(object.CodeUnsupportedField, l.key, "sticky sessions are not supported: "+
 			"remove the label, and share the sessions or run one replica")

@@ -25,10 +25,10 @@ import (
 
 // traefikSetup is what a project's own Traefik says about routes.
 type traefikSetup struct {
+	*report
 	skipped          []*service       // they have no Pod, but their labels count
 	entryPoints      map[string]int32 // the node's port by the name in lower case; 0 if it is not public
 	exposesByDefault bool
-	withoutRouter    []*service // the services with traefik.enable, but without a router
 }
 
 // usualEntryPoints match the names that people give to the entry points for ports 80 and 443.
@@ -53,42 +53,42 @@ func (t *traefikSetup) portOf(entryPoint string) int32 {
 
 // skipTraefik removes Traefik from the project. It would find no services through Docker's socket, and would take the
 // routers' ports.
-func (c *converter) skipTraefik(ctx context.Context) error {
+func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*traefikSetup, error) {
 	const component = "traefik"
-	c.traefik.entryPoints = map[string]int32{}
-	for _, name := range slices.Sorted(maps.Keys(c.project.Services)) {
-		s := &service{ServiceConfig: c.project.Services[name], key: project.Key{"services", name}}
+	t := &traefikSetup{report: r, entryPoints: map[string]int32{}}
+	for _, name := range sortedKeys(r.project.Services) {
+		s := &service{ServiceConfig: r.project.Services[name], key: project.Key{"services", name}}
 		if skip.ByImage(s.Image, source.ID{Name: component}, nil, object.ClusterSpec{}) != skip.ByName(component) {
 			continue
 		}
-		settings, err := c.traefikSettings(ctx, s)
+		settings, err := t.settingsOf(ctx, s)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if settings.has("providers.") && !settings.has("providers.docker") && !settings.has("providers.swarm") {
 			continue // it reads no labels, and works like any other service
 		}
-		c.readTraefikSettings(s, settings)
-		if slices.Contains(c.cluster.DeployAnyway, component) {
+		t.readSettings(s, settings)
+		if slices.Contains(cluster.DeployAnyway, component) {
 			continue
 		}
-		c.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
+		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
 			"configuration puts a middleware on an entry point, add that to each router")
-		c.Notes[len(c.Notes)-1].Note.Subject = component
-		c.traefik.skipped = append(c.traefik.skipped, s)
-		c.removeService(name)
+		r.notes[len(r.notes)-1].Note.Subject = component
+		t.skipped = append(t.skipped, s)
+		t.removeService(name)
 	}
-	return nil
+	return t, nil
 }
 
 // removeService removes a service from the project, and from the dependencies of the others.
-func (c *converter) removeService(name string) {
-	p, model := *c.project, *c.project.Project
+func (t *traefikSetup) removeService(name string) {
+	p, model := *t.project, *t.project.Project
 	model.Services = types.Services{}
-	for _, other := range slices.Sorted(maps.Keys(p.Services)) {
+	for _, other := range sortedKeys(p.Services) {
 		s := p.Services[other]
 		if s.NetworkMode == "service:"+name {
-			c.refuse(object.CodeInvalidReference, project.Key{"services", other, "network_mode"},
+			t.refuse(object.CodeInvalidReference, project.Key{"services", other, "network_mode"},
 				"service %s is skipped, because Traefik is built in: remove this key", name)
 			s.NetworkMode = ""
 		}
@@ -101,7 +101,7 @@ func (c *converter) removeService(name string) {
 			model.Services[other] = s
 		}
 	}
-	p.Project, c.project = &model, &p
+	p.Project, t.project = &model, &p
 }
 
 // traefikSettings is Traefik's own configuration, by the names of its flags in lower case.
@@ -113,8 +113,8 @@ func (t traefikSettings) has(prefix string) bool {
 	})
 }
 
-// traefikSettings returns the settings in a service's flags, its environment, and the files that it mounts from Git.
-func (c *converter) traefikSettings(ctx context.Context, s *service) (traefikSettings, error) {
+// settingsOf returns the settings in a service's flags, its environment, and the files that it mounts from Git.
+func (t *traefikSetup) settingsOf(ctx context.Context, s *service) (traefikSettings, error) {
 	settings := traefikSettings{}
 	for name, value := range s.Environment {
 		if flag, ok := strings.CutPrefix(name, "TRAEFIK_"); ok && value != nil {
@@ -133,16 +133,16 @@ func (c *converter) traefikSettings(ctx context.Context, s *service) (traefikSet
 	}
 	for i, v := range s.Volumes {
 		if v.Type == types.VolumeTypeBind && !path.IsAbs(v.Source) {
-			if err := c.readTraefikFiles(ctx, v.Source, s.key.Child("volumes", i), settings); err != nil {
+			if err := t.readFiles(ctx, v.Source, s.key.Child("volumes", i), settings); err != nil {
 				return nil, err
 			}
 		}
 	}
 	for i, ref := range s.Configs {
-		key, config := s.key.Child("configs", i), c.project.Configs[ref.Source]
+		key, config := s.key.Child("configs", i), t.project.Configs[ref.Source]
 		settings.addFile(config.Content, key)
 		if config.File != "" && !path.IsAbs(config.File) {
-			if err := c.readTraefikFiles(ctx, config.File, key, settings); err != nil {
+			if err := t.readFiles(ctx, config.File, key, settings); err != nil {
 				return nil, err
 			}
 		}
@@ -150,17 +150,17 @@ func (c *converter) traefikSettings(ctx context.Context, s *service) (traefikSet
 	return settings, nil
 }
 
-// readTraefikFiles adds the settings in a file, or in the files of a directory.
-func (c *converter) readTraefikFiles(ctx context.Context, name string, key project.Key, into traefikSettings) error {
-	entry, err := c.project.Repository.Find(ctx, name)
+// readFiles adds the settings in a file, or in the files of a directory.
+func (t *traefikSetup) readFiles(ctx context.Context, name string, key project.Key, into traefikSettings) error {
+	entry, err := t.project.Repository.Find(ctx, name)
 	files := []filetree.Entry{entry}
 	if err == nil && entry.Mode == filetree.ModeDir {
-		files, err = c.project.Repository.Walk(ctx, entry, func(filetree.Entry) bool { return false })
+		files, err = t.project.Repository.Walk(ctx, entry, func(filetree.Entry) bool { return false })
 	}
 	for _, file := range files {
 		if err == nil && slices.Contains([]string{".yml", ".yaml", ".toml"}, path.Ext(file.Path)) {
 			var text []byte
-			text, err = c.project.Repository.Read(ctx, file)
+			text, err = t.project.Repository.Read(ctx, file)
 			into.addFile(string(text), key)
 		}
 	}
@@ -198,21 +198,21 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 var globalGuard = regexp.MustCompile(`(?s)^entrypoints\b.*\b(middlewares|tls\.options)\b|` +
 	`^tls\.options\.default\b.*clientauth`)
 
-// readTraefikSettings records the entry points, and refuses guards that would be lost. They cannot be enforced,
+// readSettings records the entry points, and refuses guards that would be lost. They cannot be enforced,
 // because they also apply to the routers of other projects.
-func (c *converter) readTraefikSettings(s *service, settings traefikSettings) {
-	refused, problems := map[string]bool{}, len(c.Problems)
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
+func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
+	refused, problems := map[string]bool{}, len(t.problems)
+	for _, name := range sortedKeys(settings) {
 		l, steps := settings[name], strings.Split(name, ".")
 		switch {
 		case globalGuard.MatchString(name+" "+strings.ToLower(l.value)) && !refused[l.key.String()]:
 			refused[l.key.String()] = true
-			c.refuse(object.CodeUnsupportedField, l.key, "Traefik is built in, but its setting %s may guard all "+
+			t.refuse(object.CodeUnsupportedField, l.key, "Traefik is built in, but its setting %s may guard all "+
 				"sites and does not carry over: guard each router in its labels, then remove the setting", name)
 		case len(steps) == 3 && steps[0] == "entrypoints" && steps[2] == "address":
-			c.traefik.entryPoints[steps[1]] = publicPort(s, l.value)
+			t.entryPoints[steps[1]] = publicPort(s, l.value)
 			if publicPort(s, l.value) == 0 && (&traefikSetup{}).portOf(steps[1]) != 0 {
-				c.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
+				t.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
 					"of all addresses, but routers would serve it there: give private sites an ipallowlist "+
 					"middleware, then publish it or remove Traefik", steps[1])
 			}
@@ -222,17 +222,17 @@ func (c *converter) readTraefikSettings(s *service, settings traefikSettings) {
 		exposes, err := strconv.ParseBool(cmp.Or(settings[provider+".exposedbydefault"].value, "true"))
 		isInline := strings.Contains(strings.ToLower(settings[provider].value), "exposedbydefault") // YAML's flow style
 		if settings.has(provider) && exposes && err == nil && !isInline {
-			c.traefik.exposesByDefault = true
+			t.exposesByDefault = true
 		}
 		if l, isSet := settings[provider+".constraints"]; isSet {
-			c.refuse(object.CodeUnsupportedField, l.key, "routers publish every service with traefik.enable=true, "+
+			t.refuse(object.CodeUnsupportedField, l.key, "routers publish every service with traefik.enable=true, "+
 				"whatever Traefik's constraints: check those labels, then remove the setting")
 		}
 	}
 	for i, p := range s.Ports {
 		isWeb := p.Published == "80" || p.Published == "443" || p.Target == 80 || p.Target == 443
-		if isWeb && !isAnyAddress(p.HostIP) && len(c.Problems) == problems {
-			c.refuse(object.CodeUnsupportedValue, s.key.Child("ports", i), "Traefik listens on one address, but "+
+		if isWeb && !isAnyAddress(p.HostIP) && len(t.problems) == problems {
+			t.refuse(object.CodeUnsupportedValue, s.key.Child("ports", i), "Traefik listens on one address, but "+
 				"routers listen on all: give private sites an ipallowlist middleware, then remove the address")
 		}
 	}
