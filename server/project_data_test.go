@@ -194,7 +194,9 @@ func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
 		for view := store.View(); ; {
 			nodes := map[string]bool{}
 			for pod := range state.List[*corev1.Pod](view, "shop") {
-				nodes[pod.Spec.NodeName] = object.PodReady(pod)
+				if !object.PodFinished(pod) { // A Pod that has stopped is listed for another moment.
+					nodes[pod.Spec.NodeName] = object.PodReady(pod)
+				}
 			}
 			_, isOnOld := nodes["n1"]
 			if _, isOnNew := nodes["n2"]; isOnOld && isOnNew {
