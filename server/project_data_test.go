@@ -207,6 +207,7 @@ func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
 				if active.Status.Phase != object.RevisionConverged || !nodes["n2"] {
 					t.Fatalf("the commit is %s, and:\n%s", active.Status.Phase, c.describe())
 				}
+				c.settle() // Raft may never respond to a read that is under way when it shuts down.
 				return
 			}
 			var err error
