@@ -17,7 +17,7 @@ func (j *judge) nodePool(pool *object.NodePool) verdict {
 		return verdict{}
 	}
 	text := withDetail("node pool "+pool.Name, pool.Status.Message)
-	return newAdvisory(RefOf(pool), pool.Status.Reason, text, "mainstay get machines")
+	return newAdvisory(RefOf(pool), pool.Status.Reason, text, "mainstay get nodepools,machines")
 }
 
 // stalledPools returns the pools that cannot add a machine that Pods need.
