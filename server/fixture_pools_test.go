@@ -211,7 +211,7 @@ func poolFiles(pools string, replicas int) map[string][]byte {
 // withPools runs a test on a cluster that has converged with the pool workers and one Pod, on n1.
 func withPools(t *testing.T, test func(*testing.T, *poolCluster)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		p := &poolCluster{git: newLifeRepo(t)}
 		p.git.commit(poolFiles(workers, 1), "start")
 		p.lifeCluster = &lifeCluster{t: t, repo: p.git.dir, dataDir: t.TempDir()}

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -107,7 +106,7 @@ func (l *life) expectNoOutage() (verify func()) {
 
 func TestHealthyClusterRollsCommitsWithoutAnAlert(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		l := newLife(t, 1)
 		verify := l.expectNoOutage()
 		for i := range tier.Size(100, 5) { // the full tier has the race detector, which makes each commit slow

@@ -35,7 +35,7 @@ func TestRandomLives(t *testing.T) {
 		seed := *firstLife + i
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
 				l := newLife(t, seed)
 				for range *lifeSteps {
 					l.randomStep()

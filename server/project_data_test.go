@@ -32,7 +32,7 @@ type projectCluster struct {
 // runProject starts a cluster that has only the node n1.
 func runProject(t *testing.T, compose string, test func(*testing.T, *projectCluster)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := &projectCluster{git: newLifeRepo(t)}
 		c.lifeCluster = newLifeCluster(t, c.git.dir, nil)
 		for _, n := range c.nodes {
