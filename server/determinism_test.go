@@ -63,7 +63,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"decodeEntry", "decodeTxn", "merge", "ShallowCopy"} { // in four files
+	for _, name := range []string{"decodeEntry", "decodeTxn", "merge", "copyOthers"} { // in three files
 		if !seen[name] {
 			t.Errorf("Apply does not reach %s: the test no longer sees its calls. Seen: %v", name,
 				slices.Sorted(maps.Keys(seen)))

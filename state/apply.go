@@ -23,7 +23,7 @@ type staging struct {
 // Apply applies one log entry. It returns one error per transaction in the entry, or nil for a transaction that
 // succeeded. It is the only function that writes state. It is deterministic and does no I/O. One goroutine at a time
 // may call it, in log order. It panics on an entry that this binary cannot read: if servers skipped entries, their
-// states would differ.
+// states would differ. The store may keep entry, so the caller must not change it afterwards.
 func (s *Store) Apply(index uint64, entry []byte) []error {
 	kind, body, err := decodeEntry(entry)
 	if err != nil {
@@ -117,7 +117,7 @@ func (w *writer) stagePart(body []byte) error {
 	if staged.id != id || uint64(len(staged.parts)) != number {
 		return nil // A newer transaction has replaced this one, so this transaction's flip will fail.
 	}
-	w.next.staged = staging{id: id, parts: append(slices.Clone(staged.parts), bytes.Clone(piece))}
+	w.next.staged = staging{id: id, parts: append(slices.Clone(staged.parts), piece)}
 	return nil
 }
 
@@ -239,28 +239,23 @@ func (w *writer) applyOp(o op, i int) error {
 	before, replaces := t.get(o.key)
 	t.share(o.verb, obj, before.obj)
 	if replaces {
-		obj = t.spec.merge(o.verb, before.obj, obj)
+		t.spec.merge(o.verb, before.obj, obj)
 	}
 	w.next.Version++
 	obj.GetObjectKind().SetGroupVersionKind(t.spec.kind.GroupVersionKind)
 	obj.SetResourceVersion(strconv.FormatUint(uint64(w.next.Version), 10))
 	old := t.put(row{KeyOf(obj), w.next.Version, obj}) // the key's strings are then the object's own, not copies
-	w.changes[i] = append(w.changes[i], change{version: w.next.Version, old: old, new: obj})
+	w.changes[i] = append(w.changes[i], change{w.next.Version, old, obj, o.verb == verbSetStatus})
 	return nil
 }
 
-// merge returns the result of an update or setStatus that replaces the object `before` with the object `after`. It may
-// modify `after`, but never `before`.
-func (t *tableSpec) merge(v verb, before, after object.Object) object.Object {
+// merge turns the payload `after` of an update or setStatus into the object that replaces `before`.
+func (t *tableSpec) merge(v verb, before, after object.Object) {
 	if v == verbSetStatus {
-		merged := object.ShallowCopy(before)
-		setField(merged, after, "Status")
-		return merged
+		t.status.copyOthers(after, before)
+	} else if t.status.exists() {
+		t.status.copy(after, before)
 	}
-	if t.hasStatus {
-		setField(after, before, "Status")
-	}
-	return after
 }
 
 // tableNamed returns the number of the table for a group/version/kind as written in entries.

@@ -224,9 +224,9 @@ func (s *Store) appendStaged(ctx context.Context, log Log, txn []byte) ([]error,
 func stagedEntries(v entryVersion, id uint64, txn []byte, size int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		count := uint64(0)
+		body := make([]byte, 0, size+3*binary.MaxVarintLen64) // reused, because encode copies it
 		for piece := range slices.Chunk(txn, size) {
-			body := make([]byte, 0, len(piece)+3*binary.MaxVarintLen64)
-			body = binary.AppendUvarint(body, id)
+			body = binary.AppendUvarint(body[:0], id)
 			body = binary.AppendUvarint(body, count)
 			body = binary.AppendUvarint(body, uint64(len(piece)))
 			if !yield(v.encode(typePart, append(body, piece...))) {
@@ -235,7 +235,7 @@ func stagedEntries(v entryVersion, id uint64, txn []byte, size int) iter.Seq[[]b
 			count++
 		}
 		sum := sha256.Sum256(txn)
-		body := binary.AppendUvarint(binary.AppendUvarint(nil, id), count)
+		body = binary.AppendUvarint(binary.AppendUvarint(body[:0], id), count)
 		yield(v.encode(typeFlip, append(binary.AppendUvarint(body, uint64(len(sum))), sum[:]...)))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"sync"
 
 	"github.com/klauspost/compress/s2"
 
@@ -76,10 +77,16 @@ var errCorrupt = errors.New("corrupt entry")
 // headerSize is the number of bytes before an entry's body.
 const headerSize = 6
 
+// compressBuffers holds buffers for encode. S2 needs one as large as its input.
+var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // encode builds an entry of this version from its type and body.
 func (v entryVersion) encode(t entryType, body []byte) []byte {
 	if v == compressed {
-		body = s2.Encode(nil, body)
+		buffer := compressBuffers.Get().(*[]byte)
+		defer compressBuffers.Put(buffer)
+		*buffer = s2.Encode(*buffer, body)
+		body = *buffer
 	}
 	// The body is copied into a slice of the exact size: raft keeps entries in memory, and S2 returns slices with up to
 	// ten times the capacity.

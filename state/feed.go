@@ -14,12 +14,14 @@ import (
 
 // A ring keeps the newest changes of one kind. It follows these rules:
 //
-//   - It starts with room for ringMin changes and doubles while its oldest change is younger than ringAge. So a watcher
-//     can disconnect for a minute. The watch cache of kube-apiserver grows by the same rule.
+//   - It starts with room for ringStart changes, because most kinds seldom change. It doubles up to ringMin, and then
+//     while its oldest change is younger than ringAge. So a watcher can disconnect for a minute. The watch cache of
+//     kube-apiserver grows by the same rule.
 //   - It keeps at most ringMin changes older than ringAge, because each one holds a superseded object in memory.
 //   - It keeps at most ringAfterBurst changes older than burstAge. Readers that follow a burst need no more, and
 //     16 Ki superseded Pods take 40 MB, scattered among live objects so that the memory is hard to reuse.
 const (
+	ringStart      = 1 << 3
 	ringMin        = 1 << 10
 	ringAfterBurst = 8 << 10
 	ringMax        = 16 << 10
@@ -32,6 +34,8 @@ const (
 type Change[T object.Object] struct {
 	Version  Version
 	Old, New T
+
+	setStatus bool // see change
 }
 
 // StatusOnly reports whether the change touches nothing but the object's status. It relies on metadata.generation.
@@ -42,20 +46,21 @@ func (c Change[T]) StatusOnly() bool {
 	if any(c.Old) == any(none) || any(c.New) == any(none) || c.New.GetGeneration() == 0 {
 		return false
 	}
-	return object.WithoutBinding(c.Old, c.New) == nil &&
+	return c.setStatus || object.WithoutBinding(c.Old, c.New) == nil &&
 		apiequality.Semantic.DeepEqual(metaWithoutVersion(c.Old), metaWithoutVersion(c.New))
 }
 
 // metaWithoutVersion returns an object's metadata without the resourceVersion.
 func metaWithoutVersion(o object.Object) metav1.ObjectMeta {
-	meta := *field(o, "ObjectMeta").(*metav1.ObjectMeta)
+	meta := *o.(metav1.ObjectMetaAccessor).GetObjectMeta().(*metav1.ObjectMeta)
 	meta.ResourceVersion = ""
 	return meta
 }
 
 type change struct {
-	version  Version
-	old, new object.Object
+	version   Version
+	old, new  object.Object
+	setStatus bool // made by Txn.SetStatus, so StatusOnly need not compare the objects
 }
 
 type slot struct {
@@ -74,7 +79,7 @@ type ring struct {
 	changed chan struct{} // closed at the next change
 }
 
-func newRing() *ring { return &ring{slots: make([]slot, ringMin), changed: make(chan struct{})} }
+func newRing() *ring { return &ring{slots: make([]slot, ringStart), changed: make(chan struct{})} }
 
 func (r *ring) append(changes []change, now time.Time) {
 	r.mu.Lock()
@@ -140,7 +145,7 @@ func (r *ring) dropOldest() {
 func (r *ring) reset(version Version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.slots = make([]slot, ringMin)
+	r.slots = make([]slot, ringStart)
 	r.start = 0
 	r.n = 0
 	r.floor = version
@@ -222,7 +227,7 @@ func (f *Feed[T]) read(buf []Change[T]) (int, <-chan struct{}, error) {
 	n := min(len(buf), r.n-first)
 	for i := range n {
 		c := r.at(first + i)
-		buf[i] = Change[T]{Version: c.version}
+		buf[i] = Change[T]{Version: c.version, setStatus: c.setStatus}
 		if c.old != nil {
 			buf[i].Old = c.old.(T)
 		}

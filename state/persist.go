@@ -57,7 +57,7 @@ type encoder struct {
 }
 
 func (e *encoder) table(t *table) {
-	e.bytes([]byte(kindName(t.spec.kind.GroupVersionKind)))
+	e.bytes([]byte(t.spec.name))
 	e.uvarint(uint64(t.rows.Len()))
 	t.rows.Ascend(func(r row) bool {
 		payload, err := marshal(r.obj)

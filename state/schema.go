@@ -47,10 +47,10 @@ type Schema struct {
 }
 
 type tableSpec struct {
-	kind      object.Kind
-	indexes   []indexSpec
-	hasStatus bool
-	hasSpec   bool
+	kind         object.Kind
+	name         string // see kindName
+	indexes      []indexSpec
+	spec, status structField
 }
 
 type indexSpec struct {
@@ -69,12 +69,16 @@ func Register(s *Schema, k object.Kind) {
 		s.byGVK = map[schema.GroupVersionKind]int{}
 		s.byName = map[string]int{}
 	}
-	_, hasStatus := typ.Elem().FieldByName("Status")
-	_, hasSpec := typ.Elem().FieldByName("Spec")
+	spec := &tableSpec{
+		kind:   k,
+		name:   kindName(k.GroupVersionKind),
+		spec:   fieldNamed(typ.Elem(), "Spec"),
+		status: fieldNamed(typ.Elem(), "Status"),
+	}
 	s.byType[typ] = len(s.specs)
 	s.byGVK[k.GroupVersionKind] = len(s.specs)
-	s.byName[kindName(k.GroupVersionKind)] = len(s.specs)
-	s.specs = append(s.specs, &tableSpec{kind: k, hasStatus: hasStatus, hasSpec: hasSpec})
+	s.byName[spec.name] = len(s.specs)
+	s.specs = append(s.specs, spec)
 }
 
 // Index finds objects of type T by values that are computed from them. Define one with NewIndex and add it to a schema

@@ -29,14 +29,15 @@ func share(fresh any, known ...any) {
 
 // share lets the object of an operation share memory with the stored objects that it probably resembles.
 func (t *table) share(v verb, fresh, before object.Object) {
-	neighbour := t.previous(KeyOf(fresh))
-	switch {
-	case v == verbUpdate:
+	if v == verbUpdate {
 		share(fresh, before)
+		return
+	}
+	switch status, neighbour := t.spec.status, t.previous(KeyOf(fresh)); {
 	case v == verbSetStatus && neighbour != nil:
-		share(field(fresh, "Status"), field(before, "Status"), field(neighbour, "Status"))
+		share(status.pointer(fresh), status.pointer(before), status.pointer(neighbour))
 	case v == verbSetStatus:
-		share(field(fresh, "Status"), field(before, "Status"))
+		share(status.pointer(fresh), status.pointer(before))
 	case neighbour != nil:
 		share(fresh, neighbour)
 	}

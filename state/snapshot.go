@@ -19,16 +19,18 @@ type Snapshot struct {
 
 // Reader is a *Snapshot or a *Txn. Reads from a *Txn see the transaction's own writes.
 type Reader interface {
+	get(table int, k Key) (row, bool)
 	table(i int) *table
 	getSchema() *Schema
 }
 
-func (s *Snapshot) table(i int) *table { return s.tables[i] }
-func (s *Snapshot) getSchema() *Schema { return s.schema }
+func (s *Snapshot) get(i int, k Key) (row, bool) { return s.tables[i].get(k) }
+func (s *Snapshot) table(i int) *table           { return s.tables[i] }
+func (s *Snapshot) getSchema() *Schema           { return s.schema }
 
 // Get returns the object with key k. It is shared: copy it before you change it.
 func Get[T object.Object](r Reader, k Key) (T, bool) {
-	found, ok := r.table(tableOf[T](r.getSchema())).get(k)
+	found, ok := r.get(tableOf[T](r.getSchema()), k)
 	if !ok {
 		var zero T
 		return zero, false
@@ -38,12 +40,17 @@ func Get[T object.Object](r Reader, k Key) (T, bool) {
 
 // List yields the objects of a namespace, or of all namespaces if it is "", ordered by namespace and name.
 func List[T object.Object](r Reader, namespace string) iter.Seq[T] {
-	return typed[T](r.table(tableOf[T](r.getSchema())).list(namespace))
+	// List and ListBy only return a function, so that they are inlined. Then a loop over them allocates nothing.
+	return func(yield func(T) bool) {
+		r.table(tableOf[T](r.getSchema())).list(namespace, func(o object.Object) bool { return yield(o.(T)) })
+	}
 }
 
 // ListBy yields the objects that ix finds by value, ordered by namespace and name.
 func ListBy[T object.Object](r Reader, ix Index[T], value string) iter.Seq[T] {
-	return typed[T](r.table(tableOf[T](r.getSchema())).listBy(ix.name, value))
+	return func(yield func(T) bool) {
+		r.table(tableOf[T](r.getSchema())).listBy(ix.name, value, func(o object.Object) bool { return yield(o.(T)) })
+	}
 }
 
 // Len returns the number of objects of a kind.
@@ -86,7 +93,7 @@ func GetKind(r Reader, kind object.Kind, k Key) (object.Object, bool) {
 	if kind.Custom {
 		return getCustom(r, kind, k)
 	}
-	found, ok := r.table(r.getSchema().tableOfKind(kind)).get(k)
+	found, ok := r.get(r.getSchema().tableOfKind(kind), k)
 	return found.obj, ok
 }
 
@@ -95,7 +102,8 @@ func ListKind(r Reader, kind object.Kind, namespace string) iter.Seq[object.Obje
 	if kind.Custom {
 		return listCustom(r, kind, namespace)
 	}
-	return r.table(r.getSchema().tableOfKind(kind)).list(namespace)
+	t := r.table(r.getSchema().tableOfKind(kind))
+	return func(yield func(object.Object) bool) { t.list(namespace, yield) }
 }
 
 // HasKind reports whether the schema contains this kind.
@@ -107,25 +115,13 @@ func HasKind(r Reader, kind object.Kind) bool {
 	return ok
 }
 
-func typed[T object.Object](objects iter.Seq[object.Object]) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		for o := range objects {
-			if !yield(o.(T)) {
-				return
-			}
+func (t *table) list(namespace string, yield func(object.Object) bool) {
+	t.rows.AscendGreaterOrEqual(row{key: Key{Namespace: namespace}}, func(r row) bool {
+		if namespace != "" && r.key.Namespace != namespace {
+			return false
 		}
-	}
-}
-
-func (t *table) list(namespace string) iter.Seq[object.Object] {
-	return func(yield func(object.Object) bool) {
-		t.rows.AscendGreaterOrEqual(row{key: Key{Namespace: namespace}}, func(r row) bool {
-			if namespace != "" && r.key.Namespace != namespace {
-				return false
-			}
-			return yield(r.obj)
-		})
-	}
+		return yield(r.obj)
+	})
 }
 
 const (
@@ -142,29 +138,30 @@ const (
 // buffer each time would be expensive.
 var keyBuffers = sync.Pool{New: func() any { return new([maxKeyBatch]Key) }}
 
-func (t *table) listBy(index, value string) iter.Seq[object.Object] {
+func (t *table) listBy(index, value string, yield func(object.Object) bool) {
 	ix := t.index(index)
-	return func(yield func(object.Object) bool) {
-		from, more := indexRow{value: value}, true
-		buffer := keyBuffers.Get().(*[maxKeyBatch]Key)
-		defer keyBuffers.Put(buffer)
-		keys := buffer[:0]
-		for n := minKeyBatch; more; n = min(4*n, maxKeyBatch) {
-			keys, more = keys[:0], false
-			ix.AscendGreaterOrEqual(from, func(ir indexRow) bool {
-				if ir.value != value {
-					return false
-				}
-				if more = len(keys) == n; more {
-					from = ir
-					return false
-				}
-				keys = append(keys, ir.key)
-				return true
-			})
-			if !t.yieldObjects(keys, yield) {
-				return
+	if ix.Len() == 0 {
+		return
+	}
+	from, more := indexRow{value: value}, true
+	buffer := keyBuffers.Get().(*[maxKeyBatch]Key)
+	defer keyBuffers.Put(buffer)
+	keys := buffer[:0]
+	for n := minKeyBatch; more; n = min(4*n, maxKeyBatch) {
+		keys, more = keys[:0], false
+		ix.AscendGreaterOrEqual(from, func(ir indexRow) bool {
+			if ir.value != value {
+				return false
 			}
+			if more = len(keys) == n; more {
+				from = ir
+				return false
+			}
+			keys = append(keys, ir.key)
+			return true
+		})
+		if !t.yieldObjects(keys, yield) {
+			return
 		}
 	}
 }

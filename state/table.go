@@ -1,7 +1,6 @@
 package state
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 
@@ -109,19 +108,6 @@ func (t *table) reindex(k Key, old, new object.Object) {
 			t.indexes[i].ReplaceOrInsert(indexRow{value, k})
 		}
 	}
-}
-
-// setField copies the named field from src to dst, which must be of the same type.
-func setField(dst, src object.Object, name string) {
-	reflect.ValueOf(dst).Elem().FieldByName(name).Set(reflect.ValueOf(src).Elem().FieldByName(name))
-}
-
-func clearField(dst object.Object, name string) {
-	reflect.ValueOf(dst).Elem().FieldByName(name).SetZero()
-}
-
-func field(o object.Object, name string) any {
-	return reflect.ValueOf(o).Elem().FieldByName(name).Addr().Interface()
 }
 
 func (t *table) index(name string) *btree.BTree[indexRow] {

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilrand "k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/uuid"
@@ -28,63 +27,67 @@ const maxObject = 9 << 19
 // until the function passed to Update returns. If a method fails, Update returns the first error. After you pass an
 // object to a method, do not change anything that its fields point to: later reads of this transaction share it.
 type Txn struct {
-	base    *Snapshot
-	tables  []*table // a fork of each base table that this transaction has written to; others are nil
-	pending *write   // the last write, if it is not in tables yet
+	base   *Snapshot
+	tables []*table // a fork of each base table that was listed after a write; others are nil
+	// pending holds, by table, the written rows that are not in tables yet. A row without an object is a deletion. Most
+	// transactions never list what they have written. They fork no table and update no index.
+	pending map[int]map[Key]row
 	ops     []op
 	now     time.Time
 	err     error
 }
 
-// write is the effect of one operation on a table.
-type write struct {
-	table int
-	verb  verb
-	key   Key
-	obj   object.Object // belongs to the transaction; nil for a delete
-}
-
 func (tx *Txn) getSchema() *Schema { return tx.base.schema }
 
+func (tx *Txn) get(i int, k Key) (row, bool) {
+	if r, written := tx.pending[i][k]; written {
+		return r, r.obj != nil
+	}
+	return tx.flushedTable(i).get(k)
+}
+
 func (tx *Txn) table(i int) *table {
-	tx.flush()
+	if len(tx.pending[i]) > 0 {
+		tx.flush(i)
+	}
+	return tx.flushedTable(i)
+}
+
+// flushedTable returns table i without the pending rows.
+func (tx *Txn) flushedTable(i int) *table {
 	if tx.tables != nil && tx.tables[i] != nil {
 		return tx.tables[i]
 	}
 	return tx.base.tables[i]
 }
 
-func (tx *Txn) writableTable(i int) *table {
+// flush moves the pending rows of table i into a fork of that table.
+func (tx *Txn) flush(i int) {
 	if tx.tables == nil {
 		tx.tables = make([]*table, len(tx.base.tables))
 	}
 	if tx.tables[i] == nil {
 		tx.tables[i] = tx.base.tables[i].fork()
 	}
-	return tx.tables[i]
+	for key, r := range tx.pending[i] {
+		if r.obj == nil {
+			tx.tables[i].remove(key)
+		} else {
+			tx.tables[i].put(r)
+		}
+	}
+	delete(tx.pending, i)
 }
 
-// flush puts the last write into tables, so that the next read sees it. Writes are deferred because most transactions
-// have a single write and read nothing after it. Such transactions never fork a table, which saves copying a path in
-// each tree.
-func (tx *Txn) flush() {
-	w := tx.pending
-	if w == nil {
-		return
+// put makes r visible to later reads of this transaction.
+func (tx *Txn) put(i int, r row) {
+	if tx.pending == nil {
+		tx.pending = map[int]map[Key]row{}
 	}
-	tx.pending = nil
-	t := tx.writableTable(w.table)
-	if w.verb == verbDelete {
-		t.remove(w.key)
-		return
+	if tx.pending[i] == nil {
+		tx.pending[i] = map[Key]row{}
 	}
-	visible := row{key: w.key, obj: w.obj}
-	if before, ok := t.get(w.key); ok {
-		visible.version = before.version
-		visible.obj = t.spec.merge(w.verb, before.obj, w.obj)
-	}
-	visible.obj.SetResourceVersion(formatVersion(visible.version))
-	t.put(visible)
+	tx.pending[i][r.key] = r
 }
 
 // Update runs fn on the newest snapshot and commits all writes of fn or none. It returns once the writes are applied on
@@ -129,7 +132,7 @@ const maxNameAttempts = 8
 func (tx *Txn) generateName(table int, o object.Object) {
 	for range maxNameAttempts {
 		o.SetName(o.GetGenerateName() + utilrand.String(5))
-		if _, taken := tx.table(table).get(KeyOf(o)); !taken {
+		if _, taken := tx.get(table, KeyOf(o)); !taken {
 			return
 		}
 	}
@@ -148,15 +151,15 @@ func (tx *Txn) Create(o object.Object) {
 	if created := o.GetCreationTimestamp(); created.IsZero() {
 		o.SetCreationTimestamp(metav1.NewTime(tx.now.Truncate(time.Second)))
 	}
-	if tx.base.schema.specs[i].hasSpec && o.GetGeneration() == 0 {
+	if tx.base.schema.specs[i].spec.exists() && o.GetGeneration() == 0 {
 		o.SetGeneration(1)
 	}
 	o.SetResourceVersion("")
-	if _, exists := tx.table(i).get(KeyOf(o)); exists {
+	if _, exists := tx.get(i, KeyOf(o)); exists {
 		tx.failWithConflict(i, KeyOf(o), "already exists")
 		return
 	}
-	tx.recordWrite(i, op{verb: verbCreate, uid: string(o.GetUID())}, object.ShallowCopy(o))
+	tx.recordWrite(i, op{verb: verbCreate, uid: string(o.GetUID())}, object.ShallowCopy(o), row{})
 }
 
 // Update writes the metadata and spec of an existing object and keeps its status. The stored object must still have o's
@@ -180,16 +183,14 @@ func (tx *Txn) Update(o object.Object) {
 	if unbound != nil && tx.base.schema.clusterLevel(tx) >= object.BindingLevel {
 		compared = unbound
 	}
-	changed := spec.hasSpec && !apiequality.Semantic.DeepEqual(field(before.obj, "Spec"), field(compared, "Spec"))
+	changed := spec.spec.exists() && !spec.spec.equal(before.obj, compared)
 	terminates := before.obj.GetDeletionTimestamp() == nil && after.GetDeletionTimestamp() != nil
-	if changed || spec.hasSpec && terminates {
+	if changed || spec.spec.exists() && terminates {
 		after.SetGeneration(before.obj.GetGeneration() + 1)
 	}
-	if spec.hasStatus {
-		clearField(after, "Status")
-	}
+	spec.status.clear(after)
 	if changed || unbound != nil || !tx.equalIgnoringStatus(spec, before.obj, after) {
-		tx.recordWrite(i, op{verb: verbUpdate, version: before.version}, after)
+		tx.recordWrite(i, op{verb: verbUpdate, version: before.version}, after, before)
 	}
 }
 
@@ -197,19 +198,20 @@ func (tx *Txn) Update(o object.Object) {
 // equal, it writes nothing.
 func (tx *Txn) SetStatus(o object.Object) {
 	i := tx.base.schema.tableOfObject(o)
-	before, ok := tx.table(i).get(KeyOf(o))
+	before, ok := tx.get(i, KeyOf(o))
 	if !ok || before.obj.GetUID() != o.GetUID() {
 		tx.failWithConflict(i, KeyOf(o), "does not exist or was replaced by another object with the same name")
 		return
 	}
-	if apiequality.Semantic.DeepEqual(field(before.obj, "Status"), field(o, "Status")) {
+	spec := tx.base.schema.specs[i]
+	if spec.status.equal(before.obj, o) {
 		return
 	}
-	status := tx.base.schema.specs[i].kind.New()
+	status := spec.kind.New()
 	status.SetName(o.GetName())
 	status.SetNamespace(o.GetNamespace())
-	setField(status, o, "Status")
-	tx.recordWrite(i, op{verb: verbSetStatus, uid: string(o.GetUID())}, status)
+	spec.status.copy(status, o)
+	tx.recordWrite(i, op{verb: verbSetStatus, uid: string(o.GetUID())}, status, before)
 }
 
 // Delete removes an object. The stored object must still have o's resourceVersion.
@@ -219,7 +221,7 @@ func (tx *Txn) Delete(o object.Object) {
 	if !ok {
 		return
 	}
-	tx.pending = &write{table: i, verb: verbDelete, key: before.key}
+	tx.put(i, row{key: before.key})
 	tx.appendOp(i, op{verb: verbDelete, key: before.key, version: before.version})
 }
 
@@ -235,7 +237,7 @@ func (tx *Txn) Require(o object.Object) {
 // currentRow returns the stored object with o's key. It fails the transaction if the object does not exist or has a
 // different resourceVersion.
 func (tx *Txn) currentRow(i int, o object.Object) (row, bool) {
-	before, ok := tx.table(i).get(KeyOf(o))
+	before, ok := tx.get(i, KeyOf(o))
 	if !ok {
 		tx.failWithConflict(i, KeyOf(o), "does not exist")
 		return row{}, false
@@ -252,9 +254,7 @@ func (tx *Txn) currentRow(i int, o object.Object) (row, bool) {
 func (tx *Txn) equalIgnoringStatus(spec *tableSpec, before, after object.Object) bool {
 	stripped := object.ShallowCopy(before)
 	stripped.SetResourceVersion("")
-	if spec.hasStatus {
-		clearField(stripped, "Status")
-	}
+	spec.status.clear(stripped)
 	stripped.GetObjectKind().SetGroupVersionKind(after.GetObjectKind().GroupVersionKind())
 	a, errA := marshal(stripped)
 	b, errB := marshal(after)
@@ -262,8 +262,8 @@ func (tx *Txn) equalIgnoringStatus(spec *tableSpec, before, after object.Object)
 }
 
 // recordWrite adds an operation with o as its payload and makes o visible to later reads of this transaction. o must
-// belong to the transaction.
-func (tx *Txn) recordWrite(i int, operation op, o object.Object) {
+// belong to the transaction. before is the row that o replaces, or zero.
+func (tx *Txn) recordWrite(i int, operation op, o object.Object, before row) {
 	spec := tx.base.schema.specs[i]
 	if err := tx.checkLevel(spec.kind, o); err != nil {
 		tx.fail(err)
@@ -278,17 +278,16 @@ func (tx *Txn) recordWrite(i int, operation op, o object.Object) {
 		return
 	}
 	operation.key, operation.payload = KeyOf(o), payload
-	tx.pending = &write{
-		table: i,
-		verb:  operation.verb,
-		key:   operation.key,
-		obj:   o,
+	if before.obj != nil {
+		spec.merge(operation.verb, before.obj, o)
 	}
+	o.SetResourceVersion(formatVersion(before.version))
+	tx.put(i, row{operation.key, before.version, o})
 	tx.appendOp(i, operation)
 }
 
 func (tx *Txn) appendOp(i int, o op) {
-	o.kind = kindName(tx.base.schema.specs[i].kind.GroupVersionKind)
+	o.kind = tx.base.schema.specs[i].name
 	tx.ops = append(tx.ops, o)
 }
 

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,5 +142,57 @@ func TestObjectSizeIsLimited(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("%d MiB: %v, want %v", size>>20, err, want)
 		}
+	}
+}
+
+func TestTxnReadsItsOwnWrites(t *testing.T) {
+	s := statetest.New(t, pod("a", ""), pod("b", "n1"))
+	statetest.Update(t, s, func(tx *state.Txn) {
+		onNode := func() (found []string) {
+			for p := range state.ListBy(tx, tables.PodsByNode, "n1") {
+				found = append(found, p.Name+" "+string(p.Status.Phase))
+			}
+			return found
+		}
+		a, _ := state.Get[*corev1.Pod](tx, keyA)
+		a = a.DeepCopy()
+		a.Spec.NodeName, a.Status.Phase = "n1", corev1.PodRunning
+		tx.Update(a)
+		tx.SetStatus(a)
+		b, _ := state.Get[*corev1.Pod](tx, keyB)
+		tx.Delete(b)
+		if _, found := state.Get[*corev1.Pod](tx, keyB); found {
+			t.Error("a deleted Pod is found")
+		}
+		if got, want := onNode(), []string{"a Running"}; !slices.Equal(got, want) {
+			t.Errorf("on the node: %q, want %q", got, want)
+		}
+		again := pod("b", "n1")
+		again.Status.Phase = corev1.PodFailed
+		tx.Create(again)
+		tx.Delete(a)
+		if got, want := onNode(), []string{"b Failed"}; !slices.Equal(got, want) {
+			t.Errorf("on the node after more writes: %q, want %q", got, want)
+		}
+	})
+}
+
+// Dozens of triggers list something for each change of a Pod.
+func TestLoopsOverListsAllocateNothing(t *testing.T) {
+	view := statetest.New(t, pod("a", "n1"), pod("b", "n1")).View()
+	allocations := testing.AllocsPerRun(1000, func() {
+		found := 0
+		for range state.List[*corev1.Pod](view, "default") {
+			found++
+		}
+		for range state.ListBy(view, tables.PodsByNode, "n1") {
+			found++
+		}
+		if found != 4 {
+			t.Fatalf("found %d Pods, want 4", found)
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations: are List and ListBy still inlined?", allocations)
 	}
 }

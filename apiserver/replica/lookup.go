@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"cmp"
-
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -23,5 +21,8 @@ func RegisteredNode(view state.Reader, name string) (*corev1.Node, error) {
 
 // Cluster returns the Cluster, or an empty one if there is none yet.
 func Cluster(view state.Reader) *object.Cluster {
-	return cmp.Or(tables.Cluster(view), &object.Cluster{})
+	if cluster := tables.Cluster(view); cluster != nil {
+		return cluster
+	}
+	return &object.Cluster{}
 }

@@ -33,7 +33,8 @@ func Controllers() []engine.Controller {
 		{
 			Name: "readmit",
 			Triggers: []engine.Trigger{
-				engine.EachMany(addIfOutdated), // finds Pods that were admitted just before a change, or adopted
+				// This finds Pods that were admitted just before a change, or adopted.
+				engine.EachManyIgnoreStatus(addIfOutdated),
 				engine.EachMany(addPodsOfClass),
 				engine.EachMany(addPodsOfAccount),
 				engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {

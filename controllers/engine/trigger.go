@@ -9,8 +9,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// feedBatch is how many changes a watcher reads at a time.
-const feedBatch = 256
+// A watcher reads up to maxFeedBatch changes at a time. Its buffer starts small, because most of the several hundred
+// watchers never see a burst.
+const minFeedBatch, maxFeedBatch = 4, 256
 
 // Trigger determines which keys to reconcile when objects of one kind change. The functions below create them.
 type Trigger struct {
@@ -42,9 +43,14 @@ func keysOf[T object.Object](keyOf func(T) (state.Key, bool)) KeysOf[T] {
 // EachIgnoreStatus is like Each but ignores changes of the status alone. Use it in the controller that writes this
 // status.
 func EachIgnoreStatus[T object.Object](keyOf func(T) (state.Key, bool)) Trigger {
-	trigger := Each(keyOf)
+	return EachManyIgnoreStatus(keysOf(keyOf))
+}
+
+// EachManyIgnoreStatus is like EachIgnoreStatus for any number of keys per object.
+func EachManyIgnoreStatus[T object.Object](keys KeysOf[T]) Trigger {
+	trigger := EachMany(keys)
 	trigger.watch = func(s *state.Store, after state.Version) nextChanges {
-		return readFeed(s, state.Changes[T](s, after), keysOf(keyOf), visitUnlessStatus)
+		return readFeed(s, state.Changes[T](s, after), keys, visitUnlessStatus)
 	}
 	return trigger
 }
@@ -150,7 +156,7 @@ func FixedKey[T object.Object](key state.Key) func(T) (state.Key, bool) {
 func readFeed[T object.Object](
 	s *state.Store, feed *state.Feed[T], keys KeysOf[T], visit func(state.Change[T], func(T)),
 ) nextChanges {
-	buf := make([]state.Change[T], feedBatch)
+	buf := make([]state.Change[T], minFeedBatch)
 	return func(ctx context.Context, add func(state.Key)) (more bool, err error) {
 		n, err := feed.Next(ctx, buf)
 		if err != nil {
@@ -164,11 +170,15 @@ func readFeed[T object.Object](
 			}
 			last = key
 		}
+		addKeys := func(o T) { keys(snap, o, addOnce) }
 		for _, c := range buf[:n] {
-			visit(c, func(o T) { keys(snap, o, addOnce) })
+			visit(c, addKeys)
 		}
 		clear(buf[:n])
-		return n == len(buf), nil
+		if more = n == len(buf); more && n < maxFeedBatch {
+			buf = make([]state.Change[T], 2*n)
+		}
+		return more, nil
 	}
 }
 

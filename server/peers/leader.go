@@ -31,6 +31,9 @@ var (
 // Leader returns the leader's address, or "" if this server is the leader. It waits up to leaderWait for an election to
 // end.
 func (p *Peers) Leader(ctx context.Context) (address string, err error) {
+	if p.Store.IsLeader() {
+		return "", nil // without a timer, because this runs for every report of a node
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, leaderWait, errNoLeader)
 	defer cancel()
 	for {

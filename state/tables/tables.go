@@ -135,7 +135,7 @@ func mountedFileKeys(p *corev1.Pod) (keys []string) {
 }
 
 func controllerUID[T object.Object](o T) []string {
-	if ref := metav1.GetControllerOf(o); ref != nil {
+	if ref := metav1.GetControllerOfNoCopy(o); ref != nil {
 		return []string{string(ref.UID)}
 	}
 	return []string{""}
