@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -98,6 +99,35 @@ func TestPodsPollWakesOnlyForItsNode(t *testing.T) {
 			t.Errorf("%+v, %v after %s, want the node's Pod after 10s", resp, err, took)
 		}
 		stop()
+	})
+}
+
+func TestPodsPollCollectsThePodsOfABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := statetest.New(t, shopNode(metav1.ObjectMeta{Name: "n1"}))
+		a := inMemoryAPI(store)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go func() { _ = a.Run(ctx) }()
+		synctest.Wait()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			req := nodeproto.PodsRequest{Node: "n1", Wait: metav1.Duration{Duration: time.Minute}}
+			resp, err := nodeproto.NewWithTransport(inProcess{a, "n1"}, "server").Pods(t.Context(), req)
+			if err != nil || len(resp.Pods) != 2 {
+				t.Errorf("%d Pods, %v; want both in one response", len(resp.Pods), err)
+			}
+		}()
+		var burst []object.Object
+		for i := range 2001 {
+			burst = append(burst, pod("a", fmt.Sprint(i), "n2"))
+		}
+		synctest.Wait()
+		statetest.Put(t, store, append(burst, pod("a", "first", "n1"))...)
+		time.Sleep(100 * time.Millisecond) // virtual
+		statetest.Put(t, store, pod("a", "second", "n1"))
+		<-done
 	})
 }
 

@@ -57,6 +57,7 @@ type Handler struct {
 	Config
 
 	polls         pollNotifier
+	burst         *burstDetector
 	network       networkPublisher
 	filesCache    filesCache
 	reports       batcher
@@ -66,13 +67,13 @@ type Handler struct {
 
 // New returns a Handler. New nodes are admitted, and long polls are woken, only while Run is running.
 func New(cfg Config) *Handler {
-	return &Handler{Config: cfg, admissions: make(chan pendingRegistration)}
+	return &Handler{Config: cfg, burst: newBurstDetector(), admissions: make(chan pendingRegistration)}
 }
 
 // Run admits new nodes and wakes long polls until ctx is done.
 func (h *Handler) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return notifyOnChanges(ctx, h, h.polls.reset, h.polls.podChanged) })
+	g.Go(func() error { return notifyOnChanges(ctx, h, h.polls.reset, h.nodesOfChangedPod) })
 	g.Go(notifier(ctx, h, nodeIfPullsChanged))
 	g.Go(notifier(ctx, h, nodesWithVolumeWork))
 	g.Go(notifier(ctx, h, nodesOfTask))

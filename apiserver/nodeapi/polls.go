@@ -118,6 +118,15 @@ func (p *pollNotifier) podChanged(c state.Change[*corev1.Pod]) []string {
 	return nodesOfPod(c)
 }
 
+// nodesOfChangedPod returns the nodes that must be notified of a change, and counts the change towards a burst.
+func (h *Handler) nodesOfChangedPod(c state.Change[*corev1.Pod]) []string {
+	nodes := h.polls.podChanged(c)
+	if len(nodes) > 0 {
+		h.burst.observe()
+	}
+	return nodes
+}
+
 // notifyOnChanges wakes the polls of the nodes affected by changes of T. One feed serves all nodes, since
 // thousands of agents must not each look at every change.
 func notifyOnChanges[T object.Object](
@@ -211,6 +220,7 @@ func (h *Handler) waitForPods(
 		}
 		select {
 		case <-woken:
+			h.burst.wait(ctx)
 		case <-ctx.Done():
 			if cause := context.Cause(ctx); !errors.Is(cause, errPollTimeout) {
 				return nil, cause
@@ -235,11 +245,16 @@ func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *
 		resp.CAFingerprint = h.CAFingerprint()
 	}
 	bound := make(map[types.UID]bool, len(req.Have))
+	var stale []*corev1.Pod
 	for pod := range state.ListBy(view, tables.PodsByNode, req.Node) {
 		bound[pod.UID] = true
 		if version, has := req.Have[pod.UID]; !has || h.polls.isStale(pod, version) {
-			resp.Pods = append(resp.Pods, *pod)
+			stale = append(stale, pod)
 		}
+	}
+	resp.Pods = slices.Grow(resp.Pods, len(stale)) // once, because a Pod is more than a kilobyte
+	for _, pod := range stale {
+		resp.Pods = append(resp.Pods, *pod)
 	}
 	for uid := range req.Have {
 		if !bound[uid] {
