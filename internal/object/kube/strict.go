@@ -20,8 +20,8 @@ import (
 const (
 	// A week. Anything longer is probably a typo, and the number must fit into a time.Duration.
 	maxGraceSeconds = 7 * 24 * 60 * 60
-	// The number of Pods that the store is designed for, so that a typo cannot fill it.
-	maxReplicas = 50_000
+	// The largest workload that was measured, so that a typo cannot fill the store.
+	maxReplicas = 100_000
 	// Linux's MAX_ARG_STRLEN: the kernel refuses to start a process if any NAME=value string is longer.
 	maxEnvBytes = 128 << 10
 	// kube-apiserver's default --service-node-port-range.
