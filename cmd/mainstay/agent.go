@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"runtime"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -46,6 +47,7 @@ Containers keep running when the agent is stopped or no server is reachable.`,
 			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
 				return err
 			}
+			runtime.MemProfileRate = 0 // only servers can be profiled, and the samples take memory
 			cfg.Log = logs.logger(os.Stderr)
 			if cleanup {
 				return daemon.Cleanup(cmd.Context(), cfg)

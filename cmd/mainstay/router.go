@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,7 @@ func routerCommand() *cobra.Command {
 		Short:  "Route external HTTP requests to Pods (started by the agent)",
 		Args:   cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			runtime.MemProfileRate = 0 // as in the agent
 			cfg.Log = logs.logger(os.Stderr)
 			return router.Run(cmd.Context(), cfg)
 		},

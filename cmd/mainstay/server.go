@@ -62,6 +62,7 @@ to <data-dir>/admin.sock, which only root and the server's user can access.`,
 	f.StringVar(&cfg.Listen, "listen", ":7443", "`ADDRESS` to serve the API on")
 	logs.addFlag(f)
 	cmd.AddCommand(serverListCommand(), serverRemoveCommand(), serverTransferCommand(), serverRecoverCommand())
+	cmd.AddCommand(serverProfileCommand())
 	return cmd
 }
 

@@ -111,6 +111,7 @@ func (s *Server) handler() http.Handler {
 	mux.HandleFunc("GET /alerts", s.listAlerts)
 	mux.HandleFunc("POST /alerts/test", s.testAlerts)
 	mux.HandleFunc("GET /snapshot", s.sendBackup)
+	mux.HandleFunc("GET /profile", sendProfile)
 	mux.HandleFunc("GET /servers", s.listServers)
 	mux.HandleFunc("DELETE /servers/{name}", s.removeServer)
 	mux.HandleFunc("POST /transfer", s.handleTransfer)
