@@ -263,8 +263,13 @@ func readLatencies(events *json.Decoder, start time.Time) (seen []time.Duration)
 
 // BenchmarkFiftyThousandPods creates a Deployment of 50 000 Pods on 5 000 simulated nodes. ready-s is the time from the
 // move of the branch until a watch shows that all Pods are Ready. server-cpu-s is the CPU time of the server for that.
-func BenchmarkFiftyThousandPods(b *testing.B) {
-	const nodes, replicas = 5000, 50_000
+func BenchmarkFiftyThousandPods(b *testing.B) { benchmarkRollout(b, 5000, 50_000) }
+
+func BenchmarkTenThousandPods(b *testing.B) { benchmarkRollout(b, 1000, 10_000) }
+
+func BenchmarkHundredThousandPods(b *testing.B) { benchmarkRollout(b, 5000, 100_000) }
+
+func benchmarkRollout(b *testing.B, nodes, replicas int) {
 	var ready, used []time.Duration
 	var peak float64
 	for b.Loop() {
