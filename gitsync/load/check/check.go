@@ -204,6 +204,7 @@ func (c *checker) notes(all, custom []decode.Located) []object.Problem {
 		dataSourceNotes(all),
 		c.loadBalancerNotes(all),
 		c.publishedPortNotes(all),
+		sharedRuleNotes(all),
 		c.ingressNotes(all),
 		c.gatewayNotes(all),
 		autoscalerNotes(all),

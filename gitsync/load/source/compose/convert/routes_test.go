@@ -185,6 +185,19 @@ func TestSkippedTraefikKeepsItsFilesOutOfTheManifests(t *testing.T) {
 	}
 }
 
+func TestHostOfTwoServicesGetsANote(t *testing.T) {
+	other := func(hosts string) string {
+		return "services:\n  app: {image: app, x-mainstay: {host: [" + hosts + "], port: 9}}\n"
+	}
+	const want = "services.web.x-mainstay.host: has the same rule as service app of project blog (blog/compose.yaml:2"
+	for hosts, notes := range map[string]int{"a.example.com": 1, "b.test, a.example.com": 1, "b.test": 0} {
+		set, problems := loadRoutes(t, hostedWeb("a.example.com"), "blog/compose.yaml", other(hosts))
+		if len(problems) > 0 || strings.Count(fmt.Sprint(set.Notes), want) != notes {
+			t.Errorf("%s: got the problems %q and the notes %v", hosts, problems, set.Notes)
+		}
+	}
+}
+
 func TestMiddlewareOfSeveralProjectsMustBeTheSame(t *testing.T) {
 	project := func(addresses string) string {
 		return "services:\n" + labeledService("a", "", "http.middlewares.lan.ipallowlist.sourcerange="+addresses)
