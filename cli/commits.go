@@ -197,6 +197,9 @@ func (o *cloneOptions) openObject(
 ) (r *commitReader, commit *gitobject.Commit, ref objectRef, err error) {
 	t, notAnObject := withCustomKinds(parseKindName, name, o.declaredKinds(ctx, at))
 	service, isService := parseServiceName(name)
+	if notAnObject != nil && !strings.Contains(name, "/") {
+		notAnObject = fmt.Errorf("%w, or a Compose service in the current clone", notAnObject)
+	}
 	if r, commit, err = o.openCommits(ctx, at); err != nil || notAnObject != nil && !isService {
 		return nil, nil, ref, cmp.Or(notAnObject, err)
 	}

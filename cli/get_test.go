@@ -174,7 +174,7 @@ func TestUsageErrors(t *testing.T) {
 		"get pod --bogus":         {2, "", "See `mainstay get --help`"},
 		"statsu -o json":          {2, "", "error: unknown command \"statsu\"; did you mean status?\n"},
 		"xyzzy":                   {2, "", "error: unknown command \"xyzzy\"; see `mainstay --help`\n"},
-		"history foo":             {2, "", "error: \"foo\" must be KIND/NAME, such as deployment/web\n"},
+		"history foo":             {2, "", "error: \"foo\" must be KIND/NAME, such as deployment/web, or a Compose"},
 		"history --limit few":     {2, "", "error: --limit must be an integer\n"},
 		"history --limit -1":      {2, "", "error: --limit cannot be negative; 0 means no limit\n"},
 		"wait HEAD":               {2, "", "accepts no arguments; did you mean to put --commit before the argument?\n"},
