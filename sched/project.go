@@ -30,20 +30,23 @@ func (v *clusterView) projectNode(p *corev1.Pod) string {
 	switch {
 	case !isPinned:
 		return ""
-	case stoppingElsewhere(v.current, p, node) != "":
+	case stoppingOn(v.current, p, node) != "":
 		return unknownNode
 	}
 	return cmp.Or(node, unknownNode)
 }
 
-// stoppingElsewhere returns a Ready node other than home on which a Pod of p's service is stopping, or "". Both Pods
-// would use the same files if a host path is a network mount.
-func stoppingElsewhere(r state.Reader, p *corev1.Pod, home string) string {
+// stoppingOn returns a Ready node on which a Pod of p's service is stopping, or "". Both Pods would use the same files:
+// on another node than home if a host path is a network mount, and at home unless the service allows that.
+func stoppingOn(r state.Reader, p *corev1.Pod, home string) string {
 	if p.UID == "" { // FindNodes asks for the successor of a running Pod.
 		return ""
 	}
+	_, top := tables.Owners(r, p)
+	d, isDeployment := top.(*appsv1.Deployment)
+	mayOverlap := !isDeployment || d.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
 	for other := range state.List[*corev1.Pod](r, p.Namespace) {
-		if other.DeletionTimestamp == nil || other.Spec.NodeName == home || object.PodFinished(other) ||
+		if other.DeletionTimestamp == nil || mayOverlap && other.Spec.NodeName == home || object.PodFinished(other) ||
 			other.Labels[object.ComposeServiceLabel] != p.Labels[object.ComposeServiceLabel] {
 			continue
 		}
@@ -86,7 +89,9 @@ func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 		const text = " Project %s has data that only one node has, and the cluster cannot tell which: %s."
 		return fmt.Sprintf(text, project, object.NodeAdvice(""))
 	}
-	if old := stoppingElsewhere(v.current, p, node); old != "" {
+	if old := stoppingOn(v.current, p, node); old == node {
+		return " The service starts once its old container has stopped."
+	} else if old != "" {
 		return fmt.Sprintf(" The service starts on node %s once it has stopped on node %s.", node, old)
 	}
 	const text = " Project %s runs only on node %s%s. To change that, set x-mainstay.node; host paths are not copied."

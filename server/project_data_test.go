@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -207,13 +208,30 @@ func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
 				if active.Status.Phase != object.RevisionConverged || !nodes["n2"] {
 					t.Fatalf("the commit is %s, and:\n%s", active.Status.Phase, c.describe())
 				}
-				c.settle() // Raft may never respond to a read that is under way when it shuts down.
 				return
 			}
 			var err error
 			view, err = store.Wait(t.Context(), view.Version+1)
 			must(t, err)
 		}
+	})
+}
+
+// An eviction bypasses the Deployment's strategy. Two containers would write to the host path.
+func TestEvictedServiceStopsBeforeItStartsAgain(t *testing.T) {
+	const project = "services:\n  db: {image: slow:1, volumes: [/srv/db:/data]}\nx-mainstay: {node: n1}\n"
+	runProject(t, project, func(t *testing.T, c *projectCluster) {
+		_, err := c.server.Load().store.Update(t.Context(), func(tx *state.Txn) error {
+			podcontrol.Delete(tx, slices.Collect(state.List[*corev1.Pod](tx, "shop"))[0], time.Now())
+			return nil
+		})
+		must(t, err)
+		time.Sleep(5 * time.Second) // half of the grace period
+		if got := c.describe(); !strings.Contains(got, "once its old container has stopped") {
+			t.Errorf("the new Pod does not wait:\n%s", got)
+		}
+		c.settle()
+		c.want("db runs on n1")
 	})
 }
 
