@@ -25,7 +25,7 @@ spec:
       - name: app
         image: busybox:1
         command: [sh, -c, 'data=$(head -c 40000000 /dev/zero | tr "\0" x); touch /full; while sleep 999; do :; done']
-        readinessProbe: {exec: {command: [test, -e, /full]}, periodSeconds: 1}
+        readinessProbe: {exec: {command: [test, -e, /full]}, periodSeconds: 1, timeoutSeconds: 10}
         resources: {requests: {memory: 16Mi}, limits: {memory: 24Mi}}
 ---
 apiVersion: autoscaling.k8s.io/v1
