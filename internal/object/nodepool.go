@@ -144,6 +144,8 @@ type MachineStatus struct {
 	Message string       `json:"message,omitempty"` // why the machine stays, or why it is deleted
 	// Store is the ClusterStatus.Store that set the phase. A phase from a restored snapshot may be long out of date.
 	Store string `json:"store,omitempty"`
+	// LocalData names a Pod that keeps data on the machine. It outlasts the Pod's eviction from a node that is down.
+	LocalData string `json:"localData,omitempty"`
 	// UnneededSince is set while the cluster could do without the machine.
 	UnneededSince *metav1.Time `json:"unneededSince,omitempty"`
 }

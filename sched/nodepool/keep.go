@@ -1,6 +1,7 @@
 package nodepool
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -22,7 +23,7 @@ const (
 
 // whyKept returns why a node's machine must not be deleted, however much room the other nodes have, or "".
 func (p *pass) whyKept(node *corev1.Node) string {
-	if why := p.holdsData(node); why != "" {
+	if why := p.holdsData(node.Name); why != "" {
 		return why
 	}
 	if podcontrol.Declared(p, node) {
@@ -42,22 +43,51 @@ func (p *pass) whyKept(node *corev1.Node) string {
 }
 
 // holdsData says which data would be lost with a node, or returns "". A released volume counts: a revert needs it.
-func (p *pass) holdsData(node *corev1.Node) string {
-	if p.volumes == nil {
-		p.volumes = map[string]string{}
-		for volume := range state.List[*corev1.PersistentVolume](p, "") {
-			for _, name := range object.VolumeNodes(volume) {
-				p.volumes[name] = volume.Name
-			}
-		}
+func (p *pass) holdsData(node string) string {
+	if p.data == nil {
+		p.data = dataByNode(p)
 	}
-	if volume := p.volumes[node.Name]; volume != "" {
-		return "it holds volume " + volume
+	if why := p.data[node]; why != "" {
+		return why
 	}
-	for range state.ListBy(p, tables.TasksByNode, node.Name) {
+	for range state.ListBy(p, tables.TasksByNode, node) {
 		return "it works on the data of a volume"
 	}
 	return ""
+}
+
+// dataByNode names a volume or a Compose project for each node that has any. A project's host paths outlive its Pods.
+func dataByNode(r state.Reader) map[string]string {
+	data := map[string]string{}
+	for namespace := range state.List[*corev1.Namespace](r, "") {
+		a := namespace.Annotations
+		if node := cmp.Or(a[object.ProjectNodeAnnotation], a[object.AssignedNodeAnnotation]); node != "" {
+			data[node] = "it is the node of project " + namespace.Name
+		}
+	}
+	for volume := range state.List[*corev1.PersistentVolume](r, "") {
+		for _, node := range object.VolumeNodes(volume) {
+			data[node] = "it holds volume " + volume.Name
+		}
+	}
+	return data
+}
+
+// localData names a Pod on a node whose data would outlive it there, or returns "".
+func localData(r state.Reader, node string) string {
+	for pod := range state.ListBy(r, tables.PodsByNode, node) {
+		hasHostPath := func(v corev1.Volume) bool { return v.HostPath != nil && !isSafeToLose(pod, v.Name) }
+		if pod.Annotations[safeToEvict] == "false" ||
+			!object.IsDaemonPod(pod) && slices.ContainsFunc(pod.Spec.Volumes, hasHostPath) {
+			return "it may hold data of Pod " + state.KeyOf(pod).String()
+		}
+	}
+	return ""
+}
+
+func isSafeToLose(pod *corev1.Pod, volume string) bool {
+	return pod.Annotations[safeToEvict] == "true" ||
+		slices.Contains(strings.Split(pod.Annotations[safeToEvictVolumes], ","), volume)
 }
 
 func runsServer(node *corev1.Node, server *object.Server) bool {
@@ -93,10 +123,9 @@ func whyUnevictable(r state.Reader, pod *corev1.Pod) string {
 	case object.IsJobPod(pod):
 		return "belongs to a Job that is running"
 	}
-	safe := strings.Split(pod.Annotations[safeToEvictVolumes], ",")
 	for _, v := range pod.Spec.Volumes {
 		onDisk := v.HostPath != nil || v.EmptyDir != nil && v.EmptyDir.Medium == corev1.StorageMediumDefault
-		if onDisk && !slices.Contains(safe, v.Name) {
+		if onDisk && !isSafeToLose(pod, v.Name) {
 			return "has the local volume " + v.Name
 		}
 	}

@@ -1,6 +1,7 @@
 package nodepool
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -85,15 +86,21 @@ func (p *pass) setUnknown(m *object.Machine) {
 
 func (p *pass) advanceUnknown(m *object.Machine) (exists bool) {
 	_, _, isMachine := object.ParseMachineName(m.Name)
-	mayHoldData := state.Len[*corev1.PersistentVolumeClaim](p)+state.Len[*corev1.PersistentVolume](p) > 0
+	hasVolumes := state.Len[*corev1.PersistentVolumeClaim](p)+state.Len[*corev1.PersistentVolume](p) > 0
+	data := cmp.Or(p.holdsData(m.Name), m.Status.LocalData)
 	switch {
 	case isMachine && p.node(m) != nil:
 		p.setPhase(m, object.MachineRunning, "")
 	case p.isUnlisted(m):
 		p.forget(m)
+		if m.Status.Phase == object.MachineMissing && p.holdsData(m.Name) == "" {
+			p.deleteNode(m) // a restored cluster would wait for it
+		}
 		return false
 	case m.Status.Phase == object.MachineForeign:
-	case mayHoldData:
+	case data != "":
+		m.Status.Message = "its node has not reported back, but " + data
+	case hasVolumes:
 		m.Status.Message = "its node has not reported back, and may hold volumes"
 	case p.since(m.Status.Since) >= missingTimeout && p.canScale():
 		p.setPhase(m, object.MachineDeleting, "its node has not reported back for a day")
@@ -106,7 +113,8 @@ func (p *pass) advanceUpcoming(pool *pool, m *object.Machine) {
 	createError, hasEnded := p.provider.Created[m.Name]
 	switch {
 	case node != nil && object.NodeReady(node):
-		if p.awaitsDaemons(node) {
+		isStale := func(taint corev1.Taint) bool { return podcontrol.IsReadinessTaint(&taint) } // removed in a moment
+		if slices.ContainsFunc(node.Spec.Taints, isStale) || p.awaitsDaemons(node) {
 			return
 		}
 		p.setPhase(m, object.MachineRunning, "")
@@ -145,12 +153,15 @@ func (p *pass) fail(pool *pool, m *object.Machine, reason, message string) {
 	p.setPhase(m, object.MachineDeleting, message)
 }
 
-// advanceRunning handles a machine whose node is down.
+// advanceRunning records what a machine holds, and handles one whose node is down.
 func (p *pass) advanceRunning(m *object.Machine) (exists bool) {
 	node := p.node(m)
 	if node == nil {
 		p.setPhase(m, object.MachineMissing, "its node has not reported back")
 		return true
+	}
+	if data := localData(p, node.Name); data != "" || object.NodeReady(node) {
+		m.Status.LocalData = data
 	}
 	if object.NodeReady(node) {
 		return true
@@ -158,12 +169,12 @@ func (p *pass) advanceRunning(m *object.Machine) (exists bool) {
 	downSince := object.NodeCondition(node, corev1.NodeReady).LastTransitionTime
 	if object.NodeUnreachable(node) && p.isUnlisted(m) && p.provider.ListedAt.After(downSince.Time) {
 		p.forget(m) // somebody else has deleted it
-		if p.holdsData(node) == "" {
+		if p.holdsData(node.Name) == "" {
 			p.deleteNode(m)
 		}
 		return false
 	}
-	why := p.whyKept(node)
+	why := cmp.Or(p.whyKept(node), m.Status.LocalData)
 	switch isPaused := apimeta.IsStatusConditionTrue(p.cluster.Status.Conditions, object.EvictionsPaused); {
 	case why == "" && !isPaused && p.since(downSince) >= notReadyTimeout && p.canScale():
 		p.tx.Require(node)
@@ -189,8 +200,13 @@ func (p *pass) setPhase(m *object.Machine, phase object.MachinePhase, message st
 		m.Status.Message, m.Status.UnneededSince = message, nil
 		return
 	}
-	m.Status = object.MachineStatus{Phase: phase, Since: p.timestamp(), Message: message}
-	m.Status.Store = store
+	m.Status = object.MachineStatus{
+		Phase:     phase,
+		Since:     p.timestamp(),
+		Message:   message,
+		Store:     store,
+		LocalData: m.Status.LocalData,
+	}
 	pool, isStored := state.Get[*object.NodePool](p, state.Key{Name: m.Spec.Pool})
 	if isStored && (phase == object.MachineCreating || m.IsLeaving()) {
 		event.Emit(p.tx, event.Event{

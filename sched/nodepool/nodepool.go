@@ -41,7 +41,7 @@ type pass struct {
 	cluster  *object.Cluster
 	provider *Provider
 	pools    []*pool           // in the declared order, then the removed ones
-	volumes  map[string]string // one volume of each node that has any; nil until it is needed
+	data     map[string]string // see dataByNode; nil until it is needed
 }
 
 // pool is a NodePool with its machines. They are copies, which the pass changes and then stores.

@@ -229,7 +229,13 @@ func TestScaleUpCountsAMachineThatHasJustJoined(t *testing.T) {
 	w.put(w.pod("", 4))
 	w.after(time.Second)
 	name := w.creating()["small"][0]
-	w.put(tables.WithPoolSettings(w.store.View(), nodeOf(name, poolOf("small", 4, 0))))
+	tainted := tables.WithPoolSettings(w.store.View(), nodeOf(name, poolOf("small", 4, 0)))
+	tainted.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule}}
+	w.put(tainted)
+	w.after(time.Second)
+	w.wantCreating(map[string]int{"small": 1})
+	w.wantPhase(name, object.MachineCreating)
+	w.editNode(name, func(node *corev1.Node) { node.Spec.Taints = nil })
 	w.after(time.Second)
 	w.wantPhase(name, object.MachineRunning)
 	w.wantCreating(nil)
@@ -242,6 +248,24 @@ func TestScaleUpLearnsWhatMachinesOffer(t *testing.T) {
 	w.addMachines(w.creating()["small"]...)
 	w.after(time.Second)
 	w.wantCreating(nil)
+}
+
+func TestScaleUpCountsTheRecommendedSizeOfDaemons(t *testing.T) {
+	for recommended, want := range map[int]map[string]int{1: {"small": 1}, 2: nil} {
+		w := newWorld(t, poolOf("small", 4, 10))
+		meta := metav1.ObjectMeta{Namespace: "a", Name: "logs"}
+		set := &appsv1.DaemonSet{ObjectMeta: meta}
+		set.Spec.Template.Spec.Containers = []corev1.Container{{Name: "app"}}
+		autoscaler := &object.VerticalPodAutoscaler{ObjectMeta: meta}
+		autoscaler.Spec.TargetRef.Kind, autoscaler.Spec.TargetRef.Name = "DaemonSet", "logs"
+		autoscaler.Status.Recommendation.ContainerRecommendations = []object.ContainerRecommendation{
+			{ContainerName: "app", Target: cpus(recommended)},
+		}
+		w.put(set, autoscaler, w.pod("n1", 4))
+		w.put(w.pod("", 3))
+		w.after(time.Second)
+		w.wantCreating(want)
+	}
 }
 
 func TestScaleUpReportsThatThePoolIsTooSmall(t *testing.T) {
@@ -326,6 +350,16 @@ func TestScaleDownKeepsMachines(t *testing.T) {
 	}
 }
 
+func (w *world) editNode(name string, edit func(*corev1.Node)) {
+	statetest.Update(w, w.store, func(tx *state.Txn) {
+		node, _ := state.Get[*corev1.Node](tx, state.Key{Name: name})
+		node = node.DeepCopy()
+		edit(node)
+		tx.Update(node)
+		tx.SetStatus(node)
+	})
+}
+
 func (w *world) deletePod(pod *corev1.Pod) {
 	statetest.Update(w, w.store, func(tx *state.Txn) {
 		stored, _ := state.Get[*corev1.Pod](tx, state.KeyOf(pod))
@@ -397,6 +431,53 @@ func TestP13MachineThatIsDownOrMissingKeepsItsData(t *testing.T) {
 		w.wantPhase(second, object.MachineMissing)
 		w.after(time.Hour)
 		w.wantPhase(second, wantMissing)
+	}
+}
+
+func TestP13MachineThatIsDownKeepsTheHostPathsOfEvictedPods(t *testing.T) {
+	for safe, want := range map[string]object.MachinePhase{"": object.MachineRunning, "data": object.MachineDeleting} {
+		w := newWorld(t, poolOf("small", 4, 10))
+		w.addMachines(first)
+		pod := w.pod(first, 1)
+		pod.Annotations = map[string]string{safeToEvictVolumes: safe}
+		pod.Spec.Volumes = []corev1.Volume{{Name: "data"}}
+		pod.Spec.Volumes[0].HostPath = &corev1.HostPathVolumeSource{Path: "/srv"}
+		w.put(pod)
+		w.after(0)
+		w.after(time.Second)
+		w.editNode(first, func(node *corev1.Node) { node.Status.Conditions[0].Status = corev1.ConditionUnknown })
+		w.deletePod(pod)
+		w.after(notReadyTimeout)
+		w.wantPhase(first, want)
+	}
+}
+
+func TestP13NodeOfAProjectStaysWithoutPods(t *testing.T) {
+	for _, annotation := range []string{object.ProjectNodeAnnotation, object.AssignedNodeAnnotation} {
+		w := newWorld(t, poolOf("small", 4, 10))
+		w.addMachines(first)
+		w.provider.Listed[second] = "small"
+		for _, node := range []string{first, second} {
+			meta := metav1.ObjectMeta{Name: node, Annotations: map[string]string{annotation: node}}
+			w.put(&corev1.Namespace{ObjectMeta: meta})
+		}
+		w.after(0)
+		w.after(missingTimeout)
+		w.wantPhase(first, object.MachineRunning)
+		w.wantPhase(second, object.MachineMissing)
+	}
+}
+
+func TestNodeFromASnapshotGoesWithItsMachine(t *testing.T) {
+	w := newWorld(t, poolOf("small", 4, 10))
+	w.put(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: first}}, &object.Machine{
+		ObjectMeta: metav1.ObjectMeta{Name: first},
+		Spec:       object.MachineSpec{Pool: "small"},
+		Status:     object.MachineStatus{Phase: object.MachineRunning, Store: "earlier"},
+	})
+	w.after(time.Second)
+	if _, exists := state.Get[*corev1.Node](w.store.View(), state.Key{Name: first}); exists {
+		t.Errorf("the node stays, and its machine is %+v", w.machine(first))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/admission"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -89,6 +90,9 @@ type daemon struct {
 func listDaemons(r state.Reader) (all []daemon) {
 	for set := range state.List[*appsv1.DaemonSet](r, "") {
 		pod := podcontrol.SamplePod(r, set)
+		if autoscaler := admission.AutoscalerOf(r, set); autoscaler != nil {
+			pod, _ = admission.Recommended(r, autoscaler, set, pod)
+		}
 		pod.Labels = set.Spec.Template.Labels
 		all = append(all, daemon{set: set, pod: pod, placement: podcontrol.PlacementOf(&pod.Spec)})
 	}
