@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
@@ -73,7 +74,8 @@ func TestWebUIShowsRecordedPlan(t *testing.T) {
 	check := func(where string, s *fixture, running *server) {
 		t.Helper()
 		until(t, running, where+" has the effect", simulated(commit))
-		if diff := cmp.Diff(want, detailsOf(t, s, running, commit)); diff != "" {
+		got := detailsOf(t, s, running, commit)
+		if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(overview.Section{})); diff != "" {
 			t.Errorf("%s (-plan +page):\n%s", where, diff)
 		}
 	}
