@@ -9,7 +9,6 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 func TestHistory(t *testing.T) {
@@ -169,7 +169,7 @@ func TestLogsPrefersAReadyPod(t *testing.T) {
 }
 
 func TestConnectionErrorsSuggestRemedy(t *testing.T) {
-	down := httptest.NewTLSServer(http.NotFoundHandler())
+	down := testport.NewTLSServer(t, http.NotFoundHandler())
 	unreachable := writeKubeconfig(t, down, testToken)
 	down.Close()
 	up := startCluster(t)

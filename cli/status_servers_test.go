@@ -19,6 +19,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // serversReached returns one server per argument; the argument says whether it responds. The first server is the leader
@@ -133,13 +134,12 @@ func TestClientFailsOverToReachableServer(t *testing.T) {
 		asked.Add(1)
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
-	good := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	good := testport.NewTLSServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"metadata":{"resourceVersion":"7"},"items":[]}`)
 	}))
-	dead := httptest.NewTLSServer(nil)
+	dead := testport.NewTLSServer(t, nil)
 	dead.Close()
 	t.Cleanup(busy.Close)
-	t.Cleanup(good.Close)
 	c, err := (&connection{kubeconfig: severalServers(t, dead, busy, good)}).open()
 	if err != nil {
 		t.Fatal(err)

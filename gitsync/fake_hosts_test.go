@@ -21,6 +21,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // httpHost serves a bare repository by http, as a Git host does.
@@ -46,7 +48,7 @@ func serveHTTP(t testing.TB, bare repo) *httpHost {
 		Env:    []string{"GIT_PROJECT_ROOT=" + filepath.Dir(bare.dir), "GIT_HTTP_EXPORT_ALL=1"},
 	}
 	h := &httpHost{}
-	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h.Server = testport.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w = &countingResponseWriter{w, &h.sent}
 		switch {
 		case bodyContains(r, "command=ls-refs"):
@@ -68,7 +70,6 @@ func serveHTTP(t testing.TB, bare repo) *httpHost {
 			backend.ServeHTTP(w, r)
 		}
 	}))
-	t.Cleanup(h.Close)
 	return h
 }
 

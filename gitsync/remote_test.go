@@ -111,7 +111,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 
 // P3, P11: a repository that cannot be read changes nothing, and the error does not show its credentials.
 func TestRemoteRepositoryFailureChangesNothing(t *testing.T) {
-	// Not parallel with other tests: their servers could take the port that "host down" closes.
+	t.Parallel()
 	const secret = "s3cr3t"
 	answer := func(status int, body string) func(http.ResponseWriter, *http.Request) bool {
 		return func(w http.ResponseWriter, _ *http.Request) bool {

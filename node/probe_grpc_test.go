@@ -88,8 +88,8 @@ func TestGRPCProbeOfAnotherProtocol(t *testing.T) {
 		srv := httptest.NewUnstartedServer(answer)
 		srv.Config.Protocols = &protocols
 		srv.Start()
+		t.Cleanup(srv.Close)
 		err := probeGRPC(t, srv.Listener.Addr().String(), "")
-		srv.Close()
 		if err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: err = %v", name, err)
 		}

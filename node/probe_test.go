@@ -20,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // portOf returns the port of host:port.
@@ -180,10 +181,7 @@ func TestProbeAndHookHeadersMatchKubelet(t *testing.T) {
 }
 
 func TestTCPProbe(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	n := portOf(t, l.Addr().String())
 	probe := corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt(n)}}
 	c := &corev1.Container{Name: "app"}
@@ -195,7 +193,7 @@ func TestTCPProbe(t *testing.T) {
 		t.Error("closed port: want an error")
 	}
 	probe.TCPSocket.Port = intstr.FromString("web")
-	err = runNetworkProbe(context.Background(), probe, loopbackTarget(c))
+	err := runNetworkProbe(context.Background(), probe, loopbackTarget(c))
 	if err == nil || !strings.Contains(err.Error(), "has no port web") {
 		t.Errorf("unknown port: err = %v", err)
 	}

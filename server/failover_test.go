@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 const (
@@ -64,7 +62,7 @@ func emptyCluster(electionTimeout time.Duration) *testCluster {
 // addServer starts one more server, and waits until it is a member.
 func (c *testCluster) addServer(t *testing.T, first *fixture, name string) {
 	t.Helper()
-	at := freeAddress(t)
+	at := testport.Reserve(t).String()
 	s := &fixture{
 		repo:  first.repo,
 		data:  filepath.Join(t.TempDir(), name),
@@ -99,27 +97,6 @@ func (c *testCluster) addServer(t *testing.T, first *fixture, name string) {
 			return ok && !added.Spec.Pending
 		})
 	}
-}
-
-// portsTried counts the ports that freeAddress has tried.
-var portsTried atomic.Uint32
-
-// freeAddress returns an address that stays free while its server is stopped: the loopback IP is unique to this
-// process, and the port is below the range that the kernel assigns.
-func freeAddress(t *testing.T) (address string) {
-	t.Helper()
-	const firstPort, ports = 20000, 10000
-	pid := os.Getpid()
-	ip := netip.AddrFrom4([4]byte{127, 128 + byte(pid>>16), byte(pid >> 8), byte(pid)})
-	retry(t, func() error {
-		address = netip.AddrPortFrom(ip, uint16(firstPort+portsTried.Add(1)%ports)).String()
-		listener, err := net.Listen("tcp", address)
-		if err != nil {
-			return err
-		}
-		return listener.Close()
-	})
-	return address
 }
 
 // start runs one of the servers, for the first time or again.

@@ -29,6 +29,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 	"github.com/mainstay-cluster/mainstay/test/tier"
 )
 
@@ -67,7 +68,7 @@ type fixture struct {
 	repo, data string
 	host       *runtimetest.Fake
 	quiet      time.Duration // the leader's quiet period
-	at         string        // where its server listens; "" is any port
+	at         string        // a reserved address for its server; "" is a new one for each start
 	name       string        // its server's name
 	join       []string      // the servers to join
 	joinToken  string        // the join token
@@ -189,9 +190,12 @@ func (s *fixture) run(t testing.TB, beside func(*server) []part) (running *serve
 // the socket of the server's last run.
 func (s *fixture) listen(t testing.TB) (listener net.Listener) {
 	t.Helper()
+	if s.at == "" {
+		return testport.Listen(t)
+	}
 	eventually(t, "cannot listen on "+s.at, func() bool {
 		var err error
-		listener, err = net.Listen("tcp", cmp.Or(s.at, "127.0.0.1:0"))
+		listener, err = net.Listen("tcp", s.at)
 		return err == nil
 	})
 	return listener

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // active reports whether a commit is active.
@@ -178,7 +179,7 @@ func TestNonVoterReplicatesAndCanBePromoted(t *testing.T) {
 		data:     filepath.Join(t.TempDir(), "s4"),
 		host:     c.fixtures[0].host,
 		name:     "s4",
-		at:       freeAddress(t),
+		at:       testport.Reserve(t).String(),
 		join:     []string{c.fixtures[0].at},
 		nonVoter: true,
 	}
@@ -205,7 +206,7 @@ func TestServerResumesInterruptedJoin(t *testing.T) {
 		data: filepath.Join(t.TempDir(), "s4"),
 		host: c.fixtures[0].host,
 		name: "s4",
-		at:   freeAddress(t),
+		at:   testport.Reserve(t).String(),
 		join: []string{c.fixtures[c.leader(t)].at},
 	}
 	s.joinToken = c.serverToken(t)

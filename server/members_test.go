@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // voters reports whether the cluster has exactly these servers, all with a vote.
@@ -78,7 +79,7 @@ func TestServerListShowsNewAddress(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	for range 2 {
-		s.at = freeAddress(t)
+		s.at = testport.Reserve(t).String()
 		running, stop := s.startServer(t)
 		list, err := running.members.List(t.Context())
 		if err != nil || len(list) != 1 || list[0].Address != s.at {

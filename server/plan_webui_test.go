@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // detailsOf signs in to a server's web page as a viewer, and returns what it says about a commit.
@@ -60,7 +61,7 @@ func simulated(commit string) func(state.Reader) bool {
 func TestWebUIShowsRecordedPlan(t *testing.T) {
 	t.Parallel()
 	first := newFixture(t, map[string]string{"web.yaml": web})
-	first.at = freeAddress(t)
+	first.at = testport.Reserve(t).String()
 	leader, stop := first.startUp(t)
 	until(t, leader, "3 Pods run", converged(3))
 	files := map[string]string{"web.yaml": strings.Replace(web, "1.0", "2.0", 1)}

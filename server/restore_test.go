@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // save saves a snapshot like `mainstay snapshot save`.
@@ -191,7 +192,7 @@ func TestRestoredServerCanBeRenamedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.restore(t, file)
-	s.name, s.at = "s2", freeAddress(t)
+	s.name, s.at = "s2", testport.Reserve(t).String()
 	for range 2 { // the second start is an ordinary restart
 		running, stop = s.startServer(t)
 		until(t, running, "it is known by its name", voters("s2"))

@@ -32,6 +32,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/hosts"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 func TestUIURLIsCheckedAndNormalized(t *testing.T) {
@@ -73,7 +74,7 @@ type uiRouter struct {
 // startUIRouter starts a router with the Host of view, and the certificate of a test server.
 func startUIRouter(t *testing.T, view state.Reader, certified *httptest.Server) *uiRouter {
 	dir := t.TempDir()
-	r := &uiRouter{t, router.NewClient(dir, 1), netip.MustParseAddrPort(freeAddress(t)), x509.NewCertPool()}
+	r := &uiRouter{t, router.NewClient(dir, 1), testport.Reserve(t), x509.NewCertPool()}
 	r.roots.AddCert(certified.Certificate())
 	var running sync.WaitGroup
 	running.Go(func() {

@@ -75,16 +75,16 @@ func (s *mailServer) respond(text *textproto.Conn, line string) string {
 func encode(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
 // certificateForExampleCom returns the two sides of a TLS connection.
-func certificateForExampleCom() (server, client *tls.Config) {
+func certificateForExampleCom(t *testing.T) (server, client *tls.Config) {
 	s := httptest.NewTLSServer(nil)
-	defer s.Close()
+	t.Cleanup(s.Close)
 	client = &tls.Config{RootCAs: x509.NewCertPool()}
 	client.RootCAs.AddCert(s.Certificate())
 	return &tls.Config{Certificates: s.TLS.Certificates, SessionTicketsDisabled: true}, client
 }
 
 func TestMailSessions(t *testing.T) {
-	serverTLS, clientTLS := certificateForExampleCom()
+	serverTLS, clientTLS := certificateForExampleCom(t)
 	const (
 		login    = "://ada:p%40ss@example.com?from=a@b.c&to=ops+x@b.c"
 		relay    = "smtp://example.com:25?tls=false&from=a@b.c&to="
@@ -112,7 +112,7 @@ func TestMailSessions(t *testing.T) {
 }
 
 func TestMailNeedsTrustedCertificate(t *testing.T) {
-	serverTLS, _ := certificateForExampleCom()
+	serverTLS, _ := certificateForExampleCom(t)
 	server := &mailServer{tls: serverTLS, offers: []string{"STARTTLS", "AUTH PLAIN"}}
 	target := Target{Type: "email", Address: "smtp://ada:p@example.com?from=a@b.c&to=d@b.c"}
 	target.tls = &tls.Config{RootCAs: x509.NewCertPool()}

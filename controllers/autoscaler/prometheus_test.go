@@ -114,11 +114,11 @@ func TestAutoscalerParsesPrometheusResponses(t *testing.T) {
 			w.WriteHeader(tc.status)
 			_, _ = io.WriteString(w, tc.body)
 		}))
+		t.Cleanup(mock.Close)
 		values, err := patientPrometheus(statetest.New(t)).query(t.Context(), mock.URL, "q")
 		if got := fmt.Sprint(values, err); !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %s, want %s", name, got, tc.want)
 		}
-		mock.Close()
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -15,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // push pushes a local image as ref to a registry without authentication. Afterwards the engine does not have ref.
@@ -31,8 +31,7 @@ func (f *fixture) push(t *testing.T, local, ref string) {
 
 func TestImagePullPolicies(t *testing.T) {
 	f := sharedFixture(t)
-	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
-	defer server.Close()
+	server := testport.NewServer(t, registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	ref := strings.TrimPrefix(server.URL, "http://") + "/team/app:1"
 
 	var failed *runtime.ImageError

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // benchPart makes this test binary run one part of BenchmarkSideBySide as a process of its own: the router, or a
@@ -70,7 +71,7 @@ func BenchmarkSideBySide(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	backends := []int{freePort(b), freePort(b)}
+	backends := []int{reservePort(b), reservePort(b)}
 	for _, port := range backends {
 		startBenchProcess(b, "backend", fmt.Sprintf("127.0.0.1:%d", port))
 	}
@@ -100,14 +101,7 @@ func BenchmarkSideBySide(b *testing.B) {
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-func freePort(b *testing.B) int {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer l.Close()
-	return int(portOf(l))
-}
+func reservePort(b *testing.B) int { return int(testport.Reserve(b).Port()) }
 
 // startBenchProcess runs a part of the benchmark in a process of its own.
 func startBenchProcess(b *testing.B, name, arg string) *exec.Cmd {
@@ -133,7 +127,7 @@ func startProcess(b *testing.B, cmd *exec.Cmd) *exec.Cmd {
 }
 
 func startRouter(b *testing.B, dir string, pair map[string][]byte, backends []int) *benchProxy {
-	c := &benchProxy{name: "mainstay", port: freePort(b), proc: startBenchProcess(b, "router", dir)}
+	c := &benchProxy{name: "mainstay", port: reservePort(b), proc: startBenchProcess(b, "router", dir)}
 	secret := ingress.Secret{Namespace: "default", Name: "tls"}
 	host := ingress.Host{Name: "localhost", Port: int32(c.port), Rules: []ingress.Rule{prefixRule("web", "/")}}
 	host.TLS = &ingress.TLS{Certificates: []ingress.Secret{secret}}
@@ -157,7 +151,7 @@ func startRouter(b *testing.B, dir string, pair map[string][]byte, backends []in
 }
 
 func startCaddy(b *testing.B, dir string, backends []int) *benchProxy {
-	c := &benchProxy{name: "caddy", port: freePort(b)}
+	c := &benchProxy{name: "caddy", port: reservePort(b)}
 	config := fmt.Sprintf(`{
 	admin off
 	auto_https disable_redirects
@@ -185,7 +179,7 @@ https://localhost:%d {
 }
 
 func startNginx(b *testing.B, dir string, backends []int) *benchProxy {
-	c := &benchProxy{name: "nginx", port: freePort(b)}
+	c := &benchProxy{name: "nginx", port: reservePort(b)}
 	config := fmt.Sprintf(`
 daemon off; worker_processes auto; pid %[2]s/pid; error_log stderr crit;
 events { worker_connections 1024; }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/test/testhost"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // testTimeout only guards against hangs.
@@ -33,10 +33,7 @@ type testRouter struct {
 
 func newTestRouter(t *testing.T) *testRouter {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := testport.Listen(t)
 	s := &testRouter{
 		Router: New(Config{
 			Dir:       t.TempDir(),
@@ -120,12 +117,6 @@ func namedServices(t *testing.T, names ...string) (all []Service) {
 		all = append(all, serviceAt(name, startTextBackend(t, name)))
 	}
 	return all
-}
-
-// closedPort returns an address where nothing listens.
-func closedPort(t *testing.T) netip.AddrPort {
-	t.Helper()
-	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testhost.ReservePort(t)))
 }
 
 // request returns a request to the test router. where is a host name and a path.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // runRouter runs the router with the given number in dir, as a process would, until the test ends or stop is called. If
@@ -86,10 +87,7 @@ func waitForStatus(t *testing.T, c *Client, what string, wanted func(Status) boo
 
 func TestHandoverLosesNoRequests(t *testing.T) {
 	dir := t.TempDir()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := testport.Listen(t)
 	s := &testRouter{t: t, port: portOf(listener), address: listener.Addr().String()}
 	old, _ := runRouter(t, dir, 1, listener)
 	if _, err := old.Update(t.Context(), withLongConnectTimeout(&Update{

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 func TestForwardedHeadersCannotBeSpoofed(t *testing.T) {
@@ -99,9 +100,9 @@ func TestRetryIsLimitedToSafeRequests(t *testing.T) {
 		Hosts: []ingress.Host{s.host("a",
 			prefixRule("refuses", "/refuses"), prefixRule("cuts", "/cuts"), prefixRule("nobody", "/nobody"))},
 		Services: []Service{
-			serviceAt("refuses", closedPort(t), closedPort(t), good),
+			serviceAt("refuses", testport.Reserve(t), testport.Reserve(t), good),
 			serviceAt("cuts", startAbortingBackend(t, &taken), good),
-			serviceAt("nobody", closedPort(t)),
+			serviceAt("nobody", testport.Reserve(t)),
 		},
 	})
 	for range 20 { // endpoints are chosen at random
@@ -317,7 +318,7 @@ func TestMetricsCountByHostAndStatus(t *testing.T) {
 func TestListenerLeavesPortInUseAlone(t *testing.T) {
 	t.Parallel() // waits for listenRetryInterval
 	s := newTestRouter(t)
-	other, err := net.Listen("tcp", closedPort(t).String())
+	other, err := net.Listen("tcp", testport.Reserve(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}

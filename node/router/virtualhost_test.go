@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 func TestRoutingUsesFirstMatchingRule(t *testing.T) {
@@ -241,7 +242,7 @@ func TestH2CUpgradeIsStripped(t *testing.T) {
 func TestRedirectToHTTPSIsSkippedBehindTLSProxy(t *testing.T) {
 	s := newTestRouter(t)
 	secure := s.host("a", prefixRule("web", "/"))
-	secure.Port = int32(closedPort(t).Port())
+	secure.Port = int32(testport.Reserve(t).Port())
 	secure.TLS = &ingress.TLS{}
 	redirect := &ingress.Redirect{Status: 308, Scheme: "https", Port: secure.Port}
 	plain := s.host("a", ingress.Rule{Filters: ingress.Filters{Redirect: redirect}})

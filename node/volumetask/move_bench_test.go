@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/storage"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 var moveSize = flag.Int64("move-mib", 2048, "the size of the volume in BenchmarkMove")
@@ -40,7 +41,7 @@ func BenchmarkMove(b *testing.B) {
 			return time.Since(start)
 		}
 		onDisk(func() { must(writePages(source, 1)) })
-		rsync += onDisk(func() { must(copyWithRsync(source, copied)) })
+		rsync += onDisk(func() { must(copyWithRsync(b, source, copied)) })
 		onDisk(func() { must(os.RemoveAll(copied)) })
 		move += onDisk(func() { r.perform(object.StepCopy) })
 		onDisk(func() { must(writePages(source, 100)) })
@@ -75,17 +76,14 @@ func writePages(dir string, n int64) error {
 }
 
 // copyWithRsync starts the daemon for one connection, as inetd does.
-func copyWithRsync(from, to string) error {
+func copyWithRsync(b *testing.B, from, to string) error {
 	config := to + ".conf"
 	text := fmt.Sprintf("use chroot = no\nreverse lookup = no\nlog file = %s.log\n[v]\npath = %s\nuid = %d\ngid = %d\n",
 		to, from, os.Getuid(), os.Getgid())
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
+	listener := testport.Listen(b)
 	served := make(chan error, 1)
 	go func() { served <- serveRsync(listener, config) }()
 	out, err := exec.Command("rsync", "-aHAX", "rsync://"+listener.Addr().String()+"/v/", to).CombinedOutput()

@@ -23,6 +23,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // testCA is Let's Encrypt's test server on loopback, with a DNS server that resolves every host to a local router.
@@ -270,8 +271,7 @@ func TestACMEErrorsAreClassified(t *testing.T) {
 }
 
 func TestACMEReportsInvalidDirectory(t *testing.T) {
-	page := httptest.NewServer(http.NotFoundHandler())
-	t.Cleanup(page.Close)
+	page := testport.NewServer(t, http.NotFoundHandler())
 	key, err := newKey()
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,8 @@ import (
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 const (
@@ -57,10 +59,7 @@ func newSimulatedFleet(b *testing.B, nodes, changes int) *simulatedFleet {
 		bin:  binary(b, "github.com/mainstay-cluster/mainstay/cmd/mainstay"),
 	}}
 	c.initRepository(b, map[string]string{"mainstay.yaml": largeCIDRCluster})
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(b, err)
-	c.address = listener.Addr().String()
-	check(b, listener.Close())
+	c.address = testport.Reserve(b).String()
 	c.serve(b, filepath.Join(dir, "server.log"))
 	wait(b, "the server responds", func() bool {
 		conn, err := net.Dial("tcp", c.address)

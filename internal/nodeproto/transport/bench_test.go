@@ -20,6 +20,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 const (
@@ -41,15 +43,12 @@ func BenchmarkAgents(b *testing.B) {
 
 func benchmarkAgents(b *testing.B, protocol string, serve func(net.Listener, *tls.Config, http.Handler)) {
 	identity := httptest.NewTLSServer(nil) // only for its certificate
-	identity.Close()
+	defer identity.Close()
 	config := &tls.Config{Certificates: identity.TLS.Certificates, NextProtos: []string{protocol}}
 	var memory int64
 	var processor time.Duration
 	for b.Loop() {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
-		}
+		listener := testport.Listen(b)
 		s := &pollServer{
 			ready: make(chan struct{}),
 			start: make(chan struct{}),

@@ -11,13 +11,14 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // testPeer is a server and a client for it.
@@ -33,7 +34,7 @@ func newTestPeer(t *testing.T, handler http.HandlerFunc) *testPeer {
 	t.Helper()
 	serving, stop := context.WithCancel(context.Background())
 	s := &testPeer{stop: stop}
-	web := httptest.NewUnstartedServer(handler)
+	web := testport.NewUnstartedServer(t, handler)
 	web.TLS = &tls.Config{NextProtos: []string{Protocol}}
 	web.Config.ErrorLog = log.New(io.Discard, "", 0)
 	web.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){

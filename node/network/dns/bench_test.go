@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 const benchServices = 10_000
@@ -70,7 +71,7 @@ func BenchmarkLookUp(b *testing.B) {
 // BenchmarkQuestion queries the server over UDP, alternating with a server of the same library that gives a fixed
 // answer. That server's latency is the baseline for the host and the library.
 func BenchmarkQuestion(b *testing.B) {
-	port := freePort(b, "127.77.20.1")
+	port := testport.ReserveWithUDP(b)
 	startServer(b, "127.77.20.0/24", largeNetwork(), port, noServers(b))
 	bare := startFakeUpstream(b, "127.77.20.2", 0, respondWith(dns.RcodeSuccess, "svc.cluster.local. 5 IN A 10.96.0.1"))
 	address := netip.AddrPortFrom(netip.MustParseAddr("127.77.20.1"), port)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // slowConn replaces the resolver's timeout, which is a few seconds, by hangTimeout.
@@ -20,7 +22,7 @@ func (c slowConn) SetDeadline(time.Time) error {
 }
 
 func TestGoResolver(t *testing.T) {
-	port := freePort(t, "127.77.31.1")
+	port := testport.ReserveWithUDP(t)
 	startServer(t, "127.77.31.0/24", exampleNetwork(), port, noServers(t))
 	address := net.JoinHostPort("127.77.31.1", strconv.Itoa(int(port)))
 	exchange(t, "udp", address, query("A", "web.shop.svc.cluster.local."))

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // hangTimeout bounds the wait for something that must happen, however busy the host is.
@@ -57,15 +58,6 @@ func startServer(t testing.TB, podCIDR string, n *nodeproto.Network, port uint16
 	return s
 }
 
-// freePort returns an unused port of the address.
-func freePort(t testing.TB, address string) uint16 {
-	t.Helper()
-	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
-	check(t, err)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).AddrPort().Port()
-}
-
 // exchange repeats a query until the server listens, and returns the answer.
 func exchange(t testing.TB, network, address string, r *dns.Msg) *dns.Msg {
 	t.Helper()
@@ -98,7 +90,7 @@ func resolvConf(t testing.TB, servers ...string) string {
 }
 
 func TestServerServesUDPAndTCP(t *testing.T) {
-	port := freePort(t, "127.77.0.1")
+	port := testport.ReserveWithUDP(t)
 	startServer(t, "127.77.0.0/24", exampleNetwork(), port, noServers(t))
 	for _, network := range []string{"udp", "tcp"} {
 		m := exchange(t, network, fmt.Sprintf("127.77.0.1:%d", port), query("A", "wEb.ShOp.svc.cluster.local."))
@@ -146,7 +138,7 @@ func TestResponseIsTruncatedOnlyForUDP(t *testing.T) {
 		endpoints = append(endpoints, endpoint(fmt.Sprintf("10.244.1.%d", i+1), ""))
 	}
 	put(n, serviceOf("shop", "many", corev1.ClusterIPNone), slice("many-1", nil, endpoints...))
-	port := freePort(t, "127.77.1.1")
+	port := testport.ReserveWithUDP(t)
 	startServer(t, "127.77.1.0/24", n, port, noServers(t))
 	address := fmt.Sprintf("127.77.1.1:%d", port)
 	plain := query("A", "many.shop.svc.cluster.local.")
@@ -210,7 +202,7 @@ func TestServerRejectsUnsupportedQueries(t *testing.T) {
 }
 
 func TestServerFollowsPodCIDR(t *testing.T) {
-	port := freePort(t, "127.77.2.1")
+	port := testport.ReserveWithUDP(t)
 	n := exampleNetwork()
 	s := startServer(t, "", n, port, noServers(t))
 	for _, pods := range []string{"127.77.2.0/24", "127.77.3.0/24"} {
@@ -232,18 +224,18 @@ func TestServerFollowsPodCIDR(t *testing.T) {
 }
 
 func TestListenBeforeAddressExists(t *testing.T) {
-	l, err := listen(t.Context(), netip.MustParseAddrPort("192.0.2.1:5353"))
+	l, err := listen(t.Context(), netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), testport.ReserveWithUDP(t)))
 	check(t, err)
 	check(t, l.udp.Close())
 	check(t, l.tcp.Close())
 }
 
 func TestApplyReportsPortInUse(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.77.4.1:0")
+	port := testport.ReserveWithUDP(t)
+	taken, err := net.Listen("tcp", fmt.Sprintf("127.77.4.1:%d", port))
 	check(t, err)
 	defer taken.Close()
 	n := exampleNetwork()
-	port := taken.Addr().(*net.TCPAddr).AddrPort().Port()
 	s := startServer(t, "127.77.4.0/24", n, port, noServers(t))
 	for end := time.Now().Add(hangTimeout); err == nil && time.Now().Before(end); time.Sleep(time.Millisecond) {
 		err = s.Apply(t.Context(), n, nodeproto.NetworkChange{})

@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // listenerWithQueuedQueries returns a listener with queries that it has not read yet, one from each client. clients is
@@ -45,7 +46,7 @@ func listenerWithQueuedQueries(t *testing.T, address string, clients int) (l *li
 func TestShutdownServesQueuedQueries(t *testing.T) {
 	s := New(Config{Node: "me", ResolvConf: noServers(t), Log: slog.New(slog.DiscardHandler)})
 	check(t, s.Apply(t.Context(), exampleNetwork(), nodeproto.NetworkChange{Full: true}))
-	address := fmt.Sprintf("127.77.6.1:%d", freePort(t, "127.77.6.1"))
+	address := fmt.Sprintf("127.77.6.1:%d", testport.ReserveWithUDP(t))
 	l, udp, tcp := listenerWithQueuedQueries(t, address, 100)
 	l.responseGrace = hangTimeout
 	l.readGrace = hangTimeout
@@ -67,7 +68,7 @@ func TestRestartLosesNoQueries(t *testing.T) {
 	s := New(Config{
 		Node:       "me",
 		ResolvConf: noServers(t),
-		Port:       freePort(t, "127.77.7.1"),
+		Port:       testport.ReserveWithUDP(t),
 		Log:        slog.New(slog.DiscardHandler),
 	})
 	n := exampleNetwork()

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // fakeUpstream is a nameserver with canned responses.
@@ -26,7 +28,7 @@ func startFakeUpstream(t testing.TB, address string, port uint16, say dns.Handle
 	t.Helper()
 	f := &fakeUpstream{port: port}
 	if port == 0 {
-		f.port = freePort(t, address)
+		f.port = testport.ReserveWithUDP(t)
 	}
 	at := netip.AddrPortFrom(netip.MustParseAddr(address), f.port)
 	l, err := listen(t.Context(), at)

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/test/testhost"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // hangTimeout bounds every wait. Even a busy machine needs far less.
@@ -82,7 +82,7 @@ func eventually(t *testing.T, what string, check func() error) {
 
 func TestRelayServesNodePortsOnLoopback(t *testing.T) {
 	name := types.NamespacedName{Namespace: "default", Name: "web"}
-	nodePort := testhost.ReservePort(t)
+	nodePort := int32(testport.Reserve(t).Port())
 	n := nodeproto.NewNetwork()
 	r := New()
 	routeTo := func(address string) {

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/test/testhost"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // This test needs root, because a router listens on port 80 while a challenge is pending.
 func TestACMEChallengeIsServedUntilRemoved(t *testing.T) {
 	f, _ := startFeed(t, newFakeProcesses(t))
-	port := testhost.ReservePort(t)
+	port := int32(testport.Reserve(t).Port())
 	n := newNetwork(port, startTextBackend(t, "backend"))
 	if err := f.Apply(t.Context(), n, nodeproto.NetworkChange{Full: true}); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/test/testhost"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // testTimeout only guards against hangs.
@@ -236,7 +236,7 @@ func respondsWith(port int32, want string) func() string {
 func TestRouterRunsWhileHostsExist(t *testing.T) {
 	m := newFakeProcesses(t)
 	f, stop := startFeed(t, m)
-	port := testhost.ReservePort(t)
+	port := int32(testport.Reserve(t).Port())
 	if err := f.Apply(t.Context(), nodeproto.NewNetwork(), nodeproto.NetworkChange{Full: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -328,7 +328,7 @@ func TestRouterIsKeptUntilFirstApply(t *testing.T) {
 func TestRouterCatchesUpAfterMissedUpdate(t *testing.T) {
 	m := newFakeProcesses(t)
 	f, stop := startFeed(t, m)
-	port := testhost.ReservePort(t)
+	port := int32(testport.Reserve(t).Port())
 	n := newNetwork(port, startTextBackend(t, "one"))
 	_ = f.Apply(t.Context(), n, nodeproto.NetworkChange{Full: true}) // no router runs yet
 	eventually(t, "the host is served", respondsWith(port, "one"))

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 const tsigSecret = "c2VjcmV0IG9mIHRoZSB0ZXN0c2VjcmV0IG9mIHRoZSB0ZXN0"
@@ -25,10 +27,8 @@ func newZone(t *testing.T) (*zone, *providers) {
 	var tcp net.Listener
 	var udp net.PacketConn
 	for udp == nil { // until a port is free for both
-		tcp = must(net.Listen("tcp", "127.0.0.1:0"))
-		if udp, _ = net.ListenPacket("udp", tcp.Addr().String()); udp == nil {
-			tcp.Close()
-		}
+		tcp = testport.Listen(t)
+		udp, _ = net.ListenPacket("udp", tcp.Addr().String())
 	}
 	z := &zone{address: tcp.Addr().String(), records: map[string][]string{}}
 	for _, server := range []*dns.Server{{Listener: tcp}, {PacketConn: udp}} {
