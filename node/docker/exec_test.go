@@ -155,9 +155,21 @@ func TestProbeReportsExitCodeAfterClosedOutput(t *testing.T) {
 func TestHungCommandsAreKilled(t *testing.T) {
 	f := sharedFixture(t)
 	c := f.run(t, pod("probe", "sleep", "600"))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if _, _, err := f.Exec(ctx, c.ID, []string{"sleep", "599"}); !errors.Is(err, context.DeadlineExceeded) {
+	ctx, timeOut := context.WithCancelCause(t.Context())
+	defer timeOut(nil)
+	done := make(chan error, 1)
+	go func() {
+		_, _, err := f.Exec(ctx, c.ID, []string{"sleep", "599"})
+		done <- err
+	}()
+	// The time must run out only once the command runs: a busy engine could otherwise start it after the kill.
+	for deadline := time.Now().Add(hangGuard); !strings.Contains(f.processList(t, c.ID), "sleep 599"); {
+		if time.Now().After(deadline) {
+			t.Fatal("the command does not start")
+		}
+	}
+	timeOut(context.DeadlineExceeded)
+	if err := <-done; !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error = %v, want the deadline", err)
 	}
 	_, out, err := f.Exec(t.Context(), c.ID, []string{"sh", "-c", "ps | grep -c 'sleep [5]99'"})
