@@ -224,7 +224,9 @@ func (w *waiter) observe(event watchEvent) error {
 			delete(w.revisions, obj.Name)
 		}
 	case *object.Cluster:
-		w.cluster = *obj
+		if !event.deleted { // a Cluster is deleted only to get its first name
+			w.cluster = *obj
+		}
 	}
 	if event.synced {
 		w.unsyncedKinds--

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
 )
 
 // clusterFile holds the cluster's own settings, at the root of --path.
@@ -140,4 +142,18 @@ func parseCluster(ctx context.Context, text []byte, prefix string) (*object.Clus
 	}
 	return nil, fmt.Errorf("cannot determine the cluster's name, because its settings are invalid:\n%s",
 		strings.Join(lines, "\n"))
+}
+
+// recommendClusterID adds a note to the revision that gives a running cluster its name.
+func recommendClusterID(p *plan.Plan, c *loadedCommit) {
+	cluster := p.NamedCluster()
+	if cluster == nil || cluster.Spec.ID != "" {
+		return
+	}
+	c.notes = append(slices.Clip(c.notes), object.Problem{
+		Path: clusterFile,
+		Code: object.CodeRecommendation,
+		Message: "the containers keep the label " + cluster.ID() + ": " +
+			"set spec.id: " + cluster.ID() + ", so that a rebuild from any clone adopts them",
+	})
 }

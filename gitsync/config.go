@@ -5,8 +5,6 @@
 package gitsync
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
@@ -256,23 +254,13 @@ func (c Config) directory() (string, error) {
 	return dir, nil
 }
 
-// ClusterID returns the id with which a cluster labels its containers. The id is the name of the Cluster in the
-// repository. If no Cluster is declared, the id is derived from the repository's location, so it stays the same when
-// the cluster is rebuilt from Git.
-func ClusterID(c Config, declared *object.Cluster) string {
-	if declared != nil {
-		return declared.Name
-	}
+// DerivedClusterID returns the name and id of a cluster whose repository declares no Cluster. It depends only on the
+// repository's location, so it stays the same when the cluster is rebuilt from Git.
+func DerivedClusterID(c Config) string {
 	dir, _ := c.directory()
 	loc, err := parseLocation(c.Repo)
 	if err != nil {
 		loc = location{dir: c.Repo}
 	}
-	return deriveClusterID(loc.canonical(), dir)
-}
-
-// deriveClusterID derives a cluster's id from values that survive a rebuild.
-func deriveClusterID(repository, dir string) string {
-	sum := sha256.Sum256([]byte(repository + "\n" + dir))
-	return "repo-" + hex.EncodeToString(sum[:])[:10]
+	return object.DeriveClusterID(loc.canonical(), dir)
 }

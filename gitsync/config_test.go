@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 func TestLocation(t *testing.T) {
@@ -46,8 +45,10 @@ func TestLocation(t *testing.T) {
 	}
 }
 
-func TestClusterID(t *testing.T) {
-	id := func(repo, path string) string { return gitsync.ClusterID(gitsync.Config{Repo: repo, Path: path}, nil) }
+func TestDerivedClusterID(t *testing.T) {
+	id := func(repo, path string) string {
+		return gitsync.DerivedClusterID(gitsync.Config{Repo: repo, Path: path})
+	}
 	same := id("https://git.example.com/a/b.git", "")
 	for _, other := range []string{
 		"https://me:pw@GIT.example.com/a/b",
@@ -63,11 +64,6 @@ func TestClusterID(t *testing.T) {
 	}
 	if !regexp.MustCompile(`^repo-[0-9a-f]{10}$`).MatchString(same) {
 		t.Errorf("id = %q", same)
-	}
-	declared := &object.Cluster{}
-	declared.Name = "prod"
-	if got := gitsync.ClusterID(gitsync.Config{Repo: "/x"}, declared); got != "prod" {
-		t.Errorf("id = %q, want the declared one", got)
 	}
 }
 

@@ -24,8 +24,8 @@ type Proposal struct {
 	Commit  plumbing.Hash
 	Objects storer.EncodedObjectStorer // must hold the commit, its history, and the active commit
 	// NewCluster returns the Cluster for a store that has none yet. declared is the Cluster in the commit. If declared
-	// is nil, the new Cluster is named id.
-	NewCluster func(id string, declared *object.Cluster) *object.Cluster
+	// is nil, the new Cluster is named derivedID.
+	NewCluster func(derivedID string, declared *object.Cluster) *object.Cluster
 }
 
 // DryRunResult is what Follow would do with a commit.
@@ -72,7 +72,7 @@ func (p Proposal) DryRun(
 	outcome := DryRunResult{Notes: loaded.notes, Desired: loaded.desired}
 	_, err = store.Update(ctx, func(tx *state.Txn) error {
 		if tables.Cluster(tx) == nil {
-			outcome.NewCluster = p.NewCluster(deriveClusterID(rootCommit(loaded.commit), f.Path),
+			outcome.NewCluster = p.NewCluster(object.DeriveClusterID(rootCommit(loaded.commit), f.Path),
 				declaredCluster(loaded.desired))
 			outcome.NewCluster.Status.Branch = p.Branch
 			tx.Create(outcome.NewCluster.DeepCopy())
@@ -110,7 +110,7 @@ func (p Proposal) unchecked(
 		return result, err
 	}
 	declared, err := clusterOf(ctx, tree)
-	result.NewCluster = p.NewCluster(deriveClusterID(rootCommit(c.commit), f.Path), declared)
+	result.NewCluster = p.NewCluster(object.DeriveClusterID(rootCommit(c.commit), f.Path), declared)
 	result.NewCluster.Status.Branch = p.Branch
 	return result, err
 }

@@ -223,7 +223,7 @@ func (f *follower) getOrCreateCluster(tx *state.Txn) *object.Cluster {
 		return cluster
 	}
 	cluster := &object.Cluster{}
-	cluster.Name = ClusterID(f.Config, nil)
+	cluster.Name = DerivedClusterID(f.Config)
 	kube.Default(cluster)
 	tx.Create(cluster)
 	return cluster

@@ -254,6 +254,8 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		Claims:     deleted,
 		Workloads:  plan.StoppedWorkloads(tables.Cluster(tx), c.message),
 	}
+	recommendClusterID(&p, &c)
+	result.notes = c.notes
 	f.recordActive(tx, c, &p, now)
 	recordClusterKey(tx, c.clusterKey)
 	storeInputs(tx, c.downloads, now)

@@ -50,6 +50,10 @@ func (c *Change) write(tx *state.Txn, retained retentionCache, now time.Time) {
 		replaceJob(tx, c.After)
 		return
 	}
+	if c.namesCluster() {
+		renameCluster(tx, c.Before, c.After)
+		return
+	}
 	switch c.Action {
 	case Create:
 		createObject(tx, c.After, now)

@@ -2,22 +2,70 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// clusterNameMatches reports whether a declared Cluster has the same name as the live Cluster. It adds a problem if the
-// names differ. Containers are labelled with that name: after a rename, the cluster would not recognise its containers.
-func (c *planner) clusterNameMatches(d *Desired) bool {
+// planCluster plans a declared Cluster if it is renamed or rejected, and reports whether it has done so. Only a cluster
+// that has never been declared can get a name. It keeps its id, so no container is touched.
+func (c *planner) planCluster(d *Desired, change *Change) bool {
+	declared, isCluster := d.Object.(*object.Cluster)
 	live := tables.Cluster(c.reader)
-	if live == nil || live.Name == d.Object.GetName() {
+	if !isCluster || live == nil {
+		return false
+	}
+	if id := declared.Spec.ID; id != "" && id != live.ID() {
+		const format = "this cluster has the id %s, which only a rebuild can change: remove this field"
+		c.addProblem(d, object.CodeInvalidUpdate, "spec.id", fmt.Sprintf(format, live.ID()))
 		return true
 	}
-	const format = "this cluster is named %s and cannot be renamed: its containers are labelled with that name; " +
-		"set name: %s"
-	c.addProblem(d, object.CodeInvalidUpdate, "metadata.name", fmt.Sprintf(format, live.Name, live.Name))
-	return false
+	if declared.Name == live.Name {
+		return false
+	}
+	_, wasDeclared := state.Get[*object.Source](c.reader, sourceKey(d.Kind, state.KeyOf(live)))
+	if wasDeclared || !object.IsDerivedClusterID(live.Name) {
+		const format = "this cluster is named %s and cannot be renamed: " +
+			"a rebuild finds its containers and backups by that name; set name: %s"
+		c.addProblem(d, object.CodeInvalidUpdate, "metadata.name", fmt.Sprintf(format, live.Name, live.Name))
+		return true
+	}
+	c.nameCluster(d, change, live)
+	return true
+}
+
+// nameCluster plans the update that gives a cluster its first name.
+func (c *planner) nameCluster(d *Desired, change *Change, live *object.Cluster) {
+	renamed := live.DeepCopy()
+	renamed.Name = d.Object.GetName()
+	renamed.Status.ID = live.ID()
+	change.Action, change.Before = Update, renamed
+	change.After = c.merged(d.Object, change)
+	c.validateUpdate(d, change)
+	change.Before = live
+}
+
+// NamedCluster returns the Cluster to which the plan gives its first name, or nil.
+func (p *Plan) NamedCluster() *object.Cluster {
+	i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.namesCluster() })
+	if i < 0 {
+		return nil
+	}
+	return p.Changes[i].After.(*object.Cluster)
+}
+
+func (c *Change) namesCluster() bool {
+	return c.Kind.Singleton && c.Action == Update && c.Before.GetName() != c.After.GetName()
+}
+
+// renameCluster replaces the stored Cluster, because its name is its key.
+func renameCluster(tx *state.Txn, before, after object.Object) {
+	renamed := after.DeepCopyObject().(object.Object)
+	renamed.SetUID("")
+	tx.Delete(before)
+	tx.Create(renamed)
 }
 
 // rejectMissingCluster adds a problem if the Cluster is no longer declared. Without the declaration, the cluster would
@@ -25,7 +73,7 @@ func (c *planner) clusterNameMatches(d *Desired) bool {
 func (c *planner) rejectMissingCluster(source *object.Source) {
 	for i := range c.desired {
 		if c.desired[i].Kind.Singleton {
-			return // declared with another name: clusterNameMatches has added a problem for that
+			return // declared with another name: planCluster has added a problem for that
 		}
 	}
 	c.problems = append(c.problems, object.Problem{

@@ -109,8 +109,7 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 		change.Source = sourceOf(d, key)
 	}
 	switch {
-	case d.Kind.Singleton && !c.clusterNameMatches(d):
-		return
+	case c.planCluster(d, &change):
 	case c.planJob(d, &change):
 	case !exists:
 		change.Action, change.After = Create, d.Object

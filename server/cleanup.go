@@ -48,5 +48,11 @@ func clusterID(ctx context.Context, cfg Config) (string, error) {
 	if err != nil && !errors.As(err, &empty) {
 		return "", err
 	}
-	return gitsync.ClusterID(cfg.Git, declared), nil
+	derivedID := gitsync.DerivedClusterID(cfg.Git)
+	if declared == nil {
+		return derivedID, nil
+	}
+	declared.Status.DerivedID = derivedID
+	host := daemon.Config{DockerHost: cfg.DockerHost, Log: cfg.Log}
+	return daemon.ChooseCluster(ctx, host, declared.ID(), declared.AlternativeID()), nil
 }

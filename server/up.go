@@ -103,7 +103,9 @@ func (l localNode) cluster(ctx context.Context) (string, error) {
 	if err := l.store.Await(ctx, func(r state.Reader) bool { return tables.Cluster(r) != nil }); err != nil {
 		return "", err
 	}
-	return tables.Cluster(l.store.View()).Name, nil
+	cluster := tables.Cluster(l.store.View())
+	host := daemon.Config{DockerHost: l.cfg.DockerHost, Open: l.openHost, Log: l.log}
+	return daemon.ChooseCluster(ctx, host, cluster.ID(), cluster.AlternativeID()), nil
 }
 
 // listenAddress returns the address that the agent serves on. If the API listens only on loopback, so does the agent.

@@ -157,11 +157,13 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 		err := apierrors.NewServiceUnavailable("this server does not know its cluster yet")
 		return nodeproto.RegisterResponse{}, err
 	}
-	if req.Cluster != cluster.Name {
+	if !cluster.AcceptsID(req.Cluster) {
+		const remedy = "point the agent at its own servers, or run `mainstay agent --cleanup`"
 		return nodeproto.RegisterResponse{}, apierrors.NewConflict(nodeproto.NodesResource, name, fmt.Errorf(
-			"the agent belongs to cluster %q and this server to cluster %q: "+
-				"point the agent at its own servers, or run `mainstay agent --cleanup`", req.Cluster, cluster.Name))
+			"the agent belongs to cluster %q and this server to cluster %q: %s",
+			req.Cluster, cluster.Name, object.OtherClusterAdvice(req.Cluster, remedy)))
 	}
+	settleClusterID(tx, cluster, req.Cluster)
 	out := commonRegistrationResponse(tx, cluster)
 	before, known := state.Get[*corev1.Node](tx, state.Key{Name: name})
 	node := tables.WithPoolSettings(tx, nodeFrom(before, req))
@@ -189,6 +191,20 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	adoptPins(tx, cluster, req)
 	volumes.RestoreBindings(tx, name, req.Volumes)
 	return out, nil
+}
+
+// settleClusterID records the id of the first node, which all other nodes must then have.
+func settleClusterID(tx *state.Txn, cluster *object.Cluster, id string) {
+	if cluster.Status.DerivedID == "" {
+		return
+	}
+	settled := cluster.DeepCopy()
+	settled.Status.DerivedID = ""
+	if id != cluster.Name {
+		settled.Status.ID = id
+	}
+	tx.Require(cluster)
+	tx.SetStatus(settled)
 }
 
 // commonRegistrationResponse returns the part of the response that is the same for every node.

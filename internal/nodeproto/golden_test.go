@@ -38,6 +38,7 @@ var goldenMessages = []string{
 	"testdata/messages7.json",
 	"testdata/messages8.json",
 	"testdata/messages9.json",
+	"testdata/messages10.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -205,6 +206,8 @@ func exampleMessages() map[string]any {
 			Repo:        "r",
 			Branch:      "main",
 			Path:        "p",
+
+			AlternativeID: "repo-0123456789",
 		},
 		"RenewRequest": &RenewRequest{Request: "PEM", TrustedCA: "mark"},
 		"NetworkRequest": &NetworkRequest{

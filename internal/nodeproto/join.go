@@ -32,6 +32,8 @@ type Membership struct {
 	Certificate string   `json:"certificate"` // PEM; empty for a server, which issues its own certificate
 	CA          string   `json:"authority"`   // PEM of the CA certificate
 	Servers     []string `json:"servers"`     // host:port of every server
+	// AlternativeID replaces Cluster on a host that has containers with this id; see object.Cluster.AlternativeID.
+	AlternativeID string `json:"alternativeID,omitempty"`
 	// The remaining fields are sent only to servers. A server needs the CA's key to issue certificates. Repo, Branch
 	// and Path locate the manifests that the cluster follows.
 	CAKey  string `json:"authorityKey,omitempty"` // PEM

@@ -13,7 +13,7 @@ import (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Cluster struct {
 	metav1.TypeMeta   `json:",inline"`
-	metav1.ObjectMeta `json:"metadata,omitempty"` // the name is the cluster's id
+	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	Spec   ClusterSpec   `json:"spec,omitempty"`
 	Status ClusterStatus `json:"status,omitempty"`
@@ -22,6 +22,8 @@ type Cluster struct {
 // ClusterSpec holds the settings that mainstay.yaml declares. Every field has a default.
 // +k8s:deepcopy-gen=true
 type ClusterSpec struct {
+	// ID is the id that the cluster had before it got its name; see Cluster.ID.
+	ID          string `json:"id,omitempty"`
 	PodCIDR     string `json:"podCIDR,omitempty"`     // default 10.244.0.0/16; each node takes a /24
 	ServiceCIDR string `json:"serviceCIDR,omitempty"` // default 10.96.0.0/16
 	// EvictAfter is how long a Pod stays on a node that is not Ready or unreachable, unless the Pod's own tolerations
@@ -141,6 +143,10 @@ func (c *Cluster) RollsBackOnFailure() bool {
 // its status.
 func clusterRequiredLevel(obj Object) int {
 	c := obj.(*Cluster)
+	hasOwnID := c.Spec.ID != "" || c.Status.ID != ""
+	if hasOwnID && c.Status.Level < ClusterIDLevel {
+		return ClusterIDLevel
+	}
 	usesLoadFields := c.Spec.RepositoryURLs != nil || c.Spec.Charts != nil || c.Spec.Namespaces != nil ||
 		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
 	if usesLoadFields && c.Status.Level < loadFieldsLevel {
@@ -177,6 +183,11 @@ func clusterRequiredLevel(obj Object) int {
 // each poll.
 // +k8s:deepcopy-gen=true
 type ClusterStatus struct {
+	// ID is the id that the nodes use, if the cluster's name did not determine it from the start; see Cluster.ID.
+	ID string `json:"id,omitempty"`
+	// DerivedID is the id that the cluster would have without mainstay.yaml. It is cleared when the first node
+	// registers.
+	DerivedID string `json:"derivedID,omitempty"`
 	// Store identifies the store that issues resource versions. Versions of different stores cannot be compared.
 	Store  string `json:"store,omitempty"`
 	Repo   string `json:"repo,omitempty"` // URL without credentials

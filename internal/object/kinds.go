@@ -29,7 +29,8 @@ import (
 //	5  the plans of recent commits
 //	6  PodTemplates, declared Endpoints, spec.rollbackOnFailure of the Cluster, the codes of problems, and
 //	   spec.interrupted of JobResults
-const Level = 6
+//	7  spec.id, status.id and status.derivedID of the Cluster
+const Level = 7
 
 const (
 	volumesLevel    = 3 // added volumes and StatefulSets

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/docker"
 )
 
 // loadOrJoin returns this host's node. If the host is not a node yet, it joins the cluster first.
@@ -154,6 +155,7 @@ func (j *joiner) join(ctx context.Context) (*pki.NodeCertificate, error) {
 	if err != nil {
 		return nil, err
 	}
+	membership.Cluster = ChooseCluster(ctx, j.cfg, membership.Cluster, membership.AlternativeID)
 	return j.saveMembership(membership)
 }
 
@@ -197,4 +199,20 @@ func sourceAddressTo(servers []string) netip.Addr {
 		}
 	}
 	return node.HostIP()
+}
+
+// ChooseCluster returns the cluster id for a host that has saved none: alternative if its engine has containers with
+// that id, or else id.
+func ChooseCluster(ctx context.Context, cfg Config, id, alternative string) string {
+	if alternative == "" || cfg.Open != nil {
+		return id
+	}
+	found, err := docker.HasCluster(ctx, cfg.DockerHost, alternative)
+	if err != nil {
+		cfg.Log.Debug("cannot look for the containers of an earlier start", "err", err) // the agent reports the engine
+	}
+	if found {
+		return alternative
+	}
+	return id
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
@@ -40,6 +41,22 @@ func CheckHost(host string) error {
 		return err
 	}
 	return cli.Close()
+}
+
+// HasCluster reports whether the engine at host has a container of the cluster with this id.
+func HasCluster(ctx context.Context, host, id string) (bool, error) {
+	e, err := newEngine(Config{Host: host, Cluster: id})
+	if err != nil {
+		return false, err
+	}
+	defer e.cli().Close()
+	ctx, cancel := withTimeout(ctx, shortTimeout, "list containers")
+	defer cancel()
+	containers, err := e.cli().ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
+	if err != nil {
+		return false, fmt.Errorf("list containers: %w", causeOr(ctx, err))
+	}
+	return len(containers) > 0, nil
 }
 
 func newClient(host string) (*client.Client, error) {

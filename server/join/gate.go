@@ -98,10 +98,11 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 	if cluster == nil {
 		return nodeproto.Membership{}, errClusterUnknown
 	}
-	if req.Cluster != "" && req.Cluster != cluster.Name {
+	if req.Cluster != "" && !cluster.AcceptsID(req.Cluster) {
+		const remedy = "run `mainstay agent --cleanup` on this host first, or omit --token"
 		return nodeproto.Membership{}, withStatus(http.StatusMisdirectedRequest, fmt.Errorf(
-			"this host is a node of cluster %s, but the token is for cluster %s: "+
-				"run `mainstay agent --cleanup` on this host first, or omit --token", req.Cluster, cluster.Name))
+			"this host is a node of cluster %s, but the token is for cluster %s: %s",
+			req.Cluster, cluster.Name, object.OtherClusterAdvice(req.Cluster, remedy)))
 	}
 	machine := jointoken.MachineID(req.Node, req.Request)
 	if _, err := g.checkNodeJoin(g.Store.View(), token, req.Node, machine); err != nil {
@@ -118,7 +119,12 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 	if err != nil {
 		return nodeproto.Membership{}, err
 	}
-	return g.membership(cluster.Name, certificate), nil
+	if req.Cluster != "" {
+		return g.membership(req.Cluster, certificate), nil
+	}
+	membership := g.membership(cluster.ID(), certificate)
+	membership.AlternativeID = cluster.AlternativeID()
+	return membership, nil
 }
 
 // admitNode records a use of the token. If two hosts use a one-time token concurrently, the second transaction
@@ -181,7 +187,7 @@ func (g *Gate) Renew(
 		return nodeproto.Membership{}, err
 	}
 	g.Log.Info("node certificate renewed", "node", node, "from", from)
-	return g.membership(cluster.Name, certificate), nil
+	return g.membership(cluster.ID(), certificate), nil
 }
 
 func (g *Gate) membership(cluster string, certificate []byte) nodeproto.Membership {

@@ -42,7 +42,7 @@ func (g *Gate) joinServer(
 	if err != nil {
 		return nodeproto.Membership{}, err
 	}
-	m := g.membership(cluster.Name, nil)
+	m := g.membership(cluster.ID(), nil)
 	m.CA = string(certificates)
 	m.CAKey = string(key)
 	return m, nil

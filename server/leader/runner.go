@@ -324,7 +324,7 @@ func (r *Runner) ensureCluster(ctx context.Context) (*object.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster := r.newCluster(gitsync.ClusterID(r.Git, declared), declared)
+	cluster := r.newCluster(gitsync.DerivedClusterID(r.Git), declared)
 	if err := datadir.MarkInitialized(r.DataDir); err != nil {
 		return nil, err
 	}
@@ -340,8 +340,8 @@ func (r *Runner) ensureCluster(ctx context.Context) (*object.Cluster, error) {
 }
 
 // newCluster returns the Cluster of a new store. declared may be nil.
-func (r *Runner) newCluster(id string, declared *object.Cluster) *object.Cluster {
-	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: id}}
+func (r *Runner) newCluster(derivedID string, declared *object.Cluster) *object.Cluster {
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: derivedID}}
 	cluster.Status = gitsync.InitialStatus(r.Git)
 	cluster.Status.Store = string(uuid.NewUUID())
 	cluster.Status.Level = r.Members.Level
@@ -357,7 +357,11 @@ func (r *Runner) newCluster(id string, declared *object.Cluster) *object.Cluster
 		cluster.Labels = declared.Labels
 		cluster.Annotations = declared.Annotations
 		cluster.Spec = declared.Spec
+		if cluster.Status.Level >= object.ClusterIDLevel {
+			cluster.Status.DerivedID = derivedID
+		}
 	}
+	kube.Default(cluster)
 	return cluster
 }
 

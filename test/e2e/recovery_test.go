@@ -237,3 +237,27 @@ func (c *cluster) move(t *testing.T, from, to string) {
 		t.Fatal(err)
 	}
 }
+
+func TestP16ClusterIsNamedLaterAndRebuilt(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, map[string]string{"web.yaml": deployment("web", "hello:1.0", 2)})
+	c.up(t)
+	c.converge(t, c.head(t))
+	before := c.containers(t)
+	const file = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: prod}}"
+	named := c.commit(t, "name the cluster", map[string]string{"mainstay.yaml": file})
+	c.converge(t, named)
+	c.kill(t)
+	if err := os.RemoveAll(c.data); err != nil {
+		t.Fatal(err)
+	}
+	c.up(t)
+	c.converge(t, named)
+	c.awaitReadyPods(t, 2)
+	if got := c.mainstay(t, "get", "clusters", "-o", "name"); !strings.HasSuffix(got, "/prod\n") {
+		t.Errorf("clusters: %q, want only prod", got)
+	}
+	if diff := cmp.Diff(before, c.containers(t)); diff != "" {
+		t.Errorf("P4: containers were touched:\n%s", diff)
+	}
+}

@@ -71,6 +71,10 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	errs := corevalidation.ValidateObjectMeta(&c.ObjectMeta, false, clusterName, field.NewPath("metadata"))
 	errs = append(errs, strictMeta(c)...)
 	spec := field.NewPath("spec")
+	if id := c.Spec.ID; id != "" && !object.IsDerivedClusterID(id) {
+		const detail = "must be the name that the cluster had without mainstay.yaml, such as repo-0123456789"
+		errs = append(errs, field.Invalid(spec.Child("id"), id, detail))
+	}
 	serviceCIDR := spec.Child("serviceCIDR")
 	pods, cidrErrs := parseCIDR(spec.Child("podCIDR"), c.Spec.PodCIDR, nodeBits)
 	errs = append(errs, cidrErrs...)
@@ -157,6 +161,7 @@ func validateClusterUpdate(c, old *object.Cluster) field.ErrorList {
 	immutable := func(value, before, name string) {
 		errs = append(errs, corevalidation.ValidateImmutableField(value, before, field.NewPath("spec", name))...)
 	}
+	defaultCluster(old) // earlier versions stored a Cluster that was never declared without its defaults
 	immutable(c.Spec.PodCIDR, old.Spec.PodCIDR, "podCIDR")
 	immutable(c.Spec.ServiceCIDR, old.Spec.ServiceCIDR, "serviceCIDR")
 	return append(errs, validateCluster(c)...)
