@@ -166,10 +166,10 @@ demo-cluster: build ## start three servers and three nodes on this machine, move
 demo-cluster-stop: build ## remove the cluster demo's hosts
 	hack/demo-cluster.sh stop
 
-docs: ## write the pages of docs/ that are generated from the code
+docs: ## write the pages of docs/ that are generated from the code, and the list of linked modules
 	$(STATIC) $(GO) test ./internal/object/kube -run TestKindsDoc -update
 	$(STATIC) $(GO) test ./cmd/mainstay -run TestCLIReference -update
-	$(STATIC) $(GO) test ./server -run TestMetricsReference -update
+	$(STATIC) $(GO) test ./server -run 'TestMetricsReference|TestBinaryLinksListedModules' -update
 	$(STATIC) $(GO) test ./gitsync/load/source/compose/convert -run TestComposeReference -update
 
 clean: ## stop the demo, if it runs, and remove what was built

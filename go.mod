@@ -9,9 +9,6 @@ require (
 	github.com/Masterminds/sprig/v3 v3.3.0
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/aws-sdk-go-v2 v1.41.6
-	github.com/aws/aws-sdk-go-v2/credentials v1.19.15
-	github.com/aws/aws-sdk-go-v2/service/route53 v1.62.6
-	github.com/aws/aws-sdk-go-v2/service/sts v1.42.0
 	github.com/compose-spec/compose-go/v2 v2.16.2
 	github.com/coreos/go-oidc/v3 v3.22.0
 	github.com/docker/docker v28.5.2+incompatible
@@ -48,14 +45,14 @@ require (
 	golang.org/x/sync v0.25.0
 	golang.org/x/term v0.48.0
 	google.golang.org/grpc v1.83.2
-	helm.sh/helm/v4 v4.3.3
-	k8s.io/api v0.37.2
-	k8s.io/apimachinery v0.37.2
-	k8s.io/apiserver v0.37.2
-	k8s.io/client-go v0.37.2
+	helm.sh/helm/v4 v4.2.4
+	k8s.io/api v0.36.8
+	k8s.io/apimachinery v0.36.8
+	k8s.io/apiserver v0.36.8
+	k8s.io/client-go v0.36.8
 	k8s.io/component-helpers v0.36.8
 	k8s.io/cri-streaming v0.36.8
-	k8s.io/kubectl v0.37.2
+	k8s.io/kubectl v0.36.8
 	k8s.io/kubernetes v1.36.8
 	k8s.io/metrics v0.36.8
 	k8s.io/pod-security-admission v0.36.8
@@ -74,20 +71,8 @@ require (
 	filippo.io/hpke v0.4.0 // indirect
 	github.com/BurntSushi/toml v1.6.0 // indirect
 	github.com/Masterminds/goutils v1.1.1 // indirect
-	github.com/alexbrainman/sspi v0.0.0-20180613141037-e580b900e9f5 // indirect
 	github.com/antlr4-go/antlr/v4 v4.13.0 // indirect
-	github.com/aws/aws-sdk-go-v2/config v1.32.16 // indirect
-	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.18.22 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/configsources v1.4.22 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.7.22 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/v4a v1.4.23 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.8 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.13.22 // indirect
-	github.com/aws/aws-sdk-go-v2/service/signin v1.0.10 // indirect
-	github.com/aws/aws-sdk-go-v2/service/sso v1.30.16 // indirect
-	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.35.20 // indirect
 	github.com/aws/smithy-go v1.25.0 // indirect
-	github.com/bodgit/tsig v1.2.2 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/go-openapi/swag/cmdutils v0.27.1 // indirect
 	github.com/go-openapi/swag/conv v0.27.1 // indirect
@@ -102,23 +87,12 @@ require (
 	github.com/go-openapi/swag/yamlutils v0.27.1 // indirect
 	github.com/go-viper/mapstructure/v2 v2.5.0 // indirect
 	github.com/gobwas/glob v0.2.3 // indirect
-	github.com/hashicorp/errwrap v1.0.0 // indirect
-	github.com/hashicorp/go-multierror v1.1.1 // indirect
-	github.com/hashicorp/go-uuid v1.0.3 // indirect
 	github.com/huandu/xstrings v1.5.0 // indirect
-	github.com/jcmturner/aescts/v2 v2.0.0 // indirect
-	github.com/jcmturner/dnsutils/v2 v2.0.0 // indirect
-	github.com/jcmturner/gofork v1.7.6 // indirect
-	github.com/jcmturner/goidentity/v6 v6.0.1 // indirect
-	github.com/jcmturner/gokrb5/v8 v8.4.4 // indirect
-	github.com/jcmturner/rpc/v2 v2.0.3 // indirect
-	github.com/jinzhu/copier v0.4.0 // indirect
 	github.com/kr/fs v0.1.0 // indirect
 	github.com/letsencrypt/challtestsrv v1.4.2 // indirect
 	github.com/mattn/go-shellwords v1.0.14 // indirect
 	github.com/mitchellh/copystructure v1.2.0 // indirect
 	github.com/mitchellh/reflectwalk v1.0.2 // indirect
-	github.com/openshift/gssapi v0.0.0-20161010215902-5fb4217df13b // indirect
 	github.com/ryszard/goskiplist v0.0.0-20150312221310-2dfbae5fcf46 // indirect
 	github.com/shopspring/decimal v1.4.0 // indirect
 	github.com/sirupsen/logrus v1.10.2
@@ -132,7 +106,7 @@ require (
 	golang.org/x/tools v0.52.0 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20260928230214-8a89bd6388cc // indirect
 	k8s.io/cri-api v0.36.8 // indirect
-	k8s.io/cri-client v0.0.0 // indirect
+	k8s.io/cri-client v0.36.8 // indirect
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect
 )
 
@@ -163,7 +137,7 @@ require (
 	github.com/fatih/camelcase v1.0.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/felixge/httpsnoop v1.0.4 // indirect
-	github.com/fxamacker/cbor/v2 v2.9.0 // indirect
+	github.com/fxamacker/cbor/v2 v2.9.1 // indirect
 	github.com/go-errors/errors v1.5.1 // indirect
 	github.com/go-git/gcfg v1.5.1-0.20230307220236-3a3c6141e376 // indirect
 	github.com/go-git/go-billy/v5 v5.9.2
@@ -174,7 +148,7 @@ require (
 	github.com/go-openapi/swag v0.27.1 // indirect
 	github.com/golang/groupcache v0.0.0-20241129210726-2c02b8208cf8 // indirect
 	github.com/google/btree v1.1.3 // indirect
-	github.com/google/gnostic-models v0.7.0
+	github.com/google/gnostic-models v0.7.1
 	github.com/gorilla/websocket v1.5.4-0.20250319132907-e064f32e3674 // indirect
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/go-immutable-radix v1.0.0 // indirect
@@ -227,110 +201,27 @@ require (
 	go.opentelemetry.io/otel/sdk v1.47.0 // indirect
 	go.opentelemetry.io/otel/sdk/metric v1.47.0 // indirect
 	go.opentelemetry.io/otel/trace v1.47.0 // indirect
-	go.yaml.in/yaml/v2 v2.4.3 // indirect
+	go.yaml.in/yaml/v2 v2.4.4 // indirect
 	golang.org/x/crypto v0.60.0
 	golang.org/x/net v0.64.0
 	golang.org/x/sys v0.50.0
 	golang.org/x/text v0.44.0 // indirect
-	golang.org/x/time v0.14.0
+	golang.org/x/time v0.15.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260928230214-8a89bd6388cc // indirect
 	google.golang.org/protobuf v1.36.12
 	gopkg.in/evanphx/json-patch.v4 v4.13.0
 	gopkg.in/inf.v0 v0.9.1 // indirect
 	gopkg.in/warnings.v0 v0.1.2 // indirect
-	k8s.io/apiextensions-apiserver v0.37.2
-	k8s.io/cli-runtime v0.37.2 // indirect
-	k8s.io/component-base v0.37.2
-	k8s.io/controller-manager v0.0.0 // indirect
+	k8s.io/apiextensions-apiserver v0.36.8
+	k8s.io/cli-runtime v0.36.8 // indirect
+	k8s.io/component-base v0.36.8
+	k8s.io/controller-manager v0.36.8 // indirect
 	k8s.io/klog/v2 v2.140.0
 	k8s.io/kube-openapi v0.0.0-20260721132016-d427ff9ee9ad
-	k8s.io/kubelet v0.0.0 // indirect
+	k8s.io/kubelet v0.36.8 // indirect
 	sigs.k8s.io/json v0.0.0-20250730193827-2d320260d730
 	sigs.k8s.io/kustomize/api v0.21.1
 	sigs.k8s.io/kustomize/kustomize/v5 v5.8.1 // indirect
 	sigs.k8s.io/kustomize/kyaml v0.21.2
 	sigs.k8s.io/randfill v1.0.0 // indirect
-)
-
-replace k8s.io/api => k8s.io/api v0.36.8
-
-replace k8s.io/apiextensions-apiserver => k8s.io/apiextensions-apiserver v0.36.8
-
-replace k8s.io/apimachinery => k8s.io/apimachinery v0.36.8
-
-replace k8s.io/apiserver => k8s.io/apiserver v0.36.8
-
-replace k8s.io/cli-runtime => k8s.io/cli-runtime v0.36.8
-
-replace k8s.io/client-go => k8s.io/client-go v0.36.8
-
-replace k8s.io/cloud-provider => k8s.io/cloud-provider v0.36.8
-
-replace k8s.io/cluster-bootstrap => k8s.io/cluster-bootstrap v0.36.8
-
-replace k8s.io/code-generator => k8s.io/code-generator v0.36.8
-
-replace k8s.io/component-base => k8s.io/component-base v0.36.8
-
-replace k8s.io/component-helpers => k8s.io/component-helpers v0.36.8
-
-replace k8s.io/controller-manager => k8s.io/controller-manager v0.36.8
-
-replace k8s.io/cri-api => k8s.io/cri-api v0.36.8
-
-replace k8s.io/cri-client => k8s.io/cri-client v0.36.8
-
-replace k8s.io/cri-streaming => k8s.io/cri-streaming v0.36.8
-
-replace k8s.io/csi-translation-lib => k8s.io/csi-translation-lib v0.36.8
-
-replace k8s.io/dynamic-resource-allocation => k8s.io/dynamic-resource-allocation v0.36.8
-
-replace k8s.io/endpointslice => k8s.io/endpointslice v0.36.8
-
-replace k8s.io/externaljwt => k8s.io/externaljwt v0.36.8
-
-replace k8s.io/kms => k8s.io/kms v0.36.8
-
-replace k8s.io/kube-aggregator => k8s.io/kube-aggregator v0.36.8
-
-replace k8s.io/kube-controller-manager => k8s.io/kube-controller-manager v0.36.8
-
-replace k8s.io/kube-proxy => k8s.io/kube-proxy v0.36.8
-
-replace k8s.io/kube-scheduler => k8s.io/kube-scheduler v0.36.8
-
-replace k8s.io/kubectl => k8s.io/kubectl v0.36.8
-
-replace k8s.io/kubelet => k8s.io/kubelet v0.36.8
-
-replace k8s.io/metrics => k8s.io/metrics v0.36.8
-
-replace k8s.io/mount-utils => k8s.io/mount-utils v0.36.8
-
-replace k8s.io/pod-security-admission => k8s.io/pod-security-admission v0.36.8
-
-replace k8s.io/sample-apiserver => k8s.io/sample-apiserver v0.36.8
-
-replace k8s.io/sample-cli-plugin => k8s.io/sample-cli-plugin v0.36.8
-
-replace k8s.io/sample-controller => k8s.io/sample-controller v0.36.8
-
-replace k8s.io/streaming => k8s.io/streaming v0.36.8
-
-// sigs.k8s.io/gateway-api asks for newer versions than those that Kubernetes was released with.
-exclude (
-	github.com/fxamacker/cbor/v2 v2.9.1
-	github.com/go-openapi/jsonpointer v0.23.1
-	github.com/go-openapi/jsonreference v0.21.5
-	github.com/go-openapi/swag v0.26.0
-	github.com/google/gnostic-models v0.7.1
-	go.yaml.in/yaml/v2 v2.4.4
-	golang.org/x/time v0.15.0
-	k8s.io/api v0.36.1
-	k8s.io/apimachinery v0.36.1
-	k8s.io/client-go v0.36.1
-	k8s.io/kube-openapi v0.0.0-20260501160325-927ab1f70cd6
-	k8s.io/utils v0.0.0-20260319190234-28399d86e0b5
-	sigs.k8s.io/structured-merge-diff/v6 v6.4.0
 )

@@ -63,6 +63,9 @@ func Build() BuildInfo {
 	if info.Main.Version != "" {
 		b.Version = versionName(info.Main.Version)
 	}
+	if m := pseudoVersionPattern.FindStringSubmatch(info.Main.Version); m != nil {
+		b.Commit = m[1] // `go install` records no more than this
+	}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" {
 			b.Commit = s.Value
@@ -73,13 +76,13 @@ func Build() BuildInfo {
 
 // pseudoVersionPattern matches the end of a Go pseudo-version: the commit's time, its hash and,
 // if files were changed, +dirty.
-var pseudoVersionPattern = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
+var pseudoVersionPattern = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})(\+dirty)?$`)
 
 // versionName returns a release's tag unchanged, and shortens a pseudo-version to its commit hash. A full
 // pseudo-version is too long for the tables of nodes and servers.
 func versionName(module string) string {
 	if m := pseudoVersionPattern.FindStringSubmatch(module); m != nil {
-		return m[1] + m[2]
+		return shortCommit(m[1]) + m[2]
 	}
 	return module
 }

@@ -3,12 +3,17 @@ package server_test
 import (
 	"encoding/json"
 	"errors"
+	"flag"
+	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 const module = "github.com/mainstay-cluster/mainstay/"
@@ -47,10 +52,9 @@ var foreign = map[string]string{
 	"k8s.io/pod-security-admission/":           "gitsync/load/policy",
 	"github.com/hiddeco/sshsig":                "gitsync/verify gitsync/verify/verifytest",
 	"github.com/ProtonMail/go-crypto":          "gitsync/verify",
-	"github.com/miekg/dns":                     "node/network/dns test/e2e/witness",
+	"github.com/miekg/dns":                     "node/network/dns server/issuer/dnsprovider test/e2e/witness",
 	"github.com/go-acme/lego/":                 "server/issuer/dnsprovider",
-	"github.com/aws/":                          "server/issuer/dnsprovider",
-	"github.com/aws/aws-sdk-go-v2/aws":         "internal/restic server/issuer/dnsprovider",
+	"github.com/aws/":                          "internal/restic server/issuer/dnsprovider",
 	"github.com/pkg/sftp":                      "internal/restic",
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
@@ -115,19 +119,73 @@ var heavy = map[string]string{
 	"k8s.io/kubernetes/pkg/apis/networking/install":  everyVersion,
 }
 
-func TestBinaryLinksNoHeavyPackages(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", module+"cmd/mainstay").Output()
+// linkedPackages returns the module of each package in the binary for Linux. That of the standard library is "".
+func linkedPackages(t *testing.T) map[string]string {
+	t.Helper()
+	const format = "{{.ImportPath}} {{with .Module}}{{.Path}}{{end}}"
+	list := exec.Command("go", "list", "-deps", "-f", format, module+"cmd/mainstay")
+	list.Env = append(list.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
+	out, err := list.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
-	linked := strings.Fields(string(out))
-	if !slices.Contains(linked, module+"server") {
-		t.Fatalf("go list names %d packages and not the server", len(linked))
+	modules := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		name, module, _ := strings.Cut(strings.TrimSpace(line), " ")
+		modules[name] = module
 	}
-	for _, p := range linked {
+	if modules[module+"server"] == "" {
+		t.Fatalf("go list names %d packages and not the server", len(modules))
+	}
+	return modules
+}
+
+func TestBinaryLinksNoHeavyPackages(t *testing.T) {
+	for p := range linkedPackages(t) {
 		if why := heavy[p]; why != "" {
 			t.Errorf("%s is linked, which %s", p, why)
 		}
+	}
+}
+
+func TestBinaryLinksListedModules(t *testing.T) {
+	const listPath = "../cmd/mainstay/modules.txt"
+	counts := map[string]int{}
+	for _, m := range linkedPackages(t) {
+		if m != "" && m+"/" != module {
+			counts[m]++
+		}
+	}
+	got := "# The modules in the binary, and how many of their packages it links. `make docs` writes this file.\n"
+	for _, m := range slices.Sorted(maps.Keys(counts)) {
+		got += fmt.Sprintln(m, counts[m])
+	}
+	if flag.Lookup("update").Value.String() == "true" {
+		if err := os.WriteFile(listPath, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(listPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), got); diff != "" {
+		t.Errorf("the binary links other code: check its size, then run `make docs` (-listed +linked):\n%s", diff)
+	}
+}
+
+// `go install` refuses a module that replaces or excludes another.
+func TestModuleHasNoReplaceOrExclude(t *testing.T) {
+	out, err := exec.Command("go", "mod", "edit", "-json").Output()
+	if err != nil {
+		t.Fatalf("go mod edit: %v", err)
+	}
+	var file struct{ Require, Replace, Exclude []any }
+	if err := json.Unmarshal(out, &file); err != nil || len(file.Require) == 0 {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if len(file.Replace) > 0 || len(file.Exclude) > 0 {
+		t.Errorf("go.mod replaces %v and excludes %v", file.Replace, file.Exclude)
 	}
 }
 

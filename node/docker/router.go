@@ -99,8 +99,13 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int) error {
 	if err != nil {
 		return err
 	}
+	libraries, err := libraryMounts(program)
+	if err != nil {
+		return fmt.Errorf("read the router binary: %w", err)
+	}
 	config, hostConfig := rm.routerConfig(number, program)
 	config.Image = image
+	hostConfig.Mounts = append(hostConfig.Mounts, libraries...)
 	id, _, err := rm.engine.create(ctx, "ms_router_"+rm.engine.cluster+"_"+strconv.Itoa(number), config, hostConfig)
 	if err != nil {
 		return err
@@ -177,26 +182,31 @@ func (rm *routerManager) installBinary(ctx context.Context) (string, error) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return path, err
 	}
-	if err := checkStatic(rm.binary); err != nil {
-		return "", err
-	}
 	return path, copyFile(path, rm.binary)
 }
 
-// checkStatic rejects a program that needs a dynamic loader, since a router's container has none.
-func checkStatic(path string) error {
+// libraryDirs are where Linux distributions keep the dynamic loader and the C library.
+var libraryDirs = []string{"/lib", "/lib64", "/usr/lib", "/usr/lib64"}
+
+// libraryMounts returns what a program needs from the host to start in an empty image. A static one needs nothing. But
+// `go install` links dynamically if the machine has a C compiler.
+func libraryMounts(path string) ([]mount.Mount, error) {
 	program, err := elf.Open(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer program.Close()
-	for _, segment := range program.Progs {
-		if segment.Type == elf.PT_INTERP {
-			return errors.New("the binary is linked dynamically, but the HTTP router needs a static binary: " +
-				"build it with `make build`, or with CGO_ENABLED=0")
+	namesLoader := func(segment *elf.Prog) bool { return segment.Type == elf.PT_INTERP }
+	if !slices.ContainsFunc(program.Progs, namesLoader) {
+		return nil, nil
+	}
+	var mounts []mount.Mount
+	for _, dir := range libraryDirs {
+		if _, err := os.Stat(dir); err == nil {
+			mounts = append(mounts, mount.Mount{Type: mount.TypeBind, Source: dir, Target: dir, ReadOnly: true})
 		}
 	}
-	return nil
+	return mounts, nil
 }
 
 func (rm *routerManager) pruneBinaries(ctx context.Context, dir, needed string) error {

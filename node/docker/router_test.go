@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -59,10 +58,12 @@ func TestRouterIsNoPodAndOutlivesAgent(t *testing.T) {
 }
 
 // In a router's container there is nothing that a dynamically linked program could load.
-func TestRouterRequiresStaticBinary(t *testing.T) {
-	err := checkStatic("/bin/sh")
-	if err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
-		t.Errorf("error = %v", err)
+func TestRouterGetsLibrariesOnlyIfLinkedDynamically(t *testing.T) {
+	mounts, err := libraryMounts("/bin/sh")
+	if err != nil || len(mounts) == 0 || mounts[0].Target != "/lib" || !mounts[0].ReadOnly {
+		t.Errorf("a dynamic program gets %+v, %v", mounts, err)
 	}
-	check(t, checkStatic(testhost.GoBinary(t, "./testdata/router")))
+	if mounts, err := libraryMounts("pause/amd64.elf"); err != nil || len(mounts) > 0 {
+		t.Errorf("a static program gets %+v, %v", mounts, err)
+	}
 }

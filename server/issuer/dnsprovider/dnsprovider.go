@@ -1,6 +1,5 @@
-// Package dnsprovider creates the TXT records of DNS-01 challenges with the providers of lego. A provider gets its
-// settings and credentials only from the Issuer, never from the environment. The providers are large, so only
-// cmd/mainstay imports this package. Start at New.
+// Package dnsprovider creates the TXT records of DNS-01 challenges. A provider gets its settings and credentials only
+// from the Issuer, never from the environment. Only cmd/mainstay imports this package. Start at New.
 package dnsprovider
 
 import (

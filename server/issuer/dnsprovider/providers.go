@@ -1,25 +1,16 @@
 package dnsprovider
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
-	awsroute53 "github.com/aws/aws-sdk-go-v2/service/route53"
-	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/go-acme/lego/v4/challenge"
 	"github.com/go-acme/lego/v4/challenge/dns01"
 	"github.com/go-acme/lego/v4/providers/dns/cloudflare"
 	"github.com/go-acme/lego/v4/providers/dns/digitalocean"
-	"github.com/go-acme/lego/v4/providers/dns/rfc2136"
-	"github.com/go-acme/lego/v4/providers/dns/route53"
 	"github.com/nrdcg/goacmedns"
 
 	"github.com/mainstay-cluster/mainstay/server/issuer"
@@ -31,8 +22,6 @@ const (
 	digitalOceanTTL = 30
 	shortTTL        = 1
 )
-
-const updateTimeout = 5 * time.Second // of one message to a name server
 
 func providerFor(ctx context.Context, r issuer.Record) (challenge.Provider, error) {
 	switch s := r.Solver; {
@@ -53,46 +42,9 @@ func providerFor(ctx context.Context, r issuer.Record) (challenge.Provider, erro
 	case s.RFC2136 != nil:
 		return newRFC2136(ctx, r)
 	case s.Route53 != nil:
-		return newRoute53(r)
+		return newRoute53(ctx, r)
 	}
 	return acmeDNS{r}, nil
-}
-
-func newRFC2136(ctx context.Context, r issuer.Record) (challenge.Provider, error) {
-	spec := r.Solver.RFC2136
-	address := dns01.ParseNameservers([]string{spec.Nameserver})[0]
-	allowed, err := r.Network.Resolve(ctx, strings.NewReplacer("[[", "[", "]]", "]").Replace(address))
-	if err != nil {
-		return nil, err
-	}
-	return rfc2136.NewDNSProviderConfig(&rfc2136.Config{
-		Nameserver:    allowed[0].String(),
-		TSIGKey:       spec.TSIGKeyName,
-		TSIGSecret:    r.Value(spec.TSIGSecretSecretRef),
-		TSIGAlgorithm: strings.Replace(strings.ToLower(spec.TSIGAlgorithm), "hmac", "hmac-", 1),
-		DNSTimeout:    updateTimeout,
-		TTL:           shortTTL,
-	})
-}
-
-// newRoute53 builds its own client, because lego's would read the environment and ask the metadata service.
-func newRoute53(r issuer.Record) (challenge.Provider, error) {
-	spec := r.Solver.Route53
-	id := cmp.Or(spec.AccessKeyID, r.Value(spec.AccessKeyIDSecretRef))
-	config := aws.Config{
-		Region:      cmp.Or(spec.Region, "us-east-1"),
-		Credentials: credentials.NewStaticCredentialsProvider(id, r.Value(spec.SecretAccessKeySecretRef), ""),
-		HTTPClient:  r.Client,
-	}
-	if spec.Role != "" {
-		role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(config), spec.Role)
-		config.Credentials = aws.NewCredentialsCache(role)
-	}
-	return route53.NewDNSProviderConfig(&route53.Config{
-		Client:       awsroute53.NewFromConfig(config),
-		HostedZoneID: spec.HostedZoneID,
-		TTL:          shortTTL,
-	})
 }
 
 // acmeDNS uses the client of lego's provider. The provider itself would register accounts, and keep them in a file.

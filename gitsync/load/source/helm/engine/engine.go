@@ -13,7 +13,6 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/loader/archive"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -26,7 +25,8 @@ const gcPercent = 400
 func Serve(from *json.Decoder, to *json.Encoder) error {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // Helm logs values when it merges them
 	time.Local = time.UTC
-	archive.MaxDecompressedChartSize = 2 * limits.TreeBytes
+	archive.MaxDecompressedChartSize = maxChartBytes
+	archive.MaxDecompressedFileSize = maxChartBytes
 	debug.SetGCPercent(gcPercent)
 	for {
 		var request job.Request

@@ -58,6 +58,7 @@ func (g *generator) functions() template.FuncMap {
 	}
 	maps.Copy(functions, g.certificateFunctions())
 	maps.Copy(functions, timeFunctions())
+	maps.Copy(functions, durationFunctions())
 	return functions
 }
 

@@ -79,6 +79,10 @@ func (r *release) newRenderValues() (common.Values, error) {
 }
 
 func (r *release) loadChart() []job.Problem {
+	if isTooLarge(r.Request) {
+		const text = "the chart is too large: it may expand to %d bytes in %d files, with %d levels of dependencies"
+		return failf(object.CodeLimitExceeded, text, maxChartBytes, maxArchiveEntries, maxChartDepth)
+	}
 	var err error
 	if r.Archive != nil {
 		r.chart, err = loader.LoadArchive(bytes.NewReader(r.Archive))
@@ -95,13 +99,12 @@ func (r *release) loadChart() []job.Problem {
 		r.chart, err = loader.LoadFiles(files)
 	}
 	if err == nil {
-		return nil
+		err = repairChart(r.chart)
 	}
-	if strings.Contains(err.Error(), "maximum") {
-		const text = "the chart is too large: it may expand to %d bytes in %d files"
-		return failf(object.CodeLimitExceeded, text, archive.MaxDecompressedChartSize, archive.MaxChartTarEntryCount)
+	if err != nil {
+		return r.explainLoad(err)
 	}
-	return r.explainLoad(err)
+	return nil
 }
 
 func (r *release) checkChart() []job.Problem {
@@ -130,6 +133,7 @@ func (r *release) checkChart() []job.Problem {
 	}
 	r.capabilities = common.DefaultCapabilities.Copy()
 	r.capabilities.KubeVersion, r.capabilities.APIVersions = *version, r.APIVersions
+	r.capabilities.HelmVersion.Version = helmVersion
 	return nil
 }
 
@@ -183,7 +187,7 @@ func (r *release) parseLayer(layer job.Layer) (map[string]any, string) {
 			return nil, "the chart has no values file " + object.Printable(layer.File)
 		}
 	}
-	values, err := loader.LoadValues(bytes.NewReader(layer.YAML))
+	values, err := loadValues(layer.YAML)
 	if err == nil {
 		return values, ""
 	}

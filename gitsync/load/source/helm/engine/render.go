@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,7 +33,7 @@ func (r *release) render(g *generator) ([]document, *job.Problem) {
 	}
 	engine := helmengine.Engine{CustomTemplateFuncs: g.functions(), LintMode: r.isLenient && r.IsPartial}
 	engine.CustomTemplateFuncs["fail"] = r.fail
-	texts, err := engine.RenderWithContext(context.Background(), r.chart, values)
+	texts, err := engine.Render(r.chart, values)
 	if err != nil {
 		return nil, r.explainRender(err)
 	}
