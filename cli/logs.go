@@ -115,7 +115,7 @@ func (o *logsOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("--container cannot be combined with --all-containers")
 	case o.follow && o.asksForList():
 		return errors.New("--follow cannot be combined with --deleted, --commit or --list")
-	case cmd.Flags().Changed("commit") && !hashPattern.MatchString(o.commit):
+	case cmd.Flags().Changed("commit") && !hashPattern().MatchString(o.commit):
 		return errors.New("--commit must be a commit hash of at least 4 digits")
 	case o.tail < -1 || o.since < 0:
 		return errors.New("--tail and --since cannot be negative")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,7 +20,9 @@ import (
 
 var (
 	// commandWord matches what may be a misspelt command or flag.
-	commandWord = regexp.MustCompile(`^[A-Za-z][a-z]{0,15}(-[a-z]{1,15}){0,5}$`)
+	commandWord = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[A-Za-z][a-z]{0,15}(-[a-z]{1,15}){0,5}$`)
+	})
 	// tokenPattern matches join tokens, users' tokens and JSON Web Tokens, in whole or in part.
 	tokenPattern = regexp.MustCompile(`\b(mainstay(?:-user)?1\.[\w-]+\.|eyJ)[\w.-]{8,}`)
 	// urlSecret matches the credentials and the query of a URL, and the password of user:password@host.
@@ -137,7 +140,7 @@ func redactedName(word string) string {
 		name = word[:end]
 	}
 	switch {
-	case !commandWord.MatchString(name):
+	case !commandWord().MatchString(name):
 		return "…"
 	case name != word:
 		return name + "…"

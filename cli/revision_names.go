@@ -34,7 +34,7 @@ func expandRevisions(ctx context.Context, c *client, targets []target) error {
 // revisionName returns the name of the revision whose commit starts with name. If there is not exactly one such
 // revision, it returns name unchanged.
 func revisionName(revisions []*object.Revision, name string) string {
-	if !hashPattern.MatchString(name) {
+	if !hashPattern().MatchString(name) {
 		return name
 	}
 	found := ""

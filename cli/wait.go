@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-git/go-git/v5"
@@ -74,7 +75,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	ctx := cmd.Context()
-	isLocal := hash != "" && !hashPattern.MatchString(o.commit) // found in the local repository
+	isLocal := hash != "" && !hashPattern().MatchString(o.commit) // found in the local repository
 	if hash == "" {
 		if hash, err = headOfCluster(ctx, c); err != nil {
 			return err
@@ -117,14 +118,16 @@ var (
 	errTimeout = errors.New("timed out")
 	errDecided = errors.New("the commit's outcome is known")
 
-	hashPattern = regexp.MustCompile(`^[0-9a-fA-F]{4,64}$`)
+	hashPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[0-9a-fA-F]{4,64}$`)
+	})
 )
 
 // hash returns the hash of the commit to wait for, abbreviated if the user abbreviated it. The default is the HEAD of
 // the local repository, not the cluster's head: just after a push, the cluster may still be at the previous commit.
 // hash returns "" if there is no local repository; the caller then asks the cluster for the head.
 func (o *waitOptions) hash() (string, error) {
-	if hashPattern.MatchString(o.commit) {
+	if hashPattern().MatchString(o.commit) {
 		return strings.ToLower(o.commit), nil
 	}
 	hash, err := resolveRef(cmp.Or(o.commit, "HEAD"))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -44,7 +45,9 @@ func (m *Manifest) deployable() (all []*Declaration) {
 }
 
 // checksum matches the digests that charts put into annotations, so that Pods restart when a Secret changes.
-var checksum = regexp.MustCompile(`^[0-9a-f]{32,128}$`)
+var checksum = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[0-9a-f]{32,128}$`)
+})
 
 // checksumKey matches the names of these annotations.
 var checksumKey = regexp.MustCompile(`(?i)checksum|hash|sha\d`)
@@ -69,11 +72,11 @@ func (c Comparison) HideChecksums(doc source.Document) *yamltree.Value {
 }
 
 func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations bool) *yamltree.Value {
-	if text, _ := public.(string); inAnnotations && checksum.MatchString(v.Text) && v.Text != text {
+	if text, _ := public.(string); inAnnotations && checksum().MatchString(v.Text) && v.Text != text {
 		switch {
 		case c.hidden != "":
 			return yamltree.NewString(encrypted.Digest(text+c.hidden), v.Position)
-		case checksum.MatchString(text):
+		case checksum().MatchString(text):
 			return yamltree.NewString(text, v.Position)
 		}
 	}
@@ -84,7 +87,7 @@ func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations b
 	v = yamltree.CloneOf(v)
 	for i, key := range v.Keys {
 		text, _ := fields[key.Name].(string)
-		if inAnnotations && !checksum.MatchString(text) && !checksumKey.MatchString(key.Name) {
+		if inAnnotations && !checksum().MatchString(text) && !checksumKey.MatchString(key.Name) {
 			continue // a hidden value, such as the ID of an account, may look like a checksum
 		}
 		v.Items[i] = c.hideChecksums(v.Items[i], fields[key.Name], inAnnotations || key.Name == "annotations")

@@ -77,7 +77,7 @@ func kindProblem(version, name string, suggestion object.Kind) (code object.Prob
 	case strings.EqualFold(suggestion.Kind, name):
 		const text = "apiVersion and kind do not match: want apiVersion: %s and kind: %s"
 		return object.CodeUnknownKind, fmt.Sprintf(text, suggestion.GroupVersion(), suggestion.Kind)
-	case !kindPattern.MatchString(name) && suggestion.Kind != "":
+	case !kindPattern().MatchString(name) && suggestion.Kind != "":
 		return object.CodeUnknownKind, fmt.Sprintf("is not a kind (did you mean %s?)", suggestion.Kind)
 	case !isKindName(version, name):
 		return object.CodeUnknownKind, "is not a kind: want a name such as Deployment"
@@ -122,8 +122,8 @@ func missingTypeMessage(v *yamltree.Value, version, kind string) string {
 
 // isKindName reports whether a text has the form of a kind. Some CustomResourceDefinitions use lowercase kinds.
 func isKindName(version, name string) bool {
-	return kindPattern.MatchString(name) ||
-		mayBeCustom(version, name) && kindPattern.MatchString(strings.ToUpper(name[:1])+name[1:])
+	return kindPattern().MatchString(name) ||
+		mayBeCustom(version, name) && kindPattern().MatchString(strings.ToUpper(name[:1])+name[1:])
 }
 
 func groupOf(version string) string { return schema.FromAPIVersionAndKind(version, "").Group }
@@ -171,7 +171,9 @@ func supportedKinds() (names []string) {
 }
 
 var (
-	kindPattern = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
+	kindPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
+	})
 	// A group with a dot may name its versions freely, as in v1api20230131. The long repetitions are slow to compile.
 	apiVersionPattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$|` +

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -13,7 +14,9 @@ import (
 )
 
 // dockerVolumeName matches the names that the engine accepts for a volume.
-var dockerVolumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
+var dockerVolumeName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
+})
 
 // strictNamespace also checks the annotations of a Compose project.
 func strictNamespace(namespace *corev1.Namespace) field.ErrorList {
@@ -35,7 +38,7 @@ func strictNamespace(namespace *corev1.Namespace) field.ErrorList {
 		invalid(object.DockerVolumesAnnotation, "", `must be JSON such as {"data": {"name": "shop_data"}}`)
 	}
 	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
-		if name := volumes[claim].Name; !dockerVolumeName.MatchString(name) {
+		if name := volumes[claim].Name; !dockerVolumeName().MatchString(name) {
 			invalid(object.DockerVolumesAnnotation, name, "must name a Docker volume: use letters, digits and _.-")
 		}
 	}

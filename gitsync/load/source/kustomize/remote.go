@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
@@ -15,12 +16,14 @@ import (
 const maxRemotes = 200
 
 // pinned matches a ref that names a commit or a tag. Only the host could tell other tags from branches.
-var pinned = regexp.MustCompile(`^([0-9a-f]{7,64}$|refs/tags/|(.*[-/@])?v?\d+\.\d+|v\d+$)`)
+var pinned = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([0-9a-f]{7,64}$|refs/tags/|(.*[-/@])?v?\d+\.\d+|v\d+$)`)
+})
 
 // resolveRemote resolves a reference by address. Kustomize gets the path of a copy instead.
 func (r *repository) resolveRemote(ctx context.Context, l *layer, use library.Use) error {
 	address := use.Address
-	if !address.IsFile && !pinned.MatchString(address.Ref) && r.scope.IsOwn(address.URL) {
+	if !address.IsFile && !pinned().MatchString(address.Ref) && r.scope.IsOwn(address.URL) {
 		m := r.mounts[""]
 		if m.record != r.scope.Repository {
 			m = r.mount("own", r.scope.Repository)

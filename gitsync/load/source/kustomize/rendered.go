@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"strconv"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
@@ -103,8 +104,10 @@ func visitPositions(v *yamltree.Value, visit func(*yamltree.Position)) {
 
 // Names and quantities get no quotes. Kustomize would keep them when a patch replaces the value with a number.
 var (
-	plainText = regexp.MustCompile(`^([A-Za-z][\w.-]{0,62}|\d+(%|[smh]|[KMGT]i?))$`)
-	keyword   = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
+	plainText = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^([A-Za-z][\w.-]{0,62}|\d+(%|[smh]|[KMGT]i?))$`)
+	})
+	keyword = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
 )
 
 // appendYAML appends v on one line. Unlike AppendJSON, it keeps nulls, which patches can refer to, and the keys' order.
@@ -116,7 +119,7 @@ func appendYAML(b []byte, v *yamltree.Value) []byte {
 	case yamltree.Bool, yamltree.Number:
 		return append(b, v.Text...)
 	case yamltree.String:
-		if plainText.MatchString(v.Text) && !keyword.MatchString(v.Text) {
+		if plainText().MatchString(v.Text) && !keyword.MatchString(v.Text) {
 			return append(b, v.Text...)
 		}
 		return strconv.AppendQuote(b, v.Text) // YAML has all of Go's escapes

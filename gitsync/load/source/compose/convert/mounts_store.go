@@ -9,6 +9,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -34,7 +35,9 @@ const (
 )
 
 // plainKey matches the file names that can be keys as they are.
-var plainKey = regexp.MustCompile(`^\.?[\w-][\w.-]{0,200}$`)
+var plainKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^\.?[\w-][\w.-]{0,200}$`)
+})
 
 // fileSet is a file or a folder that is stored in ConfigMaps and Secrets.
 type fileSet struct {
@@ -132,7 +135,7 @@ func dataKey(f file) string {
 	if name == "" {
 		name = path.Base(f.display)
 	}
-	if plainKey.MatchString(name) {
+	if plainKey().MatchString(name) {
 		return name
 	}
 	return uniqueName(name)
