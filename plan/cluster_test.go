@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -32,7 +33,8 @@ func undeclaredCluster(t *testing.T) *state.Store {
 }
 
 func withClusterFile(name, spec string) tree {
-	cluster := "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: " + name + "}, spec: {" + spec + "}}"
+	const format = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: %s}, spec: {%s}}"
+	cluster := fmt.Sprintf(format, name, spec)
 	return tree{{"ns.yaml", namespaceShop}, {"mainstay.yaml", cluster}}
 }
 
@@ -49,7 +51,8 @@ func TestP16ClusterCanBeDeclaredLater(t *testing.T) {
 				t.Errorf("counts = %+v, want %+v", p.Counts, want)
 			}
 			got := tables.Cluster(s.View())
-			if got.Name != tc.name || got.ID() != derivedID || got.Status.Store != "first" || got.Spec.KeepVolumes == nil {
+			isAsDeclared := got.Name == tc.name && got.Spec.KeepVolumes != nil
+			if !isAsDeclared || got.ID() != derivedID || got.Status.Store != "first" {
 				t.Errorf("cluster = %+v, want the declared name and setting, and the same id and status", got)
 			}
 			activate(t, s, withClusterFile(tc.name, ""), commitA)

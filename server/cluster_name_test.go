@@ -76,7 +76,10 @@ func TestRollbackKeepsFirstName(t *testing.T) {
 	running, _ := s.startUp(t)
 	until(t, running, "3 Pods run", converged(3))
 	before := tables.Cluster(running.store.View())
-	broken := strings.NewReplacer("hello:1.0", "missing:1.0", "replicas: 3", "replicas: 3\n  progressDeadlineSeconds: 1")
+	broken := strings.NewReplacer(
+		"hello:1.0", "missing:1.0",
+		"replicas: 3", "replicas: 3\n  progressDeadlineSeconds: 1",
+	)
 	s.commit(t, map[string]string{
 		"mainstay.yaml": namedProd + "spec: {rollbackOnFailure: true}\n",
 		"web.yaml":      broken.Replace(web),

@@ -40,7 +40,8 @@ func (f *fakeAWS) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case len(f.failures) > 0:
 		w.WriteHeader(http.StatusBadRequest)
-		fmt.Fprintf(w, "<ErrorResponse><Error><Code>%s</Code><Message>no</Message></Error></ErrorResponse>", f.failures[0])
+		const refusal = "<ErrorResponse><Error><Code>%s</Code><Message>no</Message></Error></ErrorResponse>"
+		fmt.Fprintf(w, refusal, f.failures[0])
 		f.failures = f.failures[1:]
 	case strings.HasPrefix(r.URL.Host, "sts."):
 		fmt.Fprint(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>role</AccessKeyId>
@@ -89,13 +90,14 @@ func (f *fakeAWS) provider(t *testing.T, fields string) challenge.Provider {
 
 func TestRoute53AssumesRoleAndFindsPublicZone(t *testing.T) {
 	newZone(t)
-	const records = "https://route53.amazonaws.com/2013-04-01/hostedzone/public/rrset"
+	const endpoint = "https://route53.amazonaws.com/2013-04-01"
+	const records = endpoint + "/hostedzone/public/rrset"
 	api := &fakeAWS{}
 	provider := api.provider(t, "region: eu-west-1, role: 'arn:aws:iam::123456789012:role/dns'")
 	must(0, provider.Present("example.com", "", "proof"))
 	want := []string{
 		"POST https://sts.eu-west-1.amazonaws.com/ user eu-west-1/sts",
-		"GET https://route53.amazonaws.com/2013-04-01/hostedzonesbyname?dnsname=example.com role+session us-east-1/route53",
+		"GET " + endpoint + "/hostedzonesbyname?dnsname=example.com role+session us-east-1/route53",
 		"GET " + records + "?name=_acme-challenge.example.com.&type=TXT role+session us-east-1/route53",
 		"POST " + records + " role+session us-east-1/route53",
 	}

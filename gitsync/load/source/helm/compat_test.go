@@ -84,6 +84,7 @@ func TestArchiveLimitsIncludeDependencies(t *testing.T) {
 		}
 		return files
 	}
+	largeFile := map[string]string{"a": strings.Repeat("0", 33<<20)}
 	for name, tc := range map[string]struct {
 		files   map[string]string
 		refused bool
@@ -91,7 +92,7 @@ func TestArchiveLimitsIncludeDependencies(t *testing.T) {
 		"50,000 entries":          {files: nested(0, emptyFiles(49_999))},
 		"50,001 entries":          {files: nested(0, emptyFiles(50_000)), refused: true},
 		"entries of two archives": {files: nested(1, emptyFiles(25_000)), refused: true},
-		"bytes of two archives":   {files: nested(1, map[string]string{"a": strings.Repeat("0", 33<<20)}), refused: true},
+		"bytes of two archives":   {files: nested(1, largeFile), refused: true},
 		"30 levels":               {files: nested(30, emptyFiles(0))},
 		"31 levels":               {files: nested(31, emptyFiles(0)), refused: true},
 	} {
