@@ -7,7 +7,9 @@ STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
 TOOL := $(GO) tool -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
-.PHONY: bench-compare compile-integration browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
+.PHONY: lint-staticcheck integration-pure integration-commits integration-race
+.PHONY: bench-compare browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -39,54 +41,83 @@ release: $(BIN)/mainstay.1 ## write archives, packages and checksums for SYSTEMS
 publish: release ## upload bin/release to GitHub, as a draft release of TAG
 	gh release create '$(TAG)' --draft --verify-tag --notes-file CHANGELOG.md $(BIN)/release/*
 
+# Random tests use the same seed each time, so that only a change can make them fail.
+export RAPID_SEED ?= 275
+
 # gotestsum prints what go test prints, then repeats the failures and counts the tests. `make lint` runs vet.
-TEST = $(STATIC) $(TOOL) gotestsum --format standard-quiet --
+# hack/stages sets TEST_LOGS, and builds its summary from the files there.
+GOTESTSUM = $(STATIC) $(TOOL) gotestsum $(if $(TEST_LOGS),--jsonfile $(TEST_LOGS)/$@.json)
+TEST = $(GOTESTSUM) --format standard-quiet -- -vet=off
+STAGES = $(STATIC) $(GO) run ./hack/stages
+# Many tests wait for engines and timers, so more packages run at once than there are cores.
+PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 
 test: ## run the quick tests; they need only Go and Git
-	$(TEST) -vet=off ./...
-	@echo "make test-all adds the race detector, real Docker Engines, several hosts and fault injection. It needs root."
+	$(TEST) -p $(PACKAGES) ./...
 
-# The tests that mostly wait come first, so that .ci/run can compile the others meanwhile.
+gate: ## run what must pass before a change lands, as root; installs what it needs
+	@$(STAGES) lint vet-systems build test race e2e-gate chaos-gate
+
 test-all: ## run the full test suite, as root; installs what it needs
-	$(MAKE) e2e
-	$(MAKE) chaos DURATION=2m SEED=275
-	$(MAKE) integration
+	@$(STAGES) e2e chaos-all integration
 
-# Many of these tests wait for engines and timers, so more packages run at once than there are cores.
-PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
+test-prerequisites:
+	@hack/prerequisites.sh test
+
 # The race detector needs cgo. With cgo, kustomize would import the package plugin, which makes linking far slower.
 # The detector would also sleep for a second whenever a process exits. Its reports need no debug information.
-RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
-RACE_FLAGS := -race -gcflags=all=-dwarf=false -tags integration,kustomize_disable_go_plugin_support
+RACE_TEST = $(GOTESTSUM) --format standard-quiet --raw-command -- env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
+	$(GO) test -json -vet=off -race -gcflags=all=-dwarf=false -p $(PACKAGES) -parallel 4
+RACE_TAGS := kustomize_disable_go_plugin_support
+# These packages, or their tests, start goroutines.
+STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
+CONCURRENT = $(sort $(dir $(shell grep -rlE '$(STARTS_GOROUTINE)' . --include='*.go' \
+	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack)))
+race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
+	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m $(CONCURRENT)
+
 # These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
 # concurrently, in the tests of server and gitsync/load.
 PURE := ./controllers/... ./plan/... ./sched ./gitsync/load/policy ./gitsync/load/source/... ./internal/object/... \
 	./internal/ingress/...
 NOT_PURE := ./controllers/engine ./controllers/autoscaler ./gitsync/load/source/helm
-RACE_PACKAGES = $(NOT_PURE) $$($(GO) list -tags integration ./... | \
-	grep -vxF "$$($(GO) list $(PURE) ./test/e2e ./test/compat ./test/gettingstarted)")
+E2E := ./test/e2e ./test/gettingstarted ./test/compat
 # These mostly wait, so they start first.
 SLOW := ./node/docker ./server ./node/network/...
-integration: ## part of test-all: long random tests, real engines and the race detector
-	hack/prerequisites.sh test
-	$(TEST) -tags integration -vet=off $(PURE)
-	$(STATIC) $(TOOL) gotestsum --format standard-quiet --raw-command -- env $(RACE) $(GO) test $(RACE_FLAGS) \
-		-json -vet=off -p $(PACKAGES) -parallel 4 -timeout 45m $(SLOW) $(RACE_PACKAGES)
+integration: integration-pure integration-commits integration-race ## long random tests, real engines and the race detector
 
-compile-integration: # fills the build cache for `make integration`, and runs nothing
-	$(STATIC) env $(RACE) $(GO) list $(RACE_FLAGS) -export -test $(RACE_PACKAGES) >/dev/null
+integration-pure: test-prerequisites
+	$(TEST) -tags integration $(PURE)
 
-e2e: ## part of test-all: the real binary on several hosts
-	hack/prerequisites.sh test
-	$(TEST) -tags integration -vet=off -count=1 -timeout 60m -p 1 ./test/e2e ./test/gettingstarted ./test/compat
+integration-commits:
+	$(TEST) ./server -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
+
+integration-race: test-prerequisites
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 45m $(SLOW) $(NOT_PURE) \
+		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E))")
+
+e2e: test-prerequisites ## run the real binary on several hosts
+	$(TEST) -tags integration -count=1 -timeout 60m -p 1 $(E2E)
+
+e2e-gate: test-prerequisites ## the same, but only the tests in test/e2e/gate.txt
+	$(TEST) -tags integration -count=1 -timeout 20m ./test/e2e -kills 6 \
+		-run "$$(awk '/^Test/ { sub(/\/|$$/, "$$&", $$1); print "^" $$1 }' test/e2e/gate.txt | paste -sd '|')"
 
 check: lint test ## run the linters and the quick tests
 
 TAGS := integration,chaos,quota,browser,readers,sops
-lint: ## check gofmt and line lengths, and run vet and staticcheck
+lint: lint-format lint-lines lint-vet lint-staticcheck ## check gofmt and line lengths, and run vet and staticcheck
+
+lint-format:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
+
+lint-lines:
 	hack/long-lines.sh
+
+lint-vet:
 	$(STATIC) $(GO) vet -tags $(TAGS) ./...
+
+lint-staticcheck:
 	$(STATIC) $(TOOL) staticcheck -tags $(TAGS) ./...
 
 # These packages have files for other systems. Their tests need Linux, so only the other files are checked there.
@@ -148,11 +179,19 @@ SEED ?= 0
 KILLS ?= 0
 ROUNDS ?= 0
 ONLY ?= .
-chaos: ## inject random faults into three and five real servers for DURATION=10m: see test/e2e/chaos/README.md
-	hack/prerequisites.sh test
-	$(STATIC) $(GO) test -tags chaos ./state/raftlog -run '^TestFailpointOrder' # nothing else runs the tests that need this tag
-	$(STATIC) $(GO) test -tags chaos -count=1 -v -timeout 0 ./test/e2e/chaos -run '$(ONLY)' \
-		-duration $(DURATION) -seed $(SEED) -kills $(KILLS) -rounds $(ROUNDS)
+CHAOS_TIMEOUT := 0
+chaos: chaos-failpoints test-prerequisites ## inject random faults into three and five real servers for DURATION=10m: see test/e2e/chaos/README.md
+	$(GOTESTSUM) --format standard-verbose -- -vet=off -tags chaos -count=1 -timeout $(CHAOS_TIMEOUT) ./test/e2e/chaos \
+		-run '$(ONLY)' -duration $(DURATION) -seed $(SEED) -kills $(KILLS) -rounds $(ROUNDS)
+
+chaos-failpoints: # nothing else runs the tests that need this tag
+	$(TEST) -tags chaos ./state/raftlog -run '^TestFailpointOrder'
+
+chaos-all:
+	$(MAKE) chaos DURATION=2m SEED=275 CHAOS_TIMEOUT=20m
+
+chaos-gate:
+	$(MAKE) chaos-all ONLY=ThreeServers
 
 demo: build ## start Mainstay on this machine's Docker Engine with a Git copy of examples/repo
 	hack/demo.sh start

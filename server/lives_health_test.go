@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"flag"
 	"io"
 	"net"
 	"net/http"
@@ -19,7 +20,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
-	"github.com/mainstay-cluster/mainstay/test/tier"
 )
 
 // recordHealth writes every report of a server to the cluster's output, and every outage to its outages.
@@ -104,12 +104,15 @@ func (l *life) expectNoOutage() (verify func()) {
 	}
 }
 
+// The race detector makes each commit slow, so `make test-all` sets this flag in a run without it.
+var quickCommits = flag.Int("quick-commits", 5, "how many commits a healthy cluster gets in quick succession")
+
 func TestHealthyClusterRollsCommitsWithoutAnAlert(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		l := newLife(t, 1)
 		verify := l.expectNoOutage()
-		for i := range tier.Size(100, 5) { // the full tier has the race detector, which makes each commit slow
+		for i := range *quickCommits {
 			next := l.edited(2).with("web.image", strconv.Itoa(1+i%3))
 			l.commitQuickly(next)
 		}

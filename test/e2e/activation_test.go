@@ -5,6 +5,7 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -12,11 +13,10 @@ import (
 	"time"
 )
 
-const (
-	kills       = 100
-	activations = 50
-	parts       = 60 // ConfigMaps in each commit, which make it larger than a log entry
-)
+var kills = flag.Int("kills", 100, "how often Mainstay is killed during activations")
+
+// parts is the number of ConfigMaps in each commit. They make it larger than a log entry.
+const parts = 60
 
 // generation returns the objects of the n-th commit. Each contains n, so that a mix of two commits can be detected.
 func generation(n int) string {
@@ -68,6 +68,7 @@ func TestActivationIsAtomicUnderKills(t *testing.T) {
 	c.converge(t, c.head(t))
 	random := rand.New(rand.NewPCG(1, 0)) // `make chaos` kills at instants that differ from run to run
 	shown := 0
+	kills, activations := *kills, *kills/2
 	for kill := range kills {
 		committed := (kill + 1) * activations / kills
 		if committed > kill*activations/kills {
