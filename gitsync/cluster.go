@@ -13,7 +13,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
 )
 
 // clusterFile holds the cluster's own settings, at the root of --path.
@@ -144,10 +143,9 @@ func parseCluster(ctx context.Context, text []byte, prefix string) (*object.Clus
 		strings.Join(lines, "\n"))
 }
 
-// recommendClusterID adds a note to the revision that gives a running cluster its name.
-func recommendClusterID(p *plan.Plan, c *loadedCommit) {
-	cluster := p.NamedCluster()
-	if cluster == nil || cluster.Spec.ID != "" {
+// recommendClusterID adds a note to every revision until the repository has the id that a rebuild needs.
+func recommendClusterID(cluster *object.Cluster, c *loadedCommit) {
+	if cluster == nil || cluster.Spec.ID != "" || cluster.ID() == cluster.Name {
 		return
 	}
 	c.notes = append(slices.Clip(c.notes), object.Problem{

@@ -254,7 +254,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		Claims:     deleted,
 		Workloads:  plan.StoppedWorkloads(tables.Cluster(tx), c.message),
 	}
-	recommendClusterID(&p, &c)
+	recommendClusterID(tables.Cluster(tx), &c)
 	result.notes = c.notes
 	f.recordActive(tx, c, &p, now)
 	recordClusterKey(tx, c.clusterKey)

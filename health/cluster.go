@@ -18,6 +18,7 @@ const fetchGrace = 30 * time.Second
 // The parts of a Cluster.
 const (
 	partStartup    = "startup"
+	partIdentity   = "identity"
 	partRepository = "repository"
 	partCA         = "CA"
 	partForge      = "forge"
@@ -26,6 +27,7 @@ const (
 
 const (
 	reasonNotInitialized       = "NotInitialized"
+	reasonNodeRefused          = "NodeRefused"
 	reasonRecovering           = "Recovering"
 	reasonRepositoryUnreadable = "RepositoryUnreadable"
 	reasonRepositoryNearlyFull = "RepositoryNearlyFull"
@@ -38,7 +40,7 @@ const (
 
 // clusterSubjects returns the parts of the cluster that the store describes.
 func clusterSubjects() []Ref {
-	return []Ref{clusterPart(partStartup), clusterPart(partRepository), clusterPart(partCA)}
+	return []Ref{clusterPart(partStartup), clusterPart(partIdentity), clusterPart(partRepository), clusterPart(partCA)}
 }
 
 func clusterPart(part string) Ref { return Ref{Kind: kindCluster, Part: part} }
@@ -48,6 +50,8 @@ func (j *judge) clusterPart(subject Ref) verdict {
 	switch {
 	case subject.Part == partStartup:
 		return startup(subject, cluster)
+	case subject.Part == partIdentity && cluster != nil:
+		return j.refusedNode(subject, cluster)
 	case subject.Part == partRepository && cluster != nil:
 		return j.repository(subject, &cluster.Status)
 	case subject.Part == partCA:
@@ -67,6 +71,18 @@ func startup(subject Ref, cluster *object.Cluster) verdict {
 		return newVerdict(subject, Progressing, reasonNotInitialized, "no commit is active yet", command)
 	}
 	return verdict{}
+}
+
+// refusedNode checks for a node that cannot register. Its containers may run beside their replacements.
+func (j *judge) refusedNode(subject Ref, cluster *object.Cluster) verdict {
+	node := cluster.Status.RefusedNode
+	if node == nil || !j.now.Before(node.At.Add(object.RefusedNodeTTL)) {
+		return verdict{}
+	}
+	text := "node " + node.Name + " is refused: " + node.Explain(cluster)
+	v := newVerdict(subject, Degraded, reasonNodeRefused, text, "mainstay describe cluster "+cluster.Name)
+	v.recheckAt = node.At.Add(object.RefusedNodeTTL)
+	return v
 }
 
 func (j *judge) repository(subject Ref, status *object.ClusterStatus) verdict {

@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"math/big"
+	"strings"
 	"testing"
 	"time"
 
@@ -190,5 +192,18 @@ func TestNodeWarningDoesNotCountAsFlapping(t *testing.T) {
 			s.report()
 		}
 		s.expect(Healthy)
+	})
+}
+
+func TestP15RefusedNodeDegradesTheClusterUntilItGivesUp(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		node := &object.RefusedNode{Name: "n3", ID: "repo-0123456789", At: metav1.Now()}
+		change(s, "prod", func(c *object.Cluster) { c.Status.RefusedNode = node })
+		s.expectState(Degraded)
+		if finding := s.report().Findings[0]; finding.Advisory || !strings.Contains(fmt.Sprint(finding), "spec.id") {
+			t.Errorf("finding = %+v, want a failure with the remedy", finding)
+		}
+		time.Sleep(object.RefusedNodeTTL)
+		s.expectState(Healthy)
 	})
 }

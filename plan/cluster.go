@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -18,7 +17,8 @@ func (c *planner) planCluster(d *Desired, change *Change) bool {
 		return false
 	}
 	if id := declared.Spec.ID; id != "" && id != live.ID() {
-		const format = "this cluster has the id %s, which only a rebuild can change: remove this field"
+		const format = "this cluster has the id %s: remove this field, " +
+			"or change the id by rebuilding the servers with `mainstay reset`"
 		c.addProblem(d, object.CodeInvalidUpdate, "spec.id", fmt.Sprintf(format, live.ID()))
 		return true
 	}
@@ -45,15 +45,6 @@ func (c *planner) nameCluster(d *Desired, change *Change, live *object.Cluster) 
 	change.After = c.merged(d.Object, change)
 	c.validateUpdate(d, change)
 	change.Before = live
-}
-
-// NamedCluster returns the Cluster to which the plan gives its first name, or nil.
-func (p *Plan) NamedCluster() *object.Cluster {
-	i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.namesCluster() })
-	if i < 0 {
-		return nil
-	}
-	return p.Changes[i].After.(*object.Cluster)
 }
 
 func (c *Change) namesCluster() bool {

@@ -68,7 +68,7 @@ func TestP16ClusterCanBeDeclaredLater(t *testing.T) {
 
 func TestClusterDeclaredLaterKeepsWhatNodesUse(t *testing.T) {
 	for spec, want := range map[string]string{
-		"podCIDR: 10.1.0.0/16":     "immutable",
+		"podCIDR: 10.1.0.0/16":     "immutable: keep 10.244.0.0/16",
 		"serviceCIDR: 10.2.0.0/16": "immutable",
 		"id: repo-aaaaaaaaaa":      "has the id " + derivedID,
 	} {

@@ -22,7 +22,8 @@ func (c *planner) rejectUpdate(d *Desired, err *field.Error) {
 		c.rejectVolumeUpdate(d, claim)
 		return
 	}
-	if err.Type == field.ErrorTypeForbidden || err.Type == field.ErrorTypeInvalid {
+	canBeRecreated := !d.Kind.Singleton
+	if canBeRecreated && (err.Type == field.ErrorTypeForbidden || err.Type == field.ErrorTypeInvalid) {
 		message += "; to change an immutable field, rename the object, " +
 			"or remove it in one commit and add it in the next"
 	}

@@ -2,7 +2,6 @@ package nodeapi
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"time"
 
@@ -158,12 +157,8 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 		return nodeproto.RegisterResponse{}, err
 	}
 	if !cluster.AcceptsID(req.Cluster) {
-		const remedy = "point the agent at its own servers, or run `mainstay agent --cleanup`"
-		return nodeproto.RegisterResponse{}, apierrors.NewConflict(nodeproto.NodesResource, name, fmt.Errorf(
-			"the agent belongs to cluster %q and this server to cluster %q: %s",
-			req.Cluster, cluster.Name, object.OtherClusterAdvice(req.Cluster, remedy)))
+		return nodeproto.RegisterResponse{}, refuseNode(tx, cluster, req)
 	}
-	settleClusterID(tx, cluster, req.Cluster)
 	out := commonRegistrationResponse(tx, cluster)
 	before, known := state.Get[*corev1.Node](tx, state.Key{Name: name})
 	node := tables.WithPoolSettings(tx, nodeFrom(before, req))
@@ -175,6 +170,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 		node.Spec.PodCIDR, node.Spec.PodCIDRs = cidr, []string{cidr}
 	}
 	out.PodCIDR = node.Spec.PodCIDR
+	acceptNode(tx, cluster, req)
 	volumes.Adopt(tx, name, req.Volumes)
 	if known {
 		tx.Update(node)
@@ -191,20 +187,6 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	adoptPins(tx, cluster, req)
 	volumes.RestoreBindings(tx, name, req.Volumes)
 	return out, nil
-}
-
-// settleClusterID records the id of the first node, which all other nodes must then have.
-func settleClusterID(tx *state.Txn, cluster *object.Cluster, id string) {
-	if cluster.Status.DerivedID == "" {
-		return
-	}
-	settled := cluster.DeepCopy()
-	settled.Status.DerivedID = ""
-	if id != cluster.Name {
-		settled.Status.ID = id
-	}
-	tx.Require(cluster)
-	tx.SetStatus(settled)
 }
 
 // commonRegistrationResponse returns the part of the response that is the same for every node.

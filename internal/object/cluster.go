@@ -188,6 +188,8 @@ type ClusterStatus struct {
 	// DerivedID is the id that the cluster would have without mainstay.yaml. It is cleared when the first node
 	// registers.
 	DerivedID string `json:"derivedID,omitempty"`
+	// RefusedNode is a node that was recently refused, if any.
+	RefusedNode *RefusedNode `json:"refusedNode,omitempty"`
 	// Store identifies the store that issues resource versions. Versions of different stores cannot be compared.
 	Store  string `json:"store,omitempty"`
 	Repo   string `json:"repo,omitempty"` // URL without credentials

@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"regexp"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// ClusterIDLevel added spec.id, status.id and status.derivedID of the Cluster.
+// ClusterIDLevel added spec.id, status.id, status.derivedID and status.refusedNode of the Cluster.
 const ClusterIDLevel = 7
 
 // ID returns the id with which nodes label the cluster's containers, and name its devices and directories. It is the
@@ -46,4 +50,23 @@ func OtherClusterAdvice(id, remedy string) string {
 			"and rebuild the servers with `mainstay reset`; otherwise " + remedy
 	}
 	return remedy
+}
+
+// RefusedNodeTTL is how long a RefusedNode counts. Servers renew it for as long as the node tries to register.
+const RefusedNodeTTL = 15 * time.Minute
+
+// RefusedNode is a node that could not register, because it has another cluster's id.
+// +k8s:deepcopy-gen=true
+type RefusedNode struct {
+	Name string      `json:"name"`
+	ID   string      `json:"id"`
+	At   metav1.Time `json:"at"`
+}
+
+// Explain says why a cluster refuses the node, and what to do.
+func (n *RefusedNode) Explain(c *Cluster) string {
+	const remedy = "point the agent at its own servers, or run `mainstay agent --cleanup` " +
+		"(with `mainstay up`: run it with --cleanup, and delete the file `cluster` in its data directory)"
+	return fmt.Sprintf("the agent belongs to cluster %q and this server to cluster %q: %s",
+		n.ID, c.ID(), OtherClusterAdvice(n.ID, remedy))
 }

@@ -102,7 +102,7 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 		const remedy = "run `mainstay agent --cleanup` on this host first, or omit --token"
 		return nodeproto.Membership{}, withStatus(http.StatusMisdirectedRequest, fmt.Errorf(
 			"this host is a node of cluster %s, but the token is for cluster %s: %s",
-			req.Cluster, cluster.Name, object.OtherClusterAdvice(req.Cluster, remedy)))
+			req.Cluster, cluster.ID(), object.OtherClusterAdvice(req.Cluster, remedy)))
 	}
 	machine := jointoken.MachineID(req.Node, req.Request)
 	if _, err := g.checkNodeJoin(g.Store.View(), token, req.Node, machine); err != nil {

@@ -159,7 +159,10 @@ func validatePullRequests(at *field.Path, patterns []string) (errs field.ErrorLi
 func validateClusterUpdate(c, old *object.Cluster) field.ErrorList {
 	errs := corevalidation.ValidateObjectMetaUpdate(&c.ObjectMeta, &old.ObjectMeta, field.NewPath("metadata"))
 	immutable := func(value, before, name string) {
-		errs = append(errs, corevalidation.ValidateImmutableField(value, before, field.NewPath("spec", name))...)
+		if value != before {
+			detail := "field is immutable: keep " + before + ", or start a new cluster"
+			errs = append(errs, field.Invalid(field.NewPath("spec", name), value, detail))
+		}
 	}
 	defaultCluster(old) // earlier versions stored a Cluster that was never declared without its defaults
 	immutable(c.Spec.PodCIDR, old.Spec.PodCIDR, "podCIDR")
