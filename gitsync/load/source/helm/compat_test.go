@@ -18,12 +18,16 @@ func withArchive(files map[string]string) *fixture {
 
 func TestTemplatesRenderAsWithHelm43(t *testing.T) {
 	long := strings.Repeat("x", 4096-len("last: ")) // the line is as long as Helm's buffer
+	dependency := archiveOf(map[string]string{
+		"Chart.yaml":  "{apiVersion: v2, name: sub, version: 1.0.0}",
+		"values.yaml": "{\nlast: " + long[1:] + "}", // not valid without its last line
+	})
 	for expression, want := range map[string]string{
 		`.Capabilities.HelmVersion.Version`:     "v4.3",
 		`.Files.Lines "empty" | len`:            "0",
 		`.Files.Get "large" | len`:              "6291456",
 		`.Values.last`:                          long,
-		`.Values.sub.last`:                      long,
+		`.Values.sub.last`:                      long[1:],
 		`mustToDuration " 90m "`:                "1h30m0s",
 		`mustToDuration 9000000001`:             "2500000h0m1s",
 		`mustToDuration "1.5"`:                  "1.5s",
@@ -45,12 +49,11 @@ func TestTemplatesRenderAsWithHelm43(t *testing.T) {
 		`durationSeconds "9223372036854775807"`: "0",
 	} {
 		files := map[string]string{
-			"Chart.yaml":             chartFile,
-			"values.yaml":            "seconds: 10000000\nlast: " + long,
-			"empty":                  "",
-			"charts/sub/Chart.yaml":  "{apiVersion: v2, name: sub, version: 1.0.0}",
-			"charts/sub/values.yaml": "last: " + long,
-			"templates/a.yaml":       "result: '{{ " + expression + " }}'",
+			"Chart.yaml":           chartFile,
+			"values.yaml":          "seconds: 10000000\nlast: " + long,
+			"empty":                "",
+			"charts/sub-1.0.0.tgz": string(dependency),
+			"templates/a.yaml":     "result: '{{ " + expression + " }}'",
 		}
 		if strings.Contains(expression, "large") {
 			files["large"] = strings.Repeat("0", 6<<20)

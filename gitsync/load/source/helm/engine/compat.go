@@ -3,16 +3,16 @@ package engine
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"math"
 	"reflect"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"text/template"
 	"time"
 
-	chart "helm.sh/helm/v4/pkg/chart/v2"
-	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/chart/loader/archive"
 )
 
 // Charts render as with Helm 4.3. The library is Helm 4.2, because 4.3 needs the modules of Kubernetes 1.37. This file
@@ -21,40 +21,45 @@ import (
 // helmVersion is what charts see as .Capabilities.HelmVersion.Version.
 const helmVersion = "v4.3"
 
-// loadValues parses a values file. Helm drops a last line that has no line break and exactly fills its buffer.
-func loadValues(text []byte) (map[string]any, error) {
-	if lacksFinalNewline(text) {
-		return loader.LoadValues(io.MultiReader(bytes.NewReader(text), strings.NewReader("\n")))
+// unpackedSuffix is added to the name of an archive for its directory, which Helm would otherwise try to unpack.
+const unpackedSuffix = ".d"
+
+// Helm skips dependencies whose names begin with "_" or ".".
+var (
+	dependencyArchive = regexp.MustCompile(`^(charts/[^_./][^/]*/)*charts/[^_./][^/]*\.tgz$`)
+	valuesFile        = regexp.MustCompile(`^(charts/[^/]+/)*values\.yaml$`)
+)
+
+// withFinalNewline prepares a values file. Helm drops a last line that has no line break and exactly fills its buffer.
+func withFinalNewline(text []byte) []byte {
+	if len(text) == 0 || bytes.HasSuffix(text, []byte("\n")) {
+		return text
 	}
-	return loader.LoadValues(bytes.NewReader(text))
+	return append(slices.Clip(text), '\n')
 }
 
-func lacksFinalNewline(text []byte) bool {
-	return len(text) > 0 && !bytes.HasSuffix(text, []byte("\n"))
-}
-
-// repairChart corrects what Helm has loaded, in a chart and its dependencies.
-func repairChart(c *chart.Chart) error {
-	for _, file := range c.Files {
+// prepareFiles returns the files of a chart as Helm must get them. It unpacks dependencies to reach their files, too.
+func prepareFiles(files []*archive.BufferedFile) (prepared []*archive.BufferedFile) {
+	for _, file := range files {
+		if dependencyArchive.MatchString(file.Name) {
+			unpacked, err := archive.LoadArchiveFiles(bytes.NewReader(file.Data))
+			if err == nil { // otherwise Helm reports it
+				for _, inner := range unpacked {
+					inner.Name = file.Name + unpackedSuffix + "/" + inner.Name
+				}
+				prepared = append(prepared, prepareFiles(unpacked)...)
+				continue
+			}
+		}
 		if len(file.Data) == 0 {
 			file.Data = nil // .Files.Lines panics on any other empty slice
 		}
-	}
-	for _, file := range c.Raw {
-		if file.Name == "values.yaml" && lacksFinalNewline(file.Data) {
-			values, err := loadValues(file.Data)
-			if err != nil {
-				return fmt.Errorf("cannot load values.yaml: %w", err)
-			}
-			c.Values = values
+		if valuesFile.MatchString(file.Name) {
+			file.Data = withFinalNewline(file.Data)
 		}
+		prepared = append(prepared, file)
 	}
-	for _, dependency := range c.Dependencies() {
-		if err := repairChart(dependency); err != nil {
-			return fmt.Errorf("error unpacking subchart %s in %s: %w", dependency.Name(), c.Name(), err)
-		}
-	}
-	return nil
+	return prepared
 }
 
 // durationFunctions returns Helm's functions for durations. All but mustToDuration treat an invalid one as zero.

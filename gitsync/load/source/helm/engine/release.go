@@ -83,28 +83,34 @@ func (r *release) loadChart() []job.Problem {
 		const text = "the chart is too large: it may expand to %d bytes in %d files, with %d levels of dependencies"
 		return failf(object.CodeLimitExceeded, text, maxChartBytes, maxArchiveEntries, maxChartDepth)
 	}
-	var err error
-	if r.Archive != nil {
-		r.chart, err = loader.LoadArchive(bytes.NewReader(r.Archive))
-	} else {
-		r.indexes = map[*byte]int{}
-		var files []*archive.BufferedFile
-		for i, file := range r.Files {
-			data := bytes.TrimPrefix(file.Data, yamltree.ByteOrderMark)
-			if len(data) > 0 {
-				r.indexes[&data[0]] = i
-			}
-			files = append(files, &archive.BufferedFile{Name: file.Name, Data: data})
-		}
-		r.chart, err = loader.LoadFiles(files)
-	}
+	files, err := r.chartFiles()
 	if err == nil {
-		err = repairChart(r.chart)
+		r.chart, err = loader.LoadFiles(prepareFiles(files))
 	}
 	if err != nil {
 		return r.explainLoad(err)
 	}
 	return nil
+}
+
+// chartFiles returns the files of the request's archive or directory. For a directory, it sets r.indexes.
+func (r *release) chartFiles() (files []*archive.BufferedFile, err error) {
+	if r.Archive != nil {
+		files, err = archive.LoadArchiveFiles(bytes.NewReader(r.Archive))
+		if err != nil {
+			return nil, fmt.Errorf("unpack its archive: %w", err)
+		}
+		return files, nil
+	}
+	r.indexes = map[*byte]int{}
+	for i, file := range r.Files {
+		data := bytes.TrimPrefix(file.Data, yamltree.ByteOrderMark)
+		if len(data) > 0 {
+			r.indexes[&data[0]] = i
+		}
+		files = append(files, &archive.BufferedFile{Name: file.Name, Data: data})
+	}
+	return files, nil
 }
 
 func (r *release) checkChart() []job.Problem {
@@ -187,7 +193,7 @@ func (r *release) parseLayer(layer job.Layer) (map[string]any, string) {
 			return nil, "the chart has no values file " + object.Printable(layer.File)
 		}
 	}
-	values, err := loadValues(layer.YAML)
+	values, err := loader.LoadValues(bytes.NewReader(withFinalNewline(layer.YAML)))
 	if err == nil {
 		return values, ""
 	}
