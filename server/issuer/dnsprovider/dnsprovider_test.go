@@ -190,3 +190,18 @@ func TestProvidersUseOnlyTheIssuersCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestRFC2136KeepsOtherValues(t *testing.T) {
+	z, _ := newZone(t)
+	const name = "_acme-challenge.example.com."
+	z.set(name, "other")
+	provider := rfc2136{address: z.address, keyName: "key.", algorithm: "hmac-sha256.", secret: tsigSecret}
+	must(0, provider.Present("example.com", "", "proof"))
+	if got := z.get(name); len(got) != 2 {
+		t.Errorf("during the challenge, the values are %q", got)
+	}
+	must(0, provider.CleanUp("example.com", "", "proof"))
+	if got := z.get(name); !slices.Equal(got, []string{"other"}) {
+		t.Errorf("afterwards, the values are %q", got)
+	}
+}

@@ -68,6 +68,9 @@ func (z *zone) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 		for _, rr := range q.Ns {
 			if txt, ok := rr.(*dns.TXT); ok && rr.Header().Class == dns.ClassINET {
 				z.set(txt.Hdr.Name, append(z.get(txt.Hdr.Name), txt.Txt...)...)
+			} else if ok && rr.Header().Class == dns.ClassNONE {
+				isRemoved := func(value string) bool { return slices.Contains(txt.Txt, value) }
+				z.set(txt.Hdr.Name, slices.DeleteFunc(z.get(txt.Hdr.Name), isRemoved)...)
 			} else {
 				z.set(rr.Header().Name)
 			}

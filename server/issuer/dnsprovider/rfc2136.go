@@ -43,10 +43,7 @@ func newRFC2136(ctx context.Context, r issuer.Record) (challenge.Provider, error
 }
 
 func (p rfc2136) Present(domain, _, keyAuthorization string) error {
-	return p.update(domain, keyAuthorization, func(message *dns.Msg, records []dns.RR) {
-		message.RemoveRRset(records) // those of earlier challenges
-		message.Insert(records)
-	})
+	return p.update(domain, keyAuthorization, (*dns.Msg).Insert) // another order may have a record of the same name
 }
 
 func (p rfc2136) CleanUp(domain, _, keyAuthorization string) error {
