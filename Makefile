@@ -69,18 +69,20 @@ test-prerequisites:
 RACE_TEST = $(GOTESTSUM) --format standard-quiet --raw-command -- env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 	$(GO) test -json -vet=off -race -gcflags=all=-dwarf=false -p $(PACKAGES) -parallel 4
 RACE_TAGS := kustomize_disable_go_plugin_support
-# These packages, or their tests, start goroutines.
-STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
-CONCURRENT = $(sort $(dir $(shell grep -rlE '$(STARTS_GOROUTINE)' . --include='*.go' \
-	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack)))
-race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
-	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m $(CONCURRENT)
-
 # These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
 # concurrently, in the tests of server and gitsync/load.
 PURE := ./controllers/... ./plan/... ./sched ./gitsync/load/policy ./gitsync/load/source/... ./internal/object/... \
 	./internal/ingress/...
 NOT_PURE := ./controllers/engine ./controllers/autoscaler ./gitsync/load/source/helm
+# These packages, or their tests, start goroutines. The loader's own tests take minutes under the detector, so the gate
+# sees its workers only in the tests of gitsync and server. Those of server take longest, so they start first.
+STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
+CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)' . --include='*.go' \
+	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack))))
+race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
+	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m ./server \
+		$(filter-out $(PURE:/...=%) ./gitsync/load ./gitsync/load/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
+
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
 # These mostly wait, so they start first.
 SLOW := ./node/docker ./server ./node/network/...

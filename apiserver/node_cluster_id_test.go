@@ -27,21 +27,21 @@ func TestFirstAdmittedNodeDecidesClusterID(t *testing.T) {
 		_, err := s.agent(node).Register(t.Context(), req)
 		return err
 	}
-	if err := register("new", "home", ""); !apierrors.IsServiceUnavailable(err) {
+	if err := register("n2", "home", ""); !apierrors.IsServiceUnavailable(err) {
 		t.Fatalf("a new node: %v, want it to wait for the old ones", err)
 	}
-	if err := register("old", id, "10.244.7.0/24"); err != nil {
+	if err := register("n1", id, "10.244.7.0/24"); err != nil {
 		t.Fatalf("an old node: %v", err)
 	}
 
-	err := register("new", "home", "")
+	err := register("n2", "home", "")
 	if !apierrors.IsConflict(err) || !strings.Contains(err.Error(), `this server to cluster "`+id) {
 		t.Errorf("a node with the other id: %v", err)
 	}
-	if got := tables.Cluster(s.store.View()).Status.RefusedNode; got == nil || got.Name != "new" {
+	if got := tables.Cluster(s.store.View()).Status.RefusedNode; got == nil || got.Name != "n2" {
 		t.Errorf("P15: the refused node is %+v", got)
 	}
-	if err := register("new", id, "10.244.8.0/24"); err != nil {
+	if err := register("n2", id, "10.244.8.0/24"); err != nil {
 		t.Fatal(err)
 	}
 	if got := tables.Cluster(s.store.View()).Status.RefusedNode; got != nil {
