@@ -123,14 +123,18 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		if known := findContainerStatus(&o.LastStatus, c.Name); known != nil && known.ContainerID != "" {
 			s.RestartCount = known.RestartCount
 			s.LastTerminationState = lastTermination(known)
+			s.AllocatedResources, s.Resources = known.AllocatedResources, known.Resources
 		}
 		return s
 	}
 	fillInstanceFields(&s, last)
-	fillResources(&s, c, last)
 	if before := o.previous(c.Name); before != nil && before.State == runtime.Exited {
 		s.LastTerminationState.Terminated = terminatedState(before)
+		// The size of a starting instance is not known yet. Without any, the servers would think that this node cannot
+		// resize the Pod, and replace it.
+		fillResources(&s, c, before)
 	}
+	fillResources(&s, c, last)
 	switch {
 	case last.alive():
 		s.State.Running = &corev1.ContainerStateRunning{StartedAt: apiTime(last.Started)}

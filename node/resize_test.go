@@ -178,3 +178,15 @@ func TestNodeReportsHugePagesAndRuntimes(t *testing.T) {
 		t.Errorf("runtime handlers = %v", s.RuntimeHandlers)
 	}
 }
+
+// Servers resize a Pod in place only if its status has a size.
+func TestStatusKeepsSizeWhileContainerRestarts(t *testing.T) {
+	pod := aPod("web", withSize("1", "1Gi"))
+	c := &pod.Spec.Containers[0]
+	killed := containerInstance{Container: runtime.Container{State: runtime.Exited, Resources: &c.Resources}}
+	starting := containerInstance{Container: runtime.Container{State: runtime.Created, Attempt: 1}}
+	o := &observedState{Instances: map[string][]containerInstance{c.Name: {killed, starting}}}
+	if status := containerStatus(desiredState{Pod: pod}, o, c); status.Resources == nil {
+		t.Errorf("status = %+v, want the size of the last instance", status)
+	}
+}
