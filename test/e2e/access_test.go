@@ -49,7 +49,7 @@ func TestAPIOnlyReadsAndPlanPredicts(t *testing.T) {
 
 	c.write(t, map[string]string{"web.yaml": deployment("web", "hello:1.0", 3)})
 	plan, _ := c.try("plan", c.repo) // exits with 1, because something changes
-	if err := findLine(plan, "Pods", "2 created", "1 kept"); err != nil {
+	if err := findLine(plan, "Pods", "2 new", "1 kept"); err != nil {
 		t.Errorf("P8: %v", err)
 	}
 	c.converge(t, c.commit(t, "three Pods", nil))
