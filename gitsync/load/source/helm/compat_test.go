@@ -20,12 +20,14 @@ func TestTemplatesRenderAsWithHelm43(t *testing.T) {
 	long := strings.Repeat("x", 4096-len("last: ")) // the line is as long as Helm's buffer
 	dependency := archiveOf(map[string]string{
 		"Chart.yaml":  "{apiVersion: v2, name: sub, version: 1.0.0}",
+		"sig.prov":    "signed",
 		"values.yaml": "{\nlast: " + long[1:] + "}", // not valid without its last line
 	})
 	for expression, want := range map[string]string{
 		`.Capabilities.HelmVersion.Version`:     "v4.3",
 		`.Files.Lines "empty" | len`:            "0",
 		`.Files.Get "large" | len`:              "6291456",
+		`.Subcharts.sub.Files.Get "sig.prov"`:   "signed",
 		`.Values.last`:                          long,
 		`.Values.sub.last`:                      long[1:],
 		`mustToDuration " 90m "`:                "1h30m0s",

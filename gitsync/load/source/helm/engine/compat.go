@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"fmt"
 	"math"
 	"reflect"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"helm.sh/helm/v4/pkg/chart/loader/archive"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
 )
 
 // Charts render as with Helm 4.3. The library is Helm 4.2, because 4.3 needs the modules of Kubernetes 1.37. This file
@@ -21,12 +24,8 @@ import (
 // helmVersion is what charts see as .Capabilities.HelmVersion.Version.
 const helmVersion = "v4.3"
 
-// unpackedSuffix is added to the name of an archive for its directory, which Helm would otherwise try to unpack.
-const unpackedSuffix = ".d"
-
-// Helm skips dependencies whose names begin with "_" or ".".
 var (
-	dependencyArchive = regexp.MustCompile(`^(charts/[^_./][^/]*/)*charts/[^_./][^/]*\.tgz$`)
+	dependencyArchive = regexp.MustCompile(`^(charts/[^_./][^/]*/)*charts/[^_./][^/]*\.tgz$`) // Helm skips "_" and "."
 	valuesFile        = regexp.MustCompile(`^(charts/[^/]+/)*values\.yaml$`)
 )
 
@@ -38,28 +37,50 @@ func withFinalNewline(text []byte) []byte {
 	return append(slices.Clip(text), '\n')
 }
 
-// prepareFiles returns the files of a chart as Helm must get them. It unpacks dependencies to reach their files, too.
-func prepareFiles(files []*archive.BufferedFile) (prepared []*archive.BufferedFile) {
+// addFinalNewlines applies withFinalNewline to the values of a chart and its dependencies. It reports whether it has
+// changed a file.
+func addFinalNewlines(files []*archive.BufferedFile) (changed bool) {
 	for _, file := range files {
-		if dependencyArchive.MatchString(file.Name) {
+		switch {
+		case valuesFile.MatchString(file.Name):
+			text := withFinalNewline(file.Data)
+			changed = changed || len(text) != len(file.Data)
+			file.Data = text
+		case dependencyArchive.MatchString(file.Name):
 			unpacked, err := archive.LoadArchiveFiles(bytes.NewReader(file.Data))
-			if err == nil { // otherwise Helm reports it
-				for _, inner := range unpacked {
-					inner.Name = file.Name + unpackedSuffix + "/" + inner.Name
-				}
-				prepared = append(prepared, prepareFiles(unpacked)...)
-				continue
+			if err == nil && addFinalNewlines(unpacked) { // Helm reports the error
+				file.Data = pack(unpacked)
+				changed = true
 			}
 		}
-		if len(file.Data) == 0 {
-			file.Data = nil // .Files.Lines panics on any other empty slice
-		}
-		if valuesFile.MatchString(file.Name) {
-			file.Data = withFinalNewline(file.Data)
-		}
-		prepared = append(prepared, file)
 	}
-	return prepared
+	return changed
+}
+
+// pack returns an archive of files that have been in one before. So nothing can fail.
+func pack(files []*archive.BufferedFile) []byte {
+	var packed bytes.Buffer
+	zipped, _ := gzip.NewWriterLevel(&packed, gzip.NoCompression)
+	entries := tar.NewWriter(zipped)
+	for _, file := range files {
+		_ = entries.WriteHeader(&tar.Header{Name: "chart/" + file.Name, Size: int64(len(file.Data))})
+		_, _ = entries.Write(file.Data)
+	}
+	_ = entries.Close()
+	_ = zipped.Close()
+	return packed.Bytes()
+}
+
+// clearEmptyFiles makes the content of empty files nil, because .Files.Lines panics on any other empty slice.
+func clearEmptyFiles(c *chart.Chart) {
+	for _, file := range c.Files {
+		if len(file.Data) == 0 {
+			file.Data = nil
+		}
+	}
+	for _, dependency := range c.Dependencies() {
+		clearEmptyFiles(dependency)
+	}
 }
 
 // durationFunctions returns Helm's functions for durations. All but mustToDuration treat an invalid one as zero.

@@ -85,11 +85,13 @@ func (r *release) loadChart() []job.Problem {
 	}
 	files, err := r.chartFiles()
 	if err == nil {
-		r.chart, err = loader.LoadFiles(prepareFiles(files))
+		addFinalNewlines(files)
+		r.chart, err = loader.LoadFiles(files)
 	}
 	if err != nil {
 		return r.explainLoad(err)
 	}
+	clearEmptyFiles(r.chart)
 	return nil
 }
 
