@@ -185,7 +185,8 @@ func TestStatusKeepsSizeWhileContainerRestarts(t *testing.T) {
 	c := &pod.Spec.Containers[0]
 	killed := containerInstance{Container: runtime.Container{State: runtime.Exited, Resources: &c.Resources}}
 	starting := containerInstance{Container: runtime.Container{State: runtime.Created, Attempt: 1}}
-	o := &observedState{Instances: map[string][]containerInstance{c.Name: {killed, starting}}}
+	o := newObservedState()
+	o.Instances[c.Name] = []containerInstance{killed, starting}
 	if status := containerStatus(desiredState{Pod: pod}, o, c); status.Resources == nil {
 		t.Errorf("status = %+v, want the size of the last instance", status)
 	}

@@ -60,7 +60,7 @@ func exampleRepository(t *testing.T) map[string]string {
 			return err
 		}
 		content, err := fs.ReadFile(example, path)
-		files[path] = string(content)
+		files[path] = strings.ReplaceAll(string(content), "[/hello,", "[/app,") // as in the images of tests
 		return err
 	})
 	if err != nil {
