@@ -5,30 +5,17 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // refuseNode returns the error for a node with another cluster's id, and records it for health. The node has a
 // certificate of this cluster, so it may well run this cluster's Pods.
 func refuseNode(tx *state.Txn, cluster *object.Cluster, req nodeproto.Registration) error {
-	now := time.Now()
-	refused := &object.RefusedNode{
-		Name: req.Node.Name,
-		ID:   object.Shorten(object.Printable(req.Cluster)),
-		At:   metav1.NewTime(now.Truncate(time.Second)),
-	}
-	last := cluster.Status.RefusedNode
-	isRecorded := last != nil && now.Sub(last.At.Time) < object.RefusedNodeTTL/3
-	if !isRecorded && cluster.Status.Level >= object.ClusterIDLevel {
-		updated := cluster.DeepCopy()
-		updated.Status.RefusedNode = refused
-		tx.Require(cluster)
-		tx.SetStatus(updated)
-	}
+	refused := tables.RecordRefusedNode(tx, req.Node.Name, req.Cluster, time.Now())
 	return apierrors.NewConflict(nodeproto.NodesResource, req.Node.Name, errors.New(refused.Explain(cluster)))
 }
 

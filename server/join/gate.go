@@ -99,10 +99,7 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 		return nodeproto.Membership{}, errClusterUnknown
 	}
 	if req.Cluster != "" && !cluster.AcceptsID(req.Cluster) {
-		const remedy = "run `mainstay agent --cleanup` on this host first, or omit --token"
-		return nodeproto.Membership{}, withStatus(http.StatusMisdirectedRequest, fmt.Errorf(
-			"this host is a node of cluster %s, but the token is for cluster %s: %s",
-			req.Cluster, cluster.ID(), object.OtherClusterAdvice(req.Cluster, remedy)))
+		return nodeproto.Membership{}, g.refuseOtherCluster(ctx, cluster, req)
 	}
 	machine := jointoken.MachineID(req.Node, req.Request)
 	if _, err := g.checkNodeJoin(g.Store.View(), token, req.Node, machine); err != nil {
@@ -125,6 +122,24 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 	membership := g.membership(cluster.ID(), certificate)
 	membership.AlternativeID = cluster.AlternativeID()
 	return membership, nil
+}
+
+// refuseOtherCluster returns the error for a host with another cluster's id. If that may be this cluster's id from
+// before it got its name, health reports the host: it may run this cluster's Pods.
+func (g *Gate) refuseOtherCluster(ctx context.Context, cluster *object.Cluster, req nodeproto.JoinRequest) error {
+	if object.IsDerivedClusterID(req.Cluster) {
+		_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
+			tables.RecordRefusedNode(tx, req.Node, req.Cluster, time.Now())
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	const remedy = "run `mainstay agent --cleanup` on this host first, or omit --token"
+	return withStatus(http.StatusMisdirectedRequest, fmt.Errorf(
+		"this host is a node of cluster %s, but the token is for cluster %s: %s",
+		req.Cluster, cluster.ID(), object.OtherClusterAdvice(req.Cluster, remedy)))
 }
 
 // admitNode records a use of the token. If two hosts use a one-time token concurrently, the second transaction

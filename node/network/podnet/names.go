@@ -8,6 +8,9 @@ import (
 	"strconv"
 )
 
+// gatewayPrefix begins the name of every cluster's gateway interface.
+const gatewayPrefix = "ms-"
+
 // hostNames holds the names of a cluster's devices and tables on a host. They are derived from the cluster ID alone, so
 // that two clusters can share a host and a restarted agent finds its devices and tables again.
 type hostNames struct {
@@ -25,7 +28,7 @@ func namesForCluster(cluster string) hostNames {
 		panic("podnet: a digest is not hexadecimal: " + err.Error())
 	}
 	return hostNames{
-		gateway:    "ms-" + digest(cluster, 8),
+		gateway:    gatewayPrefix + digest(cluster, 8),
 		vethPrefix: "mv" + digest(cluster, 4),
 		tunnel:     "mx-" + digest(cluster, 8),
 		vni:        max(1, int(number)), // 0 is the default metric, which other routes have

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 )
@@ -18,7 +19,12 @@ type OverlapError struct {
 
 // Error implements error.
 func (e *OverlapError) Error() string {
-	const advice = "set spec.podCIDR in mainstay.yaml to an unused range when you create the cluster"
+	advice := "set spec.podCIDR in mainstay.yaml to an unused range when you create the cluster"
+	if strings.HasPrefix(e.Interface, gatewayPrefix) {
+		advice = "it belongs to a Mainstay cluster with another id. If that is this cluster before it got its name, " +
+			"set spec.id in mainstay.yaml to the label mainstay.dev/cluster of its containers, " +
+			"and run `mainstay reset`. Otherwise " + advice
+	}
 	return fmt.Sprintf("Pod CIDR %s%s overlaps %s of interface %s: %s",
 		e.Pods, nodeSuffix(e.Node), e.Prefix, e.Interface, advice)
 }
