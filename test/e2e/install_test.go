@@ -86,7 +86,7 @@ func TestBinaryFromGoInstallRunsTheExample(t *testing.T) {
 		"apps/hello.yaml":   deployment("hello", "hello:1.0", 1),
 		"apps/outside.yaml": ingressFor("hello", host),
 	}))
-	c.awaitOutput(t, []string{"get", "deployments", "-n", "shop", "-o", "wide"}, "web", "3/3", "hello:2.0")
+	c.awaitOutput(t, []string{c.bin, "get", "deployments", "-n", "shop", "-o", "wide"}, "web", "3/3", "hello:2.0")
 	client := clientOf(c.host.IP.String()+":443", false)
 	c.eventually(t, "the router serves", func() error { return requestOnce(client, "GET", "https://"+host+"/") })
 }
