@@ -156,6 +156,7 @@ func snapshotsOf(t *testing.T, m *member) []string {
 func TestRejoiningServerDoesNotVote(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		members, network := threeServers(t)
+		awaitSavedMembers(t, 3, members...)
 		network.isolate(members[1].address())
 		acked := members[0].write(t, "onlyOnTwo", 20)
 		members[0].shutDown()
@@ -201,6 +202,7 @@ func TestRejoiningServerDoesNotVote(t *testing.T) {
 func TestBootstrapIsSkippedAfterLogLoss(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		members, network := threeServers(t)
+		awaitSavedMembers(t, 3, members...)
 		acked := members[0].write(t, "before", 20)
 		if err := members[0].StepDown(t.Context()); err != nil {
 			t.Fatal(err)
@@ -247,6 +249,7 @@ func TestRejoinRequiresQuorumOfOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		first.write(t, "a", 5)
+		awaitSavedMembers(t, 2, second)
 		second.shutDown()
 		second.editFiles(t, "raft.db", empty)
 		cfg := second.cfg
@@ -263,6 +266,7 @@ func TestRejoinRequiresQuorumOfOthers(t *testing.T) {
 func TestRejoinIsDeniedToRemovedServer(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		members, network := threeServers(t)
+		awaitSavedMembers(t, 3, members...)
 		members[0].write(t, "before", 5)
 		members[2].shutDown()
 		if err := members[0].RemoveServer(t.Context(), "s3"); err != nil {
@@ -299,4 +303,31 @@ func TestQuarantineKeepsNewestLogs(t *testing.T) {
 			t.Errorf("the newest log that is kept belongs to the current member: %s, %v", last, err)
 		}
 	})
+}
+
+// awaitSavedMembers waits until the identity files of members list all voters. A server writes that file in the
+// background, and relies on it once its log is lost.
+func awaitSavedMembers(t *testing.T, voters int, members ...*member) {
+	t.Helper()
+	ctx := withTimeout(t, HangTimeout)
+	for _, m := range members {
+		for savedVoters(m.disk.identity.get()) < voters {
+			if ctx.Err() != nil {
+				t.Fatalf("%s has saved %+v, want %d voters", m.id, m.disk.identity.get(), voters)
+			}
+			time.Sleep(pollInterval)
+		}
+	}
+}
+
+func savedVoters(record identityRecord) (voters int) {
+	if record.Voter {
+		voters++
+	}
+	for _, p := range record.Peers {
+		if p.Voter {
+			voters++
+		}
+	}
+	return voters
 }
