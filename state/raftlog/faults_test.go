@@ -163,6 +163,8 @@ func TestTransferLeavesOneWriter(t *testing.T) {
 		}
 		members[1].awaitLeadership(t)
 		mustHave(t, members[1].store, []string{"a"}) // Tasks begin with a complete state.
+		// A write that races with the end of the term has an unknown outcome.
+		receive(t, "end of the old leader's tasks", members[0].causes)
 		if err := members[0].create("b", 1); !errors.Is(err, state.ErrNotLeader) {
 			t.Errorf("the old leader wrote: %v", err)
 		}
