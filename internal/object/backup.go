@@ -34,7 +34,12 @@ type BackupsSpec struct {
 	TimeZone       string `json:"timeZone,omitempty"` // of all schedules; the default is UTC
 	// Keep says which backups are not pruned. Read it with Retention.
 	Keep *BackupRetention `json:"keep,omitempty"`
+	// Prune is false if the cluster never deletes a backup. The default is true.
+	Prune *bool `json:"prune,omitempty"`
 }
+
+// Prunes reports whether the cluster deletes the backups that Keep does not cover.
+func (s *BackupsSpec) Prunes() bool { return s.Prune == nil || *s.Prune }
 
 // The default schedules.
 const (
@@ -98,8 +103,12 @@ type Backup struct {
 	Status BackupStatus `json:"status"`
 }
 
-// LastGood returns the claim's newest backup, or nil. After a restore or a rebuild, it may be of an earlier volume.
+// LastGood returns the backup that the claim would get if its volume were lost now, or nil. Without
+// Status.Restorable, it returns the newest one.
 func (b *Backup) LastGood() *BackupSnapshot {
+	if id := b.Status.Restorable; id != nil {
+		return b.Status.Find(*id)
+	}
 	if b.Status.Backup.Snapshot == nil && len(b.Status.Snapshots) > 0 {
 		return &b.Status.Snapshots[0]
 	}
@@ -133,6 +142,15 @@ type BackupStatus struct {
 	Backup BackupRuns `json:"backup,omitzero"`
 	Prune  BackupRuns `json:"prune,omitzero"`
 	Verify BackupRuns `json:"verify,omitzero"`
+
+	// The remaining fields need RecoveryLevel.
+
+	// Restorable is the ID of the backup that the claim would get if its volume were lost now, or "" for none. It is
+	// nil if there is no claim. Read it with LastGood.
+	Restorable *string          `json:"restorable,omitempty"`
+	Requests   BackupRequests   `json:"requests,omitzero"`
+	Vanished   *VanishedBackups `json:"vanished,omitempty"`
+	Shrunk     *ShrunkBackup    `json:"shrunk,omitempty"`
 }
 
 // MaxListedSnapshots bounds the size of a Backup.
@@ -147,6 +165,10 @@ type BackupRuns struct {
 	Failures    int             `json:"failures,omitempty"` // since LastSuccess
 	Error       string          `json:"error,omitempty"`    // why the last run failed, or why none can start
 	ErrorSince  *metav1.Time    `json:"errorSince,omitempty"`
+	// Unscheduled means that the run at Next is outside the schedule, and so stops no Pod. It needs RecoveryLevel.
+	Unscheduled bool `json:"unscheduled,omitempty"`
+	// Skipped says why the last pruning has deleted nothing. It needs RecoveryLevel.
+	Skipped string `json:"skipped,omitempty"`
 }
 
 // BackupSnapshot is one backup of a claim.

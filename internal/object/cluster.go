@@ -147,6 +147,9 @@ func clusterRequiredLevel(obj Object) int {
 	if hasOwnID && c.Status.Level < ClusterIDLevel {
 		return ClusterIDLevel
 	}
+	if c.Spec.Backups != nil && c.Spec.Backups.Prune != nil && c.Status.Level < RecoveryLevel {
+		return RecoveryLevel
+	}
 	usesLoadFields := c.Spec.RepositoryURLs != nil || c.Spec.Charts != nil || c.Spec.Namespaces != nil ||
 		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
 	if usesLoadFields && c.Status.Level < loadFieldsLevel {

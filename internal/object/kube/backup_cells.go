@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 var backupPrinter = newPrinter(backupCells,
 	nameColumnWith("The name of the claim."),
-	stringColumn("Last Backup", "Time since the last good backup."),
+	stringColumn("Last Backup", "The age of the backup that the claim would get if its volume were lost now."),
 	stringColumn("Consistency", "How that backup was made: Stopped, Hooks, PointInTime or Live."),
-	stringColumn("Size", "The size of its files."),
+	stringColumn("Size", "The size of its files, and of its dump."),
 	stringColumn("Last Verified", "The age of the last backup that was read back."),
 	stringColumn("Message", "What has failed, or why the claim is not backed up."),
 	wide(integerColumn("Snapshots", "The number of backups that are listed.")),
@@ -36,13 +38,16 @@ func backupCells(b *object.Backup) []any {
 	if last.ID != "" {
 		size = sizeCell(last.Bytes)
 	}
+	if last.DumpBytes > 0 {
+		size += "+" + sizeCell(last.DumpBytes)
+	}
 	return []any{
 		b.Name,
 		ageOrNone(last.Time),
 		orNone(consistency),
 		orNone(size),
 		ageOrNone(verified.Time),
-		object.OneLine(cmp.Or(b.Problem(), b.Status.Skipped)),
+		object.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, b.Status.Prune.Skipped)),
 		int64(len(b.Status.Snapshots)),
 		orNone(b.Status.Repository),
 	}
@@ -80,6 +85,9 @@ func volumeTaskCells(t *object.VolumeTask) []any {
 func ageOrNone(t metav1.Time) string {
 	if t.IsZero() {
 		return orNone("")
+	}
+	if ahead := time.Until(t.Time); ahead > time.Second {
+		return "in " + duration.HumanDuration(ahead)
 	}
 	return age(t)
 }
