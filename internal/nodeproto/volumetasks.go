@@ -47,6 +47,8 @@ type VolumeTaskResponse struct {
 	// Pods are the Pods on the node that use the claim of a Backup.
 	Pods  []PodRef    `json:"pods,omitempty"`
 	Hooks BackupHooks `json:"hooks,omitzero"`
+	// OnlyNode means that no Pod on another node uses the claim of a Backup. Older servers never set it.
+	OnlyNode bool `json:"onlyNode,omitempty"`
 }
 
 // Repository is one restic repository. The agent never stores or logs it.
@@ -64,6 +66,9 @@ type BackupHooks struct {
 	After  []BackupCommand `json:"after,omitempty"`
 	Dump   *BackupCommand  `json:"dump,omitempty"`
 }
+
+// ExitNoPipefail is the exit code of a dump command with a pipe, if no shell in its container has the option pipefail.
+const ExitNoPipefail = 119
 
 // BackupCommand runs in a container of a Pod on the node.
 type BackupCommand struct {
