@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -24,7 +25,11 @@ const (
 	maxTaskMessage = 1000
 	maxSnapshotID  = 64  // a SHA-256
 	maxHistory     = 253 // the name of a volume
+	maxLiveReason  = 200
 )
+
+// maxGeneration leaves room for the generations that follow a reported one.
+const maxGeneration = 1 << 62
 
 // reportVolumeTask writes the status of one of the node's tasks. It ignores a report that comes too late.
 func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req nodeproto.VolumeTaskReport) error {
@@ -41,6 +46,9 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 		}
 		reported := *task
 		reported.Status = cleanStatus(req.Status, h.secretsOfTask(tx, task), time.Now())
+		if tables.Level(tx) < object.RecoveryLevel {
+			dropRecoveryFields(&reported.Status)
+		}
 		if reported.Status.Error != "" { // the node's clock may be wrong
 			reported.Status.ErrorSince = cmp.Or(task.Status.ErrorSince, reported.Status.ErrorSince)
 		}
@@ -98,6 +106,9 @@ func cleanStatus(s object.VolumeTaskStatus, secrets [][]byte, now time.Time) obj
 	s.Skipped = cleanText(object.RedactSecrets(s.Skipped, secrets), maxTaskMessage)
 	s.DoneBytes, s.TotalBytes = max(s.DoneBytes, 0), max(s.TotalBytes, 0)
 	s.Consistency = cleanConsistency(s.Consistency)
+	if lineage.ParseLosses(s.DataLosses) == nil {
+		s.DataLosses = ""
+	}
 	if s.Snapshot != nil {
 		s.Snapshot = new(cleanSnapshot(*s.Snapshot))
 	}
@@ -117,6 +128,25 @@ func cleanSnapshot(s object.BackupSnapshot) object.BackupSnapshot {
 		Consistency: cleanConsistency(s.Consistency),
 		Dump:        cleanText(s.Dump, maxSnapshotID),
 		History:     cleanText(s.History, maxHistory),
+		Generation:  min(max(s.Generation, 0), maxGeneration),
+		DiskBytes:   max(s.DiskBytes, 0),
+		DumpBytes:   max(s.DumpBytes, 0),
+		LiveReason:  cleanText(s.LiveReason, maxLiveReason),
+	}
+}
+
+// dropRecoveryFields clears the fields of a cleaned status that need object.RecoveryLevel.
+func dropRecoveryFields(status *object.VolumeTaskStatus) {
+	drop := func(s *object.BackupSnapshot) {
+		s.Generation, s.LiveReason = 0, ""
+		s.DiskBytes, s.DumpBytes = 0, 0
+	}
+	status.DataLosses = ""
+	if status.Snapshot != nil {
+		drop(status.Snapshot)
+	}
+	for i := range status.Snapshots {
+		drop(&status.Snapshots[i])
 	}
 }
 

@@ -102,6 +102,9 @@ type PodsResponse struct {
 	Erase []string `json:"erase,omitempty"`
 	// Grow lists the volumes that the node must expand. It maps a volume's name to its desired capacity.
 	Grow map[string]resource.Quantity `json:"grow,omitempty"`
+	// Lineage lists the node's volumes that are missing, sealed or have lost data, with only their names and
+	// annotations. The node stores seals and losses with the data.
+	Lineage []corev1.PersistentVolume `json:"lineage,omitempty"`
 	// Tasks lists all VolumeTasks in which the node takes part, sorted by UID. It is sent only to nodes that declare
 	// object.FeatureVolumeTasks.
 	Tasks []TaskRef `json:"tasks,omitempty"`

@@ -36,7 +36,7 @@ type VolumeTaskRequest struct {
 // VolumeTaskResponse is what a node needs for a task.
 type VolumeTaskResponse struct {
 	Task    object.VolumeTask        `json:"task"`             // in its current step
-	Volume  *corev1.PersistentVolume `json:"volume,omitempty"` // the one in the task's spec.volume
+	Volume  *corev1.PersistentVolume `json:"volume,omitempty"` // spec.volume, or the lost volume of a Restore
 	Cluster string                   `json:"cluster"`
 	Store   string                   `json:"store"` // tells two clusters of the same name apart
 

@@ -180,6 +180,12 @@ type BackupSnapshot struct {
 	Consistency Consistency `json:"consistency,omitempty"`
 	Dump        string      `json:"dump,omitempty"`    // the ID of the restic snapshot with the dump, if there is one
 	History     string      `json:"history,omitempty"` // see HistoryOf
+
+	// The remaining fields need RecoveryLevel.
+	Generation int64  `json:"generation,omitempty"` // of the volume; 0 if it is unknown
+	DiskBytes  int64  `json:"diskBytes,omitempty"`  // the size of the files without holes
+	DumpBytes  int64  `json:"dumpBytes,omitempty"`
+	LiveReason string `json:"liveReason,omitempty"` // why no point-in-time copy could be made
 }
 
 // Consistency says how files were kept from changing while they were copied.

@@ -37,6 +37,8 @@ const (
 	HistoryAnnotation = "mainstay.dev/history"
 	// RestoredFromAnnotation is the history of the backup that the volume's data was restored from.
 	RestoredFromAnnotation = "mainstay.dev/restored-from"
+	// RestoredBackupAnnotation is the ID of that backup.
+	RestoredBackupAnnotation = "mainstay.dev/restored-backup"
 	// RestoredByAnnotation is the last commit whose Restore-Volume trailer was applied to the volume's claim.
 	RestoredByAnnotation = "mainstay.dev/restored-by"
 	// ReplacesAnnotation lists, separated by commas and oldest first, the volumes that this one has replaced.
@@ -169,6 +171,8 @@ type VolumeTaskStatus struct {
 	Listed      bool             `json:"listed,omitempty"`
 	Skipped     string           `json:"skipped,omitempty"`     // why a Backup has created no snapshot
 	Consistency Consistency      `json:"consistency,omitempty"` // of a Clone
+	// DataLosses is the DataLossAnnotation of the backup that was restored. It needs RecoveryLevel.
+	DataLosses string `json:"dataLosses,omitempty"`
 }
 
 // HoldsClaim reports whether no Pod may start with the task's claim.

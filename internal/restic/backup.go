@@ -120,9 +120,18 @@ func (r *Repo) BackupStream(
 	return r.backup(ctx, command{args: args, input: write}, snapshot, nil)
 }
 
+func (r *Repo) now() time.Time {
+	if r.cfg.Simulator != nil {
+		return r.cfg.Simulator.Now()
+	}
+	return time.Now()
+}
+
 // backup runs restic backup with the arguments of c. The result has an ID if restic has saved it, even with an error.
 func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(done, total int64)) (Snapshot, error) {
-	s.Time, s.Store = time.Now().UTC(), r.cfg.Store
+	s.Time, s.Store = r.now().UTC(), r.cfg.Store
+	r.sequence = max(r.sequence+1, s.Time.UnixNano())
+	s.Sequence = r.sequence
 	saved := record{Time: s.Time, Tags: s.tags()}
 	c.args = append([]string{"backup", "--json", "--host=" + cmp.Or(s.History, "mainstay"),
 		"--time=" + s.Time.Format("2006-01-02 15:04:05.000000000")}, c.args...)

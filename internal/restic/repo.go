@@ -8,8 +8,10 @@ import (
 	"maps"
 	"net/url"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Config describes one repository.
@@ -24,6 +26,14 @@ type Config struct {
 	// Store is the ID of the cluster's store. It tells this cluster's snapshots and locks from those of another with
 	// the same name.
 	Store string
+	// Simulator is nil, except in tests that run in virtual time.
+	Simulator Simulator
+}
+
+// Simulator replaces the restic program and the machine's clock.
+type Simulator interface {
+	Run(*exec.Cmd) error
+	Now() time.Time
 }
 
 // Repo is one restic repository, which need not exist yet. It is not safe for concurrent use.
@@ -39,6 +49,7 @@ type Repo struct {
 	env         []string
 	flags       []string
 	files       []secretFile
+	sequence    int64 // of the last snapshot that was listed or created
 }
 
 // Open checks cfg, and returns its repository. It does not contact the target. The caller must call Close.

@@ -30,7 +30,7 @@ func ownSnapshots(snapshots []Snapshot, store, history string) []Snapshot {
 	began := firstWrite(own, store)
 	concurrent := map[string]bool{}
 	for _, s := range own {
-		if s.Store != store && s.Time.After(began) {
+		if s.Store != store && s.LogicalTime().After(began) {
 			concurrent[s.Store] = true
 		}
 	}

@@ -74,6 +74,9 @@ func (r *Repo) run(ctx context.Context, c command) error {
 		defer dir.Close()
 		cmd.ExtraFiles = []*os.File{dir}
 	}
+	if r.cfg.Simulator != nil {
+		return r.cfg.Simulator.Run(cmd)
+	}
 	var stdin io.WriteCloser
 	if c.input != nil {
 		var err error

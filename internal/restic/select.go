@@ -37,7 +37,7 @@ func Select(snapshots []Snapshot, store string, selector Selector) (Snapshot, er
 	newest, exists := first(snapshots, func(s Snapshot) bool { return s.Kind == KindBackup && inTime(s) })
 	foreign, hasForeign := first(snapshots, func(s Snapshot) bool { return s.Kind == "" && inTime(s) })
 	switch {
-	case isChosen && (chosen.Store == store || newest.Time.Sub(chosen.Time) <= maxDrillLead):
+	case isChosen && (chosen.Store == store || newest.LogicalTime().Sub(chosen.LogicalTime()) <= maxDrillLead):
 		return chosen, nil
 	case exists:
 		return Snapshot{}, fmt.Errorf("two clusters of this name have written backups, and the newest, %s, may be "+
@@ -73,7 +73,7 @@ func Backups(snapshots []Snapshot, store string) []Snapshot {
 	drills := drillStores(backups)
 	firstOwn := firstWrite(backups, store)
 	return filter(backups, func(s Snapshot) bool {
-		return s.Store == store || !drills[s.Store] && (firstOwn.IsZero() || s.Time.Before(firstOwn))
+		return s.Store == store || !drills[s.Store] && (firstOwn.IsZero() || s.LogicalTime().Before(firstOwn))
 	})
 }
 
@@ -86,7 +86,7 @@ func drillStores(backups []Snapshot) map[string]bool {
 			writers[s.History] = map[string]bool{}
 		}
 		writers[s.History][s.Store] = true
-		lastWrite[s.Store] = s.Time
+		lastWrite[s.Store] = s.LogicalTime()
 	}
 	drills := map[string]bool{}
 	for _, s := range backups {
@@ -103,11 +103,11 @@ func drillStores(backups []Snapshot) map[string]bool {
 	return drills
 }
 
-// firstWrite returns the time of a store's oldest snapshot, or zero.
+// firstWrite returns the logical time of a store's oldest snapshot, or zero.
 func firstWrite(snapshots []Snapshot, store string) time.Time {
 	for _, s := range slices.Backward(snapshots) {
 		if s.Store == store {
-			return s.Time
+			return s.LogicalTime()
 		}
 	}
 	return time.Time{}

@@ -32,7 +32,12 @@ type Snapshot struct {
 	Kind    Kind
 	Store   string
 	History string
-	// RestoredFrom is the history from which History was restored, at about the time Since.
+	// Sequence orders the snapshots of a repository. It is Time in nanoseconds, but always above that of all earlier
+	// snapshots, whatever the clocks say. Older versions have recorded none.
+	Sequence   int64
+	Generation int64 // of the volume
+	// RestoredFrom is the history from which History was restored. Since is the LogicalTime of the repository's last
+	// snapshot before History began.
 	RestoredFrom string
 	Since        time.Time
 	Consistency  string
@@ -41,6 +46,9 @@ type Snapshot struct {
 	File         string // the name of the only file, in a snapshot of a stream
 	Bytes        int64  // the size of the files
 	DiskBytes    int64  // the same without holes
+	DumpBytes    int64
+	LiveReason   string // why no point-in-time copy could be made
+	DataLosses   string // those of the volume
 	// Root has the attributes of the directory that was backed up. restic stores only those of its entries.
 	Root string
 }
@@ -49,6 +57,14 @@ const shortIDLength = 8
 
 // ShortID returns the ID as restic prints it.
 func (s Snapshot) ShortID() string { return s.ID[:min(len(s.ID), shortIDLength)] }
+
+// LogicalTime returns the snapshot's place in the order of its repository.
+func (s Snapshot) LogicalTime() time.Time {
+	if s.Sequence == 0 {
+		return s.Time
+	}
+	return time.Unix(0, s.Sequence)
+}
 
 // record is a snapshot as restic lists it.
 type record struct {
@@ -70,6 +86,18 @@ func (s *Snapshot) textTags() map[string]*string {
 		"dump":          &s.Dump,
 		"file":          &s.File,
 		"root":          &s.Root,
+		"live-reason":   &s.LiveReason,
+		"data-losses":   &s.DataLosses,
+	}
+}
+
+func (s *Snapshot) numberTags() map[string]*int64 {
+	return map[string]*int64{
+		"sequence":   &s.Sequence,
+		"generation": &s.Generation,
+		"bytes":      &s.Bytes,
+		"disk-bytes": &s.DiskBytes,
+		"dump-bytes": &s.DumpBytes,
 	}
 }
 
@@ -80,11 +108,13 @@ func (s *Snapshot) tags() []string {
 			tags = append(tags, name+"="+url.PathEscape(*value))
 		}
 	}
-	if s.Bytes > 0 {
-		tags = append(tags, fmt.Sprint("bytes=", s.Bytes), fmt.Sprint("disk-bytes=", s.DiskBytes))
+	for name, value := range s.numberTags() {
+		if *value > 0 {
+			tags = append(tags, fmt.Sprintf("%s=%d", name, *value))
+		}
 	}
 	if !s.Since.IsZero() {
-		tags = append(tags, "since="+s.Since.UTC().Format(time.RFC3339))
+		tags = append(tags, "since="+s.Since.UTC().Format(time.RFC3339Nano))
 	}
 	slices.Sort(tags)
 	return append([]string{string(s.Kind)}, tags...)
@@ -92,17 +122,15 @@ func (s *Snapshot) tags() []string {
 
 func (r record) snapshot() Snapshot {
 	s := Snapshot{ID: r.ID, Time: r.Time, Bytes: r.Summary.Bytes}
-	texts := s.textTags()
+	texts, numbers := s.textTags(), s.numberTags()
 	for _, tag := range r.Tags {
 		switch name, value, hasValue := strings.Cut(tag, "="); {
 		case !hasValue && slices.Contains([]Kind{KindBackup, KindDump, KindWarmUp}, Kind(tag)):
 			s.Kind = Kind(tag)
 		case texts[name] != nil:
 			*texts[name], _ = url.PathUnescape(value)
-		case name == "bytes":
-			s.Bytes, _ = strconv.ParseInt(value, 10, 64)
-		case name == "disk-bytes":
-			s.DiskBytes, _ = strconv.ParseInt(value, 10, 64)
+		case numbers[name] != nil:
+			*numbers[name], _ = strconv.ParseInt(value, 10, 64)
 		case name == "since":
 			s.Since, _ = time.Parse(time.RFC3339, value)
 		}
@@ -138,8 +166,11 @@ func (r *Repo) loadSnapshots(ctx context.Context, ids []string) ([]Snapshot, err
 		snapshots = append(snapshots, Snapshot{ID: id, Kind: KindUnreadable})
 	}
 	slices.SortFunc(snapshots, func(a, b Snapshot) int {
-		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(b.LogicalTime().Compare(a.LogicalTime()), a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID))
 	})
+	if len(records) > 0 {
+		r.sequence = snapshots[0].LogicalTime().UnixNano()
+	}
 	return snapshots, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -99,16 +100,16 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 		Kind:         restic.KindBackup,
 		History:      object.HistoryOf(j.Volume),
 		RestoredFrom: j.Volume.Annotations[object.RestoredFromAnnotation],
+		Generation:   lineage.BackupGeneration(j.Volume),
+		DataLosses:   j.Volume.Annotations[object.DataLossAnnotation],
 		Task:         string(j.Task.UID),
 	}
 	parent := newestSnapshot(snapshots, func(s restic.Snapshot) bool {
 		return s.History == snapshot.History && s.Kind != restic.KindDump
 	})
-	if snapshot.RestoredFrom != "" {
-		snapshot.Since = j.Volume.CreationTimestamp.Time
-		if !parent.Since.IsZero() { // a move or a rebuild gives the volume a later time
-			snapshot.Since = parent.Since
-		}
+	snapshot.Since = parent.Since
+	if snapshot.RestoredFrom != "" && snapshot.Since.IsZero() && len(snapshots) > 0 {
+		snapshot.Since = snapshots[0].LogicalTime()
 	}
 	source := restic.Source{Dir: dir, Parent: parent.ID, Progress: j.Progress}
 	return &backupRun{Job: j, repo: repo, source: source, snapshot: snapshot}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
 )
@@ -23,10 +24,11 @@ type DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
 type Job struct {
 	nodeproto.VolumeTaskResponse // fetched again before each attempt
 
-	Runtime  runtime.Runtime
-	Dir      string // for state and caches; shared by all jobs, and may not exist yet
-	Log      *slog.Logger
-	DialPeer DialPeer
+	Runtime   runtime.Runtime
+	Dir       string // for state and caches; shared by all jobs, and may not exist yet
+	Log       *slog.Logger
+	DialPeer  DialPeer
+	Simulator restic.Simulator // nil, except in tests
 	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
 	Progress func(done, total int64)
 

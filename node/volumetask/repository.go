@@ -54,6 +54,7 @@ func (j *Job) openRepository() (*restic.Repo, error) {
 		Credentials: j.Repository.Credentials,
 		CacheDir:    filepath.Join(j.Dir, cache),
 		Store:       j.Store,
+		Simulator:   j.Simulator,
 	})
 	if err != nil {
 		return nil, err
@@ -79,6 +80,10 @@ func describeSnapshot(s restic.Snapshot) *object.BackupSnapshot {
 		Consistency: object.Consistency(s.Consistency),
 		Dump:        s.Dump,
 		History:     s.History,
+		Generation:  s.Generation,
+		DiskBytes:   s.DiskBytes,
+		DumpBytes:   s.DumpBytes,
+		LiveReason:  s.LiveReason,
 	}
 }
 

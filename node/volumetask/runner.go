@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -39,6 +40,7 @@ type Config struct {
 	DialPeer DialPeer
 	// HasRestic reports whether restic is installed. It is called every few seconds. nil means that it is not.
 	HasRestic func() bool
+	Simulator restic.Simulator // nil, except in tests
 	Log       *slog.Logger
 }
 
@@ -158,11 +160,12 @@ func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, report
 
 func (r *Runner) newJob(ref nodeproto.TaskRef) *Job {
 	return &Job{
-		Runtime:  r.cfg.Runtime,
-		Dir:      r.cfg.Dir,
-		Log:      r.cfg.Log.With("task", ref.Namespace+"/"+ref.Name),
-		DialPeer: r.cfg.DialPeer,
-		Progress: func(int64, int64) {},
+		Runtime:   r.cfg.Runtime,
+		Dir:       r.cfg.Dir,
+		Log:       r.cfg.Log.With("task", ref.Namespace+"/"+ref.Name),
+		DialPeer:  r.cfg.DialPeer,
+		Simulator: r.cfg.Simulator,
+		Progress:  func(int64, int64) {},
 	}
 }
 

@@ -69,6 +69,16 @@ var (
 		}
 		return object.VolumeNodes(v)
 	})
+	// VolumesWithLineage finds the PersistentVolumes that are missing, have lost data, or are released and sealed, by
+	// their node.
+	VolumesWithLineage = state.NewIndex("lineage", func(v *corev1.PersistentVolume) []string {
+		isReplaced := v.Annotations[object.ReplacedByAnnotation] != "" && v.Status.Phase == corev1.VolumeReleased
+		isMissing := v.Annotations[object.MissingAnnotation] != ""
+		if isReplaced || isMissing || v.Annotations[object.DataLossAnnotation] != "" {
+			return []string{object.VolumeNode(v)}
+		}
+		return nil
+	})
 	// ResizingClaims lists the PersistentVolumeClaims whose volumes have yet to grow. Its only value is "".
 	ResizingClaims = state.NewIndex("growing", func(c *corev1.PersistentVolumeClaim) []string {
 		for i := range c.Status.Conditions {
@@ -193,6 +203,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, VolumesByClaim)
 	state.AddIndex(s, VolumesByFormerClaim)
 	state.AddIndex(s, VolumesToErase)
+	state.AddIndex(s, VolumesWithLineage)
 	state.AddIndex(s, ResizingClaims)
 	state.AddIndex(s, TasksByNode)
 	state.AddIndex(s, IngressesByHost)

@@ -2,11 +2,13 @@ package volumes
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -114,6 +116,32 @@ func ListedBackups(r state.Reader, claim state.Key) []object.BackupSnapshot {
 		return backup.Status.Snapshots
 	}
 	return nil
+}
+
+// RestorableBackup returns the backup that a claim would get if its volume were lost now, or nil.
+func RestorableBackup(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.BackupSnapshot {
+	backup, _ := NewestBackup(r, state.KeyOf(claim))
+	return backup
+}
+
+// NewestBackup returns the last known backup of a claim's data, or nil, and the claim whose repository has it. After a
+// rename, that is the old claim until the new one has been backed up.
+func NewestBackup(r state.Reader, claim state.Key) (newest *object.BackupSnapshot, repository state.Key) {
+	volume := LastVolume(r, claim)
+	newest, repository = lineage.Newest(volume, ListedBackups(r, claim)), claim
+	if volume == nil {
+		return newest, repository
+	}
+	for _, former := range slices.Backward(tables.FormerClaims(volume)) {
+		backups := slices.DeleteFunc(slices.Clone(ListedBackups(r, former)), func(b object.BackupSnapshot) bool {
+			return lineage.IsLater(&b, volume) // The old name may have a new claim.
+		})
+		backup := lineage.Newest(volume, backups)
+		if backup != nil && (newest == nil || backup.Generation > newest.Generation) {
+			newest, repository = backup, former
+		}
+	}
+	return newest, repository
 }
 
 func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.VolumeTaskSpec {

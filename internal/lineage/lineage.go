@@ -1,0 +1,59 @@
+// Package lineage decides which copy of a claim's data is the newest, and records the writes that a copy lacks. Its
+// functions are pure, and none compares clocks. They read only what nodes store with volumes and backups, so a rebuilt
+// cluster gets the same results. Start at Supersedes and Newest.
+package lineage
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Replaced returns the names of the volumes that a volume has replaced, directly or not, oldest first.
+func Replaced(volume *corev1.PersistentVolume) []string {
+	return strings.FieldsFunc(volume.Annotations[object.ReplacesAnnotation], func(r rune) bool { return r == ',' })
+}
+
+// Supersedes reports whether volume a has taken over from volume b. Two volumes can replace each other in turn, so the
+// generation decides.
+func Supersedes(a, b *corev1.PersistentVolume) bool {
+	return object.VolumeGeneration(a) > object.VolumeGeneration(b) && slices.Contains(Replaced(a), b.Name)
+}
+
+// BackupGeneration returns the generation that the backups of a volume record. It is never 0, which means that a backup
+// records none.
+func BackupGeneration(volume *corev1.PersistentVolume) int64 {
+	return max(object.VolumeGeneration(volume), 1)
+}
+
+// IsLater reports whether a backup is of a volume that has taken over from the given one.
+func IsLater(backup *object.BackupSnapshot, volume *corev1.PersistentVolume) bool {
+	return backup.Generation > BackupGeneration(volume)
+}
+
+// Newest returns the last backup of a volume's data, or nil. Until a restored volume has a backup of its own, that is
+// the one that it was restored from: later ones have been rejected. backups are newest first. volume is nil if the
+// claim has none.
+func Newest(volume *corev1.PersistentVolume, backups []object.BackupSnapshot) *object.BackupSnapshot {
+	for i := range backups {
+		backup := &backups[i]
+		if volume == nil || backup.History == object.HistoryOf(volume) {
+			return backup
+		}
+		if IsLater(backup, volume) || isOrigin(backup, volume) {
+			return backup
+		}
+	}
+	return nil
+}
+
+// isOrigin reports whether a volume was restored from a backup. Older versions recorded only the backup's history.
+func isOrigin(backup *object.BackupSnapshot, volume *corev1.PersistentVolume) bool {
+	if id := volume.Annotations[object.RestoredBackupAnnotation]; id != "" {
+		return backup.ID == id
+	}
+	return backup.History == volume.Annotations[object.RestoredFromAnnotation]
+}

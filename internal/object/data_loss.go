@@ -1,0 +1,38 @@
+package object
+
+import "time"
+
+// RecoveryLevel added details about backups to Backups and VolumeTasks.
+const RecoveryLevel = 7
+
+// DataLossAnnotation of a PersistentVolume lists its DataLosses, as JSON. Nodes store it with the data, and backups
+// have it as a tag.
+const DataLossAnnotation = "mainstay.dev/data-loss"
+
+// DataLoss describes writes to a claim that its volume may lack, although no commit has asked for that.
+type DataLoss struct {
+	ID    string    `json:"id"`
+	Cause LossCause `json:"cause"`
+	// From and Until are the time span of the writes. From is zero if it is unknown.
+	From  time.Time `json:"from,omitzero"`
+	Until time.Time `json:"until"`
+	// Backup is the ID of the backup that Cause refers to, if any.
+	Backup string `json:"backup,omitempty"`
+	// History, Volume and Node say where the writes went, as far as that is known. See HistoryOf.
+	History string `json:"history,omitempty"`
+	Volume  string `json:"volume,omitempty"`
+	Node    string `json:"node,omitempty"`
+	// Accepted means that a commit has confirmed the loss.
+	Accepted bool `json:"accepted,omitempty"`
+}
+
+// LossCause says how a claim came to lack writes.
+type LossCause string
+
+// The values of LossCause.
+const (
+	LossRestored    LossCause = "Restored"    // the claim was restored from a backup
+	LossEmpty       LossCause = "Empty"       // it got an empty volume
+	LossOtherVolume LossCause = "OtherVolume" // it has used another volume
+	LossLaterBackup LossCause = "LaterBackup" // there is a backup of a volume that has replaced this one
+)
