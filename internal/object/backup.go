@@ -106,8 +106,11 @@ type Backup struct {
 // LastGood returns the backup that the claim would get if its volume were lost now, or nil. Without
 // Status.Restorable, it returns the newest one.
 func (b *Backup) LastGood() *BackupSnapshot {
-	if id := b.Status.Restorable; id != nil {
-		return b.Status.Find(*id)
+	if restorable := b.Status.Restorable; restorable != nil {
+		if restorable.ID == "" {
+			return nil
+		}
+		return restorable
 	}
 	if b.Status.Backup.Snapshot == nil && len(b.Status.Snapshots) > 0 {
 		return &b.Status.Snapshots[0]
@@ -145,9 +148,9 @@ type BackupStatus struct {
 
 	// The remaining fields need RecoveryLevel.
 
-	// Restorable is the ID of the backup that the claim would get if its volume were lost now, or "" for none. It is
-	// nil if there is no claim. Read it with LastGood.
-	Restorable *string          `json:"restorable,omitempty"`
+	// Restorable is the backup that the claim would get if its volume were lost now. It has no ID if there is none,
+	// and is nil if there is no claim. Read it with LastGood.
+	Restorable *BackupSnapshot  `json:"restorable,omitempty"`
 	Requests   BackupRequests   `json:"requests,omitzero"`
 	Vanished   *VanishedBackups `json:"vanished,omitempty"`
 	Shrunk     *ShrunkBackup    `json:"shrunk,omitempty"`

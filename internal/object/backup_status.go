@@ -30,19 +30,6 @@ type ShrunkBackup struct {
 	Noticed metav1.Time    `json:"noticed"`
 }
 
-// Find returns the backup with an ID, or nil if it is not known.
-func (s *BackupStatus) Find(id string) *BackupSnapshot {
-	for i := range s.Snapshots {
-		if s.Snapshots[i].ID == id {
-			return &s.Snapshots[i]
-		}
-	}
-	if last := s.Backup.Snapshot; last != nil && last.ID == id {
-		return last
-	}
-	return nil
-}
-
 // IsOfCluster reports whether the Backup describes the cluster's own snapshots, and not those of a claim.
 func (b *Backup) IsOfCluster() bool {
 	return b.Namespace == ClusterBackupNamespace && b.Name == ClusterBackupName
