@@ -39,6 +39,7 @@ var goldenMessages = []string{
 	"testdata/messages8.json",
 	"testdata/messages9.json",
 	"testdata/messages10.json",
+	"testdata/messages11.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -92,6 +93,7 @@ func exampleMessages() map[string]any {
 			Cluster:       "home",
 			Store:         "s",
 			SourceAddress: "192.0.2.2:7444",
+			OnlyNode:      true,
 			Repository: &Repository{
 				Target:      "/mnt/backups",
 				Path:        "home/a/data",
@@ -141,6 +143,7 @@ func exampleMessages() map[string]any {
 			Gone:          []types.UID{"u2"},
 			Pull:          []string{"hello:2.0"},
 			Erase:         []string{"v1", "v2"},
+			Lineage:       []corev1.PersistentVolume{{ObjectMeta: meta}},
 			Grow:          map[string]resource.Quantity{"v3": resource.MustParse("2Gi")},
 			Servers:       []string{"192.0.2.9:7443"},
 			CAFingerprint: "mark",
