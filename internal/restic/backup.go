@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -51,6 +54,16 @@ func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot
 	if snapshot.Root, err = readRoot(source.Dir); err != nil {
 		return Snapshot{}, err
 	}
+	if isEmptyDir(source.Dir) {
+		source.Dir, err = os.MkdirTemp("", "mainstay-empty-")
+		if err != nil {
+			return Snapshot{}, err
+		}
+		defer os.RemoveAll(source.Dir)
+		if err := os.Mkdir(filepath.Join(source.Dir, placeholder), 0o700); err != nil {
+			return Snapshot{}, err
+		}
+	}
 	skipped := skippedFiles{dir: source.Dir, start: time.Now()}
 	snapshot, err = r.backup(ctx, command{args: args, dir: source.Dir, onError: skipped.add}, snapshot, source.Progress)
 	if errors.Is(err, errIncomplete) && skipped.vanished > 0 {
@@ -65,6 +78,16 @@ func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot
 		}
 	}
 	return Snapshot{}, err
+}
+
+// placeholder is the only entry in the snapshot of an empty directory, since restic refuses to save one without any.
+// It is itself an empty directory, which Restore removes.
+const placeholder = ".mainstay-empty"
+
+// isEmptyDir reports whether a directory has no entries but sockets, which restic skips.
+func isEmptyDir(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Type() != fs.ModeSocket })
 }
 
 // skippedFiles collects the files that restic could not back up.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 )
 
 // sparseSince is the minor version of restic 0.x that has learned to restore holes.
@@ -42,6 +44,11 @@ func (r *Repo) Restore(ctx context.Context, snapshot Snapshot, dir string, progr
 	tick := func(pid int) { progress(min(bytesWritten(pid), size), size) } // restic 0.14 reports no progress
 	if err := r.run(ctx, command{args: args, tick: tick}); err != nil {
 		return err
+	}
+	if snapshot.Bytes == 0 {
+		if err := os.RemoveAll(filepath.Join(dir, placeholder)); err != nil {
+			return err
+		}
 	}
 	if err := writeRoot(dir, snapshot.Root); err != nil {
 		return fmt.Errorf("restore the attributes of the volume's directory: %w", err)
