@@ -2,7 +2,10 @@ package nodeapi
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,8 +29,10 @@ const (
 func addHooks(view state.Reader, resp *nodeproto.VolumeTaskResponse) {
 	key := volumes.ClaimOfTask(&resp.Task)
 	var running []*corev1.Pod
+	resp.OnlyNode = true
 	for _, pod := range volumes.PodsUsing(view, key) {
 		if pod.Spec.NodeName != resp.Task.Spec.Node {
+			resp.OnlyNode = false
 			continue
 		}
 		resp.Pods = append(resp.Pods, refOf(pod))
@@ -77,8 +82,29 @@ func claimHooks(claim *corev1.PersistentVolumeClaim, pods []*corev1.Pod) (hooks 
 	hooks.After = commands(object.BackupAfterAnnotation, hookTimeout)
 	if dump := commands(object.BackupDumpAnnotation, dumpTimeout); dump != nil {
 		hooks.Dump = &dump[0]
+		hooks.Dump.Command = withPipefail(hooks.Dump.Command)
 	}
 	return hooks
+}
+
+// pipefailScript runs the script $1 with the option pipefail, in the shell $0 if that has it. Debian's dash does not,
+// but Debian always has bash, whose echo is like that of dash with xpg_echo. With neither, it exits with the code $2.
+const pipefailScript = `"$0" -o pipefail -c : 2>/dev/null && exec "$0" -o pipefail -c "$1"
+command -v bash >/dev/null && exec bash -O xpg_echo -o pipefail -c "$1"
+exit "$2"`
+
+// withPipefail makes a command of the form SHELL -c SCRIPT fail if any command of a pipe fails.
+func withPipefail(command []string) []string {
+	if len(command) != 3 || command[1] != "-c" {
+		return command
+	}
+	shell, script := command[0], command[2]
+	isShell := slices.Contains([]string{"sh", "ash", "bash", "dash"}, path.Base(shell))
+	hasPipe := strings.Contains(strings.ReplaceAll(script, "||", ""), "|")
+	if !isShell || !hasPipe {
+		return command
+	}
+	return []string{shell, "-c", pipefailScript, shell, script, strconv.Itoa(nodeproto.ExitNoPipefail)}
 }
 
 // suitability ranks the Pods in which a claim's commands could run. A Job that shares the claim comes after a server.
