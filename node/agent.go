@@ -134,7 +134,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g, ctx := errgroup.WithContext(ctx)
 	a.group = g
 	a.dispatchRelist(ctx, first)
-	a.deps.checkpoint.forgetEvictions(func(uid types.UID) bool {
+	a.deps.checkpoint.forgetPods(func(uid types.UID) bool {
 		return !slices.ContainsFunc(first.Pods, func(p runtime.Pod) bool { return p.Pod.UID == uid })
 	})
 	if cfg.Shutdown != nil {

@@ -28,7 +28,8 @@ const (
 )
 
 // checkpoint holds what the agent must remember across a restart, because the engine and the servers may not know it:
-// which Pods the agent has evicted, and which images were pre-pulled for a rollout. It is safe for concurrent use.
+// which Pods the agent has evicted, which containers it has stopped for a backup, and which images were pre-pulled for
+// a rollout. It is safe for concurrent use.
 type checkpoint struct {
 	path string // if "", the checkpoint is kept only in memory
 	log  *slog.Logger
@@ -36,12 +37,14 @@ type checkpoint struct {
 
 	mu        sync.Mutex
 	evicted   map[types.UID]evictionRequest // guarded by mu
+	stopped   map[types.UID][]string        // container IDs; guarded by mu
 	prePulled map[string]time.Time          // when a server last asked for each image; guarded by mu
 }
 
 // checkpointData is the content of checkpointFile.
 type checkpointData struct {
 	Evicted   map[types.UID]evictionRequest `json:"evicted,omitempty"`
+	Stopped   map[types.UID][]string        `json:"stoppedForBackup,omitempty"`
 	PrePulled map[string]time.Time          `json:"ahead,omitempty"`
 }
 
@@ -51,6 +54,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 		log:       log,
 		wake:      make(chan struct{}, 1),
 		evicted:   map[types.UID]evictionRequest{},
+		stopped:   map[types.UID][]string{},
 		prePulled: map[string]time.Time{},
 	}
 	if dir == "" {
@@ -67,6 +71,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 		return c
 	}
 	maps.Copy(c.evicted, stored.Evicted)
+	maps.Copy(c.stopped, stored.Stopped)
 	maps.Copy(c.prePulled, stored.PrePulled)
 	return c
 }
@@ -86,10 +91,26 @@ func (c *checkpoint) eviction(uid types.UID) evictionRequest {
 	return c.evicted[uid]
 }
 
-// forgetEvictions drops the evictions of the Pods for which gone returns true.
-func (c *checkpoint) forgetEvictions(gone func(types.UID) bool) {
+// recordBackupStop sets the container instances of a Pod that backups have stopped.
+func (c *checkpoint) recordBackupStop(uid types.UID, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.stopped[uid] = ids
+	notify(c.wake)
+}
+
+// stoppedForBackup returns what recordBackupStop has set.
+func (c *checkpoint) stoppedForBackup(uid types.UID) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stopped[uid]
+}
+
+// forgetPods drops the records of the Pods for which gone returns true.
+func (c *checkpoint) forgetPods(gone func(types.UID) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.stopped, func(uid types.UID, _ []string) bool { return gone(uid) })
 	for uid := range c.evicted {
 		if gone(uid) {
 			delete(c.evicted, uid)
@@ -166,7 +187,7 @@ func (c *checkpoint) save() error {
 		return nil
 	}
 	c.mu.Lock()
-	raw, err := json.Marshal(checkpointData{Evicted: c.evicted, PrePulled: c.prePulled})
+	raw, err := json.Marshal(checkpointData{Evicted: c.evicted, Stopped: c.stopped, PrePulled: c.prePulled})
 	c.mu.Unlock()
 	if err != nil {
 		return err

@@ -72,6 +72,9 @@ func nextAction(d desiredState, o *observedState) action {
 			return action{Verb: idle}
 		}
 	}
+	if o.BackupStop {
+		return nextBackupStopAction(d, o)
+	}
 	if o.AdmissionBlocked != "" {
 		deadline, _ := activeDeadline(d, o)
 		return action{Verb: idle, WakeAt: earlier(deadline, o.RejectAt)}

@@ -129,7 +129,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 	}
 	fillInstanceFields(&s, last)
 	if before := o.previous(c.Name); before != nil && before.State == runtime.Exited {
-		s.LastTerminationState.Terminated = terminatedState(before)
+		s.LastTerminationState.Terminated = o.terminatedState(before)
 		// The size of a starting instance is not known yet. Without any, the servers would think that this node cannot
 		// resize the Pod, and replace it.
 		fillResources(&s, c, before)
@@ -143,11 +143,11 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		isExiting := o.exitAnnounced(last) && !object.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running &&
 			o.inCurrentSandbox(last) && !isExiting &&
-			o.EvictionMessage == "" && !o.ShuttingDown && !deadlineExceeded(d, o)
+			o.EvictionMessage == "" && !o.ShuttingDown && !o.BackupStop && !deadlineExceeded(d, o)
 	case last.State == runtime.Created:
 		s.State.Waiting = waitingState(d, o, c)
 	default:
-		s.State.Terminated = terminatedState(last)
+		s.State.Terminated = o.terminatedState(last)
 		w := waitingState(d, o, c)
 		starting := w.Reason == reasonCreating || w.Reason == reasonInitializing
 		if !starting && willRestart(d, o, c, last) {
@@ -223,6 +223,8 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 		return &corev1.ContainerStateWaiting{Reason: reasonCrashLoop, Message: message}
 	case state.Failure.Reason != "":
 		return waitingStateForFailure(state.Failure, c.Image, o.Now)
+	case o.stoppedForBackup(last):
+		return &corev1.ContainerStateWaiting{Reason: object.StoppedForBackup}
 	case !o.Sandbox.Running && o.SandboxFailure.Reason == object.WaitingForTakeover:
 		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
 	default:
@@ -260,7 +262,7 @@ func waitingStateForFailure(failure syncFailure, image string, now time.Time) *c
 }
 
 // terminatedState returns how a container instance terminated.
-func terminatedState(inst *containerInstance) *corev1.ContainerStateTerminated {
+func (o *observedState) terminatedState(inst *containerInstance) *corev1.ContainerStateTerminated {
 	t := &corev1.ContainerStateTerminated{
 		ExitCode:   int32(inst.ExitCode),
 		Reason:     reasonError,
@@ -274,6 +276,8 @@ func terminatedState(inst *containerInstance) *corev1.ContainerStateTerminated {
 	switch {
 	case inst.Unknown:
 		t.Reason, t.Message = reasonStatusUnknown, messageLost
+	case o.stoppedForBackup(inst):
+		t.Reason = object.StoppedForBackup
 	case inst.OOMKilled:
 		t.Reason = reasonOOMKilled
 	case inst.failedStart():

@@ -105,9 +105,14 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		}
 		return w.thenRelist(func(ctx context.Context) error { return w.killContainer(ctx, pod, v, a.Grace) })
 	case killPod:
-		toKill, shuttingDown := w.containersToKill(), w.observed.ShuttingDown
+		toKill := w.containersToKill()
+		forBackup := w.observed.BackupStop && !w.desired.terminating()
+		if forBackup {
+			w.recordBackupStop(toKill)
+		}
+		isOwnDecision := forBackup || w.observed.ShuttingDown
 		return w.thenRelist(func(ctx context.Context) error {
-			if shuttingDown {
+			if isOwnDecision {
 				w.withdrawEndpoints(ctx)
 			}
 			return w.killPod(ctx, pod, toKill, a.Grace)

@@ -74,6 +74,7 @@ func (a *agent) cleanUpOrphanedPod(ctx context.Context, uid types.UID) {
 func (a *agent) startWorker(ctx context.Context, w *podWorker) {
 	a.workers[w.ref.UID] = w
 	w.observed.markEvicted(a.deps.checkpoint.eviction(w.ref.UID))
+	w.observed.StoppedForBackup = a.deps.checkpoint.stoppedForBackup(w.ref.UID)
 	a.deps.checkpoint.releaseImages(imagesOf(w.desired.Pod))
 	a.deps.files.Add(w.desired.Pod)
 	if _, known := a.podVersions[w.ref.UID]; !known {
@@ -102,7 +103,7 @@ func (a *agent) removeWorker(w *podWorker) {
 	}
 	a.mu.Unlock()
 	a.deps.files.Remove(w.ref.UID)
-	a.deps.checkpoint.forgetEvictions(func(uid types.UID) bool { return uid == w.ref.UID })
+	a.deps.checkpoint.forgetPods(func(uid types.UID) bool { return uid == w.ref.UID })
 	a.cfg.Log.Info("pod removed", "pod", w.ref.Namespace+"/"+w.ref.Name, "uid", w.ref.UID)
 	if w.desired.Gone {
 		a.deps.statusManager.forget(w.ref.UID)

@@ -62,8 +62,8 @@ var errEngineUnresponsive = errors.New("the container engine is not responding")
 // errConntrackFull means that the host cannot open a connection, so a failed probe proves nothing.
 var errConntrackFull = errors.New("conntrack table is full")
 
-// probeUnknown is an error that says nothing about the container: the engine is not responding, or the host cannot open
-// connections.
+// probeUnknown is an error that says nothing about the container: the engine is not responding, the host cannot open
+// connections, or a backup has frozen the container.
 type probeUnknown struct{ error }
 
 func (u probeUnknown) Unwrap() error { return u.error }

@@ -132,6 +132,7 @@ func (t *thresholdCounter) add(err error) bool {
 
 // probeAndRecord runs the probe once and records a failure as an Event, unless it is expected.
 func (p *prober) probeAndRecord(ctx context.Context, kind probeKind, probe *corev1.Probe, isExpected bool) error {
+	start := time.Now()
 	err := p.probeOnce(ctx, probe)
 	if errors.As(err, new(probeWarning)) {
 		p.recordWarning("ProbeWarning", fmt.Sprintf(messageProbeWarning, kind, err))
@@ -139,6 +140,9 @@ func (p *prober) probeAndRecord(ctx context.Context, kind probeKind, probe *core
 	}
 	if err == nil || errors.As(err, new(probeUnknown)) {
 		return err
+	}
+	if p.rt.FrozenSince(p.target.ID, start) {
+		return probeUnknown{err}
 	}
 	if kind != readiness && probe.Exec == nil && conntrackFull(p.rt) {
 		return probeUnknown{errConntrackFull}

@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
 // declaredFeatures returns the node's status.declaredFeatures, sorted.
@@ -24,10 +25,11 @@ func (a *agent) runVolumeTasks(ctx context.Context) error {
 	if a.cfg.Tasks == nil {
 		return nil
 	}
-	return a.cfg.Tasks.Run(ctx, func(ctx context.Context) error {
+	reportVolumes := func(ctx context.Context) error {
 		a.volumes.relist(ctx)
 		return a.deps.statusManager.flush(ctx)
-	})
+	}
+	return a.cfg.Tasks.Run(ctx, volumetask.Agent{ReportVolumes: reportVolumes, StopPods: a.stopPodsForBackup})
 }
 
 // knownTasks returns the tasks from the last poll.

@@ -146,6 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 		Dir:       filepath.Join(dir, tasksDir),
 		DialPeer:  n.Identity.DialNode,
 		HasRestic: host.HasRestic,
+		Eviction:  n.Eviction,
 		Log:       n.Log,
 	})
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)

@@ -79,6 +79,11 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	if cfg.BeforeStart != nil {
 		cfg.BeforeStart()
 	}
+	endStart, err := cm.engine.freezes.BeginStart(ctx, cfg.Pod)
+	if err != nil {
+		return err
+	}
+	defer endStart()
 	if err := cm.engine.startContainerByID(ctx, id); err != nil {
 		return startError(cfg, err)
 	}
@@ -153,6 +158,9 @@ func (cm *containerManager) limitHugePages(ctx context.Context, id string, spec 
 
 // StopContainer implements runtime.Runtime.
 func (cm *containerManager) StopContainer(ctx context.Context, id string, grace time.Duration) error {
+	if err := cm.engine.freezes.AwaitThaw(ctx, id); err != nil {
+		return err
+	}
 	return cm.engine.stop(ctx, id, grace)
 }
 

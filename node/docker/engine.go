@@ -27,6 +27,7 @@ type engine struct {
 	cluster  string
 	log      *slog.Logger
 	cache    *inspectCache
+	freezes  runtime.FreezeGate
 	settings atomic.Pointer[engineSettings] // nil until Info has succeeded
 
 	mu      sync.Mutex

@@ -59,6 +59,9 @@ func (ex *executor) Probe(
 func (ex *executor) exec(
 	ctx context.Context, id string, command []string, kind string, timeout time.Duration,
 ) (int, []byte, error) {
+	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
+		return 0, nil, err
+	}
 	mark := strings.Join([]string{id, ex.agentID, strconv.FormatInt(ex.count.Add(1), 10)}, ".")
 	ex.running.Store(mark, true)
 	result, output, err := ex.runExec(ctx, id, timeout, container.ExecOptions{

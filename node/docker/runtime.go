@@ -57,6 +57,7 @@ type Runtime struct {
 	*podNetwork
 	*routerManager
 	*recordStore
+	*freezer
 	runtime.VolumeData
 
 	engine        *engine
@@ -77,6 +78,9 @@ func New(config Config) (*Runtime, error) {
 	config.DataDir = dir
 	config.Program = cmp.Or(config.Program, ownBinary)
 	config.Root = cmp.Or(config.Root, "/")
+	if err := host.ThawRecorded(filepath.Join(dir, frozenFile)); err != nil {
+		config.Log.Warn("cannot resume the containers that an interrupted backup has frozen", "err", err)
+	}
 	oom, err := host.NewOOMScorer()
 	if err != nil {
 		return nil, err
@@ -186,6 +190,12 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 
 // addNodeServices creates the parts that serve the whole node.
 func (r *Runtime) addNodeServices(config Config, defaults *containerDefaults) {
+	r.freezer = &freezer{
+		engine: r.engine,
+		lister: r.podLister,
+		root:   config.Root,
+		record: filepath.Join(config.DataDir, frozenFile),
+	}
 	r.statsProvider = &statsProvider{
 		engine:   r.engine,
 		volumes:  r.volumes,

@@ -30,6 +30,9 @@ const (
 
 // ExecSession implements runtime.Sessions.
 func (ex *executor) ExecSession(ctx context.Context, id string, command []string, s runtime.Streams) (int, error) {
+	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
+		return 0, err
+	}
 	mark := strings.Join([]string{id, ex.agentID, strconv.FormatInt(ex.count.Add(1), 10)}, ".")
 	createCtx, cancel := withTimeout(ctx, changeTimeout, "create exec")
 	defer cancel()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 const hundredPercent = 100 // percent
@@ -79,6 +80,15 @@ func (s Settings) Validate() error {
 			"(got %d)", s.ImagesHigh, s.ImagesLow)
 	}
 	return errors.Join(errs...)
+}
+
+// DiskReserve returns how many bytes and inodes must stay free on a disk, so that no threshold for a disk is met.
+func (s Settings) DiskReserve(disk runtime.Disk) (space, inodes uint64) {
+	for _, t := range []Thresholds{s.Hard, s.Soft} {
+		space = max(space, t[NodeFS].resolve(disk.Space.Total), t[ImageFS].resolve(disk.Space.Total))
+		inodes = max(inodes, t[NodeFSInodes].resolve(disk.Inodes.Total), t[ImageFSInodes].resolve(disk.Inodes.Total))
+	}
+	return space, inodes
 }
 
 // Amount is a number of bytes, inodes or process IDs, or a percentage of the total.

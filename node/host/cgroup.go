@@ -17,6 +17,7 @@ import (
 type Cgroup struct {
 	unified string // cgroup v2 directory; on v1 hosts it is often missing or has no controllers
 	hugeTLB string // directory of the cgroup v1 hugetlb controller
+	freezer string // directory of the cgroup v1 freezer controller
 }
 
 // FindCgroup finds a container's cgroup. The result is zero if the container is not running.
@@ -36,6 +37,8 @@ func FindCgroup(root, id string, pid int) (group Cgroup) {
 			group.unified = dir
 		case slices.Contains(strings.Split(controllers, ","), "hugetlb"):
 			group.hugeTLB = dir
+		case slices.Contains(strings.Split(controllers, ","), "freezer"):
+			group.freezer = dir
 		}
 	}
 	return group

@@ -109,6 +109,7 @@ type Runtime interface {
 
 	Volumes
 	VolumeData
+	Freezer
 	Records
 	Cleaner
 	Meter

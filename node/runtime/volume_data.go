@@ -18,6 +18,8 @@ type VolumeData interface {
 	// SnapshotVolume is like OpenVolume, but returns a point-in-time copy, which release deletes. The error is
 	// ErrNoSnapshots if the file system cannot make one.
 	SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, release func(), err error)
+	// CreateScratch creates an empty directory on the disk of the local volumes.
+	CreateScratch(ctx context.Context) (Scratch, error)
 	// VolumeInUse reports whether a Pod on this node has containers that use a volume.
 	VolumeInUse(ctx context.Context, name string) (bool, error)
 	// SealVolume durably sets a volume's object.ReplacedByAnnotation, and its generation to that of pv. From then on,
@@ -31,9 +33,16 @@ type VolumeData interface {
 	// PublishVolume writes a staged volume to disk, and atomically makes it an ordinary volume. It stores pv with the
 	// data. It does nothing if the volume is already published.
 	PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error
-	// DiscardStaged deletes all staged volumes, except for those in keep. It also removes the snapshots and mounts that
-	// a killed agent has left behind.
+	// DiscardStaged deletes all staged volumes, except for those in keep. It also removes the snapshots, scratch
+	// directories and mounts that a killed agent has left behind.
 	DiscardStaged(ctx context.Context, keep []string) error
+}
+
+// Scratch is a directory for a temporary copy of a volume. Only the agent can reach it, whatever mode it is given.
+type Scratch struct {
+	Dir    string
+	Disk   func() (Disk, error) // measures the directory's disk
+	Remove func() error
 }
 
 var (

@@ -39,13 +39,28 @@ func (s *Store) Snapshot(ctx context.Context, name string) (data string, remove 
 	if err := SyncFileSystem(live); err != nil { // so that the clone also has what no program has synced
 		return "", nil, err
 	}
-	snapshot := filepath.Join(s.dir, snapshotPrefix+rand.Text())
-	s.snapshots.Store(snapshot, nil)
-	remove = func() error { return s.removeSnapshot(snapshot) }
+	snapshot, remove := s.newSnapshot()
 	if data, err = mountClone(filepath.Join(dir, imageFile), snapshot); err != nil {
 		return "", nil, errors.Join(err, remove())
 	}
 	return data, remove, nil
+}
+
+// Scratch returns an empty directory for a snapshot that the caller copies itself, and the function that deletes it.
+func (s *Store) Scratch() (data string, remove func() error, err error) {
+	snapshot, remove := s.newSnapshot()
+	data = filepath.Join(snapshot, dataDir)
+	if err := os.MkdirAll(data, ownerOnly); err != nil {
+		return "", nil, errors.Join(err, remove())
+	}
+	return data, remove, nil
+}
+
+// newSnapshot returns the name for a directory that DiscardStaged keeps until remove is called or this process exits.
+func (s *Store) newSnapshot() (dir string, remove func() error) {
+	dir = filepath.Join(s.dir, snapshotPrefix+rand.Text())
+	s.snapshots.Store(dir, nil)
+	return dir, func() error { return s.removeSnapshot(dir) }
 }
 
 // mountClone clones an image into the new directory dir, mounts the clone, and returns its data directory.

@@ -142,7 +142,11 @@ func (s *sender) sendFile(ctx context.Context, h *handle, now, old *inode) error
 	})
 	if now.kind == unix.S_IFREG {
 		now.stamp = stampOf(&h.stat)
-		if s.flags&flagThorough == 0 && now.stamp == old.stamp && now.size == old.size {
+		unchanged := now.stamp == old.stamp && now.size == old.size
+		if !unchanged && s.flags&flagExact != 0 && !h.armStamp() {
+			now.stamp = stamp{} // the next pass reads the file again
+		}
+		if unchanged && s.flags&flagThorough == 0 {
 			now.blocks = old.blocks
 			s.done.Add(now.dataBytes())
 		} else if err := s.sendContent(ctx, h, now, old, open); err != nil {

@@ -27,6 +27,8 @@ type Pass struct {
 	Thorough bool
 	// Progress gets how many bytes the source has compared or sent. It may be nil.
 	Progress func(done, total int64)
+
+	exact bool // see Mirror
 }
 
 // Result is the outcome of a pass.
@@ -134,6 +136,9 @@ func (r *Receiver) flagsFor(pass Pass) (flags int64) {
 	}
 	if r.tree == nil && pass.Progress != nil {
 		flags |= flagMeasure
+	}
+	if pass.exact {
+		flags |= flagExact
 	}
 	if r.full {
 		flags |= flagMakeRoom

@@ -5,7 +5,8 @@
 // directory, and compares. Nothing is stored but the files, so either side may restart at any time.
 //
 // Neither side trusts the other, or the content of its directory: no name or symbolic link leads out of it. Sockets
-// and the host's security labels are not copied. Start at Receiver.Receive. Copy is for two directories of one host.
+// and the host's security labels are not copied. Start at Receiver.Receive. Copy and Mirror are for two directories of
+// one host.
 package treesync
 
 import (

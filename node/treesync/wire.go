@@ -60,6 +60,7 @@ const (
 	flagThorough = 1 << iota // see Pass.Thorough
 	flagMeasure              // find the total size first
 	flagMakeRoom             // the last pass found the destination full, so delete before adding anything
+	flagExact                // see Mirror
 )
 
 // timedConn fails if the other side goes silent.

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 )
@@ -101,6 +102,13 @@ func (d Data) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (
 			d.m.log.Warn("cannot delete a point-in-time copy", "volume", pv.Name, "err", err)
 		}
 	}), nil
+}
+
+// CreateScratch implements runtime.VolumeData.
+func (d Data) CreateScratch(context.Context) (runtime.Scratch, error) {
+	dir, remove, err := d.m.local.Scratch()
+	measure := func() (runtime.Disk, error) { return host.DiskAt(dir) }
+	return runtime.Scratch{Dir: dir, Disk: measure, Remove: remove}, err
 }
 
 // VolumeInUse implements runtime.VolumeData.

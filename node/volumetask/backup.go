@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
@@ -17,8 +15,6 @@ import (
 
 // dumpFile is the name of a dump in its snapshot.
 const dumpFile = "dump"
-
-const skippedEmpty = "the volume is empty"
 
 var errPodStarted = errors.New("a Pod uses the volume, which was to be backed up while none does")
 
@@ -44,9 +40,11 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 		return err
 	}
 	defer release()
-	if empty, err := hasNoFiles(dir); err != nil {
+	hadData, err := j.hasHadData(ctx, repo, dir)
+	if err != nil {
 		return err
-	} else if empty {
+	}
+	if !hadData {
 		return j.skipEmpty(ctx, repo, status)
 	}
 	snapshots, err := repo.Prepare(ctx)
@@ -66,33 +64,6 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 	}
 	j.setSnapshots(status, snapshots)
 	return err
-}
-
-// skipEmpty keeps an empty volume from becoming the newest backup.
-func (j *Job) skipEmpty(ctx context.Context, repo *restic.Repo, status *object.VolumeTaskStatus) error {
-	snapshots, err := repo.Snapshots(ctx)
-	if err != nil {
-		return err
-	}
-	j.setSnapshots(status, snapshots)
-	status.Skipped = skippedEmpty
-	return nil
-}
-
-// hasNoFiles reports whether there are only directories below dir. A Pod's subPath mounts create such.
-func hasNoFiles(dir string) (bool, error) {
-	empty := true
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		switch {
-		case path != dir && errors.Is(err, fs.ErrNotExist):
-			return nil
-		case err == nil && !entry.IsDir():
-			empty = false
-			return fs.SkipAll
-		}
-		return err
-	})
-	return empty, err
 }
 
 func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Snapshot) *backupRun {
@@ -120,90 +91,96 @@ func (b *backupRun) copy(ctx context.Context) error {
 	if err := b.saveDump(ctx); err != nil { // first, since a hook may block writes
 		return err
 	}
-	consistency, err := b.liveConsistency(ctx)
+	inUse, err := b.Runtime.VolumeInUse(ctx, b.Volume.Name)
 	if err != nil {
 		return err
 	}
-	if b.Task.Spec.StopPods {
+	switch {
+	case b.Task.Spec.StopPods:
 		b.snapshot.Kind = restic.KindWarmUp
+		return b.betweenHooks(ctx, func(prepared bool) error { return b.saveLive(ctx, prepared, "") })
+	case !inUse && len(b.Pods) == 0:
+		return b.saveUnused(ctx)
 	}
-	release := func() {}
-	defer func() { release() }()
-	err = b.betweenHooks(ctx, func(prepared bool) error {
+	instant := &pointInTime{job: b.Job, source: b.source.Dir}
+	defer instant.release()
+	if len(b.Hooks.Before) > 0 { // a hook may block the Pod
+		instant.prepare(ctx)
+	}
+	return b.saveInUse(ctx, instant)
+}
+
+// saveInUse backs up a point-in-time copy. If there can be none, it backs up the files in use.
+func (b *backupRun) saveInUse(ctx context.Context, instant *pointInTime) error {
+	consistency := object.ConsistencyPointInTime
+	err := b.betweenHooks(ctx, func(prepared bool) error {
 		if prepared {
 			consistency = object.ConsistencyHooks
 		}
-		if dir, remove := b.pointInTimeCopy(ctx); dir != "" {
-			b.source.Dir, release = dir, remove
-			return nil
+		instant.take(ctx)
+		if instant.failure != nil {
+			return b.saveLive(ctx, prepared, instant.failure.Error())
 		}
-		b.repo.Background = b.repo.Background && len(b.Hooks.Before) == 0 // a hook may have blocked the Pod
-		return b.save(ctx, consistency)
+		return nil
 	})
-	if err != nil || b.snapshot.ID != "" {
+	if err != nil || instant.failure != nil {
 		return err
 	}
-	if consistency != object.ConsistencyHooks {
-		consistency = object.ConsistencyPointInTime
-	}
-	return b.save(ctx, consistency)
-}
-
-// liveConsistency returns the consistency of a backup without hooks or a point-in-time copy.
-func (b *backupRun) liveConsistency(ctx context.Context) (object.Consistency, error) {
-	inUse, err := b.Runtime.VolumeInUse(ctx, b.Volume.Name)
-	if inUse || len(b.Pods) > 0 || b.Task.Spec.StopPods {
-		return object.ConsistencyLive, err
-	}
-	return object.ConsistencyStopped, err
-}
-
-// pointInTimeCopy returns "" if there can be no such copy.
-func (b *backupRun) pointInTimeCopy(ctx context.Context) (dir string, release func()) {
-	dir, release, err := b.Runtime.SnapshotVolume(ctx, b.Volume)
-	if err == nil {
-		return dir, release
-	}
-	if !errors.Is(err, runtime.ErrNoSnapshots) && ctx.Err() == nil {
-		b.Log.Warn("cannot take a point-in-time copy, so the files in use are backed up", "err", err)
-	}
-	return "", nil
-}
-
-// finish backs up a volume whose Pods are stopped.
-func (b *backupRun) finish(ctx context.Context, snapshots []restic.Snapshot) error {
-	b.awaitRelease(ctx)
-	if err := b.checkUnused(ctx); err != nil {
-		return err
-	}
-	b.snapshot.Dump = newestSnapshot(snapshots, func(s restic.Snapshot) bool {
-		return s.Task == b.snapshot.Task && s.Kind == restic.KindWarmUp
-	}).Dump
-	return b.save(ctx, object.ConsistencyStopped)
-}
-
-func (b *backupRun) checkUnused(ctx context.Context) error {
-	inUse, err := b.Runtime.VolumeInUse(ctx, b.Volume.Name)
-	if inUse {
-		return errPodStarted
+	err = instant.read(ctx, func(ctx context.Context, dir string) error { return b.save(ctx, dir, consistency) })
+	if instant.failure != nil { // the copy had to go
+		return b.saveInUse(ctx, instant)
 	}
 	return err
 }
 
-// save creates the snapshot of the files.
-func (b *backupRun) save(ctx context.Context, consistency object.Consistency) error {
-	b.snapshot.Consistency = string(consistency)
-	saved, err := b.repo.Backup(ctx, b.source, b.snapshot)
-	if err != nil {
+// saveLive backs up the files in use, between the hooks. reason says why there is no point-in-time copy.
+func (b *backupRun) saveLive(ctx context.Context, prepared bool, reason string) error {
+	b.repo.Background = b.repo.Background && len(b.Hooks.Before) == 0 // a hook may have blocked the Pod
+	if prepared {
+		return b.save(ctx, b.source.Dir, object.ConsistencyHooks)
+	}
+	b.snapshot.LiveReason = reason
+	return b.save(ctx, b.source.Dir, object.ConsistencyLive)
+}
+
+// saveUnused backs up a volume without Pods. It prefers a snapshot, which stays valid if a Pod starts.
+func (b *backupRun) saveUnused(ctx context.Context) error {
+	dir, release, err := b.Runtime.SnapshotVolume(ctx, b.Volume)
+	if err == nil {
+		defer release()
+		return b.save(ctx, dir, object.ConsistencyPointInTime)
+	}
+	return b.saveStopped(ctx, func() error {
+		if inUse, _ := b.Runtime.VolumeInUse(context.WithoutCancel(ctx), b.Volume.Name); inUse {
+			return errPodStarted
+		}
+		return nil
+	})
+}
+
+// saveStopped backs up files that nothing writes. It discards the backup if checkStillStopped then fails.
+func (b *backupRun) saveStopped(ctx context.Context, checkStillStopped func() error) error {
+	if err := b.save(ctx, b.source.Dir, object.ConsistencyStopped); err != nil {
 		return err
 	}
-	if consistency == object.ConsistencyStopped {
-		if err := b.checkUnused(context.WithoutCancel(ctx)); errors.Is(err, errPodStarted) {
-			return joinErrors(err, b.repo.Discard(ctx, saved))
-		}
+	err := checkStillStopped()
+	if err != nil {
+		err = joinErrors(err, b.repo.Discard(ctx, b.snapshot))
+		b.snapshot.ID = ""
 	}
-	b.snapshot = saved
-	return nil
+	return err
+}
+
+// save creates the snapshot of the files in dir.
+func (b *backupRun) save(ctx context.Context, dir string, consistency object.Consistency) error {
+	source := b.source
+	source.Dir = dir
+	b.snapshot.Consistency = string(consistency)
+	saved, err := b.repo.Backup(ctx, source, b.snapshot)
+	if err == nil {
+		b.snapshot = saved
+	}
+	return err
 }
 
 // saveDump stores the output of the dump command, if there is one.
@@ -230,5 +207,6 @@ func (b *backupRun) writeDump(ctx context.Context, w io.Writer) error {
 	if size.total == 0 {
 		return errors.New("the dump command has printed nothing: it must write the dump to its standard output")
 	}
+	b.snapshot.DumpBytes = size.total
 	return nil
 }

@@ -31,11 +31,8 @@ type backupRig struct {
 
 func newBackupRig(t testing.TB) *backupRig {
 	job, rt := newHookJob(t)
-	rt.SetVolumeDir(t.TempDir())
 	job.foreground, job.Store = true, "store"
 	job.Repository = &nodeproto.Repository{Target: t.TempDir(), Path: "prod/shop/data", Password: "hunter2"}
-	job.Volume = &corev1.PersistentVolume{}
-	job.Volume.Name = "first"
 	return &backupRig{TB: t, job: job, rt: rt, data: rt.PutVolume(job.Volume)}
 }
 
@@ -140,15 +137,12 @@ func TestBackupAndRestore(t *testing.T) {
 	r := newBackupRig(t)
 	r.write(r.data, "a", "1")
 	first := r.do(object.TaskBackup, "")
-	r.wantBackup(first, object.ConsistencyLive, 1)
+	r.wantBackup(first, object.ConsistencyPointInTime, 1)
 
-	// The volume moves, and is emptied.
+	// The volume moves.
 	r.job.Volume.Name, r.job.Volume.Annotations = "second", map[string]string{object.HistoryAnnotation: "first"}
 	r.data = r.rt.PutVolume(r.job.Volume)
 	r.check(os.Mkdir(r.data+"/subpath", 0o755))
-	if status := r.do(object.TaskBackup, ""); status.Skipped == "" || len(status.Snapshots) != 1 {
-		t.Errorf("an empty volume: status = %+v", status)
-	}
 	r.write(r.data, "a", "2")
 	r.rt.inUse = false
 	second := r.do(object.TaskBackup, "")
@@ -201,9 +195,12 @@ func TestBackupWithHooksDumpsAndStoppedPods(t *testing.T) {
 	if status := r.step(object.StepCopy, ""); status.Snapshot != nil || len(status.Snapshots) != 1 {
 		t.Errorf("the warm-up counts as a backup: %+v", status)
 	}
-	r.rt.inUse, r.rt.cleanupChecks = false, 3
 	stopped := r.step(object.StepFinish, "")
 	r.wantBackup(stopped, object.ConsistencyStopped, 2)
+
+	if size := stopped.Snapshot.DumpBytes; size != int64(len("rows")) {
+		t.Errorf("the dump has %d bytes", size)
+	}
 
 	r.job.Keep.Last = 1
 	pruned := r.do(object.TaskPrune, "")
@@ -227,12 +224,45 @@ func TestBackupWithHooksDumpsAndStoppedPods(t *testing.T) {
 	r.do(object.TaskVerify, "restic check --read-data")
 }
 
+func TestP13EmptiedVolumeIsRestoredEmpty(t *testing.T) {
+	r := newBackupRig(t)
+	r.write(r.data, "invoice", "pay")
+	r.do(object.TaskBackup, "")
+	r.check(os.Remove(r.data + "/invoice"))
+	r.wantBackup(r.do(object.TaskBackup, ""), object.ConsistencyPointInTime, 2)
+	r.do(object.TaskVerify, "")
+	dir := r.startRestore(object.RestoreSource{})
+	r.step(object.StepCopy, "")
+	r.step(object.StepFinish, "")
+	r.wantFiles(dir, "")
+
+	r.job.Volume.Name = "new"
+	r.rt.PutVolume(r.job.Volume)
+	if status := r.do(object.TaskBackup, ""); status.Skipped == "" || len(status.Snapshots) != 2 {
+		t.Errorf("a volume that never had the data: status = %+v", status)
+	}
+	r.job.Volume.Annotations = map[string]string{object.RestoredFromAnnotation: "first"}
+	r.wantBackup(r.do(object.TaskBackup, ""), object.ConsistencyPointInTime, 3)
+}
+
+func TestBackupWithoutRoomIsLiveAndSaysWhy(t *testing.T) {
+	r := newBackupRig(t)
+	r.write(r.data, "a", "1")
+	r.rt.setFreePercent(1)
+	status := r.do(object.TaskBackup, "")
+	r.wantBackup(status, object.ConsistencyLive, 1)
+	if reason := status.Snapshot.LiveReason; !strings.Contains(reason, "no room") {
+		t.Errorf("the reason is %q", reason)
+	}
+}
+
 // BenchmarkBackup alternates between the task and restic by hand. Both use copies of one repository, so that the key
 // costs the same.
 func BenchmarkBackup(b *testing.B) {
 	for _, changed := range []int64{0, 512 << 20} {
 		b.Run(fmt.Sprint(changed>>20, "MiB"), func(b *testing.B) {
 			r := newBackupRig(b)
+			r.rt.inUse = false // restic reads the volume itself
 			for i := range 2000 {
 				r.write(r.data, fmt.Sprint(i), rand.Text())
 			}

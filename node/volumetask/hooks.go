@@ -164,6 +164,9 @@ func runCommand(
 		return fmt.Errorf("took longer than %s %s", timeout, place)
 	case err != nil:
 		return fmt.Errorf("%w %s: %w", errNotRun, place, err)
+	case code == nodeproto.ExitNoPipefail:
+		return fmt.Errorf("exited with code %d %s: if it has a pipe, it needs bash or a /bin/sh with pipefail",
+			code, place)
 	case code != 0:
 		return fmt.Errorf("exited with code %d %s: run it there to see why", code, place)
 	}

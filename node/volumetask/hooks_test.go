@@ -6,13 +6,16 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -20,12 +23,11 @@ import (
 // hookRuntime has one Pod. A command there prints its arguments. "fail" then fails, and "hang" hangs.
 type hookRuntime struct {
 	*runtimetest.Fake
-	log   []string // commands and snapshots
-	inUse bool
-	// cleanupChecks is how many more calls of VolumeInUse find a stopped Pod that has not released the volume.
-	cleanupChecks int
-	downTill      time.Time
-	onExec        func(name string)
+	log      []string // commands and snapshots
+	inUse    bool
+	stopped  atomic.Bool
+	downTill time.Time
+	onExec   func(name string)
 }
 
 func (h *hookRuntime) Pods(context.Context) ([]runtime.Pod, error) {
@@ -60,8 +62,7 @@ func (h *hookRuntime) ExecSession(ctx context.Context, _ string, command []strin
 }
 
 func (h *hookRuntime) VolumeInUse(context.Context, string) (bool, error) {
-	h.cleanupChecks--
-	return h.inUse || h.cleanupChecks >= 0, nil
+	return h.inUse, nil
 }
 
 func (h *hookRuntime) wantLog(t testing.TB, want string) {
@@ -83,6 +84,16 @@ func newHookJob(t testing.TB) (*Job, *hookRuntime) {
 	rt := &hookRuntime{Fake: runtimetest.NewFake(), inUse: true}
 	job := &Job{Runtime: rt, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Progress: func(int64, int64) {}}
 	job.Task.Namespace, job.Task.Spec.Claim = "shop", "data"
+	job.copySlot = make(chan struct{}, 1)
+	job.stopPods = func(context.Context, types.NamespacedName) (func(), error) {
+		rt.stopped.Store(true)
+		return func() { rt.stopped.Store(false) }, nil
+	}
+	job.Volume = &corev1.PersistentVolume{}
+	job.Volume.Name = "first"
+	job.Volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	job.Volume.Spec.NodeAffinity = object.VolumeAffinityFor("n1")
+	rt.SetVolumeDir(t.TempDir())
 	return job, rt
 }
 
@@ -141,7 +152,7 @@ func TestAfterHooksRunAfterACrash(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		_ = New(Config{Runtime: rt, Dir: job.Dir, Log: job.Log}).Run(ctx, nil)
+		_ = New(Config{Runtime: rt, Dir: job.Dir, Log: job.Log}).Run(ctx, Agent{})
 		rt.wantLog(t, "lock unlock")
 	})
 }

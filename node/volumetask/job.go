@@ -10,9 +10,12 @@ import (
 	"net"
 	"syscall"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
 )
@@ -31,6 +34,12 @@ type Job struct {
 	Simulator restic.Simulator // nil, except in tests
 	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
 	Progress func(done, total int64)
+
+	fetch    func(context.Context) (nodeproto.VolumeTaskResponse, error) // asks the leader for the task
+	stopPods func(context.Context, types.NamespacedName) (func(), error) // Agent.StopPods
+	eviction eviction.Settings
+	// copySlot has a token while a backup fills its staged copy, so that no other counts on the same free space.
+	copySlot chan struct{}
 
 	foreground bool // restic never yields; for tests on busy machines
 
@@ -87,6 +96,10 @@ func (j *Job) publishCopy(ctx context.Context) error {
 
 // forgetCopy makes the next pass compare everything, because the runtime may have deleted the staged volume.
 func (j *Job) forgetCopy() { j.receiver, j.cloned = nil, nil }
+
+func (j *Job) claim() types.NamespacedName {
+	return types.NamespacedName{Namespace: j.Task.Namespace, Name: j.Task.Spec.Claim}
+}
 
 func (j *Job) unsupported() error {
 	return fmt.Errorf("this agent does not support tasks of type %s: upgrade it", j.Task.Spec.Type)

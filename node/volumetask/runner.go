@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -40,8 +41,19 @@ type Config struct {
 	DialPeer DialPeer
 	// HasRestic reports whether restic is installed. It is called every few seconds. nil means that it is not.
 	HasRestic func() bool
-	Simulator restic.Simulator // nil, except in tests
+	Simulator restic.Simulator  // nil, except in tests
+	Eviction  eviction.Settings // copies for backups keep clear of its thresholds
 	Log       *slog.Logger
+}
+
+// Agent is what a Runner needs from the rest of its agent.
+type Agent struct {
+	// ReportVolumes returns once a server has the node's current list of volumes. It is called between publishing a
+	// volume and reporting that, so that no older list can make the volume seem lost.
+	ReportVolumes func(context.Context) error
+	// StopPods gracefully stops the containers of all Pods that use a claim. None starts until restart is called, which
+	// may be done repeatedly. Neither needs a server.
+	StopPods func(ctx context.Context, claim types.NamespacedName) (restart func(), err error)
 }
 
 // Runner runs the tasks of one node. It is safe for concurrent use.
@@ -50,6 +62,7 @@ type Runner struct {
 	perform     func(*Job, context.Context) (object.VolumeTaskStatus, error) // Job.perform, except in tests
 	backupSlots chan struct{}
 	claims      claimLocks
+	copySlot    chan struct{} // see Job
 	wake        chan struct{} // capacity 1: the tasks have changed, or one has been fetched or has returned
 
 	mu      sync.Mutex
@@ -67,6 +80,7 @@ func New(cfg Config) *Runner {
 		cfg:            cfg,
 		perform:        (*Job).perform,
 		backupSlots:    make(chan struct{}, maxConcurrentBackups),
+		copySlot:       make(chan struct{}, 1),
 		wake:           make(chan struct{}, 1),
 		changed:        make(chan struct{}),
 		tasks:          map[types.UID]*task{},
@@ -77,7 +91,7 @@ func New(cfg Config) *Runner {
 // Features returns the node's status.declaredFeatures, sorted.
 func (r *Runner) Features() []string {
 	if r.cfg.HasRestic != nil && r.cfg.HasRestic() {
-		return []string{object.FeatureRestic, object.FeatureVolumeTasks}
+		return []string{object.FeatureBackupStop, object.FeatureRestic, object.FeatureVolumeTasks}
 	}
 	return []string{object.FeatureVolumeTasks}
 }
@@ -114,9 +128,8 @@ func (r *Runner) notify() {
 	}
 }
 
-// Run runs tasks until ctx is done. reportVolumes must return once a server has the node's current list of volumes. It
-// is called between publishing a volume and reporting that, so that no older list can make the volume seem lost.
-func (r *Runner) Run(ctx context.Context, reportVolumes func(context.Context) error) error {
+// Run runs tasks until ctx is done.
+func (r *Runner) Run(ctx context.Context, agent Agent) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	workers.Go(func() { r.resumeHooks(ctx) })
@@ -126,7 +139,7 @@ func (r *Runner) Run(ctx context.Context, reportVolumes func(context.Context) er
 			r.cfg.Log.Warn("cannot delete the incomplete volume of a cancelled task", "err", err)
 			retry = time.After(discardRetryInterval)
 		}
-		r.startTasks(ctx, &workers, reportVolumes)
+		r.startTasks(ctx, &workers, agent)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -137,7 +150,7 @@ func (r *Runner) Run(ctx context.Context, reportVolumes func(context.Context) er
 }
 
 // startTasks starts a worker for each task that has none.
-func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, reportVolumes func(context.Context) error) {
+func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, agent Agent) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, ref := range r.wanted {
@@ -149,7 +162,8 @@ func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, report
 		r.tasks[ref.UID] = t
 		close(r.changed)
 		r.changed = make(chan struct{})
-		w := &worker{runner: r, task: t, job: r.newJob(ref), reportVolumes: reportVolumes}
+		w := &worker{runner: r, task: t, job: r.newJob(ref), reportVolumes: agent.ReportVolumes}
+		w.job.stopPods = agent.StopPods
 		workers.Go(func() {
 			w.run(taskCtx)
 			r.forget(t)
@@ -166,6 +180,12 @@ func (r *Runner) newJob(ref nodeproto.TaskRef) *Job {
 		DialPeer:  r.cfg.DialPeer,
 		Simulator: r.cfg.Simulator,
 		Progress:  func(int64, int64) {},
+
+		eviction: r.cfg.Eviction,
+		copySlot: r.copySlot,
+		fetch: func(ctx context.Context) (nodeproto.VolumeTaskResponse, error) {
+			return r.cfg.Servers.VolumeTask(ctx, nodeproto.VolumeTaskRequest{Node: r.cfg.Node, Task: ref})
+		},
 	}
 }
 

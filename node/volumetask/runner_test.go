@@ -58,10 +58,10 @@ func (r *runnerRig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		_ = runner.Run(ctx, func(context.Context) error {
+		_ = runner.Run(ctx, Agent{ReportVolumes: func(context.Context) error {
 			r.edit(func() { r.history = append(r.history, "volumes") })
 			return nil
-		})
+		}})
 	})
 	r.runner, r.stop = runner, func() { cancel(); running.Wait() }
 }

@@ -97,6 +97,8 @@ func (w *worker) hasWork(phase object.TaskStep) bool {
 	switch {
 	case t.Spec.Node != w.runner.cfg.Node:
 		return false
+	case phase == object.StepFinish && t.Spec.StopPods && t.Status.Error != "":
+		return false // a retry would stop the Pods again
 	case phase == object.StepWait:
 		return t.Spec.Type == object.TaskMove
 	}

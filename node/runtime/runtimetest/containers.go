@@ -123,6 +123,11 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 	if err := f.recordCall(ctx, call); err != nil {
 		return err
 	}
+	endStart, err := f.freezes.BeginStart(ctx, cfg.Pod)
+	if err != nil {
+		return err
+	}
+	defer endStart()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pod := f.pods[cfg.Pod.UID]
@@ -252,6 +257,9 @@ func (f *Fake) StopContainer(ctx context.Context, id string, grace time.Duration
 	}
 	if c == nil || !c.running() {
 		return nil
+	}
+	if err := f.freezes.AwaitThaw(ctx, id); err != nil {
+		return err
 	}
 	f.markSignaled(id)
 	code := c.behaviour.ExitCode

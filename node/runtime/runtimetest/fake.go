@@ -71,6 +71,7 @@ type Fake struct {
 	intercept func(context.Context, Call) error
 	usedIPs   map[netip.Addr]bool
 
+	freezes       runtime.FreezeGate
 	data          fakeData
 	volumeUsage   map[string]usage.Volume
 	offlineResize bool // see RefuseOnlineResize
@@ -291,6 +292,9 @@ func (f *Fake) Probe(ctx context.Context, id string, command []string, timeout t
 func (f *Fake) exec(ctx context.Context, method, id string, command []string) (int, []byte, error) {
 	c := f.find(id)
 	if err := f.recordCall(ctx, newCall(method, c)); err != nil {
+		return 0, nil, err
+	}
+	if err := f.freezes.AwaitThaw(ctx, id); err != nil {
 		return 0, nil, err
 	}
 	f.mu.Lock()

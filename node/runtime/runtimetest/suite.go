@@ -68,6 +68,7 @@ func Run(t *testing.T, s Subject) {
 		"an open volume outlasts its Pods":               testOpenVolume,
 		"only a higher generation lifts a seal":          testSealVolume,
 		"a provisioned volume is never created empty":    testProvisionedVolumeIsNotCreated,
+		"starts and commands wait for a thaw":            testFreeze,
 		"a record is kept until it is dropped":           testRecords,
 		"Events end with their context":                  testEventsStop,
 	} {

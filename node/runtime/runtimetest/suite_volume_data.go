@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -163,5 +165,42 @@ func testProvisionedVolumeIsNotCreated(s *suite) {
 	}
 	if got := s.capacity(s.Runtime, pv.Name); got != "" {
 		s.Errorf("the lost volume was created with capacity %s", got)
+	}
+}
+
+func testFreeze(s *suite) {
+	claim := types.NamespacedName{Namespace: "frozen", Name: "data"}
+	volumes := volume("pv-frozen")
+	pods := []*corev1.Pod{s.podWithClaim("frozen-a"), s.podWithClaim("frozen-b"), s.podWithClaim("frozen-late")}
+	for _, p := range pods {
+		p.Namespace = claim.Namespace
+	}
+	s.startWith(pods[0], 0, volumes)
+	s.startWith(pods[1], 0, volumes)
+	s.sandbox(pods[2])
+	thaw, err := s.Runtime.Freeze(s.ctx, claim, s.Timeout)
+	if err != nil {
+		s.Fatal(err)
+	}
+	done := make(chan error, len(pods))
+	go func() { done <- s.tryStartWith(pods[2], 0, volumes) }()
+	for _, p := range pods[:2] {
+		c := s.newest(p.UID)
+		if c.State != runtime.Running || !s.Runtime.FrozenSince(c.ID, time.Now()) {
+			s.Errorf("Pod %s is %s, want it Running and frozen", p.Name, c.State)
+		}
+		go func() {
+			_, _, err := s.Runtime.Exec(s.ctx, c.ID, []string{"true"})
+			done <- err
+		}()
+	}
+	if other := s.run(s.pod("not-frozen", "sleep", "600")); s.Runtime.FrozenSince(other.ID, time.Time{}) {
+		s.Error("a Pod without the claim is frozen")
+	}
+	if len(done) > 0 {
+		s.Error("a start or a command has not waited")
+	}
+	if err := errors.Join(thaw(), <-done, <-done, <-done); err != nil {
+		s.Error(err)
 	}
 }

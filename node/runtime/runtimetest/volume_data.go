@@ -128,6 +128,20 @@ func (f *Fake) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) 
 	return dir, release, nil
 }
 
+// CreateScratch implements runtime.Runtime. Its disk is the ImageFS of SetAvailability.
+func (f *Fake) CreateScratch(ctx context.Context) (runtime.Scratch, error) {
+	if err := f.recordCall(ctx, Call{Method: "CreateScratch"}); err != nil {
+		return runtime.Scratch{}, err
+	}
+	measure := func() (runtime.Disk, error) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return f.available.ImageFS, nil
+	}
+	dir, err := os.MkdirTemp(f.VolumeDir(""), ".scratch-")
+	return runtime.Scratch{Dir: dir, Disk: measure, Remove: func() error { return os.RemoveAll(dir) }}, err
+}
+
 // VolumeInUse implements runtime.Runtime.
 func (f *Fake) VolumeInUse(ctx context.Context, name string) (bool, error) {
 	if err := f.recordCall(ctx, Call{Method: "VolumeInUse", Volume: name}); err != nil {

@@ -1,0 +1,59 @@
+package volumetask
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+)
+
+const (
+	// maxStall is how long Pods stay stopped for a backup that makes no progress.
+	maxStall = time.Minute
+	// maxStop is how long they stay stopped in any case. Servers give up after the same time.
+	maxStop = 15 * time.Minute
+)
+
+var (
+	errStalled = fmt.Errorf("the backup made no progress for %s, so the Pods were started again: check the target",
+		maxStall)
+	errStoppedTooLong = fmt.Errorf("gave up after %s, so that the Pods can start again", maxStop)
+)
+
+// whileStopped calls work while the claim's Pods are stopped. They start again as soon as the context of work ends,
+// even if work itself hangs. It ends if work stops reporting progress.
+func (j *Job) whileStopped(ctx context.Context, work func(context.Context, func(done, total int64)) error) error {
+	ctx, cancelTimeout := context.WithTimeoutCause(ctx, maxStop, errStoppedTooLong)
+	defer cancelTimeout()
+	restart, err := j.stopPods(ctx, j.claim())
+	if err != nil {
+		return err
+	}
+	defer restart()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, restart)()
+	stall := time.AfterFunc(maxStall, func() { cancel(errStalled) })
+	defer stall.Stop()
+	var last atomic.Int64
+	return work(ctx, func(done, total int64) {
+		if last.Swap(done) != done {
+			stall.Reset(maxStall)
+		}
+		j.Progress(done, total)
+	})
+}
+
+// finish stops the claim's Pods, and backs up its volume.
+func (b *backupRun) finish(ctx context.Context, snapshots []restic.Snapshot) error {
+	warmUp := newestSnapshot(snapshots, func(s restic.Snapshot) bool {
+		return s.Task == b.snapshot.Task && s.Kind == restic.KindWarmUp
+	})
+	b.snapshot.Dump, b.snapshot.DumpBytes = warmUp.Dump, warmUp.DumpBytes
+	return b.whileStopped(ctx, func(ctx context.Context, progress func(done, total int64)) error {
+		b.source.Progress = progress
+		return b.saveStopped(ctx, func() error { return context.Cause(ctx) })
+	})
+}
