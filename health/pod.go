@@ -142,9 +142,10 @@ func crashedContainer(pod *corev1.Pod) *corev1.ContainerStatus {
 	return restarted
 }
 
-// lastExitCode returns how a container exited before its last restart, or 0 if it has not been restarted.
+// lastExitCode returns how a container exited before its last restart, or 0 if it has not been restarted, or
+// only for a backup.
 func lastExitCode(c *corev1.ContainerStatus) int32 {
-	if last := c.LastTerminationState.Terminated; last != nil {
+	if last := c.LastTerminationState.Terminated; last != nil && last.Reason != object.StoppedForBackup {
 		return last.ExitCode
 	}
 	return 0

@@ -38,6 +38,10 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 // classify is like classifyPod, but allows more time to a Pod whose start is known to be slow.
 func (j *judge) classify(pod *corev1.Pod) podHealth {
 	h := classifyPod(pod, j.now)
+	if deadline := j.backupStopEnd(pod, h); j.now.Before(deadline) {
+		h.state, h.reason = Progressing, reasonStarting
+		h.deadline = deadline
+	}
 	if since, slow := j.slowStart(pod, h.reason); slow && j.now.Before(since.Add(creationGrace)) {
 		h.state, h.reason, h.deadline = Progressing, reasonStarting, since.Add(creationGrace)
 	}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -155,6 +156,22 @@ func (j *judge) plannedStopEnd(task awaitedTask) time.Time {
 		return task.Spec.StepSince.Add(stopGrace)
 	}
 	return j.past.plannedStopEnd
+}
+
+// backupStopEnd returns until when a Pod may be unready because its node stops it for a backup, or the zero time.
+func (j *judge) backupStopEnd(pod *corev1.Pod, h podHealth) time.Time {
+	if h.reason != reasonNotReady {
+		return time.Time{}
+	}
+	isStopped := slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
+		return c.State.Waiting != nil && c.State.Waiting.Reason == object.StoppedForBackup
+	})
+	task := j.taskAwaitedBy(pod)
+	isHeld := task.VolumeTask != nil && task.Spec.StopPods
+	if task.verdict.State.IsFailing() || !isStopped && !isHeld {
+		return time.Time{}
+	}
+	return h.since.Add(stopGrace)
 }
 
 // explain returns v with the task as its cause, if there is one.

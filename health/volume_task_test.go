@@ -151,3 +151,37 @@ func TestTransferWithoutNodeFailsOnlyIfItIsNeeded(t *testing.T) {
 		s.expectCause(Down, "Pod db-0 is waiting for its data → claim shop/data is being restored on node n2")
 	})
 }
+
+func TestStopForABackupRaisesNoAlertUnlessItLasts(t *testing.T) {
+	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: object.StoppedForBackup}
+	stopped := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.StoppedForBackup}}
+	for _, restarts := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			setContainer := func(now corev1.ContainerState) {
+				s.setPods(func(pod *corev1.Pod) {
+					c := &pod.Status.ContainerStatuses[0]
+					c.State, c.LastTerminationState.Terminated = now, exit
+				}, "db-0")
+				s.expectState(Progressing)
+			}
+			time.Sleep(time.Hour)
+			task := &object.VolumeTask{ObjectMeta: inShop("backup.data")}
+			task.Spec = object.VolumeTaskSpec{Type: object.TaskBackup, Claim: "data", StopPods: true}
+			task.Spec.Step, task.Spec.StepSince = object.StepFinish, metav1.Now()
+			s.create(task)
+			s.setPods(podIsNotReady, "db-0")
+			s.expectState(Progressing)
+			setContainer(stopped)
+			statetest.Update(t, s.store, func(tx *state.Txn) {
+				tx.Delete(tables.BackupTask(tx, state.Key{Namespace: "shop", Name: "data"}))
+			})
+			s.expectState(Progressing)
+			if restarts {
+				setContainer(corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}})
+			}
+			time.Sleep(stopGrace)
+			s.expectState(Down)
+		})
+	}
+}

@@ -43,7 +43,7 @@ func (s *claimSync) startIfDue() time.Duration {
 	if taskType == "" || whyNot != "" {
 		return cmp.Or(wait, clockCheckInterval)
 	}
-	if tables.HoldingTask(s.tx, s.key) != nil || s.mustQueue(node) {
+	if tables.HoldingTask(s.tx, s.key) != nil || s.mustQueue(node) || s.yieldsToRestore(taskType) {
 		return queueCheckInterval
 	}
 	volumes.StartTask(s.tx, s.key.Namespace, object.VolumeTaskSpec{
@@ -120,11 +120,21 @@ func (s *claimSync) mustQueue(node string) bool {
 	return working >= maxTasksPerNode
 }
 
-// isTaskOutdated reports whether the claim's task was started for another volume, or with other settings.
+// isTaskOutdated reports whether the claim's task was started for another volume or with other settings, or must
+// give way.
 func (s *claimSync) isTaskOutdated() bool {
 	spec := &s.task.Spec
 	return spec.Volume != s.volume.Name || s.Status.History != object.HistoryOf(s.volume) ||
-		spec.Type == object.TaskBackup && spec.StopPods != s.stopsPods()
+		spec.Type == object.TaskBackup && spec.StopPods != s.stopsPods() || s.yieldsToRestore(spec.Type)
+}
+
+// yieldsToRestore reports whether a task must not run now, because it would delay a restore of the claim.
+func (s *claimSync) yieldsToRestore(taskType object.TaskType) bool {
+	transfer := tables.Transfer(s.tx, s.key)
+	if taskType == object.TaskBackup || transfer == nil || transfer.Spec.Type != object.TaskRestore {
+		return false
+	}
+	return transfer.Spec.Step == object.StepCopy && !transfer.Status.NotFound
 }
 
 func (s *claimSync) deleteTask() {

@@ -22,6 +22,11 @@ func Controller() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.Self[*policyv1.PodDisruptionBudget]),
 		engine.EachMany(podcontrol.BudgetsOf),
+		engine.EachMany(func(r state.Reader, task *object.VolumeTask, add func(state.Key)) {
+			if task.Spec.StopPods { // its Pods do not count as healthy while it holds their claim
+				budgetsInNamespace(r, task, add)
+			}
+		}),
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.EachKind(kind, budgetsInNamespace))

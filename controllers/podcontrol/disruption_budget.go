@@ -66,7 +66,7 @@ func countPods(r state.Reader, budget *policyv1.PodDisruptionBudget) (status Bud
 			continue
 		}
 		status.Expected++
-		if object.PodReady(pod) && Active(pod) {
+		if isServing(r, pod) {
 			status.Healthy++
 		}
 	}
@@ -74,6 +74,23 @@ func countPods(r state.Reader, budget *policyv1.PodDisruptionBudget) (status Bud
 		replicas += scale
 	}
 	return status, replicas
+}
+
+// isServing reports whether a Pod is Ready, and is not about to be stopped.
+func isServing(r state.Reader, pod *corev1.Pod) bool {
+	return object.PodReady(pod) && Active(pod) &&
+		!slices.ContainsFunc(stoppingBackups(r, pod), (*object.VolumeTask).HoldsClaim)
+}
+
+// stoppingBackups returns the backups that stop a Pod when they hold its claim. They do so without deleting it.
+func stoppingBackups(r state.Reader, pod *corev1.Pod) (tasks []*object.VolumeTask) {
+	for _, claim := range object.Claims(pod) {
+		task := tables.BackupTask(r, state.Key{Namespace: pod.Namespace, Name: claim})
+		if task != nil && task.Spec.StopPods {
+			tasks = append(tasks, task)
+		}
+	}
+	return tasks
 }
 
 // scaledValue resolves an absolute value or a percentage of total. Percentages are rounded up.
@@ -141,8 +158,11 @@ func (b *Budgets) Require(tx *state.Txn) {
 			if needed == 0 {
 				break
 			}
-			if object.PodReady(pod) && Active(pod) && b.selectors[budget].Matches(labels.Set(pod.Labels)) {
+			if isServing(tx, pod) && b.selectors[budget].Matches(labels.Set(pod.Labels)) {
 				tx.Require(pod)
+				for _, task := range stoppingBackups(tx, pod) {
+					tx.Require(task)
+				}
 				needed--
 			}
 		}

@@ -99,7 +99,8 @@ func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
 		return c.now
 	}
 	for other := range state.List[*object.VolumeTask](c, task.Namespace) { // They may share Pods, rollouts or budgets.
-		if isAtWork(other) && (other.Spec.Type.IsTransfer() || other.HoldsClaim()) {
+		isAwaitedBackup := other.Spec.Claim == task.Spec.Claim && task.Spec.Step == object.StepCopy
+		if isAtWork(other) && (other.Spec.Type.IsTransfer() || other.HoldsClaim() || isAwaitedBackup) {
 			return c.now
 		}
 		since = later(since, other.Spec.StepSince.Time)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -93,12 +92,25 @@ func (p *pass) whyBackupWaits(task *object.VolumeTask) string {
 		owner, _ := tables.Owners(p.tx, pod)
 		switch {
 		case !podcontrol.Active(pod):
-		case pod.Spec.RestartPolicy == corev1.RestartPolicyNever,
-			pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure:
+		case runsToCompletion(pod):
 			return fmt.Sprintf("Pod %s has not finished", pod.Name)
 		case owner == nil && !podcontrol.Declared(p.tx, pod):
 			return fmt.Sprintf("nothing would recreate Pod %s", pod.Name)
 		}
 	}
 	return ""
+}
+
+// awaitedBackup describes the backup that a Restore in StepCopy waits for, or returns "". A node works on one task of
+// a claim at a time. Verifications and pruning give way to a Restore, but a backup may hold the newest data.
+func (p *pass) awaitedBackup(task *object.VolumeTask) string {
+	backup := tables.BackupTask(p.tx, volumes.ClaimOfTask(task))
+	if task.Spec.Type != object.TaskRestore || task.Status.TotalBytes > 0 || backup == nil {
+		return ""
+	}
+	isAtWork := backup.Spec.Step == object.StepCopy || backup.Spec.Step == object.StepFinish
+	if !isAtWork || backup.Spec.Type != object.TaskBackup || backup.Spec.Node != task.Spec.Node {
+		return ""
+	}
+	return "a backup of the claim is still running on node " + backup.Spec.Node
 }

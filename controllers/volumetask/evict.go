@@ -45,6 +45,23 @@ func (p *pass) users(task *object.VolumeTask) []*corev1.Pod {
 	})
 }
 
+// usersToEvict returns the users of a task's claim, except those that the node of a backup stops and starts by itself.
+func (p *pass) usersToEvict(task *object.VolumeTask) []*corev1.Pod {
+	node := p.node(task.Spec.Node)
+	if !task.Spec.StopPods || node == nil || !object.HasFeature(node, object.FeatureBackupStop) {
+		return p.users(task)
+	}
+	return slices.DeleteFunc(p.users(task), func(pod *corev1.Pod) bool {
+		isRunning := podcontrol.Active(pod) && pod.Status.Phase == corev1.PodRunning
+		return isRunning && pod.Spec.NodeName == node.Name && !runsToCompletion(pod)
+	})
+}
+
+func runsToCompletion(pod *corev1.Pod) bool {
+	policy := pod.Spec.RestartPolicy
+	return policy == corev1.RestartPolicyNever || policy == corev1.RestartPolicyOnFailure
+}
+
 // evictAll evicts the Pods of all tasks. If a budget forbids that, it evicts none, and says so.
 func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 	budgets := podcontrol.NewBudgets(p.tx)
@@ -63,7 +80,7 @@ func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 		}
 	}
 	for _, task := range tasks {
-		for _, pod := range p.users(task) {
+		for _, pod := range p.usersToEvict(task) {
 			p.evict(pod, task)
 		}
 	}
@@ -74,10 +91,10 @@ func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 // stopStragglers evicts Pods that were scheduled just as their claim was held. It says which Pod the task waits for, or
 // returns "".
 func (p *pass) stopStragglers(task *object.VolumeTask) string {
-	for _, pod := range p.users(task) {
+	for _, pod := range p.usersToEvict(task) {
 		p.evict(pod, task)
 	}
-	users := p.users(task)
+	users := p.usersToEvict(task)
 	if len(users) == 0 {
 		return ""
 	}

@@ -181,16 +181,20 @@ func (p *pass) suits(g *group, task *object.VolumeTask, node *corev1.Node) bool 
 // destinationProblem says why another node would be better for a task, or returns "".
 func (p *pass) destinationProblem(task *object.VolumeTask) string {
 	status := &task.Status
-	failing := status.Error != "" && status.ErrorSince != nil && p.now.Sub(status.ErrorSince.Time) >= maxErrorTime
 	switch {
 	case task.Spec.SourceNode != "" && !p.isReady(task.Spec.SourceNode):
 		return "" // No node could do better.
 	case !p.isReady(task.Spec.Node):
 		return "the node is not ready"
-	case failing && !status.NotFound:
+	case p.keepsFailing(task) && !status.NotFound:
 		return status.Error
 	}
 	return ""
+}
+
+func (p *pass) keepsFailing(task *object.VolumeTask) bool {
+	status := &task.Status
+	return status.Error != "" && status.ErrorSince != nil && p.now.Sub(status.ErrorSince.Time) >= maxErrorTime
 }
 
 func (p *pass) request(s search) volumes.NodeRequest {

@@ -64,6 +64,8 @@ func (p *pass) whyOutdated(g *group, task *object.VolumeTask) string {
 		return "the volume could not stay there"
 	case task.Spec.Type == object.TaskClone && source != nil && source.Name != task.Spec.Volume:
 		return "its source has moved"
+	case home != nil && task.HoldsClaim() && p.keepsFailing(task): // the Pods can use the old volume meanwhile
+		return task.Status.Error
 	case err == nil && (!task.HoldsClaim() || task.Status.Error != "") &&
 		wanted.Spec.Capacity.Storage().Cmp(*task.Spec.NewVolume.Spec.Capacity.Storage()) > 0:
 		return "the claim has grown"

@@ -20,7 +20,7 @@ func (p *pass) advance(g *group) {
 		if task.Status.Completed == object.StepCopy {
 			p.enter(task, object.StepWait)
 		} else {
-			p.wait(p.nodeProblem(task), task)
+			p.wait(cmp.Or(p.nodeProblem(task), p.awaitedBackup(task)), task)
 		}
 	}
 	if waiting := g.in(object.StepWait); len(waiting) > 0 {
