@@ -128,6 +128,9 @@ func SetPhase(tx *state.Txn, volume *corev1.PersistentVolume, phase corev1.Persi
 	if volume.Status.Phase == phase {
 		changed.Status.LastPhaseTransitionTime = volume.Status.LastPhaseTransitionTime
 	}
+	if phase == corev1.VolumeReleased {
+		addLastUse(tx, volume, &changed.Status)
+	}
 	tx.SetStatus(&changed)
 }
 

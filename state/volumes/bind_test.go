@@ -150,6 +150,7 @@ func TestBindExistingVolume(t *testing.T) {
 }
 
 func TestVolumeStatusShowsNodeAndRetention(t *testing.T) {
+	const released = "on n1, kept until 2030-02-01, last used 2030-01-02T04:04:05Z"
 	kept := annotated(object.KeptUntilAnnotation, "2030-02-01T03:04:05Z")
 	s := newStore(t, testVolume("disk", kept), testVolume("retained"))
 	for _, step := range []struct {
@@ -159,8 +160,8 @@ func TestVolumeStatusShowsNodeAndRetention(t *testing.T) {
 		since  time.Time
 	}{
 		{corev1.VolumeBound, now, "on n1", now},
-		{corev1.VolumeReleased, now.Add(time.Hour), "on n1, kept until 2030-02-01", now.Add(time.Hour)},
-		{corev1.VolumeReleased, now.Add(2 * time.Hour), "on n1, kept until 2030-02-01", now.Add(time.Hour)},
+		{corev1.VolumeReleased, now.Add(time.Hour), released, now.Add(time.Hour)},
+		{corev1.VolumeReleased, now.Add(2 * time.Hour), released, now.Add(time.Hour)},
 	} {
 		statetest.Update(t, s, func(tx *state.Txn) {
 			volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "disk"})
@@ -175,7 +176,7 @@ func TestVolumeStatusShowsNodeAndRetention(t *testing.T) {
 		volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "retained"})
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
 	})
-	if got := get[*corev1.PersistentVolume](s, "", "retained").Status.Reason; got != "on n1" {
+	if got := get[*corev1.PersistentVolume](s, "", "retained").Status.Reason; got != "on n1, last used 2030-01-02T03:04:05Z" {
 		t.Errorf("a volume that is kept without end says %q", got)
 	}
 }
