@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 )
 
-func TestP9BackupSettingsAreChecked(t *testing.T) {
+func generateClusterKey(t *testing.T) string {
 	key, _, err := agekey.Generate()
 	if err != nil {
 		t.Fatal(err)
@@ -19,6 +19,11 @@ func TestP9BackupSettingsAreChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(clusterKey)
+}
+
+func TestP9BackupSettingsAreChecked(t *testing.T) {
+	clusterKey := generateClusterKey(t)
 	const (
 		local     = "repository: /b"
 		s3        = "repository: 's3:host/b', secretRef: {name: s3}"
@@ -69,7 +74,7 @@ func TestP9BackupSettingsAreChecked(t *testing.T) {
 			"spec:\n  backups: {%s}"
 		files := map[string]string{"mainstay.yaml": fmt.Sprintf(cluster, tc.backups)}
 		if tc.manifest != "no key" {
-			files["a.yaml"], files[clusterkey.Path] = tc.manifest, string(clusterKey)
+			files["a.yaml"], files[clusterkey.Path] = tc.manifest, clusterKey
 		}
 		tree, problems, err := new(load.Loader).Load(t.Context(), treeOf(files))
 		if len(problems) == 0 && err == nil && strings.Contains(fmt.Sprint(tree.Notes), "no backup") {
@@ -79,6 +84,53 @@ func TestP9BackupSettingsAreChecked(t *testing.T) {
 		if err != nil || len(problems) != min(len(tc.want), 1) || !strings.HasPrefix(got, "["+tc.at) ||
 			!strings.Contains(got, tc.want) || strings.Contains(got, "planted") {
 			t.Errorf("%s with %q:\n%v, %v\nwant %s: %s", tc.backups, tc.manifest, got, err, tc.at, tc.want)
+		}
+	}
+}
+
+func TestBudgetThatForbidsBackupStopGetsANote(t *testing.T) {
+	const manifest = `apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: db}
+spec:
+  %s
+  selector: {matchLabels: {app: %s}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: db}}
+  template: {metadata: {labels: {app: db}}, spec: {containers: [{name: db, image: db}]}}
+  volumeClaimTemplates:
+  - metadata: {name: data, annotations: {mainstay.dev/backup-stop: "%v"}}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+`
+	files := map[string]string{
+		clusterkey.Path: generateClusterKey(t),
+		"mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}, " +
+			"spec: {backups: {repository: /b}}}",
+	}
+	for _, tc := range []struct {
+		budget, app string
+		stop, noted bool
+	}{
+		{"minAvailable: 2", "db", true, true},
+		{"minAvailable: 51%", "db", true, true},
+		{"maxUnavailable: 0", "db", true, true},
+		{"minAvailable: 1", "db", true, false},
+		{"maxUnavailable: 1%", "db", true, false},
+		{"minAvailable: 2", "web", true, false},
+		{"minAvailable: 3", "db", false, false},
+	} {
+		files["a.yaml"] = fmt.Sprintf(manifest, tc.budget, tc.app, tc.stop)
+		tree, problems, err := new(load.Loader).Load(t.Context(), treeOf(files))
+		if err != nil || len(problems) > 0 {
+			t.Fatal(err, problems)
+		}
+		if strings.Contains(fmt.Sprint(tree.Notes), "a.yaml:5:") != tc.noted {
+			t.Errorf("%+v: the notes are %v", tc, tree.Notes)
 		}
 	}
 }

@@ -62,14 +62,19 @@ func (c *checker) backupKeys(ref *corev1.SecretReference, unparsed *decode.Unpar
 	return nil, false
 }
 
-func (c *checker) checkVeleroHooks(d decode.Located) {
-	var template *corev1.PodTemplateSpec
-	path := ""
+// podTemplateOf returns the template of a Pod or a workload, or nil. path is the prefix of its fields.
+func podTemplateOf(d decode.Located) (template *corev1.PodTemplateSpec, path string) {
 	if pod, ok := d.Object.(*corev1.Pod); ok {
-		template = &corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}
-	} else if workload := d.Kind.Workload; workload != nil {
-		template, path = workload.Template(d.Object), strings.TrimSuffix(workload.PodSpec, "spec")
+		return &corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}, ""
 	}
+	if workload := d.Kind.Workload; workload != nil {
+		return workload.Template(d.Object), strings.TrimSuffix(workload.PodSpec, "spec")
+	}
+	return nil, ""
+}
+
+func (c *checker) checkVeleroHooks(d decode.Located) {
+	template, path := podTemplateOf(d)
 	if template == nil {
 		return
 	}

@@ -202,6 +202,7 @@ func (c *checker) notes(all, custom []decode.Located) []object.Problem {
 	return slices.Concat(
 		c.storageNotes(all),
 		dataSourceNotes(all),
+		c.backupStopNotes(all),
 		c.loadBalancerNotes(all),
 		c.publishedPortNotes(all),
 		sharedRuleNotes(all),
