@@ -55,7 +55,7 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 		tx.Require(task)
 		tx.SetStatus(&reported)
 		if task.Spec.Type != object.TaskMove && task.Spec.Type != object.TaskClone {
-			volumes.RecordSnapshots(tx, &reported)
+			volumes.RecordSnapshots(tx, &reported, time.Now())
 		}
 		return nil
 	})

@@ -102,6 +102,7 @@ func (s *claimSync) reconcile() (again time.Duration) {
 		return s.reconcileGone()
 	}
 	defer s.Save()
+	defer s.recordRestorable()
 	delete(s.Annotations, goneSinceAnnotation)
 	s.volume = volumes.BoundVolume(s.tx, s.claim)
 	if why := s.whySkipped(); why != "" {
@@ -125,6 +126,17 @@ func (s *claimSync) reconcile() (again time.Duration) {
 	return s.startIfDue()
 }
 
+// recordRestorable tells those who read only the Backup which backup the claim would get.
+func (s *claimSync) recordRestorable() {
+	if !s.hasRecoveryFields() {
+		return
+	}
+	s.Status.Restorable = &object.BackupSnapshot{}
+	if backup := volumes.RestorableBackup(s.tx, s.claim); backup != nil && !volumes.HasVanished(&s.Status, backup.ID) {
+		s.Status.Restorable = backup.DeepCopy()
+	}
+}
+
 // whySkipped says why the claim is not backed up although nothing has failed, or returns "".
 func (s *claimSync) whySkipped() string {
 	switch why := volumes.BackupSkipped(s.tx, s.claim); {
@@ -136,7 +148,7 @@ func (s *claimSync) whySkipped() string {
 		return "the claim has no volume yet"
 	case object.VolumeNode(s.volume) != "":
 		return ""
-	case s.volume.Spec.HostPath != nil || s.volume.Spec.Local != nil:
+	case volumes.DiffersByNode(s.volume):
 		return "its path has other data on each node: give the PersistentVolume a nodeAffinity for one node"
 	case s.task == nil && len(volumes.PodsUsing(s.tx, s.key)) == 0:
 		return "a network volume is backed up only while a Pod uses it"
@@ -151,6 +163,7 @@ func (s *claimSync) reconcileGone() (again time.Duration) {
 		return 0
 	}
 	s.Skip("the claim no longer exists")
+	s.Status.Restorable = nil
 	for range state.ListBy(s.tx, tables.VolumesByClaim, s.key.String()) {
 		delete(s.Annotations, goneSinceAnnotation)
 		s.Save()

@@ -40,7 +40,7 @@ type world struct {
 func newWorld(t *testing.T, others ...engine.Controller) *world {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: home.Name}}
 	cluster.Spec.Backups = &object.BackupsSpec{Repository: "/b"}
-	cluster.Status.Level = object.BackupsLevel
+	cluster.Status.Level = object.Level
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n1.Name}, Spec: corev1.NodeSpec{PodCIDR: "10.0.0.0/24"}}
 	node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
 	w := &world{t: t, store: statetest.New(t, cluster, node), now: time.Date(2030, 1, 7, 12, 0, 0, 0, time.UTC)}
@@ -52,6 +52,7 @@ func newWorld(t *testing.T, others ...engine.Controller) *world {
 func (w *world) addClaim(name string) {
 	claim := &corev1.PersistentVolumeClaim{}
 	claim.Namespace, claim.Name = data.Namespace, name
+	claim.CreationTimestamp.Time = w.now.Add(-day)
 	claim.UID, claim.Spec.VolumeName = types.UID(name), name
 	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: claim.Namespace, Name: name, UID: claim.UID}
@@ -142,7 +143,9 @@ func (w *world) expect(what, got, want string) {
 func TestBackupsFollowTheSchedule(t *testing.T) {
 	w := newWorld(t)
 	w.addPod(data.Name)
-	w.after(time.Hour, "")
+	w.now = w.now.Add(time.Hour)
+	w.bindNow()
+	w.after(0, "")
 	w.makePodReady()
 	w.backUp()
 	w.expect("the repository", w.status().Repository, "/b/home/default/data")
@@ -162,9 +165,7 @@ func TestBackupsFollowTheSchedule(t *testing.T) {
 
 func TestFirstBackupWaitsForThePodOfARestoredVolume(t *testing.T) {
 	w := newWorld(t)
-	edit(w, state.Key{Name: data.Name}, func(v *corev1.PersistentVolume) {
-		v.Status.LastPhaseTransitionTime = &metav1.Time{Time: w.now}
-	})
+	w.bindNow()
 	w.after(0, "")
 	w.after(time.Minute, object.TaskBackup)
 }
@@ -227,8 +228,17 @@ func TestPodsAreStoppedOnlyOnSchedule(t *testing.T) {
 	w.annotate(object.BackupStopAnnotation, "true")
 	w.addPod(data.Name)
 	w.makePodReady()
+	w.expectStop(false)
+	w.report(object.StepCopy, object.VolumeTaskStatus{Error: "no response"})
 	w.after(0, "")
-	w.after(15*time.Hour, object.TaskBackup)
+	w.after(time.Minute, object.TaskBackup)
+	w.expectStop(false)
+	w.backUp()
+	w.request()
+	w.expectStop(false)
+	w.backUp()
+	w.after(15*time.Hour-time.Minute, object.TaskBackup)
+	w.expectStop(true)
 	w.report(object.StepDone, object.VolumeTaskStatus{Completed: object.StepCopy, Error: "disk full"})
 	w.after(0, "")
 	w.after(day-time.Second, "")

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // schedulesAnnotation holds the schedules from which the next runs of a Backup were computed.
@@ -47,7 +48,8 @@ func Edit(tx *state.Txn, key state.Key, now time.Time) *Editor {
 	if spec := tables.Backups(tx); spec != nil {
 		path := object.RepositoryPath(tables.Cluster(tx).Name, key.Namespace, key.Name)
 		if repository := restic.Redact(restic.Join(spec.Repository, path)); e.Status.Repository != repository {
-			e.Status = object.BackupStatus{Repository: repository, Discarded: e.Status.Discarded}
+			old := e.Status
+			e.Status = object.BackupStatus{Repository: repository, Discarded: old.Discarded, Requests: old.Requests}
 		}
 	}
 	return e
@@ -68,6 +70,7 @@ func (e *Editor) Save() {
 // Skip ends all runs. They resume with the next call of Schedule.
 func (e *Editor) Skip(why string) {
 	e.Status.Skipped = why
+	e.Status.Requests.Finished = e.Status.Requests.Made
 	for _, taskType := range taskTypes {
 		runs := e.runs(taskType)
 		*runs = object.BackupRuns{LastSuccess: runs.LastSuccess, Snapshot: runs.Snapshot}
@@ -88,11 +91,14 @@ func (e *Editor) Schedule(history, schedule string) (err error) {
 	}
 	s := &e.Status
 	if s.History != history {
-		s.History = history
+		s.History, s.Shrunk = history, nil
 		s.Backup, s.Prune, s.Verify = object.BackupRuns{}, object.BackupRuns{}, object.BackupRuns{}
 	}
 	if s.Backup.Next == nil {
 		s.Skipped = ""
+	}
+	if !spec.Prunes() {
+		s.Prune = object.BackupRuns{LastSuccess: s.Prune.LastSuccess}
 	}
 	schedules := fmt.Sprintf("%s; %s; %s", schedule, verifySchedule, cmp.Or(spec.TimeZone, "UTC"))
 	if e.Annotations[schedulesAnnotation] != schedules {
@@ -104,13 +110,16 @@ func (e *Editor) Schedule(history, schedule string) (err error) {
 	if s.Backup.LastSuccess != nil {
 		e.ensureNext(&s.Verify, e.verifications)
 	}
+	if s.Requests.Made > s.Requests.Finished {
+		e.backUpNow()
+	}
 	return nil
 }
 
 // reschedule moves a run to a changed schedule, unless it is due or is a retry.
 func (e *Editor) reschedule(runs *object.BackupRuns, schedule cron.Schedule) {
 	if runs.Next != nil && runs.Next.After(e.now) && runs.Failures == 0 {
-		runs.Next = timeOf(schedule.Next(e.now))
+		runs.Next, runs.Unscheduled = timeOf(schedule.Next(e.now)), false
 	}
 }
 
@@ -125,11 +134,19 @@ func (e *Editor) ensureNext(runs *object.BackupRuns, schedule cron.Schedule) {
 	}
 }
 
-// StartFirstBackup makes a backup due, if none has been attempted for the history.
-func (e *Editor) StartFirstBackup() {
+// StartFirstBackup makes a backup due, if none has been attempted for the history since a time.
+func (e *Editor) StartFirstBackup(since time.Time) {
 	runs := &e.Status.Backup
-	if runs.LastSuccess == nil && runs.Failures == 0 && e.Status.Skipped == "" && runs.Next.After(e.now) {
-		runs.Next = timeOf(e.now)
+	isFirst := runs.LastSuccess == nil || runs.LastSuccess.Time.Before(since) && since.Before(e.now)
+	if isFirst && runs.Failures == 0 && e.Status.Skipped == "" {
+		e.backUpNow()
+	}
+}
+
+// backUpNow makes a backup due outside the schedule, unless one is due anyway.
+func (e *Editor) backUpNow() {
+	if runs := &e.Status.Backup; runs.Next.After(e.now) {
+		runs.Next, runs.Unscheduled = timeOf(e.now), e.hasRecoveryFields()
 	}
 }
 
@@ -138,6 +155,7 @@ func (e *Editor) SetBlocked(why string) {
 	switch runs := &e.Status.Backup; {
 	case why != "":
 		runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(e.now))
+		e.Status.Requests.Finished = e.Status.Requests.Made
 	case runs.Failures == 0:
 		runs.Error, runs.ErrorSince = "", nil
 	}
@@ -158,10 +176,13 @@ func (e *Editor) runs(taskType object.TaskType) *object.BackupRuns {
 
 // Due returns the run that has been due the longest. If none is due, it returns "" and when to ask again.
 func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
+	if requests := e.Status.Requests; requests.Made > requests.Finished {
+		return object.TaskBackup, 0 // somebody is waiting for it
+	}
 	wait = clockCheckInterval
 	for _, taskType := range taskTypes {
-		if taskType == object.TaskPrune && e.Status.Verify.Failures > 0 {
-			continue // older backups may be the only ones that are intact
+		if taskType == object.TaskPrune && e.needsOldBackups() {
+			continue
 		}
 		if next := e.runs(taskType).Next; next != nil && next.Sub(e.now) < wait {
 			due, wait = taskType, next.Sub(e.now)
@@ -173,10 +194,45 @@ func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
 	return due, 0
 }
 
+// needsOldBackups reports whether pruning must wait. Older backups may be the only ones that are intact or complete,
+// and a restore takes no lock on the one that it reads.
+func (e *Editor) needsOldBackups() bool {
+	if e.Status.Prune.Next == nil {
+		return false
+	}
+	shrunk := e.Status.Shrunk
+	hasShrunk := shrunk != nil && e.now.Sub(shrunk.Noticed.Time) < object.BackupNoticePeriod
+	return e.Status.Verify.Failures > 0 || hasShrunk || volumes.IsRestoringFrom(e.tx, state.KeyOf(e.Backup))
+}
+
+// Start records that a run starts.
+func (e *Editor) Start(taskType object.TaskType) {
+	if taskType == object.TaskBackup {
+		e.Status.Requests.Started = e.Status.Requests.Made
+	}
+}
+
+// finishRequests records that the backup which has started last has a result.
+func (e *Editor) finishRequests() {
+	requests := &e.Status.Requests
+	requests.Finished = max(requests.Finished, requests.Started)
+}
+
+// SkipPruning records a pruning that the target does not allow. It is tried again after the next backup.
+func (e *Editor) SkipPruning(why string) {
+	e.Status.Prune = object.BackupRuns{LastSuccess: e.Status.Prune.LastSuccess}
+	if e.hasRecoveryFields() {
+		e.Status.Prune.Skipped = why
+	}
+}
+
+func (e *Editor) hasRecoveryFields() bool { return tables.Level(e.tx) >= object.RecoveryLevel }
+
 // Succeed records a run that has succeeded. Each backup is followed by pruning.
 func (e *Editor) Succeed(taskType object.TaskType, snapshot *object.BackupSnapshot) {
 	*e.runs(taskType) = object.BackupRuns{Next: e.scheduled(taskType), LastSuccess: timeOf(e.now), Snapshot: snapshot}
 	if taskType == object.TaskBackup {
+		e.finishRequests()
 		e.Status.Skipped, e.Status.Discarded = "", false
 		e.Status.Prune.Next = cmp.Or(e.Status.Prune.Next, timeOf(e.now))
 		e.ensureNext(&e.Status.Verify, e.verifications)
@@ -190,17 +246,18 @@ func (e *Editor) Fail(taskType object.TaskType, why string) {
 	runs.Error, runs.ErrorSince = why, cmp.Or(runs.ErrorSince, timeOf(e.now))
 	e.retryAfter(taskType, retryBackoff.Delay(runs.Failures))
 	if taskType == object.TaskBackup {
+		e.finishRequests()
 		e.Status.Skipped = ""
 	}
 }
 
 // retryAfter sets the next run to after a delay, or to its scheduled time if that is earlier.
 func (e *Editor) retryAfter(taskType object.TaskType, delay time.Duration) {
-	next := timeOf(e.now.Add(delay))
-	if scheduled := e.scheduled(taskType); scheduled != nil && scheduled.Before(next) {
-		next = scheduled
+	runs := e.runs(taskType)
+	runs.Next = timeOf(e.now.Add(delay))
+	if scheduled := e.scheduled(taskType); scheduled != nil && !runs.Next.Before(scheduled) {
+		runs.Next, runs.Unscheduled = scheduled, false
 	}
-	e.runs(taskType).Next = next
 }
 
 // scheduled returns the next scheduled time of a run. Pruning has none.

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
@@ -20,10 +21,12 @@ const (
 	maxTasksPerNode = 2
 	// queueCheckInterval is how often a run that is due checks whether it may start.
 	queueCheckInterval = 10 * time.Second
-	// emptyRetry is how soon a volume without files is checked again.
+	// emptyRetry is how soon a volume without files is checked again, at the latest.
 	emptyRetry = 15 * time.Minute
-	// podDelay is how long a volume may still get a Pod after it was bound, as it does after a restore or a rename.
+	// podDelay is how long the first backup of a volume waits for a Ready Pod.
 	podDelay = time.Minute
+	// commandDelay replaces podDelay if the backup runs commands, which fail while a database is still starting.
+	commandDelay = 10 * time.Minute
 
 	// progressAnnotation holds the bytes that a task had done at a Unix time.
 	progressAnnotation = "mainstay.dev/progress"
@@ -36,8 +39,8 @@ const (
 func (s *claimSync) startIfDue() time.Duration {
 	node, whyNot := s.chooseNode()
 	s.SetBlocked(whyNot)
-	if s.canBackUpEarly() {
-		s.StartFirstBackup()
+	if s.canBackUpEarly(node) {
+		s.StartFirstBackup(s.claim.CreationTimestamp.Time) // a Backup outlives a rename that is reverted
 	}
 	taskType, wait := s.Due()
 	if taskType == "" || whyNot != "" {
@@ -46,6 +49,7 @@ func (s *claimSync) startIfDue() time.Duration {
 	if tables.HoldingTask(s.tx, s.key) != nil || s.mustQueue(node) || s.yieldsToRestore(taskType) {
 		return queueCheckInterval
 	}
+	s.Start(taskType)
 	volumes.StartTask(s.tx, s.key.Namespace, object.VolumeTaskSpec{
 		Type:     taskType,
 		Claim:    s.key.Name,
@@ -56,20 +60,44 @@ func (s *claimSync) startIfDue() time.Duration {
 	return clockCheckInterval
 }
 
+// stopsPods reports whether the next backup stops the claim's Pods. That happens only at the times of the schedule.
 func (s *claimSync) stopsPods() bool {
-	return s.claim.Annotations[object.BackupStopAnnotation] == "true"
+	return s.claim.Annotations[object.BackupStopAnnotation] == "true" && !s.Status.Backup.Unscheduled
 }
 
-// canBackUpEarly reports whether a first backup may start outside the schedule: a Pod of the claim is Ready, or none
-// is about to use it. Pods are stopped only at the times that the schedule names.
-func (s *claimSync) canBackUpEarly() bool {
+// canBackUpEarly reports whether a first backup may start outside the schedule: a Pod of the claim is Ready, or has had
+// time enough.
+func (s *claimSync) canBackUpEarly(node string) bool {
 	pods := slices.Collect(state.ListBy(s.tx, tables.PodsByClaim, s.key.String()))
 	pods = slices.DeleteFunc(pods, object.PodFinished)
-	if len(pods) == 0 {
-		bound := s.volume.Status.LastPhaseTransitionTime
-		return bound == nil || s.now.Sub(bound.Time).Abs() >= podDelay
+	switch {
+	case len(pods) > 0 && s.stopsPods() && !s.canDoWithoutStop(node):
+		return false
+	case slices.ContainsFunc(pods, object.PodReady):
+		return true
+	case slices.ContainsFunc(pods, s.runsCommandsIn):
+		return s.boundFor() >= commandDelay
 	}
-	return !s.stopsPods() && slices.ContainsFunc(pods, object.PodReady)
+	return s.boundFor() >= podDelay
+}
+
+// canDoWithoutStop reports whether a claim with backup-stop may be backed up while its Pods run. An older leader would
+// stop them anyway. An older agent would copy the files in use, which is better only than having no backup.
+func (s *claimSync) canDoWithoutStop(name string) bool {
+	node, ok := state.Get[*corev1.Node](s.tx, state.Key{Name: name})
+	isUpgraded := ok && object.HasFeature(node, object.FeatureBackupStop)
+	return s.hasRecoveryFields() && (isUpgraded || volumes.RestorableBackup(s.tx, s.claim) == nil)
+}
+
+func (s *claimSync) runsCommandsIn(pod *corev1.Pod) bool {
+	return s.claim.Annotations[object.BackupDumpAnnotation] != "" ||
+		s.claim.Annotations[object.BackupBeforeAnnotation] != "" ||
+		pod.Annotations[kube.VeleroPreHook+"command"] != ""
+}
+
+// boundFor returns how long the claim has had its volume.
+func (s *claimSync) boundFor() time.Duration {
+	return s.now.Sub(volumes.BoundSince(s.claim, s.volume)).Abs()
 }
 
 // chooseNode returns a node that can work on the claim, or else why there is none.
@@ -125,6 +153,7 @@ func (s *claimSync) mustQueue(node string) bool {
 func (s *claimSync) isTaskOutdated() bool {
 	spec := &s.task.Spec
 	return spec.Volume != s.volume.Name || s.Status.History != object.HistoryOf(s.volume) ||
+		spec.Type == object.TaskPrune && !tables.Backups(s.tx).Prunes() ||
 		spec.Type == object.TaskBackup && spec.StopPods != s.stopsPods() || s.yieldsToRestore(spec.Type)
 }
 
@@ -173,10 +202,17 @@ func (s *claimSync) recordResult() {
 	case spec.Type == object.TaskBackup && status.Snapshot == nil:
 		runs := &s.Status.Backup
 		*runs = object.BackupRuns{LastSuccess: runs.LastSuccess, Snapshot: runs.Snapshot, Next: s.scheduled(spec.Type)}
+		runs.Unscheduled = s.hasRecoveryFields()
+		s.finishRequests()
 		s.Status.Skipped = cmp.Or(status.Skipped, "the node has created no snapshot")
-		if !spec.StopPods {
-			s.retryAfter(spec.Type, emptyRetry)
+		if !s.stopsPods() {
+			s.retryAfter(spec.Type, min(max(s.boundFor(), podDelay), emptyRetry))
 		}
+	case spec.Type == object.TaskPrune && status.Skipped != "":
+		s.SkipPruning(status.Skipped)
+	case spec.Type == object.TaskBackup:
+		s.checkSize(status.Snapshot)
+		s.Succeed(spec.Type, status.Snapshot)
 	default:
 		s.Succeed(spec.Type, status.Snapshot)
 	}

@@ -171,8 +171,11 @@ func (r *Repo) Prepare(ctx context.Context) ([]Snapshot, error) {
 	return nil, r.run(ctx, command{args: []string{"init"}})
 }
 
-// Forget deletes snapshots, and all data that no other snapshot needs.
+// Forget deletes snapshots, and all data that no other snapshot needs. The error may be ErrAppendOnly.
 func (r *Repo) Forget(ctx context.Context, snapshots []Snapshot) error {
+	if err := r.checkDeletable(ctx); err != nil {
+		return err
+	}
 	args := []string{"prune"} // an earlier call may have been interrupted
 	if len(snapshots) > 0 {
 		args = []string{"forget", "--prune"}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -86,6 +87,27 @@ func (r *Repo) removeKeys(ctx context.Context, keys []string) error {
 		return nil
 	})
 }
+
+// ErrAppendOnly means that the target can be read, but refuses to delete snapshots.
+var ErrAppendOnly = errors.New("the target refuses deletion, so old backups are not pruned")
+
+// checkDeletable asks the target to delete a snapshot that does not exist. restic cannot tell us: it retries a refused
+// deletion, and some versions then report success. Other failures are left for restic to explain.
+func (r *Repo) checkDeletable(ctx context.Context) error {
+	var removeErr error
+	err := r.withFiles(ctx, func(ctx context.Context, repo files) error {
+		removeErr = repo.remove(ctx, "snapshots", strings.Repeat("0", 64))
+		_, err := repo.hasConfig(ctx) // wrong credentials are refused too
+		return err
+	})
+	if err == nil && errors.Is(removeErr, errDenied) {
+		return ErrAppendOnly
+	}
+	return err
+}
+
+// errDenied is an HTTP server's refusal of a request.
+var errDenied = errors.New("access denied")
 
 // probe checks that the target responds.
 func (r *Repo) probe(ctx context.Context) error {

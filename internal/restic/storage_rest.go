@@ -78,7 +78,7 @@ func (s *restServer) do(ctx context.Context, method, path string) ([]byte, error
 	case http.StatusNotFound:
 		return nil, errRESTNotFound
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return nil, fmt.Errorf("access denied: check the keys %s and %s of the Secret", keyRESTUser, keyRESTPassword)
+		return nil, fmt.Errorf("%w: check the keys %s and %s of the Secret", errDenied, keyRESTUser, keyRESTPassword)
 	}
 	return nil, fmt.Errorf("the server responds with %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 }

@@ -21,7 +21,7 @@ import (
 // emptySHA256 is the hash of a request without a body.
 const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
-// bucket is a repository on an S3 server. It only ever lists, since a listing tells a missing bucket from a missing
+// bucket is a repository on an S3 server. It reads only listings, since they tell a missing bucket from a missing
 // object.
 type bucket struct {
 	client       *http.Client
@@ -86,6 +86,11 @@ func (e *s3Error) Error() string {
 		return reason + ": check the endpoint, and set " + keyS3Region + " in the Secret"
 	}
 	return reason
+}
+
+// Is makes a refusal match errDenied.
+func (e *s3Error) Is(target error) bool {
+	return target == errDenied && e.status == http.StatusForbidden
 }
 
 // do sends a request. It follows a server that names another region.

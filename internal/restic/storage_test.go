@@ -172,3 +172,24 @@ func TestCacheIsBounded(t *testing.T) {
 		t.Errorf("caches = %v, want only %s", left, used)
 	}
 }
+
+func TestAppendOnlyTargetIsToldFromWrongCredentials(t *testing.T) {
+	s3 := s3test.Start(t, "127.0.0.1:0")
+	repo := openRepo(t, s3.Target(), s3test.Credentials())
+	must(t, repo.checkDeletable(t.Context()))
+	s3.DenyDeletes()
+	wantError(t, repo.Forget(t.Context(), nil), "refuses deletion")
+	wrong := s3test.Credentials()
+	wrong[keyS3ID] = []byte("other")
+	wantError(t, openRepo(t, s3.Target(), wrong).Forget(t.Context(), nil), "check the keys")
+
+	for status, want := range map[int]string{http.StatusForbidden: "refuses deletion", http.StatusNotFound: ""} {
+		rest := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete {
+				w.WriteHeader(status)
+			}
+		}))
+		t.Cleanup(rest.Close)
+		wantError(t, openRepo(t, "rest:"+rest.URL, nil).checkDeletable(t.Context()), want)
+	}
+}

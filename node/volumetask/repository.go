@@ -103,9 +103,12 @@ func (j *Job) prune(ctx context.Context, repo *restic.Repo, status *object.Volum
 	}
 	expired := restic.Expired(snapshots, j.Store, object.HistoryOf(j.Volume), restic.Retention(j.Keep))
 	if len(snapshots) > 0 {
-		if err := repo.Forget(ctx, expired); err != nil {
-			return err
-		}
+		err = repo.Forget(ctx, expired)
+	}
+	if errors.Is(err, restic.ErrAppendOnly) {
+		status.Skipped, expired = err.Error(), nil
+	} else if err != nil {
+		return err
 	}
 	isExpired := func(s restic.Snapshot) bool { return slices.Contains(expired, s) }
 	j.setSnapshots(status, slices.DeleteFunc(snapshots, isExpired))

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (
@@ -39,18 +40,25 @@ type Config struct {
 // Run follows the schedules until ctx is done, and returns the cause.
 func Run(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) error {
 	for ctx.Err() == nil {
-		before := tables.Cluster(store.View())
+		cluster, requests := tables.Cluster(store.View()), requestsMade(store.View())
 		wait, err := runIfDue(ctx, store, cfg, log)
 		if err != nil {
 			log.Debug("record the cluster's backup", "err", err)
 			wait = retryInterval
 		}
-		hasChanged := func(r state.Reader) bool { return tables.Cluster(r) != before }
+		hasChanged := func(r state.Reader) bool { return tables.Cluster(r) != cluster || requestsMade(r) != requests }
 		if err := store.AwaitFor(ctx, wait, hasChanged); err != nil {
 			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+func requestsMade(r state.Reader) int64 {
+	if backup, ok := state.Get[*object.Backup](r, controller.ClusterKey); ok {
+		return backup.Status.Requests.Made
+	}
+	return 0
 }
 
 // runIfDue performs at most one run, and returns when to call it again. The error is that of a write to the store.
@@ -102,11 +110,12 @@ func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Dur
 		return nil, retryInterval
 	}
 	editor.SetBlocked("")
-	editor.StartFirstBackup()
+	editor.StartFirstBackup(time.Time{})
 	taskType, wait := editor.Due()
 	if taskType == "" {
 		return nil, wait
 	}
+	editor.Start(taskType)
 	return &run{
 		Config:     cfg,
 		taskType:   taskType,
@@ -136,16 +145,21 @@ func (r *run) record(tx *state.Txn, failure string, now time.Time) {
 		editor.Schedule(r.repository.Store, "") != nil {
 		return
 	}
-	if failure != "" {
+	switch {
+	case failure != "":
 		editor.Fail(r.taskType, failure)
-	} else {
+	case r.skipped != "":
+		editor.SkipPruning(r.skipped)
+	default:
 		editor.Succeed(r.taskType, r.result)
 	}
-	if backups := restic.Backups(r.snapshots, r.repository.Store); len(backups) > 0 {
-		editor.Status.Snapshots = nil
+	if r.listed {
+		var listed []object.BackupSnapshot
+		backups := restic.Backups(r.snapshots, r.repository.Store)
 		for _, s := range backups[:min(len(backups), object.MaxListedSnapshots)] {
-			editor.Status.Snapshots = append(editor.Status.Snapshots, *describe(s))
+			listed = append(listed, *describe(s))
 		}
+		volumes.SetSnapshots(tx, &editor.Status, listed, now)
 	}
 	editor.Save()
 }

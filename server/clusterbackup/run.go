@@ -31,6 +31,8 @@ type run struct {
 
 	snapshots []restic.Snapshot      // all in the repository, newest first
 	result    *object.BackupSnapshot // the one that was created or verified
+	listed    bool                   // snapshots is known
+	skipped   string                 // why nothing was pruned
 }
 
 func (r *run) perform(ctx context.Context, view *state.Snapshot) error {
@@ -46,6 +48,7 @@ func (r *run) perform(ctx context.Context, view *state.Snapshot) error {
 	if r.snapshots, err = list(ctx); err != nil {
 		return err
 	}
+	r.listed = true
 	switch r.taskType {
 	case object.TaskPrune:
 		return r.prune(ctx, repo)
@@ -88,7 +91,12 @@ func (r *run) prune(ctx context.Context, repo *restic.Repo) error {
 	if len(expired) == 0 {
 		return nil
 	}
-	if err := repo.Forget(ctx, expired); err != nil {
+	err := repo.Forget(ctx, expired)
+	if errors.Is(err, restic.ErrAppendOnly) {
+		r.skipped = err.Error()
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	r.snapshots = slices.DeleteFunc(r.snapshots, func(s restic.Snapshot) bool { return slices.Contains(expired, s) })

@@ -3,6 +3,7 @@ package volumes
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
@@ -54,12 +55,37 @@ func isExcludedByPods(r state.Reader, claim *corev1.PersistentVolumeClaim) (excl
 	return excluded
 }
 
-// RecordSnapshots copies the list of snapshots in a task's status to the Backup of the repository. An empty list never
-// replaces one with snapshots: a target that is not mounted looks empty, and must not lead to an empty volume.
-func RecordSnapshots(tx *state.Txn, task *object.VolumeTask) {
-	if task.Status.Listed && len(task.Status.Snapshots) > 0 {
-		updateBackup(tx, RepositoryOfTask(task), func(s *object.BackupStatus) { s.Snapshots = task.Status.Snapshots })
+// DiffersByNode reports whether a volume is a path that has other data on each node. It cannot be backed up.
+func DiffersByNode(volume *corev1.PersistentVolume) bool {
+	return object.VolumeNode(volume) == "" && (volume.Spec.HostPath != nil || volume.Spec.Local != nil)
+}
+
+// BoundSince returns when a claim got its volume.
+func BoundSince(claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) time.Time {
+	if bound := volume.Status.LastPhaseTransitionTime; claim.CreationTimestamp.Before(bound) {
+		return bound.Time
 	}
+	return claim.CreationTimestamp.Time
+}
+
+// FormatBackupSize formats the sizes of a backup's files and of its dump, which is 0 if there is none.
+func FormatBackupSize(files, dump int64) string {
+	if dump == 0 {
+		return FormatBytes(files)
+	}
+	return FormatBytes(files) + " and a dump of " + FormatBytes(dump)
+}
+
+// IsRestoringFrom reports whether a restore reads the repository of a claim, or is about to.
+func IsRestoringFrom(r state.Reader, claim state.Key) bool {
+	for task := range state.List[*object.VolumeTask](r, "") {
+		// A claim with a dataSource may wait for its first Pod forever.
+		isActive := task.Spec.Step != object.StepPending || task.Spec.Commit != ""
+		if task.Spec.Type == object.TaskRestore && isActive && RepositoryOfTask(task) == claim {
+			return true
+		}
+	}
+	return false
 }
 
 // RepositoryOfTask returns the claim whose restic repository a task uses, if it uses one.

@@ -156,11 +156,11 @@ func (f *fleet) awaitBackupAfter(t *testing.T, since time.Time) object.BackupSna
 		if last := backup.Status.Backup.Snapshot; last == nil || !last.Time.After(since) {
 			return errors.New(out)
 		}
+		if backup.Status.Backup.Snapshot.Consistency != object.ConsistencyStopped { // the first one stops no Pod
+			return errors.New(out)
+		}
 		return nil
 	})
-	if sort := backup.Status.Backup.Snapshot.Consistency; sort != object.ConsistencyStopped {
-		t.Errorf("the backup's consistency is %q", sort)
-	}
 	return *backup.Status.Backup.Snapshot
 }
 

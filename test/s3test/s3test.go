@@ -27,9 +27,10 @@ type Server struct {
 	address string
 	s3      http.Handler
 
-	mu   sync.Mutex
-	down bool // guarded by mu
-	full bool // guarded by mu
+	mu         sync.Mutex
+	down       bool // guarded by mu
+	full       bool // guarded by mu
+	appendOnly bool // guarded by mu
 }
 
 // Start starts a server on an address such as "127.0.0.1:0". It stops when the test ends.
@@ -74,6 +75,9 @@ func (s *Server) Down() { s.set(&s.down, true) }
 // Fill makes the server refuse new objects.
 func (s *Server) Fill() { s.set(&s.full, true) }
 
+// DenyDeletes makes the server refuse to delete anything but restic's locks.
+func (s *Server) DenyDeletes() { s.set(&s.appendOnly, true) }
+
 // Up undoes Down and Fill.
 func (s *Server) Up() {
 	s.set(&s.down, false)
@@ -89,6 +93,7 @@ func (s *Server) set(field *bool, value bool) {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	down, full := s.down, s.full
+	isProtected := s.appendOnly && !strings.Contains(r.URL.Path, "/locks/")
 	s.mu.Unlock()
 	switch {
 	case down:
@@ -97,6 +102,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, "InvalidAccessKeyId", "The access key does not exist.")
 	case full && r.Method == http.MethodPut:
 		refuse(w, http.StatusInsufficientStorage, "StorageFull", "The storage is full.")
+	case isProtected && r.Method == http.MethodDelete:
+		refuse(w, http.StatusForbidden, "AccessDenied", "Access Denied")
 	default:
 		s.s3.ServeHTTP(w, r)
 	}

@@ -1,0 +1,95 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// BackupProgress is the state of a requested backup. Exactly one of Activity, Backup and Failure is set.
+type BackupProgress struct {
+	Request  int64                  `json:"request,omitempty"` // see object.BackupRequests
+	Activity string                 `json:"activity,omitempty"`
+	Backup   *object.BackupSnapshot `json:"backup,omitempty"`
+	Failure  string                 `json:"failure,omitempty"`
+}
+
+// RequestBackup asks for a backup outside the schedule. It also confirms backups that have vanished or shrunk.
+func RequestBackup(tx *state.Txn, key state.Key) BackupProgress {
+	if why := whyNoRequest(tx, key); why != "" {
+		return BackupProgress{Failure: why}
+	}
+	var request int64
+	updateBackup(tx, key, func(s *object.BackupStatus) {
+		s.Requests.Made++
+		request = s.Requests.Made
+		s.Snapshots = withoutVanished(s)
+		s.Vanished, s.Shrunk = nil, nil
+	})
+	return ProgressOfBackup(tx, key, request)
+}
+
+// whyNoRequest says why a backup cannot start, or returns "".
+func whyNoRequest(r state.Reader, key state.Key) string {
+	backup, exists := state.Get[*object.Backup](r, key)
+	switch {
+	case tables.Backups(r) == nil:
+		return "mainstay.yaml has no spec.backups"
+	case tables.Level(r) < object.RecoveryLevel:
+		return "not all servers support this command yet: upgrade the older ones"
+	case !exists:
+		return "there is no such claim: `mainstay get backups -A` lists them"
+	}
+	runs := &backup.Status.Backup
+	if runs.Next == nil {
+		return cmp.Or(runs.Error, backup.Status.Skipped)
+	}
+	if runs.Failures == 0 {
+		return runs.Error
+	}
+	return ""
+}
+
+// ProgressOfBackup returns how far the backup for a request has come.
+func ProgressOfBackup(r state.Reader, key state.Key, request int64) BackupProgress {
+	progress := BackupProgress{Request: request, Failure: whyNoRequest(r, key)}
+	if progress.Failure != "" {
+		return progress
+	}
+	backup, _ := state.Get[*object.Backup](r, key)
+	status, task := &backup.Status, tables.BackupTask(r, key)
+	switch failure := cmp.Or(status.Backup.Error, status.Skipped); {
+	case status.Requests.Finished < request:
+		progress.Activity = backupActivity(status, task, request)
+	case failure != "":
+		progress.Failure = failure
+	case status.Backup.Snapshot == nil:
+		progress.Failure = "its volume or its repository has changed meanwhile: try again"
+	default:
+		progress.Backup = status.Backup.Snapshot
+	}
+	return progress
+}
+
+// backupActivity describes an unfinished request. task may be nil.
+func backupActivity(status *object.BackupStatus, task *object.VolumeTask, request int64) string {
+	const step = 10 // percent; without a terminal, each change is a line
+	isWaiting := status.Requests.Started < request
+	switch {
+	case isWaiting && task != nil:
+		return fmt.Sprintf("waiting for an earlier task (%s)", task.Spec.Type)
+	case isWaiting:
+		return "waiting to start"
+	case task == nil:
+		return "copying"
+	case task.Spec.Waiting != "":
+		return "waiting: " + task.Spec.Waiting
+	case task.Status.TotalBytes == 0:
+		return "copying on node " + task.Spec.Node
+	}
+	total := FormatBytes(task.Status.TotalBytes)
+	return fmt.Sprintf("copying on node %s: %d%% of %s", task.Spec.Node, task.Percent()/step*step, total)
+}
