@@ -16,7 +16,16 @@ import (
 // backupGrace is how long a backup may take from when it is due. It may have to wait for the others on its node.
 const backupGrace = 6 * time.Hour
 
+// firstBackupGrace is how long the first backup of a volume may take to start.
+const firstBackupGrace = 30 * time.Minute
+
 const (
+	reasonNoBackup           = "NoBackup"
+	reasonBackupImpossible   = "BackupImpossible"
+	reasonBackupsVanished    = "BackupsVanished"
+	reasonBackupShrunk       = "BackupShrunk"
+	reasonBackupTooLarge     = "BackupTooLarge"
+	reasonBackupLive         = "BackupLive"
 	reasonBackupFailed       = "BackupFailed"
 	reasonBackupOverdue      = "BackupOverdue"
 	reasonVerificationFailed = "VerificationFailed"
@@ -40,6 +49,11 @@ func (j *judge) backup(b *object.Backup) verdict {
 	}
 	v := judgeRuns(b, j.now)
 	if !v.State.IsFailing() {
+		overdueAt := v.recheckAt
+		v = j.missingBackup(b)
+		v.recheckAt = earliest(v.recheckAt, overdueAt)
+	}
+	if !v.State.IsFailing() {
 		return v
 	}
 	if cause, ok := j.localCause(b); ok {
@@ -50,11 +64,61 @@ func (j *judge) backup(b *object.Backup) verdict {
 	return v
 }
 
-func judgeRuns(b *object.Backup, now time.Time) verdict {
-	of := "claim " + b.Namespace + "/" + b.Name
-	if b.Namespace == object.ClusterBackupNamespace && b.Name == object.ClusterBackupName {
-		of = "the cluster's own state"
+func ownerOfBackup(b *object.Backup) string {
+	if b.IsOfCluster() {
+		return "the cluster's own state"
 	}
+	return "claim " + b.Namespace + "/" + b.Name
+}
+
+// claimOfBackup returns the claim of a Backup and its volume. volume is nil unless the claim exists and is bound.
+func (j *judge) claimOfBackup(b *object.Backup) (claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
+	if !ok {
+		return nil, nil
+	}
+	return claim, volumes.BoundVolume(j.view, claim)
+}
+
+// missingBackup checks for a claim that has data and no backup, although nothing has failed.
+func (j *judge) missingBackup(b *object.Backup) verdict {
+	claim, volume := j.claimOfBackup(b)
+	if volume == nil || volumes.BackupSkipped(j.view, claim) != "" {
+		return verdict{}
+	}
+	if volumes.DiffersByNode(volume) {
+		text := fmt.Sprintf(`%s is never backed up: %s, or give the claim the annotation %s: "false"`,
+			ownerOfBackup(b), b.Status.Skipped, object.BackupAnnotation)
+		return newAdvisory(RefOf(b), reasonBackupImpossible, text, describeCommand(RefOf(b)))
+	}
+	next := b.Status.Backup.Next
+	if b.LastGood() != nil || b.Status.Skipped != "" || next == nil {
+		return verdict{}
+	}
+	j.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partTasks})
+	if tables.BackupTask(j.view, state.KeyOf(b)) != nil && j.past.reason() != reasonNoBackup {
+		return verdict{} // a large volume takes hours
+	}
+	since := latest(volumes.BoundSince(claim, volume), b.CreationTimestamp.Time)
+	if !next.After(j.now) {
+		since = latest(since, next.Time)
+	}
+	if deadline := since.Add(firstBackupGrace); j.now.Before(deadline) && j.past.reason() != reasonNoBackup {
+		return verdict{recheckAt: deadline}
+	}
+	text := ownerOfBackup(b) + " has no backup, so all its data would be lost with its volume"
+	return newAdvisory(RefOf(b), reasonNoBackup, text, backupCommand("now", b))
+}
+
+func backupCommand(verb string, b *object.Backup) string {
+	if b.IsOfCluster() {
+		return "mainstay backup " + verb + " cluster"
+	}
+	return "mainstay backup " + verb + " " + b.Namespace + "/" + b.Name
+}
+
+func judgeRuns(b *object.Backup, now time.Time) verdict {
+	of := ownerOfBackup(b)
 	failed := func(reason, text, detail string, since *metav1.Time) verdict {
 		v := newAdvisory(RefOf(b), reason, withDetail(text, detail), describeCommand(RefOf(b)))
 		if since != nil {
@@ -85,11 +149,7 @@ func judgeRuns(b *object.Backup, now time.Time) verdict {
 
 // localCause returns the claim or the node that keeps a backup from being made, whatever the target does.
 func (j *judge) localCause(b *object.Backup) (cause Ref, ok bool) {
-	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
-	if !ok {
-		return Ref{}, false
-	}
-	volume := volumes.BoundVolume(j.view, claim)
+	claim, volume := j.claimOfBackup(b)
 	if volume == nil {
 		return Ref{}, false
 	}

@@ -31,6 +31,7 @@ func declare(features ...string) func(*corev1.Node) {
 
 func (s *shop) addBackup(meta metav1.ObjectMeta, failure string) {
 	runs := object.BackupRuns{Next: new(metav1.NewTime(time.Now().Add(time.Hour))), Error: failure}
+	runs.Snapshot = &object.BackupSnapshot{ID: "abc", Time: metav1.Now()}
 	s.create(&object.Backup{ObjectMeta: meta, Status: object.BackupStatus{Backup: runs}})
 }
 

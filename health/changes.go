@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -29,7 +30,7 @@ var (
 	}
 	// otherKinds are read by the checks of other subjects.
 	otherKinds = []string{
-		kindPod, kindEvent, kindSecret, kindSource, kindCluster, kindUserToken,
+		kindPod, kindEvent, kindSecret, kindSource, kindCluster, kindUserToken, kindBudget,
 		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
 	}
 )
@@ -121,8 +122,13 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.subjects[RefOf(o)] = true
 		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
 	case *object.Backup:
-		s.subjects[RefOf(o)], s.subjects[AllBackups] = true, true
-		s.read[Ref{Kind: kindBackup}] = true
+		s.subjects[AllBackups] = true
+		s.addBackupsOf(o)
+	case *corev1.PersistentVolumeClaim:
+		s.subjects[RefOf(o)] = true
+		s.addBackupsOf(o)
+	case *policyv1.PodDisruptionBudget:
+		s.read[Ref{Kind: kindBudget, Namespace: namespace}] = true
 	case *discoveryv1.EndpointSlice:
 		s.subjects[Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}] = true
 	case *corev1.PersistentVolume:
@@ -156,6 +162,14 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.addCluster()
 	default:
 		s.addWorkload(obj)
+	}
+}
+
+// addBackupsOf adds the subjects that read both a claim and its Backup. obj is either.
+func (s *changeSet) addBackupsOf(obj object.Object) {
+	s.read[Ref{Kind: kindBackup}] = true
+	for _, subject := range BackupSubjects(obj.GetNamespace(), obj.GetName()) {
+		s.subjects[subject] = true
 	}
 }
 

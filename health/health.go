@@ -121,6 +121,8 @@ type Check struct {
 	DependsOn []Ref `json:"dependsOn,omitempty"`
 	// ComposeName is the subject's name in its Compose project, such as "service shop/web". Subjects may share it.
 	ComposeName string `json:"composeName,omitempty"`
+	// Claims lists the claims whose data is on a node that is down.
+	Claims []RecoveryPoint `json:"claims,omitempty"`
 }
 
 // Report is the health of everything that one user may read. It is the output of `mainstay health -o json`.
@@ -137,6 +139,8 @@ type Report struct {
 	Stale      bool     `json:"stale,omitempty"`      // no quorum has confirmed the state of the server that responded
 	Namespaces []string `json:"namespaces,omitempty"` // if set, the report covers no other namespace
 	Hidden     []string `json:"hidden,omitempty"`     // the resources that the user may not list
+	// RecoveryPoints says how much each claim would lose with its volume, the worst first. A watch omits it.
+	RecoveryPoints []RecoveryPoint `json:"recoveryPoints,omitempty"`
 }
 
 // Finding is one root cause, with everything that it affects.
@@ -147,7 +151,8 @@ type Finding struct {
 	Reason   string    `json:"reason"` // the reason of the root's Check
 	Since    time.Time `json:"since"`
 	Advisory bool      `json:"advisory,omitempty"` // all of its checks are advisory
-	Cause    string    `json:"cause"`              // Steps, as one sentence
+	Cause    string    `json:"cause"`              // Data, and then Steps as one sentence
+	Data     string    `json:"data,omitempty"`     // the claims on a node that is down, and how to give them up
 	Command  string    `json:"command,omitempty"`  // the next command to run
 	Commit   string    `json:"commit,omitempty"`
 	Log      *Log      `json:"log,omitempty"`
@@ -170,6 +175,8 @@ func (f Filter) allows(r Ref) bool { return f == nil || f(r) }
 // The kinds that have special rules.
 const (
 	kindBackup    = "Backup"
+	kindBudget    = "PodDisruptionBudget"
+	kindVolume    = "PersistentVolume"
 	kindClaim     = "PersistentVolumeClaim"
 	kindCluster   = "Cluster"
 	kindDaemonSet = "DaemonSet"

@@ -40,6 +40,8 @@ type judge struct {
 	templates map[string]templateIndex
 	// routers holds the result of findRouter, once a check has needed it.
 	routers *routers
+	// claimsByNode is the index of claimsOn, once a check has needed it.
+	claimsByNode map[string][]RecoveryPoint
 
 	// watched lists what else the check has read. The check is repeated when any of it changes.
 	watched []Ref
@@ -56,6 +58,8 @@ func (j *judge) judge(subject Ref) verdict {
 		return j.clusterPart(subject)
 	case subject == AllBackups:
 		return j.failingBackups()
+	case subject.Kind == kindBackup && subject.Part != "":
+		return j.backupPart(subject)
 	case subject.Kind == kindNode && subject.Part != "":
 		return j.restic(subject)
 	case subject.Kind == kindJob:

@@ -54,7 +54,7 @@ func (j *judge) node(node *corev1.Node) verdict {
 		return j.nodeInMaintenance(node, reasonDrained, name+" is drained and not Ready")
 	case !object.NodeReady(node):
 		v := newVerdict(subject, Down, reasonNodeNotReady, withDetail(name+" is NotReady", ready.Message), command)
-		v.Since = ready.LastTransitionTime.Time
+		v.Since, v.Claims = ready.LastTransitionTime.Time, j.claimsOn(node)
 		return v
 	}
 	if problem := firstProblem(node, nodeProblems); problem != nil {

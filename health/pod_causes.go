@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -70,7 +71,23 @@ func (j *judge) explainUnscheduled(pod *corev1.Pod, step Step) (steps []Step, de
 	if node := j.onlyNodeFor(pod); node != nil && rejects(node, pod) {
 		return []Step{pending}, []Ref{RefOf(node)}
 	}
-	return []Step{step}, append(claimsOf(pod), j.stalledPools()...)
+	return []Step{step}, slices.Concat(claimsOf(pod), j.stalledPools(), j.failedNodesFor(pod))
+}
+
+// failedNodesFor returns the nodes whose failure may have left no room for a Pod. That is not the cause in a rollout.
+func (j *judge) failedNodesFor(pod *corev1.Pod) (nodes []Ref) {
+	if !j.past.complete {
+		return nil
+	}
+	j.watch(Ref{Kind: kindNode})
+	selector := labels.SelectorFromValidatedSet(pod.Spec.NodeSelector)
+	for node := range state.List[*corev1.Node](j.view, "") {
+		hasFailed := len(node.Status.Conditions) > 0 && !object.NodeReady(node) && !node.Spec.Unschedulable
+		if hasFailed && !isOutOfService(node) && selector.Matches(labels.Set(node.Labels)) {
+			nodes = append(nodes, RefOf(node))
+		}
+	}
+	return nodes
 }
 
 // whyVolumeStays completes a sentence about a local volume that a drain does not move. Otherwise it returns "".

@@ -151,6 +151,9 @@ func (c *Checks) causeOf(check *Check, visible Filter) *Check {
 // explains reports whether the problem of a dependency can be the cause of a check. A warning, such as a volume that is
 // nearly full, explains no failure of a workload.
 func explains(cause, check *Check) bool {
+	if check.Subject.Kind == kindServer {
+		return cause.State == Down
+	}
 	if check.Subject.Host != "" || check.Subject.Kind == kindService || check.Subject.Kind == kindBackup {
 		return true
 	}
@@ -249,6 +252,10 @@ func newFinding(path []*Check, visible Filter) Finding {
 		}
 	}
 	f.Cause = strings.Join(texts, " → ")
+	f.Data = describeClaims(root, visible)
+	if f.Data != "" {
+		f.Cause = f.Data + ". " + f.Cause
+	}
 	return f
 }
 

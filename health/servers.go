@@ -2,7 +2,14 @@ package health
 
 import (
 	"fmt"
+	"net"
+	"slices"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const (
@@ -22,8 +29,28 @@ const (
 // Server is what the leader knows about one server.
 type Server struct {
 	Name        string
+	Node        string // see NodeOfServer
 	Unreachable bool
 	DiskProblem string // why it cannot write, or ""
+}
+
+// NodeOfServer returns the node that runs on the machine of a server, or "". They have the same name or address.
+func NodeOfServer(view state.Reader, name string) string {
+	names := []string{name}
+	if server, ok := state.Get[*object.Server](view, state.Key{Name: name}); ok {
+		for _, address := range []string{server.Spec.Address, server.Spec.Endpoint} {
+			if host, _, err := net.SplitHostPort(address); err == nil {
+				names = append(names, host)
+			}
+		}
+	}
+	isShared := func(a corev1.NodeAddress) bool { return slices.Contains(names, a.Address) }
+	for node := range state.List[*corev1.Node](view, "") {
+		if slices.Contains(names, node.Name) || slices.ContainsFunc(node.Status.Addresses, isShared) {
+			return node.Name
+		}
+	}
+	return ""
 }
 
 // JudgeServers checks the servers of a cluster that has a leader.
@@ -38,6 +65,9 @@ func JudgeServers(servers []Server) (checks []Check) {
 		}
 		v := newAdvisory(subject, reason, text, "mainstay server list")
 		v.State = Down
+		if s.Unreachable && s.Node != "" {
+			v.DependsOn = []Ref{{Kind: kindNode, Name: s.Node}}
+		}
 		checks = append(checks, v.Check)
 	}
 	return checks

@@ -41,8 +41,10 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request) error {
 	if request.IsTrue(r.URL.Query().Get("watch")) {
 		return h.watch(w, r, scope, first)
 	}
+	report := first.report(scope)
+	report.RecoveryPoints = health.RecoveryPoints(h.Replica.Store.View(), scope.namespace, scope.visible)
 	return respond.Compressed(w, r, func(w http.ResponseWriter) error {
-		respond.JSON(w, http.StatusOK, first.report(scope))
+		respond.JSON(w, http.StatusOK, report)
 		return nil
 	})
 }

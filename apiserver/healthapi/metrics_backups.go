@@ -10,7 +10,7 @@ import (
 
 var (
 	backupTimeDesc = prometheus.NewDesc("mainstay_backup_last_success_timestamp_seconds",
-		"Time of a claim's last good backup, or 0. Only claims that are backed up, if the caller may list Backups.",
+		"Time of the backup that a claim would get, or 0. Only backed-up claims, if the caller may list Backups.",
 		[]string{"namespace", "persistentvolumeclaim"}, nil)
 	verifiedTimeDesc = prometheus.NewDesc("mainstay_backup_last_verified_timestamp_seconds",
 		"Time of a claim's last backup that was read back, or 0.",

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +17,7 @@ type Backup struct {
 	Verified    time.Time          `json:"verified,omitzero"` // the time of the last one that was read back
 	Consistency object.Consistency `json:"consistency,omitempty"`
 	Bytes       int64              `json:"bytes,omitempty"`
+	DumpBytes   int64              `json:"dumpBytes,omitempty"`
 	Skipped     string             `json:"skipped,omitempty"`
 }
 
@@ -31,7 +33,9 @@ type Transfer struct {
 func (v *Viewer) addBackupAndTransfer(volume *Volume) {
 	if b, ok := get[*object.Backup](v, volume.Namespace, volume.Name); ok {
 		volume.Backup = backupOf(b)
-		volume.inherit(v.itemOf(health.RefOf(b)))
+		for _, subject := range slices.Backward(health.BackupSubjects(b.Namespace, b.Name)) {
+			volume.inherit(v.itemOf(subject))
+		}
 	}
 	name := object.VolumeTaskName(object.TaskMove, volume.Name)
 	if task, ok := get[*object.VolumeTask](v, volume.Namespace, name); ok {
@@ -55,7 +59,7 @@ func (volume *Volume) inherit(other Item) {
 func backupOf(b *object.Backup) *Backup {
 	summary := &Backup{Skipped: b.Status.Skipped}
 	if last := b.LastGood(); last != nil {
-		summary.Last = last.Time.Time
+		summary.Last, summary.DumpBytes = last.Time.Time, last.DumpBytes
 		summary.Consistency, summary.Bytes = last.Consistency, last.Bytes
 	}
 	if verified := b.Status.Verify.Snapshot; verified != nil {

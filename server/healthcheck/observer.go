@@ -121,6 +121,7 @@ func (o *Observer) observeServers(ctx context.Context) {
 			}
 			silentSince[s.ID] = since
 			wasReported := slices.ContainsFunc(reported, func(c health.Check) bool { return c.Subject.Name == s.ID })
+			server.Node = health.NodeOfServer(o.peers.Store.View(), s.ID)
 			server.Unreachable = wasReported || time.Since(since) >= unreachableAfter
 		}
 		servers = append(servers, server)

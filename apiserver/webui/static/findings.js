@@ -12,6 +12,7 @@ export function findingCard(state, finding) {
       h('h3', {}, symptom ? stepText(symptom) : finding.cause),
       h('a', {class: 'when', href: link('finding', finding.id)},
         badge(finding.state), ' ', timeSince(finding.since))),
+    finding.data && h('p', {class: 'cause'}, finding.data),
     causes.length > 0 && h('ol', {class: 'chain', 'aria-label': 'Causes'},
       withoutServices(causes).map(step => h('li', {}, stepText(step)))),
     alsoAffected(state, finding),

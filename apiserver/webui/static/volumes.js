@@ -1,6 +1,6 @@
 // Volumes and their use.
 import {h} from './dom.js';
-import {formatBytes, link, metaLine, nameOf, note, objectLink, timeAgo, toneOf, withQuery} from './components.js';
+import {formatBytes, link, metaLine, nameOf, note, objectLink, timeUntil, toneOf, withQuery} from './components.js';
 import {views} from './frame.js';
 import {appLink, listHeader, subjectCell, table} from './tables.js';
 
@@ -25,9 +25,10 @@ const volumeUsers = ({namespace, pods}) => [
 
 // volumeBackup shows the last good backup, and the last one that was read back.
 const volumeBackup = ({backup}) => backup && [
-  backup.last ? h('div', {}, timeAgo(backup.last)) : !backup.skipped && h('div', {}, 'None yet'),
-  backup.last && metaLine(formatBytes(backup.bytes ?? 0), backup.consistency),
-  backup.last && metaLine(backup.verified ? ['verified: ', timeAgo(backup.verified)] : 'not verified yet'),
+  backup.last ? h('div', {}, timeUntil(backup.last)) : !backup.skipped && h('div', {}, 'None yet'),
+  backup.last && metaLine(formatBytes(backup.bytes ?? 0),
+    backup.dumpBytes && `dump: ${formatBytes(backup.dumpBytes)}`, backup.consistency),
+  backup.last && metaLine(backup.verified ? ['verified: ', timeUntil(backup.verified)] : 'not verified yet'),
   backup.skipped && metaLine(`Skipped: ${backup.skipped}`),
 ];
 
