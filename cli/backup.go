@@ -16,17 +16,20 @@ func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "backup",
 		GroupID: GroupGit,
-		Short:   "Print what restic needs to open a backup",
-		Long: `Print what restic needs to open the backups of a claim, or of the cluster itself. These commands read a
-clone of the repository, and need no cluster. To list the backups, run "mainstay get backups".
+		Short:   "Make and list backups, and open them with restic",
+		Long: `Make and list the backups of a claim, or of the cluster itself. "password" and "repository" print what
+restic needs to open them. These two read a clone of the repository, and need no cluster.
 A volume of a Compose project is PROJECT/VOLUME.`,
-		Example: `  export RESTIC_REPOSITORY=$(mainstay backup repository shop/data)
+		Example: `  mainstay backup now shop/data
+  mainstay backup list shop/data
+
+  export RESTIC_REPOSITORY=$(mainstay backup repository shop/data)
   export RESTIC_PASSWORD=$(mainstay backup password shop/data --key-file ~/mainstay.key)
   restic snapshots`,
 		Args: NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(backupPasswordCommand(), backupRepositoryCommand())
+	cmd.AddCommand(backupListCommand(), backupPasswordCommand(), backupRepositoryCommand())
 	return cmd
 }
 

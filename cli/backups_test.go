@@ -81,3 +81,21 @@ func TestCustomResourcesKeepTheNameBackups(t *testing.T) {
 		"describe backup.mainstay.dev/data": "4f2a91c0",
 	})
 }
+
+func TestRestorableBackupIsShownAsTheLastOne(t *testing.T) {
+	b := backupOfData()
+	good := &b.Status.Snapshots[1]
+	good.Dump, good.DumpBytes = "d0d0d0d0", 2048
+	good.Time.Time = time.Now().Add(30*24*time.Hour + 12*time.Hour)
+	b.Status.Restorable = good
+	c := startCluster(t, append(clusterWithData(&object.BackupsSpec{Repository: "/b"}), b)...)
+	checkOutputs(t, c.run, map[string]string{
+		"get backups":                      "data in 30d Live+Dump 1Gi+2Ki",
+		"describe backup data":             "Restore-Volume: default/data@9be01d77",
+		"status":                           "default/data: in 30d (1 GiB and a dump of 2 KiB, Live)",
+		"health":                           "oldest first: default/data (in 30d)",
+		"backup list":                      "in 30d 1 GiB d0d0d0d0 (2 KiB) Live current",
+		"backup list default/data -o json": `"claim": "default/data", "id": "4f2a91c0"`,
+		"backup list default/other":        "No backups of default/other found",
+	})
+}

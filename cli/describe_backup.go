@@ -36,19 +36,21 @@ func (d *description) backup(b *object.Backup) (string, error) {
 	for _, s := range b.Status.Snapshots {
 		rows = append(rows, []string{
 			oneLine(s.ID), s.Time.UTC().Format(time.RFC3339), volumes.FormatBytes(s.Bytes),
-			oneLine(orDash(string(s.Consistency))), oneLine(orDash(s.Dump)), oneLine(orDash(s.History)),
+			oneLine(orDash(string(s.Consistency))), dumpText(s), oneLine(orDash(s.History)),
 		})
 	}
 	err := d.table("Snapshots", rows)
-	if b.Namespace != object.ClusterBackupNamespace || b.Name != object.ClusterBackupName {
-		fmt.Fprintf(d, "To restore the newest one, put this line into a commit message:\n  Restore-Volume: %s/%s@%s\n",
-			b.Namespace, b.Name, oneLine(b.Status.Snapshots[0].ID))
+	if last := b.LastGood(); last != nil && !b.IsOfCluster() {
+		fmt.Fprintln(d, "To restore the last backup, put this line into a commit message:")
+		fmt.Fprintf(d, "  Restore-Volume: %s/%s@%s\n", b.Namespace, b.Name, oneLine(last.ID))
 	}
 	return d.String(), err
 }
 
 func (d *description) backupRuns(label string, runs *object.BackupRuns) {
 	switch {
+	case runs.Skipped != "":
+		d.row(label, "%s", runs.Skipped)
 	case runs.LastSuccess == nil:
 		d.row(label, "has not succeeded yet")
 	case runs.Snapshot == nil:

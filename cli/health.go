@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // shownFindings is how many findings `health` prints. With their details, they fill a screen.
@@ -66,6 +67,7 @@ func (o *healthOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	if o.watch {
+		report.RecoveryPoints = nil // as in the reports that follow
 		w := &healthWatch{client: c, options: o, out: cmd.OutOrStdout(), errOut: cmd.ErrOrStderr()}
 		return w.run(cmd.Context(), report)
 	}
@@ -90,7 +92,23 @@ func printHealth(w io.Writer, report health.Report, now time.Time) error {
 		p.finding(f)
 	}
 	p.moreFindings(active[len(shown):], "mainstay health -o json")
+	p.recoveryPoints(report.RecoveryPoints)
 	p.suspended(suspended)
 	p.limits(report)
 	return p.err
+}
+
+// recoveryPoints prints how much the claims with the oldest backups would lose with their volumes.
+func (p *statusPrinter) recoveryPoints(points []health.RecoveryPoint) {
+	var claims []string
+	for _, point := range points {
+		age := "none"
+		if point.Backup != "" {
+			age = ago(point.Time, p.now)
+		}
+		claims = append(claims, point.Namespace+"/"+point.Claim+" ("+age+")")
+	}
+	if len(claims) > 0 {
+		p.note("Last restorable backups, oldest first: " + object.FirstFew(claims))
+	}
 }

@@ -34,6 +34,7 @@ type ClaimBackup struct {
 	LastVerified *metav1.Time       `json:"lastVerified,omitempty"` // the time of the last one that was read back
 	Consistency  object.Consistency `json:"consistency,omitempty"`
 	Bytes        int64              `json:"bytes,omitempty"`
+	DumpBytes    int64              `json:"dumpBytes,omitempty"`
 	Problem      string             `json:"problem,omitempty"`
 	Skipped      string             `json:"skipped,omitempty"` // why it is not backed up, although nothing has failed
 }
@@ -94,7 +95,7 @@ func (in *statusInput) backupSummary() *BackupSummary {
 	s := &BackupSummary{Configured: true}
 	for _, b := range in.backups {
 		switch summary := claimBackupOf(b); {
-		case b.Namespace == object.ClusterBackupNamespace && b.Name == object.ClusterBackupName:
+		case b.IsOfCluster():
 			s.Cluster = &summary
 		case exists[summary.Claim]:
 			s.Claims = append(s.Claims, summary)
@@ -106,7 +107,7 @@ func (in *statusInput) backupSummary() *BackupSummary {
 func claimBackupOf(b *object.Backup) ClaimBackup {
 	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Problem: b.Problem(), Skipped: b.Status.Skipped}
 	if last := b.LastGood(); last != nil {
-		c.LastBackup = &last.Time
+		c.LastBackup, c.DumpBytes = &last.Time, last.DumpBytes
 		c.Consistency, c.Bytes = last.Consistency, last.Bytes
 	}
 	if verified := b.Status.Verify.Snapshot; verified != nil {
@@ -185,7 +186,7 @@ func backupText(c ClaimBackup, now time.Time) string {
 		verified = "last verified backup " + ago(c.LastVerified.Time, now)
 	}
 	return fmt.Sprintf("%s (%s, %s) · %s",
-		ago(c.LastBackup.Time, now), volumes.FormatBytes(c.Bytes), c.Consistency, verified)
+		ago(c.LastBackup.Time, now), volumes.FormatBackupSize(c.Bytes, c.DumpBytes), c.Consistency, verified)
 }
 
 // transfers returns a row for each transfer that no printed finding describes.

@@ -28,17 +28,22 @@ var managementSummaries = map[string]string{
 func linuxOnlyStubs() []*cobra.Command {
 	var stubs []*cobra.Command
 	for _, name := range slices.Sorted(maps.Keys(managementSummaries)) {
-		stubs = append(stubs, &cobra.Command{
-			Use:                name,
-			GroupID:            cli.GroupManagement,
-			Short:              managementSummaries[name] + " (Linux only)",
-			Args:               cobra.ArbitraryArgs,
-			FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
-			PersistentPreRun:   func(*cobra.Command, []string) {}, // skips --config: stubs lack its flags
-			RunE: func(cmd *cobra.Command, _ []string) error {
-				return fmt.Errorf("`%s` requires Linux: run it on a server or node of the cluster", cmd.CommandPath())
-			},
-		})
+		stub := linuxOnlyStub(name, managementSummaries[name])
+		stub.GroupID = cli.GroupManagement
+		stubs = append(stubs, stub)
 	}
 	return stubs
+}
+
+func linuxOnlyStub(name, summary string) *cobra.Command {
+	return &cobra.Command{
+		Use:                name,
+		Short:              summary + " (Linux only)",
+		Args:               cobra.ArbitraryArgs,
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
+		PersistentPreRun:   func(*cobra.Command, []string) {}, // skips --config: stubs lack its flags
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return fmt.Errorf("`%s` requires Linux: run it on a server or node of the cluster", cmd.CommandPath())
+		},
+	}
 }

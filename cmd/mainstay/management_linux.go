@@ -1,6 +1,11 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/server/admin"
+)
 
 // managementCommands returns the commands that run and administer servers and nodes.
 func managementCommands() []*cobra.Command {
@@ -8,4 +13,11 @@ func managementCommands() []*cobra.Command {
 		upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(), resetCommand(),
 		userCommand(), alertsCommand(), routerCommand(),
 	}
+}
+
+func backupNowCommand() *cobra.Command {
+	var client admin.Client
+	cmd := cli.BackupNowCommand(&client)
+	addAdminFlags(cmd.Flags(), &client)
+	return cmd
 }

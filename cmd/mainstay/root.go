@@ -44,5 +44,7 @@ Exit codes:
 	cli.AddConfigFlag(cmd)
 	cmd.AddCommand(management...)
 	cmd.AddCommand(cli.Commands()...)
+	backup, _, _ := cmd.Find([]string{"backup"}) // it is one of the client commands
+	backup.AddCommand(backupNowCommand())
 	return cmd
 }

@@ -65,6 +65,7 @@ func New(p *peers.Peers, parts Parts) *Server {
 	peers.Handle(p, requestCreateUser, s.Users.Create)
 	peers.Handle(p, requestRevokeUser, s.Users.Revoke)
 	peers.Handle(p, requestTestAlerts, s.Alerts.Test)
+	peers.Handle(p, requestBackup, s.storeBackupRequest)
 	return s
 }
 
@@ -110,6 +111,8 @@ func (s *Server) handler() http.Handler {
 	mux.HandleFunc("POST /session-token", s.createSessionToken)
 	mux.HandleFunc("GET /alerts", s.listAlerts)
 	mux.HandleFunc("POST /alerts/test", s.testAlerts)
+	mux.HandleFunc("POST /backups/{namespace}/{claim}", s.handleBackupRequest)
+	mux.HandleFunc("GET /backups/{namespace}/{claim}/{request}", s.sendBackupProgress)
 	mux.HandleFunc("GET /snapshot", s.sendBackup)
 	mux.HandleFunc("GET /profile", sendProfile)
 	mux.HandleFunc("GET /servers", s.listServers)

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/server/peers"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+const requestBackup = "backup"
+
+// RequestBackup asks for a backup of a claim.
+func (c Client) RequestBackup(ctx context.Context, namespace, claim string) (p volumes.BackupProgress, err error) {
+	err = c.call(ctx, http.MethodPost, "/backups/"+namespace+"/"+claim, nil, &p)
+	return p, err
+}
+
+// BackupProgress returns how far a requested backup has come.
+func (c Client) BackupProgress(
+	ctx context.Context, namespace, claim string, request int64,
+) (p volumes.BackupProgress, err error) {
+	err = c.call(ctx, http.MethodGet, fmt.Sprintf("/backups/%s/%s/%d", namespace, claim, request), nil, &p)
+	return p, err
+}
+
+func claimInPath(r *http.Request) state.Key {
+	return state.Key{Namespace: r.PathValue("namespace"), Name: r.PathValue("claim")}
+}
+
+func (s *Server) handleBackupRequest(w http.ResponseWriter, r *http.Request) {
+	claim := claimInPath(r)
+	s.Log.Info("backup requested through the admin socket", "claim", claim.String())
+	progress, err := peers.RunOnLeader(r.Context(), s.Peers, requestBackup, claim, s.storeBackupRequest)
+	respond(w, progress, err)
+}
+
+// storeBackupRequest must run on the leader.
+func (s *Server) storeBackupRequest(ctx context.Context, claim state.Key) (p volumes.BackupProgress, err error) {
+	_, err = s.Store.Update(ctx, func(tx *state.Txn) error {
+		p = volumes.RequestBackup(tx, claim)
+		return nil
+	})
+	return p, err
+}
+
+// sendBackupProgress outlasts an election, as the backup does. Without a quorum, it fails before the client gives up.
+func (s *Server) sendBackupProgress(w http.ResponseWriter, r *http.Request) {
+	request, err := strconv.ParseInt(r.PathValue("request"), 10, 64)
+	if err != nil {
+		respond(w, nil, fmt.Errorf("decode the request: %w", err))
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout*2/3)
+	defer cancel()
+	for err := s.ReadIndex(ctx); err != nil; err = s.ReadIndex(ctx) {
+		if !backoff.Sleep(ctx, time.Second) {
+			respond(w, nil, fmt.Errorf("cannot follow the backup without a quorum: %w", err))
+			return
+		}
+	}
+	respond(w, volumes.ProgressOfBackup(s.Store.View(), claimInPath(r), request), nil)
+}
