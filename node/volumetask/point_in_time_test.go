@@ -95,6 +95,7 @@ func TestP15StagedCopyInDoubtIsGivenUp(t *testing.T) {
 		errNoRoom:         func(r *instantRig) { r.rt.setFreePercent(16) },
 		os.ErrPermission:  func(r *instantRig) { r.on["Freeze"] = func() error { return os.ErrPermission } },
 		runtime.ErrThawed: func(r *instantRig) { r.on["Thaw"] = func() error { return runtime.ErrThawed } },
+		errInsideSource:   func(r *instantRig) { r.rt.SetVolumeDir(r.source) },
 		errOtherNodes: func(r *instantRig) {
 			task := nodeproto.VolumeTaskResponse{OnlyNode: true}
 			r.job.Volume.Spec.NodeAffinity = nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -27,10 +28,11 @@ const (
 
 // Why there can be no staged copy. Users see these as the reason of a Live backup.
 var (
-	errNoRoom      = errors.New("the node's disk has no room for a temporary copy of the volume")
-	errTooBusy     = fmt.Errorf("comparing the files that keep changing would freeze the Pods for over %s", maxFreeze)
-	errOtherNodes  = errors.New("the volume may be in use on other nodes, where this one cannot freeze Pods")
-	errOtherWriter = errors.New("something other than the claim's Pods writes to the volume")
+	errNoRoom       = errors.New("the node's disk has no room for a temporary copy of the volume")
+	errTooBusy      = fmt.Errorf("comparing the files that keep changing would freeze the Pods for over %s", maxFreeze)
+	errOtherNodes   = errors.New("the volume may be in use on other nodes, where this one cannot freeze Pods")
+	errInsideSource = errors.New("the volume contains the node's data directory, where its copy would be")
+	errOtherWriter  = errors.New("something other than the claim's Pods writes to the volume")
 )
 
 // stagedCopy is a point-in-time copy of a volume on a file system without snapshots. It is made in passes while the
@@ -66,7 +68,7 @@ func (j *Job) stageCopy(ctx context.Context, source string) (*stagedCopy, error)
 	if err != nil {
 		return nil, fmt.Errorf("create a temporary copy: %w", err)
 	}
-	err = c.checkRoom(size)
+	err = cmp.Or(c.checkOutsideSource(), c.checkRoom(size))
 	if err == nil {
 		_, err = c.pass(ctx, j.Progress, func() {})
 	}
@@ -87,6 +89,16 @@ func (j *Job) checkOnlyNode(ctx context.Context) error {
 		return errOtherNodes
 	}
 	return nil
+}
+
+// checkOutsideSource keeps the copy of a hostPath such as /var/lib from copying itself.
+func (c *stagedCopy) checkOutsideSource() error {
+	dir, err := filepath.EvalSymlinks(c.scratch.Dir)
+	source, _ := filepath.EvalSymlinks(c.source) // the first pass reports an error
+	if below, _ := filepath.Rel(source, dir); err == nil && filepath.IsLocal(below) {
+		return errInsideSource
+	}
+	return err
 }
 
 func (c *stagedCopy) remove() {
