@@ -35,6 +35,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need restic restic
 	need ssh openssh-client
 	need rsync rsync
+	need sqlite3 sqlite3
 	need docker-compose docker-compose
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
 	need vde_switch vde-switch

@@ -53,7 +53,7 @@ func TestP13DatabaseMovesAndOutlivesAllHosts(t *testing.T) {
 }
 
 // newBackupFleet starts a server that makes backups, without nodes.
-func newBackupFleet(t *testing.T, startTarget func(*fleet) (string, map[string][]byte)) *backupFleet {
+func newBackupFleet(t testing.TB, startTarget func(*fleet) (string, map[string][]byte)) *backupFleet {
 	f := &backupFleet{fleet: newServer(t, defaultSettings())}
 	f.key = filepath.Join(t.TempDir(), "mainstay.key")
 	target, credentials := startTarget(f.fleet)
@@ -134,7 +134,7 @@ func (f *fleet) checkMoved(t testing.TB, from, to *fleetNode) {
 	}
 }
 
-func (f *fleet) setSchedule(t *testing.T, from, to string) {
+func (f *fleet) setSchedule(t testing.TB, from, to string) {
 	t.Helper()
 	settings, err := os.ReadFile(filepath.Join(f.repo, "mainstay.yaml"))
 	if err != nil {

@@ -95,7 +95,7 @@ func TestP11EncryptedPasswordReachesOnlyItsPod(t *testing.T) {
 }
 
 // inRepository runs a mainstay command in the worktree, and returns all that it prints.
-func (c *cluster) inRepository(t *testing.T, input string, args ...string) string {
+func (c *cluster) inRepository(t testing.TB, input string, args ...string) string {
 	t.Helper()
 	cmd := c.host.Command(t.Context(), c.bin, args...)
 	cmd.Dir, cmd.Stdin = c.repo, strings.NewReader(input)

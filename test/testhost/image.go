@@ -18,6 +18,16 @@ func (h *Host) BusyboxImage(t testing.TB, names ...string) {
 	h.importImage(t, busybox(t), names, "ENV PATH=/bin", `CMD ["sh"]`)
 }
 
+// SQLiteImage is like BusyboxImage, and adds this machine's sqlite3.
+func (h *Host) SQLiteImage(t testing.TB, names ...string) {
+	t.Helper()
+	require(t, map[string]string{"sqlite3": "sqlite3"})
+	path, err := exec.LookPath("sqlite3")
+	must(t, err)
+	files := append(busybox(t), file{name: "bin/sqlite3", content: read(t, path)})
+	h.importImage(t, append(files, libraries(t, path)...), names, "ENV PATH=/bin")
+}
+
 // busybox returns the files of an image with busybox and links to all its programs.
 func busybox(t testing.TB) []file {
 	t.Helper()
