@@ -125,6 +125,7 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.subjects[AllBackups] = true
 		s.addBackupsOf(o)
 	case *corev1.PersistentVolumeClaim:
+		s.subjects[dataOf(RefOf(o))] = true
 		s.subjects[RefOf(o)] = true
 		s.addBackupsOf(o)
 	case *policyv1.PodDisruptionBudget:
@@ -133,7 +134,8 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.subjects[Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}] = true
 	case *corev1.PersistentVolume:
 		if claim := o.Spec.ClaimRef; claim != nil {
-			s.subjects[Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name}] = true
+			subject := Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name}
+			s.subjects[subject], s.subjects[dataOf(subject)] = true, true
 		}
 	case *corev1.Event:
 		if o.Reason == eventUnhealthy {

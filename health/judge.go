@@ -62,6 +62,8 @@ func (j *judge) judge(subject Ref) verdict {
 		return j.backupPart(subject)
 	case subject.Kind == kindNode && subject.Part != "":
 		return j.restic(subject)
+	case subject.Kind == kindClaim && subject == dataOf(subject):
+		return j.dataLoss(subject)
 	case subject.Kind == kindJob:
 		return j.job(subject)
 	case subject.Kind == kindUserToken:

@@ -64,9 +64,12 @@ func (j *judge) lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.Persis
 		return claimCheck(c, Down, reasonVolumeMissing, "has lost its volume "+c.Spec.VolumeName)
 	}
 	check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
-	const format = "volume %s is gone from node %s: copy it back, or discard it with the line " +
-		"\"Delete-Volume: %s/%s\" in a commit message"
-	text := fmt.Sprintf(format, volume.Name, object.VolumeNode(volume), c.Namespace, c.Name)
+	remedy := fmt.Sprintf(`discard it with the line "Delete-Volume: %s"`, state.KeyOf(c))
+	if volumes.IsLocal(volume) && volumes.BackupSkipped(j.view, c) == "" {
+		remedy = fmt.Sprintf(`go back to the last backup with the line "Restore-Volume: %s@latest"`, state.KeyOf(c))
+	}
+	const format = "volume %s is gone from node %s: mount its disk, copy it back, or %s in a commit message"
+	text := fmt.Sprintf(format, volume.Name, object.VolumeNode(volume), remedy)
 	check.Steps = append(check.Steps, Step{Ref: RefOf(volume), Text: text})
 	return check
 }

@@ -117,6 +117,7 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 	a.prePuller.setWanted(resp.Pull)
 	a.setTasks(resp.Tasks) // first, so that a cancelled task cannot publish a volume after it has been erased
 	a.volumes.setRequests(resp.Erase, resp.Grow)
+	a.volumes.setLineage(resp.Lineage)
 	a.releaseWorkers()
 	return resp.Version, nil
 }

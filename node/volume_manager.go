@@ -35,6 +35,7 @@ type volumeManager struct {
 	mu      sync.Mutex
 	toErase []string                     // volumes to erase, from the last poll; guarded by mu
 	toGrow  map[string]resource.Quantity // target capacity by volume, from the last poll; guarded by mu
+	lineage []corev1.PersistentVolume    // from the last poll; guarded by mu
 	present []string                     // the volumes last passed to reportAll, sorted; initially nil; guarded by mu
 	relists int                          // how often relist has begun; guarded by mu
 	wake    chan struct{}                // capacity 1: a request arrived, or a container mounted a volume
@@ -175,13 +176,13 @@ func (m *volumeManager) checkVolumes(ctx context.Context) (recheck bool) {
 		m.reportNames(relists, volumes)
 	}
 	if len(volumes) > 0 {
-		err = errors.Join(err, m.rt.ProtectVolumes(ctx))
+		err = errors.Join(err, m.rt.ProtectVolumes(ctx), m.storeLineage(ctx, volumes))
 	}
 	if err != nil && !m.failing && ctx.Err() == nil {
 		m.log.Warn("cannot check some volumes of this node", "err", err)
 	}
 	m.failing = err != nil
-	return len(m.reported) > 0 || m.failing
+	return len(m.reported) > 0 || m.failing || len(m.lastLineage()) > 0 // a missing disk may be mounted
 }
 
 // relist reports the volumes after one was published. No list that was read before the call is reported after it.

@@ -34,11 +34,17 @@ type Transfer struct {
 	ComposeName string `json:"composeName,omitempty"`
 }
 
+// LossAccepted is the Type of a Transfer in which a claim keeps its volume, and a commit accepts what that lacks.
+const LossAccepted object.TaskType = "AcceptDataLoss"
+
+const lossAcceptedText = "keeps its present data, and its loss is no longer reported"
+
 // RestoredBackup describes the backup that a Transfer restores.
 type RestoredBackup struct {
 	ID         string    `json:"id"`
 	Time       time.Time `json:"time"`
-	AgeSeconds int64     `json:"ageSeconds"` // when the plan was computed
+	AgeSeconds int64     `json:"ageSeconds"`         // when the plan was computed
+	IsFuture   bool      `json:"isFuture,omitempty"` // the clock of its node was ahead
 	Bytes      int64     `json:"bytes,omitempty"`
 }
 
@@ -51,6 +57,8 @@ func (t *Transfer) Describe() string {
 		return t.describeObstacle() + ": " + t.Obstacle
 	}
 	switch t.Type {
+	case LossAccepted:
+		return lossAcceptedText
 	case object.TaskMove:
 		return fmt.Sprintf("moves from node %s to node %s (%s)", t.FromNode, t.ToNode, t.size())
 	case object.TaskClone:
@@ -100,6 +108,9 @@ func (t *Transfer) describeBackup() string {
 		return "a backup" + of + ", if the repository has one; the cluster knows none that matches"
 	}
 	details := duration.HumanDuration(time.Duration(b.AgeSeconds)*time.Second) + " old"
+	if b.IsFuture {
+		details = "dated in the future"
+	}
 	if b.Bytes > 0 {
 		details += ", " + volumes.FormatBytes(b.Bytes)
 	}
@@ -124,6 +135,7 @@ func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
 		object.TaskClone:   "is cloned from another claim",
 		object.TaskRebind:  "takes over an existing volume",
 		object.TaskRestore: "is restored from a backup",
+		LossAccepted:       lossAcceptedText,
 	}[t.Type]
 	if t.Obstacle != "" {
 		summary = "needs another volume, but cannot get it"
@@ -137,5 +149,7 @@ func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
 	if t.Undo != "" {
 		details += "; to undo that, commit " + t.Undo
 	}
-	r.warn(wildcardScope, "%s %s %s", noun, t.Name(), details)
+	if details != summary {
+		r.warn(wildcardScope, "%s %s %s", noun, t.Name(), details)
+	}
 }

@@ -68,6 +68,10 @@ func (p *Plan) startTransfers(tx *state.Txn, commit string, now time.Time) {
 	})
 	for i := range p.transfers {
 		request := &p.transfers[i]
+		if request.accepts {
+			acceptDataLosses(tx, request.claim)
+			continue
+		}
 		if claim := volumes.BoundClaim(tx, request.spec.Volume); claim != nil && state.KeyOf(claim) == request.claim {
 			if task := tables.Transfer(tx, request.claim); task != nil && task.Spec.Commit != "" {
 				volumes.CancelTask(tx, task, now) // The claim is to keep its volume.
@@ -78,6 +82,17 @@ func (p *Plan) startTransfers(tx *state.Txn, commit string, now time.Time) {
 		spec := request.spec
 		spec.Commit = cmp.Or(commit, "planned")
 		volumes.StartTask(tx, request.claim.Namespace, spec, now)
+	}
+}
+
+// acceptDataLosses accepts the losses of one claim, or with the zero Key those of all.
+func acceptDataLosses(tx *state.Txn, key state.Key) {
+	if key.Name != "" {
+		volumes.AcceptDataLosses(tx, key)
+		return
+	}
+	for _, claim := range slices.Collect(state.List[*corev1.PersistentVolumeClaim](tx, "")) {
+		volumes.AcceptDataLosses(tx, state.KeyOf(claim))
 	}
 }
 
@@ -94,6 +109,13 @@ func (q *requestChecker) check(line string) (*transferRequest, error) {
 		return nil, err
 	}
 	t.resolve(q.r, q.desired)
+	request := &transferRequest{transferTrailer: t, line: line}
+	if t.accepts {
+		if t.claim.Name != "" && volumes.LastVolume(q.r, t.claim) == nil {
+			return nil, fmt.Errorf("%s has no data: copy the line from `mainstay health`", q.title(t.claim))
+		}
+		return request, nil
+	}
 	for _, key := range []state.Key{t.claim, t.from} {
 		if key.Name != "" && slices.Contains(q.named, key.String()) {
 			return nil, fmt.Errorf("another line also names %s: remove one", q.title(key))
@@ -109,7 +131,6 @@ func (q *requestChecker) check(line string) (*transferRequest, error) {
 	case claim == nil:
 		return nil, fmt.Errorf("the repository declares neither claim %s nor a StatefulSet that creates it", t.claim)
 	}
-	request := &transferRequest{transferTrailer: t, line: line}
 	switch {
 	case t.isRename():
 		request.spec, err = q.rename(t, claim)
@@ -219,6 +240,11 @@ func (q *requestChecker) restore(
 	}
 	from := &object.RestoreSource{Namespace: t.claim.Namespace, Claim: t.claim.Name, At: t.at, ID: t.id}
 	spec = object.VolumeTaskSpec{Type: object.TaskRestore, Reason: "a commit requests it", Restore: from}
+	isLatest := t.at == nil && t.id == ""
+	if newest, repository := volumes.NewestBackup(q.r, t.claim); isLatest && newest != nil {
+		spec.Restore = &object.RestoreSource{Namespace: repository.Namespace, Claim: repository.Name, ID: newest.ID}
+		return spec, nil
+	}
 	listed := volumes.ListedBackups(q.r, t.claim)
 	if t.id != "" || len(listed) == 0 {
 		return spec, nil // Only the repository can tell.

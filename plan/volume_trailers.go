@@ -17,16 +17,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Keys of the commit message trailers that give a claim another volume. Like DeleteVolume, they take effect only once:
+// Keys of the commit message trailers that choose the data of a claim. Like DeleteVolume, they take effect only once:
 // see MayDeleteData.
 const (
-	RestoreVolume = "Restore-Volume" // NAMESPACE/CLAIM@WHEN
-	RenameVolume  = "Rename-Volume"  // OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM
+	RestoreVolume  = "Restore-Volume"   // NAMESPACE/CLAIM@WHEN
+	RenameVolume   = "Rename-Volume"    // OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM
+	AcceptDataLoss = "Accept-Data-Loss" // NAMESPACE/CLAIM, or "all"
 )
 
-// TransferTrailers returns the RestoreVolume and RenameVolume lines of a commit message, valid or not.
+// TransferTrailers returns the lines of a commit message that have these keys, valid or not.
 func TransferTrailers(message string) (lines []string) {
-	for _, key := range []string{RestoreVolume, RenameVolume} {
+	for _, key := range []string{RestoreVolume, RenameVolume, AcceptDataLoss} {
 		for _, value := range trailerValues(key, message) {
 			if line := key + ": " + strings.Join(strings.Fields(value), " "); !slices.Contains(lines, line) {
 				lines = append(lines, line)
@@ -40,6 +41,8 @@ func TransferTrailers(message string) (lines []string) {
 type transferTrailer struct {
 	claim state.Key
 	from  state.Key // the old claim of a rename
+	// accepts is set for AcceptDataLoss. Without a claim, it is about all claims.
+	accepts bool
 
 	// A restore has at most one of these. Without any, it restores the newest backup.
 	at     *metav1.Time
@@ -57,6 +60,7 @@ const composeSyntax = "; a volume of a Compose project is PROJECT/VOLUME"
 var (
 	errRenameSyntax = errors.New("write " + RenameVolume + ": OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM" +
 		composeSyntax)
+	errAcceptSyntax  = errors.New("write " + AcceptDataLoss + ": NAMESPACE/CLAIM, or all" + composeSyntax)
 	errRestoreSyntax = errors.New("write " + RestoreVolume + ": NAMESPACE/CLAIM@WHEN, where WHEN is latest, " +
 		"a date such as 2026-03-01, a time such as 2026-03-01T10:00:00Z, a backup's ID, or a released volume" +
 		composeSyntax)
@@ -64,6 +68,13 @@ var (
 
 func parseTransferTrailer(line string) (t transferTrailer, err error) {
 	key, value, _ := strings.Cut(line, ": ")
+	if key == AcceptDataLoss {
+		t.accepts, t.claim = true, parseClaim(value)
+		if t.claim.Name == "" && value != "all" {
+			return t, errAcceptSyntax
+		}
+		return t, nil
+	}
 	if key == RenameVolume {
 		from, to, _ := strings.Cut(value, " ")
 		t.from, t.claim = parseClaim(from), parseClaim(to)

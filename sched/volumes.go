@@ -250,8 +250,7 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 		c := &s.claims[i]
 		if len(c.missingNodes) > 0 {
 			const text = " Claim %s is waiting for node %s, which may hold or be using its data: " +
-				"the node has not rejoined since the cluster was rebuilt. " +
-				"If it is permanently gone, remove the Node from the repository."
+				"the node has not joined yet; " + volumes.LostNodeAdvice + "."
 			return fmt.Sprintf(text, c.claim.Name, c.missingNodes[0])
 		}
 		node := c.usedOn

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -29,6 +30,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/restic/restictest"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -61,6 +63,7 @@ type lifeNode struct {
 	dataDir  string
 	volumes  string                            // has a directory for each volume
 	tasks    atomic.Pointer[volumetask.Runner] // nil while the agent is stopped
+	restic   restictest.Simulator
 	shutdown node.Shutdown
 	stop     func()
 }
@@ -115,11 +118,13 @@ func (c *lifeCluster) start() {
 	c.t.Cleanup(c.peers.Wait)
 	c.startServer()
 	c.t.Cleanup(func() { c.stop() })
-	for _, name := range lifeNodes {
+	for _, name := range c.nodeNames() {
 		c.startAgent(name)
 		c.t.Cleanup(func() { c.nodes[name].stop() })
 	}
 }
+
+func (c *lifeCluster) nodeNames() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
 // addressOnly is a listener that a server can be created with, but that it cannot serve.
 type addressOnly struct{ net.Listener }
@@ -146,6 +151,7 @@ func (c *lifeCluster) startServer() {
 		hook.Client.Transport = roundTripper(c.receiveWebhook)
 		s.runner.Webhooks = append(s.runner.Webhooks, hook)
 	}
+	s.runner.ClusterBackup.Simulator = &restictest.Simulator{}
 	alertsConfig := s.alertsConfig()
 	alertsConfig.Dial = c.dialAlertReceiver
 	s.runner.Alerts = alerts.New(alertsConfig)
@@ -165,7 +171,7 @@ func (c *lifeCluster) startServer() {
 
 func (c *lifeCluster) startAgent(name string) {
 	n := c.nodes[name]
-	ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(lifeNodes, name))})
+	ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(c.nodeNames(), name))})
 	cfg := node.Config{
 		Name:    name,
 		Cluster: "lives",
@@ -186,6 +192,9 @@ func (c *lifeCluster) startAgent(name string) {
 		Dir:      filepath.Join(n.dataDir, "tasks"),
 		DialPeer: c.dialPeerAs(name),
 		Log:      cfg.Log,
+
+		HasRestic: func() bool { return true },
+		Simulator: &n.restic,
 	})
 	n.tasks.Store(cfg.Tasks)
 	n.stop = c.run(func(ctx context.Context) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const twoNodes = `apiVersion: v1
@@ -40,7 +41,8 @@ func awaitsNode(node string) func(state.Reader) bool {
 			return false
 		}
 		c := apimeta.FindStatusCondition(cluster.Status.Conditions, object.Recovering)
-		return c != nil && c.Status == "True" && c.Message == "waiting for known nodes to report their Pods: "+node
+		want := "waiting for known nodes to report their Pods: " + node + "; " + volumes.LostNodeAdvice
+		return c != nil && c.Status == "True" && c.Message == want
 	}
 }
 

@@ -215,7 +215,7 @@ func (h *Handler) waitForPods(
 		resp := h.podsUpdate(view, req)
 		changed := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
 		changed = changed || !slices.Equal(resp.Tasks, req.Tasks)
-		if changed || len(resp.Erase)+len(resp.Grow) > 0 && hasNewVolumeWork(view, req, resp) {
+		if changed || hasNewVolumeWork(view, req, resp) {
 			return resp, nil
 		}
 		select {
@@ -239,6 +239,7 @@ func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *
 		Servers: tables.ServerAddresses(view),
 		Erase:   volumesToErase(view, req.Node),
 		Grow:    volumesToExpand(view, req.Node),
+		Lineage: lineageOf(view, req.Node),
 		Records: jobResultChanges(view, req.Node, req.Records),
 	}
 	if h.CAFingerprint != nil {

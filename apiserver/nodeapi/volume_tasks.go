@@ -108,6 +108,8 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 		return nil
 	case spec.Type == object.TaskBackup:
 		addHooks(view, resp)
+	case spec.Type == object.TaskRestore && spec.Commit == "":
+		resp.Volume = volumes.LastVolume(view, volumes.ClaimOfTask(task))
 	}
 	if resp.Repository, err = h.repositoryOf(view, task); err == nil {
 		resp.Keep = tables.Backups(view).Retention()

@@ -73,6 +73,15 @@ func volumesToErase(view state.Reader, node string) (names []string) {
 	return names
 }
 
+// lineageOf returns the nodeproto.PodsResponse.Lineage of a node.
+func lineageOf(view state.Reader, node string) (all []corev1.PersistentVolume) {
+	for volume := range state.ListBy(view, tables.VolumesWithLineage, node) {
+		meta := metav1.ObjectMeta{Name: volume.Name, Annotations: volume.Annotations}
+		all = append(all, corev1.PersistentVolume{ObjectMeta: meta})
+	}
+	return all
+}
+
 // volumesToExpand returns the volumes on a node that must be expanded, with their target capacity.
 func volumesToExpand(view state.Reader, node string) map[string]resource.Quantity {
 	var capacities map[string]resource.Quantity
@@ -89,7 +98,7 @@ func volumesToExpand(view state.Reader, node string) map[string]resource.Quantit
 	return capacities
 }
 
-// hasNewVolumeWork reports whether resp contains a request to erase or expand a volume that the node cannot have seen
+// hasNewVolumeWork reports whether resp contains a request about a volume that the node cannot have seen
 // yet. Only new work completes a poll; older work goes out with the next response. Otherwise every poll of an agent
 // that does not support volumes would return immediately.
 func hasNewVolumeWork(view state.Reader, req *nodeproto.PodsRequest, resp *nodeproto.PodsResponse) bool {
@@ -111,15 +120,16 @@ func hasNewVolumeWork(view state.Reader, req *nodeproto.PodsRequest, resp *nodep
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(resp.Lineage, func(volume corev1.PersistentVolume) bool { return unseen(volume.Name) })
 }
 
-// nodesWithVolumeWork returns the nodes that must erase or expand a volume after a change.
+// nodesWithVolumeWork returns the nodes that may have to work on a volume after a change.
 func nodesWithVolumeWork(c state.Change[*corev1.PersistentVolume]) []string {
 	switch {
 	case c.New == nil:
 		return nil
 	case c.New.Annotations[object.EraseAnnotation] == "true",
+		c.New.Annotations[object.DataLossAnnotation] != "", volumes.IsSealed(c.New), volumes.IsMissing(c.New),
 		c.Old != nil && c.Old.Spec.Capacity.Storage().Cmp(*c.New.Spec.Capacity.Storage()) < 0:
 		return object.VolumeNodes(c.New)
 	}

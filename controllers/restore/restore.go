@@ -1,6 +1,6 @@
 // Package restore starts a Restore or a Clone for each claim that lacks its data, and cancels it when the claim needs
 // something else. volumes.WantedTransfer decides, and controllers/volumetask runs the tasks. It never touches a
-// transfer that a commit has requested. Start at reconcile.
+// transfer that a commit has requested. It also detects lost data. Start at reconcile.
 package restore
 
 import (
@@ -51,6 +51,7 @@ func Controller() engine.Controller {
 func isClaim(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Ephemeral != nil }
 
 func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error) {
+	volumes.DetectDataLosses(tx, now)
 	for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsByNode, "")) {
 		createEphemeralClaims(tx, pod)
 	}

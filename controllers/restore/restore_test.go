@@ -263,7 +263,7 @@ func TestClaimGetsDataBeforeItsPodStarts(t *testing.T) {
 		"node returns":           {[]step{bound, outOfService, settled, nodeBack}, "runs"},
 		"node has left":          {[]step{bound, nodeDeleted, listed}, "waits"},
 		"left node is given up":  {[]step{bound, nodeDeleted, listed, declaredOutOfService}, "restore data"},
-		"data is missing":        {[]step{bound, missing, listed}, "restore data"},
+		"data is missing":        {[]step{bound, missing, listed}, "runs"}, // on its node, which refuses to mount it
 		"lost, node is awaited":  {[]step{bound, outOfService, nodeAwaited}, "waits"},
 		"lost without backups":   {[]step{bound, outOfService, withoutBackups}, "waits"},
 

@@ -62,8 +62,8 @@ func (r *statefulSetSync) mayRunElsewhere(name string) bool {
 	if len(nodes) == 0 {
 		return false
 	}
-	r.waitReason = fmt.Sprintf("Pod %s may still be running on a node that has not reconnected since the cluster "+
-		"was rebuilt: start %s, or remove permanently lost nodes from Git", name, strings.Join(nodes, ", "))
+	r.waitReason = fmt.Sprintf("Pod %s may still be running on a node that has not joined yet: start %s; %s",
+		name, strings.Join(nodes, ", "), volumes.LostNodeAdvice)
 	r.requeueAfter(nodePollInterval)
 	return true
 }

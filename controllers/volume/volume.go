@@ -114,7 +114,8 @@ func willBind(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.Per
 
 // releaseVolume marks a volume as Released and returns when to check it again. The data is deleted once the retention
 // period is over and no Pod uses it. Deletion also waits while the active revision may be rolled back, because a
-// rollback could restore the claim. Even if claimGone is true, Pods may still be using the volume.
+// rollback could restore the claim, and while the volume has writes that its claim has lost.
+// Even if claimGone is true, Pods may still be using the volume.
 func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone bool, now time.Time) time.Duration {
 	until, hasDeadline := volumes.KeptUntil(volume)
 	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
@@ -134,7 +135,7 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 	inUse := claimGone && len(volumes.PodsUsing(tx, state.Key{Namespace: ref.Namespace, Name: ref.Name})) > 0
 	switch {
 	case remaining > 0 || inUse:
-	case neededForRollback(tx, volume), claimGone && neededByStatefulSet(tx, volume):
+	case neededForRollback(tx, volume), volumes.HasLostWrites(tx, volume), claimGone && neededByStatefulSet(tx, volume):
 		remaining = recheckInterval
 	default:
 		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.EraseAnnotation, "true")

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -84,7 +85,7 @@ func (p *pass) recoverSealed(
 		}, p.now)
 		return
 	case task == nil:
-	case task.Spec.Commit != "", hasBackups && !isOlder(task, volumes.SealedAt(sealed)):
+	case task.Spec.Commit != "", hasBackups && !isOlder(task, sealed):
 		return
 	default:
 		volumes.CancelTask(p.tx, task, p.now)
@@ -93,14 +94,21 @@ func (p *pass) recoverSealed(
 		"If Pods wrote to that copy, those writes are lost"
 	p.emit(claim, corev1.EventTypeWarning, reasonOutdated, fmt.Sprintf(text, sealed.Name,
 		volumes.SealedAt(sealed).UTC().Format(time.RFC3339), sealed.Annotations[object.ReplacedByAnnotation]))
-	volumes.Bind(p.tx, claim, sealed, p.now)
+	volumes.BindLastCopy(p.tx, claim, sealed, p.now)
 }
 
-// isOlder reports whether a Restore has found that there is no backup after a given time.
-func isOlder(task *object.VolumeTask, t time.Time) bool {
-	snapshot := task.Status.Snapshot
-	return task.Status.NotFound ||
-		task.Status.Completed != "" && (snapshot == nil || snapshot.Time.Unix() <= t.Unix())
+// isOlder reports whether a Restore has found that there is no backup of a sealed volume's successor.
+func isOlder(task *object.VolumeTask, sealed *corev1.PersistentVolume) bool {
+	switch backup := task.Status.Snapshot; {
+	case task.Status.Completed == "":
+		return task.Status.NotFound
+	case backup == nil:
+		return true
+	case backup.Generation == 0: // an older version has made it
+		return !backup.Time.After(volumes.SealedAt(sealed))
+	default:
+		return !lineage.IsLater(backup, sealed)
+	}
 }
 
 // cancelIf cancels the transfers for which why returns a reason.

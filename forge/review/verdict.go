@@ -62,7 +62,7 @@ func (r *Review) Verdict() (safe bool, reason string) {
 // transferSummary counts the claims that get another volume. stuck reports whether one cannot get the data that it asks
 // for. A volume that cannot move keeps its data, and its Pods tell whether that is an outage.
 func transferSummary(transfers []plan.Transfer, claim string) (parts []string, stuck bool) {
-	var moved, replaced, blocked int
+	var moved, replaced, blocked, accepted int
 	for i := range transfers {
 		switch t := &transfers[i]; {
 		case t.Obstacle != "":
@@ -70,6 +70,8 @@ func transferSummary(transfers []plan.Transfer, claim string) (parts []string, s
 			stuck = stuck || t.Type != object.TaskMove
 		case t.Type == object.TaskMove:
 			moved++
+		case t.Type == plan.LossAccepted:
+			accepted++
 		default:
 			replaced++
 		}
@@ -79,6 +81,9 @@ func transferSummary(transfers []plan.Transfer, claim string) (parts []string, s
 	}
 	if replaced > 0 {
 		parts = append(parts, pluralize(replaced, claim)+" "+conjugate(replaced, "get")+" other data")
+	}
+	if accepted > 0 {
+		parts = append(parts, "the data loss of "+pluralize(accepted, claim)+" is accepted")
 	}
 	if blocked > 0 {
 		parts = append(parts, pluralize(blocked, "volume")+" cannot be transferred")

@@ -17,9 +17,19 @@ func Replaced(volume *corev1.PersistentVolume) []string {
 	return strings.FieldsFunc(volume.Annotations[object.ReplacesAnnotation], func(r rune) bool { return r == ',' })
 }
 
+// SealedBy returns the volume that may have replaced a sealed volume, and its node. Both are "" without a seal.
+func SealedBy(volume *corev1.PersistentVolume) (node, name string) {
+	node, name, _ = strings.Cut(volume.Annotations[object.ReplacedByAnnotation], "/")
+	return node, name
+}
+
 // Supersedes reports whether volume a has taken over from volume b. Two volumes can replace each other in turn, so the
-// generation decides.
+// generation decides, unless only one of them is sealed.
 func Supersedes(a, b *corev1.PersistentVolume) bool {
+	_, successor := SealedBy(b)
+	if _, own := SealedBy(a); own == "" && successor == a.Name {
+		return true
+	}
 	return object.VolumeGeneration(a) > object.VolumeGeneration(b) && slices.Contains(Replaced(a), b.Name)
 }
 

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -24,6 +25,9 @@ func RecordForMount(recorded, given *corev1.PersistentVolume) (*corev1.Persisten
 	}
 	record := given.DeepCopy()
 	delete(record.Annotations, object.ReplacedByAnnotation)
+	if recorded != nil {
+		lineage.AddLosses(record, lineage.Losses(recorded)...)
+	}
 	return record, nil
 }
 

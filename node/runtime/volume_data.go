@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // VolumeData gives the agent access to the files of volumes, for backups, restores and moves.
@@ -26,6 +28,8 @@ type VolumeData interface {
 	// a Pod can mount the volume only if a server sends it with a higher generation. That removes the seal. The error
 	// is ErrVolumeInUse if a Pod uses the volume, and ErrSealOutdated if it already has a higher generation than pv.
 	SealVolume(ctx context.Context, pv *corev1.PersistentVolume, replacedBy string) error
+	// RecordDataLosses durably adds losses to those that are stored with a volume's data.
+	RecordDataLosses(ctx context.Context, name string, losses []object.DataLoss) error
 
 	// StageVolume returns the directory of a staged volume, which it creates if necessary. The error is
 	// ErrPublished if the volume is already published.

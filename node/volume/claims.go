@@ -161,8 +161,9 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 	switch source := &pv.Spec; {
 	case isLocal(pv):
 		if (!create || pv.Annotations[object.ProvisionedAnnotation] == "true") && !m.local.Has(pv.Name) {
-			return "", fmt.Errorf("the data of volume %s is no longer on this node: restore %s, "+
-				"or delete the volume with a Delete-Volume line in a commit message", pv.Name, m.localDir)
+			return "", fmt.Errorf("the data of volume %s is no longer on this node: mount or restore %s, "+
+				"or give the volume up with a Restore-Volume or Delete-Volume line in a commit message",
+				pv.Name, m.localDir)
 		}
 		dir, err := m.mountLocal(ctx, pv)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -145,6 +146,17 @@ func (d Data) seal(pv *corev1.PersistentVolume, replacedBy string) error {
 		return runtime.ErrVolumeInUse
 	}
 	return d.m.local.SetRecord(sealed)
+}
+
+// RecordDataLosses implements runtime.VolumeData.
+func (d Data) RecordDataLosses(_ context.Context, name string, losses []object.DataLoss) error {
+	defer d.m.locks.Lock(name)()
+	record, err := d.m.local.Record(name)
+	if err != nil {
+		return err
+	}
+	lineage.AddLosses(record, losses...)
+	return d.m.local.SetRecord(record)
 }
 
 // StageVolume implements runtime.VolumeData.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -52,6 +51,7 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 		return err
 	}
 	run := j.newBackupRun(repo, dir, snapshots)
+	run.snapshot.Generation = j.recordedGeneration(ctx)
 	if j.Task.Spec.Step == object.StepFinish {
 		err = run.finish(ctx, snapshots)
 	} else {
@@ -71,7 +71,6 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 		Kind:         restic.KindBackup,
 		History:      object.HistoryOf(j.Volume),
 		RestoredFrom: j.Volume.Annotations[object.RestoredFromAnnotation],
-		Generation:   lineage.BackupGeneration(j.Volume),
 		DataLosses:   j.Volume.Annotations[object.DataLossAnnotation],
 		Task:         string(j.Task.UID),
 	}

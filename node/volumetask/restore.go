@@ -3,12 +3,14 @@ package volumetask
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -30,7 +32,7 @@ func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.Vol
 		selector.At = source.At.Time
 	}
 	err := j.restoreSelected(ctx, repo, selector, status)
-	if status.NotFound && source.AllowEmpty && selector == (restic.Selector{}) {
+	if status.NotFound && source.AllowEmpty && len(status.Snapshots) == 0 && selector == (restic.Selector{}) {
 		status.NotFound = false
 		_, err = j.stageEmpty(ctx)
 	}
@@ -45,7 +47,7 @@ func (j *Job) restoreSelected(
 		return err
 	}
 	j.setSnapshots(status, snapshots)
-	snapshot, err := restic.Select(snapshots, j.Store, selector)
+	snapshot, err := j.selectBackup(snapshots, selector)
 	if err != nil {
 		status.NotFound = errors.Is(err, restic.ErrNotFound)
 		return err
@@ -58,8 +60,27 @@ func (j *Job) restoreSelected(
 		return err
 	}
 	status.Snapshot = describeSnapshot(snapshot)
+	status.DataLosses = snapshot.DataLosses
 	status.DoneBytes, status.TotalBytes = snapshot.Bytes, snapshot.Bytes
 	return nil
+}
+
+// selectBackup returns the backup to restore. A lost volume gets the last backup of its own data, which need not be the
+// last in the repository.
+func (j *Job) selectBackup(snapshots []restic.Snapshot, selector restic.Selector) (restic.Snapshot, error) {
+	selected, err := restic.Select(snapshots, j.Store, selector)
+	if err != nil || j.Volume == nil || selector != (restic.Selector{}) {
+		return selected, err
+	}
+	var backups []object.BackupSnapshot
+	for _, snapshot := range restic.Backups(snapshots, j.Store) {
+		backups = append(backups, *describeSnapshot(snapshot))
+	}
+	newest := lineage.Newest(j.Volume, backups)
+	if newest == nil {
+		return restic.Snapshot{}, fmt.Errorf("%w of volume %s, only of other data", restic.ErrNotFound, j.Volume.Name)
+	}
+	return restic.Select(snapshots, j.Store, restic.Selector{ID: newest.ID})
 }
 
 // stageEmpty returns the directory of the new volume, without anything that an interrupted restore has left.
@@ -123,4 +144,16 @@ func (j *Job) restoreAgainIfLost(
 		return err
 	}
 	return j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
+}
+
+// recordedGeneration returns the generation that a rebuild would find with the task's volume. That of the servers is
+// higher until a Pod mounts the volume, and would make a backup look newer than its own volume.
+func (j *Job) recordedGeneration(ctx context.Context) int64 {
+	records, _ := j.Runtime.Volumes(ctx) // those that can be read
+	for i := range records {
+		if records[i].Name == j.Volume.Name {
+			return lineage.BackupGeneration(&records[i])
+		}
+	}
+	return lineage.BackupGeneration(j.Volume)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -24,6 +25,11 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 		}
 	}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
+		if hasLostData(before, claim.Spec.VolumeName) && !hasLostData(after, claim.Spec.VolumeName) {
+			t := plan.Transfer{Type: plan.LossAccepted, Namespace: claim.Namespace, Claim: claim.Name}
+			t.ComposeName = composeName(after, state.KeyOf(claim))
+			all = append(all, t)
+		}
 		move := podcontrol.MoveOf(after, claim)
 		if move.Reason == "" || move.Obstacle == "" {
 			continue
@@ -43,6 +49,11 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 	}
 	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
 	return all
+}
+
+func hasLostData(r state.Reader, name string) bool {
+	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
+	return ok && len(volumes.DataLosses(volume)) > 0
 }
 
 func claimOf(r state.Reader, key state.Key) *corev1.PersistentVolumeClaim {
@@ -142,11 +153,21 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.Res
 	if !ok {
 		return nil
 	}
-	for _, s := range backup.Status.Snapshots {
+	candidates := backup.Status.Snapshots
+	if newest, _ := volumes.NewestBackup(r, state.KeyOf(backup)); newest != nil && source.ID == "" && source.At == nil {
+		candidates = []object.BackupSnapshot{*newest}
+	}
+	for _, s := range candidates {
 		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
 		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
-			age := max(0, f.started.Sub(s.Time.Time))
-			return &plan.RestoredBackup{ID: s.ID, Time: s.Time.UTC(), AgeSeconds: int64(age.Seconds()), Bytes: s.Bytes}
+			age := f.started.Sub(s.Time.Time)
+			return &plan.RestoredBackup{
+				ID:         s.ID,
+				Time:       s.Time.UTC(),
+				AgeSeconds: int64(max(age, 0).Seconds()),
+				IsFuture:   age < -time.Minute,
+				Bytes:      s.Bytes,
+			}
 		}
 	}
 	return nil

@@ -35,6 +35,8 @@ type Config struct {
 	Key      *agekey.Key // encrypts the snapshots, as for `mainstay snapshot save`
 	ExportCA func() (cert, key []byte, err error)
 	Password func(cluster *object.Cluster, path string) (string, error)
+
+	Simulator restic.Simulator // nil, except in tests
 }
 
 // Run follows the schedules until ctx is done, and returns the cause.
@@ -126,7 +128,8 @@ func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Dur
 }
 
 func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.Config, err error) {
-	if !restic.Available() {
+	c.Simulator = cfg.Simulator
+	if c.Simulator == nil && !restic.Available() {
 		return c, errors.New("restic is not installed on server " + cfg.Server + ": install it on every server")
 	}
 	c.Target, c.Store = cluster.Spec.Backups.Repository, cluster.Status.Store

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (
@@ -24,10 +25,33 @@ const (
 	DefaultQuietPeriod = 20 * time.Second
 )
 
+// isBootstrapping reports whether a new store has yet to finish adopting what its nodes run.
+func isBootstrapping(cluster *object.Cluster) bool {
+	condition := apimeta.FindStatusCondition(cluster.Status.Conditions, object.Recovering)
+	return condition != nil && condition.Status != metav1.ConditionFalse
+}
+
+// beginRecovery records whether the cluster is being rebuilt. If the first node is empty, that is unknown: the others
+// may not be.
+func (r *Runner) beginRecovery(ctx context.Context) error {
+	view := r.Store.View()
+	if countBoundPods(view) > 0 || state.Len[*corev1.PersistentVolume](view) > 0 {
+		return r.markRecovering(ctx, "adopting the nodes' Pods while the repository is being read")
+	}
+	if isBootstrapping(tables.Cluster(view)) {
+		return nil
+	}
+	return r.recordRecovery(ctx, metav1.Condition{
+		Type:   object.Recovering,
+		Status: metav1.ConditionUnknown,
+		Reason: "FirstNodeEmpty",
+	})
+}
+
 // awaitNodes waits until the nodes of a rebuilt cluster have reported their Pods. It first waits for the nodes that are
 // listed in Git or in a snapshot. It then waits for other nodes, until none has joined for QuietPeriod. Meanwhile,
-// nothing is started or stopped: a Pod that seems to be missing may run on a node that has not reported yet. A new
-// cluster has no nodes to wait for.
+// nothing is started or stopped: a Pod that seems to be missing may run on a node that has not reported yet. A
+// cluster that may be new does not wait here. Only its claims and StatefulSets do: see volumes.AwaitedNodes.
 func (r *Runner) awaitNodes(ctx context.Context) error {
 	if !object.IsRecovering(tables.Cluster(r.Store.View())) {
 		return nil
@@ -53,23 +77,17 @@ func (r *Runner) awaitNodes(ctx context.Context) error {
 
 // awaitKnownNodes waits for the nodes whose names are known, for up to knownNodesTimeout.
 func (r *Runner) awaitKnownNodes(ctx context.Context) error {
-	absent := notJoined(r.Store.View())
+	absent := volumes.AwaitedNodes(r.Store.View())
 	if len(absent) == 0 {
 		return nil
 	}
-	message := "waiting for known nodes to report their Pods: " + strings.Join(absent, ", ")
+	message := "waiting for known nodes to report their Pods: " + strings.Join(absent, ", ") + "; " +
+		volumes.LostNodeAdvice
 	if err := r.markRecovering(ctx, message); err != nil {
 		return err
 	}
-	complete := func(view state.Reader) bool { return len(notJoined(view)) == 0 }
-	if err := r.Store.AwaitFor(ctx, knownNodesTimeout, complete); err != nil {
-		return err
-	}
-	if absent := notJoined(r.Store.View()); len(absent) > 0 {
-		r.Log.Warn("continuing without some known nodes; their Pods are adopted when they return",
-			"nodes", absent, "waited", knownNodesTimeout)
-	}
-	return nil
+	complete := func(view state.Reader) bool { return len(volumes.AwaitedNodes(view)) == 0 }
+	return r.Store.AwaitFor(ctx, knownNodesTimeout, complete)
 }
 
 // notJoined returns the names of the nodes that are listed in Git or in a snapshot but have not joined yet.
@@ -103,10 +121,16 @@ func (r *Runner) markRecovering(ctx context.Context, message string) error {
 	return r.recordRecovery(ctx, awaitingNodes(message))
 }
 
-// markRecovered sets the Recovering condition to False if it is True.
+// markRecovered sets the Recovering condition to False. It removes the condition from a cluster that is new.
 func (r *Runner) markRecovered(ctx context.Context) error {
-	if !object.IsRecovering(tables.Cluster(r.Store.View())) {
-		return nil
+	view := r.Store.View()
+	if absent := volumes.AwaitedNodes(view); len(absent) > 0 {
+		r.Log.Warn("claims and StatefulSets wait for nodes that may have their data; "+volumes.LostNodeAdvice,
+			"nodes", absent)
+	} else if !object.IsRecovering(tables.Cluster(view)) {
+		return r.updateConditions(ctx, func(all *[]metav1.Condition) {
+			apimeta.RemoveStatusCondition(all, object.Recovering)
+		})
 	}
 	return r.recordRecovery(ctx, metav1.Condition{
 		Type:   object.Recovering,
@@ -116,10 +140,14 @@ func (r *Runner) markRecovered(ctx context.Context) error {
 }
 
 func (r *Runner) recordRecovery(ctx context.Context, condition metav1.Condition) error {
+	return r.updateConditions(ctx, func(all *[]metav1.Condition) { apimeta.SetStatusCondition(all, condition) })
+}
+
+func (r *Runner) updateConditions(ctx context.Context, update func(*[]metav1.Condition)) error {
 	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
 		cluster := tables.Cluster(tx)
 		changed := cluster.DeepCopy()
-		apimeta.SetStatusCondition(&changed.Status.Conditions, condition)
+		update(&changed.Status.Conditions)
 		tx.Require(cluster) // conflict if another writer has changed the status
 		tx.SetStatus(changed)
 		return nil

@@ -63,7 +63,7 @@ func TestAwaitNodesWaitsForDeclaredNodesFirst(t *testing.T) {
 		declared := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n2"}}
 		d, done := startAwaitNodes(t, recoveringCluster(), joinedNode("n1"), declared)
 		waiting := apimeta.FindStatusCondition(tables.Cluster(d.Store.View()).Status.Conditions, object.Recovering)
-		if !strings.HasSuffix(waiting.Message, ": n2") {
+		if !strings.Contains(waiting.Message, ": n2;") {
 			t.Errorf("it waits for %q, want n2", waiting.Message)
 		}
 		start := time.Now()

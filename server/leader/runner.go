@@ -185,7 +185,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		g.Go(func() error { return r.markUnreachableServers(ctx) })
 		r.startNotifiers(ctx, g)
 		r.startPullRequestReviews(ctx, g)
-		if cluster.Status.Revision != "" && !object.IsRecovering(cluster) {
+		if cluster.Status.Revision != "" && !isBootstrapping(cluster) {
 			r.startGitSync(ctx, g)
 		} else if err := r.bootstrapCluster(ctx, g); err != nil {
 			return err
@@ -258,10 +258,8 @@ func (r *Runner) bootstrapCluster(ctx context.Context, g *errgroup.Group) error 
 	if err := r.Store.Await(ctx, func(s state.Reader) bool { return state.Len[*corev1.Node](s) > 0 }); err != nil {
 		return err
 	}
-	if view := r.Store.View(); countBoundPods(view) > 0 || state.Len[*corev1.PersistentVolume](view) > 0 {
-		if err := r.markRecovering(ctx, "adopting the nodes' Pods while the repository is being read"); err != nil {
-			return err
-		}
+	if err := r.beginRecovery(ctx); err != nil {
+		return err
 	}
 	r.startGitSync(ctx, g)
 	activated := func(s state.Reader) bool {

@@ -13,13 +13,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Bind binds a volume to a claim. Both must be the current objects in tx.
 func Bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
 	owned := volume.DeepCopy()
 	if IsSealed(volume) {
-		promote(tx, owned, now)
+		unseal(tx, owned, claim, now)
 	}
 	if volume.Spec.ClaimRef != nil && !refersTo(volume, claim) {
 		recordRename(owned, state.KeyOf(claim))
@@ -45,7 +46,7 @@ func Provision(tx *state.Txn, claim *corev1.PersistentVolumeClaim, node string, 
 	}
 	volume := newVolume(claim, class, node)
 	volume.Spec.StorageClassName = name
-	if slices.ContainsFunc(siblings(tx, volume), hasGeneration) {
+	if tables.Backups(tx) != nil || slices.ContainsFunc(siblings(tx, volume), hasGeneration) {
 		promote(tx, volume, now)
 	}
 	volume.Status = statusOf(volume, corev1.VolumeBound, now)

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -22,13 +23,15 @@ const maxReplaced = 64
 var lineageAnnotations = []string{
 	object.GenerationAnnotation, object.HistoryAnnotation, object.RestoredFromAnnotation,
 	object.RestoredByAnnotation, object.ReplacesAnnotation, object.ReplacedByAnnotation,
+	object.RestoredBackupAnnotation,
 }
 
-// copyLineage gives a volume the generation, the history and the seal that a node reports for it.
+// copyLineage gives a volume the generation, the history, the seal and the losses that a node reports for it.
 func copyLineage(volume, reported *corev1.PersistentVolume) {
 	for _, key := range lineageAnnotations {
 		annotate(volume, key, reported.Annotations[key])
 	}
+	lineage.AddLosses(volume, lineage.Losses(reported)...)
 }
 
 // annotate sets an annotation, or removes it if value is "".
@@ -46,8 +49,8 @@ func setGeneration(volume *corev1.PersistentVolume, generation int64) {
 	annotate(volume, object.GenerationAnnotation, strconv.FormatInt(generation, 10))
 }
 
-// nextGeneration returns a generation above that of a volume, of the other volumes of its claim, and of a copy that has
-// sealed one of them. The time orders volumes that no store has seen together.
+// nextGeneration returns a generation above that of a volume, of its claim's other volumes and backups, and of a copy
+// that has sealed one of them. The time orders volumes that no store has seen together.
 func nextGeneration(r state.Reader, volume *corev1.PersistentVolume, now time.Time) int64 {
 	next := now.Unix()
 	for _, v := range append(siblings(r, volume), volume) {
@@ -56,21 +59,22 @@ func nextGeneration(r state.Reader, volume *corev1.PersistentVolume, now time.Ti
 			next = max(next, object.VolumeGeneration(v)+2)
 		}
 	}
+	if volume.Spec.ClaimRef != nil {
+		for _, backup := range ListedBackups(r, claimKey(volume)) {
+			next = max(next, backup.Generation+1)
+		}
+	}
 	return next
 }
 
 // Replaces reports whether a volume has replaced the volume of this name, directly or not.
 func Replaces(volume *corev1.PersistentVolume, name string) bool {
-	return slices.Contains(replaced(volume), name)
-}
-
-func replaced(volume *corev1.PersistentVolume) []string {
-	return strings.FieldsFunc(volume.Annotations[object.ReplacesAnnotation], func(r rune) bool { return r == ',' })
+	return slices.Contains(lineage.Replaced(volume), name)
 }
 
 // addReplaced records that a volume replaces the volumes of these names.
 func addReplaced(volume *corev1.PersistentVolume, names ...string) {
-	all := replaced(volume)
+	all := lineage.Replaced(volume)
 	for _, name := range names {
 		if name != "" && name != volume.Name && !slices.Contains(all, name) {
 			all = append(all, name)
@@ -98,7 +102,7 @@ func siblings(r state.Reader, volume *corev1.PersistentVolume) []*corev1.Persist
 
 // supersedes reports whether volume a has newer data than volume b, which it has replaced.
 func supersedes(a, b *corev1.PersistentVolume) bool {
-	return object.VolumeGeneration(a) > object.VolumeGeneration(b) && Replaces(a, b.Name) && !isMarkedForDeletion(a)
+	return lineage.Supersedes(a, b) && !isMarkedForDeletion(a)
 }
 
 // Replacement returns the newest volume that has replaced a volume, or nil.
@@ -149,16 +153,26 @@ func SealedAt(volume *corev1.PersistentVolume) time.Time {
 	return time.Unix(object.VolumeGeneration(volume), 0)
 }
 
-// sealedBy returns the copy that may have replaced a sealed volume, and its node.
-func sealedBy(volume *corev1.PersistentVolume) (node, name string) {
-	node, name, _ = strings.Cut(volume.Annotations[object.ReplacedByAnnotation], "/")
-	return node, name
+// seal records that a volume is being replaced by another. It changes the given object only.
+func seal(volume, successor *corev1.PersistentVolume, generation int64) {
+	setGeneration(volume, generation)
+	annotate(volume, object.ReplacedByAnnotation, object.VolumeNode(successor)+"/"+successor.Name)
+}
+
+// unseal lets the Pods of a claim mount a sealed volume. It changes the given object only.
+func unseal(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim, now time.Time) {
+	if !refersTo(volume, claim) && Replacement(r, volume) != nil {
+		// Another claim wants the old data. The successor stays the newest volume of its own claim.
+		annotate(volume, object.ReplacedByAnnotation, "")
+		annotate(volume, object.ReplacesAnnotation, "")
+	}
+	promote(r, volume, now)
 }
 
 // promote makes a volume the newest of its claim, and removes its seal. It changes the given object only.
 func promote(r state.Reader, volume *corev1.PersistentVolume, now time.Time) {
 	setGeneration(volume, nextGeneration(r, volume, now))
-	_, unused := sealedBy(volume)
+	_, unused := lineage.SealedBy(volume)
 	addReplaced(volume, unused)
 	annotate(volume, object.ReplacedByAnnotation, "")
 }
@@ -182,11 +196,10 @@ func whyInDoubt(r state.Reader, volume *corev1.PersistentVolume) string {
 		claim = ref.Name
 	}
 	if node := awaitedNode(r, volume); node != "" {
-		const text = "claim %s is waiting for node %s, which may have a newer copy of volume %s; " +
-			"if the node is permanently gone, declare it in Git with the taint %s=:NoExecute"
-		return fmt.Sprintf(text, claim, node, volume.Name, corev1.TaintNodeOutOfService)
+		const text = "claim %s is waiting for node %s, which may have a newer copy of volume %s; %s"
+		return fmt.Sprintf(text, claim, node, volume.Name, LostNodeAdvice)
 	}
-	if node, name := sealedBy(volume); name != "" && !exists(r, name) {
+	if node, name := lineage.SealedBy(volume); name != "" && !exists(r, name) {
 		const text = "claim %s is looking for a backup, because its volume %s is not on node %s"
 		return fmt.Sprintf(text, claim, name, node)
 	}
@@ -200,14 +213,14 @@ func exists(r state.Reader, volume string) bool {
 
 // awaitedNode returns a node that has not joined and may have a newer copy of a volume, or "".
 func awaitedNode(r state.Reader, volume *corev1.PersistentVolume) string {
-	if name, copyName := sealedBy(volume); name != "" && !exists(r, copyName) {
+	if name, copyName := lineage.SealedBy(volume); name != "" && !exists(r, copyName) {
 		node, ok := state.Get[*corev1.Node](r, state.Key{Name: name})
 		if !ok || !object.NodeJoined(node) && !IsOutOfService(node) {
 			return name
 		}
 	}
 	// The copy of a cancelled transfer has no seal. Unless a Pod uses it, only its sibling can tell what it is.
-	if !IsSealed(volume) && (len(replaced(volume)) == 0 || volume.Spec.ClaimRef == nil ||
+	if !IsSealed(volume) && (len(lineage.Replaced(volume)) == 0 || volume.Spec.ClaimRef == nil ||
 		volume.Spec.ClaimRef.UID != "" || len(PodsOnVolume(r, claimKey(volume), volume)) > 0) {
 		return ""
 	}
@@ -255,10 +268,13 @@ func PodsOnVolume(r state.Reader, claim state.Key, volume *corev1.PersistentVolu
 // updateLineage stores what a node reports about a known volume, if the store is behind. That is so after a snapshot
 // was restored. If the volume has been sealed since, its claim must look for its volume again.
 func updateLineage(tx *state.Txn, stored, reported *corev1.PersistentVolume) {
+	updated := stored.DeepCopy()
 	if object.VolumeGeneration(reported) <= object.VolumeGeneration(stored) {
+		if lineage.AddLosses(updated, lineage.Losses(reported)...) {
+			tx.Update(updated)
+		}
 		return
 	}
-	updated := stored.DeepCopy()
 	copyLineage(updated, reported)
 	if IsSealed(updated) && updated.Spec.ClaimRef != nil {
 		updated.Spec.ClaimRef.UID = ""

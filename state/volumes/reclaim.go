@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -57,7 +58,7 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	found := false
 	for _, volume := range slices.Collect(state.ListBy(tx, tables.VolumesByClaim, key.String())) {
 		found = Expire(tx, volume, object.DeletionRequested, now) || found
-		for _, name := range replaced(volume) { // a copy from before a rename
+		for _, name := range lineage.Replaced(volume) { // a copy from before a rename
 			old, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
 			if ok && IsSealed(old) && !isClaimed(tx, old) && object.HistoryOf(old) == object.HistoryOf(volume) &&
 				old.Spec.ClaimRef != nil && claimKey(old) != key {
@@ -161,8 +162,12 @@ func MarkErased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 	tx.Update(changed)
 }
 
-// AwaitedNodes returns the nodes of a rebuilt cluster that have not rejoined yet. They may hold the data of any claim,
-// so no claim may get a new or free volume until they rejoin, are removed, or are declared out of service.
+// LostNodeAdvice says how to end the wait for a node.
+const LostNodeAdvice = "if the node is permanently gone, declare it in Git with the taint " +
+	corev1.TaintNodeOutOfService + "=:NoExecute"
+
+// AwaitedNodes returns the nodes that were known when the store was created, and have not joined yet. They may hold the
+// data of any claim, so no claim may get a new or free volume until they join, are removed, or are out of service.
 func AwaitedNodes(r state.Reader) (nodes []string) {
 	cluster := tables.Cluster(r)
 	if cluster == nil {

@@ -89,11 +89,11 @@ func lacksData(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 		(sourceOf(claim).HasData() || len(AvailableVolumes(r, claim)) == 0)
 }
 
-// isGivenUp reports whether a volume's data is missing, or Git declares its node out of service. A node that has only
-// dropped out of the cluster may return, with writes that no backup has.
+// isGivenUp reports whether Git declares a volume's node out of service. Otherwise the node or its disk may return,
+// with writes that no backup has.
 func isGivenUp(r state.Reader, volume *corev1.PersistentVolume) bool {
 	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
-	return IsMissing(volume) || ok && IsOutOfService(node)
+	return ok && IsOutOfService(node)
 }
 
 // sourceOf returns the dataSource of a claim that has never had a volume. Later, the source has no effect.
@@ -145,8 +145,12 @@ func NewestBackup(r state.Reader, claim state.Key) (newest *object.BackupSnapsho
 }
 
 func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.VolumeTaskSpec {
-	from := &object.RestoreSource{Namespace: claim.Namespace, Claim: claim.Name}
-	from.AllowEmpty = !sourceOf(claim).HasData() && len(ListedBackups(r, state.KeyOf(claim))) == 0
+	backup, repository := NewestBackup(r, state.KeyOf(claim))
+	from := &object.RestoreSource{Namespace: repository.Namespace, Claim: repository.Name}
+	if repository != state.KeyOf(claim) {
+		from.ID = backup.ID
+	}
+	from.AllowEmpty = !sourceOf(claim).HasData() && len(ListedBackups(r, repository)) == 0
 	reason := "the claim has no volume"
 	switch volume := BoundVolume(r, claim); {
 	case volume != nil:

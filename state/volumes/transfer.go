@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -31,6 +32,7 @@ func NewVolume(
 		if task.Spec.Type == object.TaskMove {
 			annotate(volume, object.HistoryAnnotation, object.HistoryOf(old))
 			annotate(volume, object.RestoredFromAnnotation, old.Annotations[object.RestoredFromAnnotation])
+			annotate(volume, object.RestoredBackupAnnotation, old.Annotations[object.RestoredBackupAnnotation])
 		}
 		SetFormerClaims(volume, object.FormerClaims(old))
 	}
@@ -64,7 +66,7 @@ func succeed(
 ) {
 	restoredBy := task.Spec.Commit
 	if old := cmp.Or(BoundVolume(r, claim), reservedFor(r, claim)); old != nil {
-		addReplaced(volume, append(replaced(old), old.Name)...)
+		addReplaced(volume, append(lineage.Replaced(old), old.Name)...)
 		restoredBy = cmp.Or(restoredBy, old.Annotations[object.RestoredByAnnotation])
 	}
 	addReplaced(volume, claim.Spec.VolumeName)
@@ -83,14 +85,14 @@ func BeginFinish(tx *state.Txn, task *object.VolumeTask, now time.Time) {
 	source, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: task.Spec.Volume})
 	if ok && task.Spec.Type == object.TaskMove {
 		sealed := source.DeepCopy()
-		setGeneration(sealed, generation)
-		annotate(sealed, object.ReplacedByAnnotation, task.Spec.Node+"/"+volume.Name)
+		seal(sealed, volume, generation)
 		tx.Update(sealed)
+		lineage.AddLosses(volume, lineage.Losses(source)...)
 		generation++
 	}
 	setGeneration(volume, generation)
-	if snapshot := task.Status.Snapshot; snapshot != nil && task.Spec.Type == object.TaskRestore {
-		annotate(volume, object.RestoredFromAnnotation, snapshot.History)
+	if task.Spec.Type == object.TaskRestore {
+		recordRestore(tx, task, now)
 	}
 }
 
@@ -124,7 +126,7 @@ func CompleteTransfer(
 	volume := storeSuccessor(tx, task, claim, now)
 	Bind(tx, claim, volume, now)
 	if old != nil && old.Name != volume.Name {
-		SetPhase(tx, old, corev1.VolumeReleased, now)
+		releaseReplaced(tx, old, cmp.Or(task.Spec.NewVolume, volume), now)
 	}
 	if bound, _ := state.Get[*corev1.PersistentVolumeClaim](tx, state.KeyOf(claim)); len(bound.Status.Conditions) > 0 {
 		resized := *bound
@@ -138,18 +140,36 @@ func CompleteTransfer(
 	return volume
 }
 
+// releaseReplaced releases a volume that a transfer has replaced. It seals it, so that a rebuilt cluster that finds
+// only this volume knows of its successor.
+func releaseReplaced(tx *state.Txn, old, successor *corev1.PersistentVolume, now time.Time) {
+	if IsLocal(old) && IsLocal(successor) && !IsSealed(old) {
+		old = old.DeepCopy()
+		seal(old, successor, max(object.VolumeGeneration(old), object.VolumeGeneration(successor)-1, 1))
+		tx.Update(old)
+	}
+	SetPhase(tx, old, corev1.VolumeReleased, now)
+}
+
 // storeSuccessor stores the volume that a transfer gives to its claim, and returns it.
 func storeSuccessor(
 	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, now time.Time,
 ) *corev1.PersistentVolume {
+	old := BoundVolume(tx, claim)
 	if task.Spec.NewVolume != nil {
 		volume := task.Spec.NewVolume.DeepCopy()
+		if old != nil && task.Spec.Commit == "" { // a commit may have accepted them in the meantime
+			lineage.AddLosses(volume, lineage.Losses(old)...)
+		}
 		promote(tx, volume, now)
 		tx.Create(volume)
 		return volume
 	}
 	stored, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: task.Spec.Volume})
 	volume := stored.DeepCopy()
+	if old != nil && task.Spec.Commit == "" {
+		recordSwitch(volume, old, task, now)
+	}
 	succeed(tx, task, claim, volume, now)
 	for _, own := range volumesOfClaim(tx, state.KeyOf(claim)) { // it may come from another claim
 		setGeneration(volume, max(object.VolumeGeneration(volume), nextGeneration(tx, own, now)))

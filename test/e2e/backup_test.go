@@ -168,13 +168,18 @@ func (f *fleet) awaitBackupAfter(t *testing.T, since time.Time) object.BackupSna
 func (f *fleet) destroyAllHosts(t *testing.T) {
 	f.kill(t)
 	for _, m := range f.nodes {
-		m.kill(t)
-		running := m.containers(t)
-		m.host.KillEngine(t)
-		for _, c := range running {
-			if err := syscall.Kill(c.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-				t.Fatal(err)
-			}
+		m.powerOff(t)
+	}
+}
+
+// powerOff kills a node's agent, its engine and its containers.
+func (m *fleetNode) powerOff(t *testing.T) {
+	m.kill(t)
+	running := m.containers(t)
+	m.host.KillEngine(t)
+	for _, c := range running {
+		if err := syscall.Kill(c.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			t.Fatal(err)
 		}
 	}
 }

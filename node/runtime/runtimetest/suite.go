@@ -67,6 +67,7 @@ func Run(t *testing.T, s Subject) {
 		"a staged volume is hidden until published":      testStaging,
 		"an open volume outlasts its Pods":               testOpenVolume,
 		"only a higher generation lifts a seal":          testSealVolume,
+		"an outdated mount keeps recorded losses":        testRecordDataLosses,
 		"a provisioned volume is never created empty":    testProvisionedVolumeIsNotCreated,
 		"starts and commands wait for a thaw":            testFreeze,
 		"a record is kept until it is dropped":           testRecords,

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -127,6 +128,20 @@ func testOpenVolume(s *suite) {
 	s.wantFile(dir, "kept")
 	release()
 	s.erase(pv.Name)
+}
+
+func testRecordDataLosses(s *suite) {
+	const name = "pv-losses"
+	s.must(s.useOnce("losses-first", volumeAt(name, 1)))
+	s.must(s.Runtime.RecordDataLosses(s.ctx, name, []object.DataLoss{{ID: "a"}}))
+	s.must(s.useOnce("losses-outdated", volumeAt(name, 1)))
+	records, err := s.Runtime.Volumes(s.ctx)
+	s.must(err)
+	hasLoss := func(v corev1.PersistentVolume) bool { return v.Name == name && len(lineage.Losses(&v)) == 1 }
+	if !slices.ContainsFunc(records, hasLoss) {
+		s.Errorf("the loss is not recorded: %v", records)
+	}
+	s.erase(name)
 }
 
 func testSealVolume(s *suite) {

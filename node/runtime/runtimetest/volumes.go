@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -139,4 +140,34 @@ func (f *Fake) RefuseOnlineResize() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.offlineResize = true
+}
+
+// RecordDataLosses implements runtime.Runtime.
+func (f *Fake) RecordDataLosses(ctx context.Context, name string, losses []object.DataLoss) error {
+	if err := f.recordCall(ctx, Call{Method: "RecordDataLosses", Volume: name}); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	recorded, exists := f.volumes[name]
+	if !exists {
+		return fmt.Errorf("record the losses of volume %s: %w", name, runtime.ErrNoData)
+	}
+	record := recorded.DeepCopy()
+	lineage.AddLosses(record, losses...)
+	f.volumes[name] = *record
+	return nil
+}
+
+// DetachVolumes hides all volumes until attach is called, as if their disk were not mounted.
+func (f *Fake) DetachVolumes() (attach func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	detached := maps.Clone(f.volumes)
+	clear(f.volumes)
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		maps.Copy(f.volumes, detached)
+	}
 }

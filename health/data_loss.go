@@ -1,0 +1,91 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
+)
+
+// ReasonDataLost means that a claim has older or empty data, and that no commit has asked for that or accepted it.
+const ReasonDataLost = "DataLost"
+
+// dataOf returns the subject for the writes that a claim has lost. The claim's other problems do not hide it.
+func dataOf(claim Ref) Ref {
+	claim.Part = "data of claim " + claim.Namespace + "/" + claim.Name
+	return claim
+}
+
+// dataLoss reports the losses of a claim, newest first (P13).
+func (j *judge) dataLoss(subject Ref) verdict {
+	claim, ok := j.get(subject).(*corev1.PersistentVolumeClaim)
+	if !ok {
+		return verdict{}
+	}
+	volume := volumes.BoundVolume(j.view, claim)
+	if volume == nil {
+		return verdict{}
+	}
+	losses := volumes.DataLosses(volume)
+	if len(losses) == 0 {
+		return verdict{}
+	}
+	key := state.KeyOf(claim)
+	v := verdict{Check: Check{State: Degraded, Reason: ReasonDataLost, Advisory: true}}
+	v.Since = losses[len(losses)-1].Until
+	for _, loss := range slices.Backward(losses) {
+		v.Steps = append(v.Steps, Step{
+			Ref:     subject,
+			Text:    object.OneLine(fmt.Sprintf("claim %s %s", key, describeLoss(&loss))),
+			Command: fmt.Sprintf(`git commit --allow-empty -m "Accept the loss" -m "Accept-Data-Loss: %s"`, key),
+		})
+		if step, ok := j.lostWrites(key, volume, &loss); ok {
+			v.Steps = append(v.Steps, step)
+		}
+	}
+	return v
+}
+
+func describeLoss(loss *object.DataLoss) string {
+	span := "before " + loss.Until.UTC().Format(time.RFC3339)
+	if !loss.From.IsZero() {
+		span = "from " + loss.From.UTC().Format(time.RFC3339) + " to " + loss.Until.UTC().Format(time.RFC3339)
+	}
+	switch loss.Cause {
+	case object.LossRestored:
+		return fmt.Sprintf("went back to backup %s, and has lost the writes after it, %s", loss.Backup, span)
+	case object.LossEmpty:
+		return "started empty, and has lost any writes " + span
+	}
+	return "lacks any writes that went to another volume " + span
+}
+
+// lostWrites says where the writes of a loss may still be, and how to get them back.
+func (j *judge) lostWrites(claim state.Key, volume *corev1.PersistentVolume, loss *object.DataLoss) (Step, bool) {
+	const undo = `: to switch to it, commit the line "Restore-Volume: %s@%s"`
+	step := Step{Ref: Ref{Kind: "PersistentVolume", Name: loss.Volume}}
+	other := volumes.VolumeWithLostWrites(j.view, volume, loss)
+	switch {
+	case other != nil:
+		step.Name = other.Name
+		step.Text = fmt.Sprintf("volume %s on node %s may still have them", other.Name, object.VolumeNode(other))
+		j.watch(Ref{Kind: kindNode, Name: object.VolumeNode(other)})
+		if volumes.IsLost(j.view, other) {
+			step.Text += ", if it returns"
+		} else {
+			step.Text += fmt.Sprintf(undo, claim, other.Name)
+		}
+	case loss.Cause == object.LossLaterBackup:
+		step.Ref = Ref{Kind: kindBackup, Namespace: claim.Namespace, Name: claim.Name}
+		step.Text = fmt.Sprintf("backup %s is of that volume"+undo, loss.Backup, claim, loss.Backup)
+	case loss.Volume != "":
+		step.Text = fmt.Sprintf("volume %s on node %s may still have them, if it returns", loss.Volume, loss.Node)
+	}
+	step.Text = object.OneLine(step.Text)
+	return step, step.Text != ""
+}

@@ -1,0 +1,134 @@
+// Package restictest has a restic for tests in virtual time, in which no program can run. It supports directories as
+// targets, and stores plain files in them.
+package restictest
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// Simulator is a restic.Simulator for one machine. The zero value has the right time.
+type Simulator struct {
+	clockError     atomic.Int64
+	refusesBackups atomic.Bool
+}
+
+// RefuseBackups makes all further backups of this machine fail.
+func (s *Simulator) RefuseBackups() { s.refusesBackups.Store(true) }
+
+// SetClockError makes the machine's clock run ahead, or behind if d is negative.
+func (s *Simulator) SetClockError(d time.Duration) { s.clockError.Store(int64(d)) }
+
+// Now implements restic.Simulator.
+func (s *Simulator) Now() time.Time { return time.Now().Add(time.Duration(s.clockError.Load())) }
+
+// Run implements restic.Simulator.
+func (s *Simulator) Run(cmd *exec.Cmd) error {
+	r := parse(cmd)
+	switch name := cmd.Args[1]; name {
+	case "version":
+		_, err := fmt.Fprintln(cmd.Stdout, "restic 0.14.0")
+		return err
+	case "init":
+		return errors.Join(os.MkdirAll(r.path("snapshots"), 0o700), os.WriteFile(r.path("config"), nil, 0o600))
+	case "backup":
+		if s.refusesBackups.Load() {
+			return errors.New("the target is full")
+		}
+		return r.backUp()
+	case "snapshots":
+		return r.list()
+	case "restore":
+		return os.CopyFS(r.flags["--target"][0], os.DirFS(r.path("data", r.args[0])))
+	case "dump":
+		_, err := os.Stat(r.path("data", r.args[0]))
+		return err
+	case "forget", "prune":
+		return r.forget()
+	default:
+		return fmt.Errorf("restic %s is not simulated", name)
+	}
+}
+
+// run is one run of restic.
+type run struct {
+	*exec.Cmd
+	repository string
+	args       []string
+	flags      map[string][]string
+}
+
+func parse(cmd *exec.Cmd) *run {
+	r := &run{Cmd: cmd, flags: map[string][]string{}}
+	for _, variable := range cmd.Env {
+		if path, ok := strings.CutPrefix(variable, "RESTIC_REPOSITORY=/proc/self/fd/3"); ok {
+			r.repository = cmd.ExtraFiles[0].Name() + path
+		}
+	}
+	for _, arg := range cmd.Args[2:] {
+		if name, value, _ := strings.Cut(arg, "="); strings.HasPrefix(name, "--") {
+			r.flags[name] = append(r.flags[name], value)
+		} else {
+			r.args = append(r.args, arg)
+		}
+	}
+	return r
+}
+
+func (r *run) path(names ...string) string {
+	return filepath.Join(r.repository, filepath.Join(names...))
+}
+
+func (r *run) backUp() error {
+	at, err := time.Parse(time.DateTime, r.flags["--time"][0])
+	if err != nil {
+		return err
+	}
+	id := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, r.Args)))
+	record, err := json.Marshal(map[string]any{"id": id, "time": at, "tags": r.flags["--tag"]})
+	if err != nil {
+		return err
+	}
+	if r.Dir != "" { // a stream is not stored
+		err = os.CopyFS(r.path("data", id), os.DirFS(r.Dir))
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(r.path("snapshots", id), record, 0o600); err != nil {
+		return err
+	}
+	return json.NewEncoder(r.Stdout).Encode(map[string]string{"message_type": "summary", "snapshot_id": id})
+}
+
+func (r *run) list() error {
+	files, err := filepath.Glob(r.path("snapshots", "*"))
+	if err != nil {
+		return err
+	}
+	var records []json.RawMessage
+	for _, file := range files {
+		record, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		records = append(records, record)
+	}
+	return json.NewEncoder(r.Stdout).Encode(records)
+}
+
+func (r *run) forget() error {
+	var errs []error
+	for _, id := range r.args {
+		errs = append(errs, os.Remove(r.path("snapshots", id)), os.RemoveAll(r.path("data", id)))
+	}
+	return errors.Join(errs...)
+}
