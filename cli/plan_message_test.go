@@ -64,6 +64,16 @@ func TestPlanWarnsOfDataThatAMessageDeletes(t *testing.T) {
 	}
 }
 
+func TestP9PlanNotesLineThatIsNoTrailer(t *testing.T) {
+	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
+	c := clusterAtHead(t)
+	commitMessage(t, repo, "Tidy up\n\nDelete-Volume: shop/db\n\nThat is for next week.\n")
+	got := c.run(t, "plan")
+	if len(c.planRequest(t).Deletes) > 0 || !strings.Contains(got.err, "it is not a trailer") {
+		t.Errorf("deletes %q, result %+v", c.planRequest(t).Deletes, got)
+	}
+}
+
 func TestPlanSendsRestoresOnceAndPrintsRenames(t *testing.T) {
 	const restore, rename = "Restore-Volume: shop/db@latest", "Rename-Volume: shop/old shop/new"
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})

@@ -70,6 +70,8 @@ func (a *azure) listPulls(ctx context.Context, page int) (found []Pull, more boo
 			SourceRefName string
 			TargetRefName string
 			ForkSource    any
+			Title         string
+			Description   string
 		}
 	}
 	query := url.Values{
@@ -80,13 +82,36 @@ func (a *azure) listPulls(ctx context.Context, page int) (found []Pull, more boo
 	address := a.apiURL + "/pullrequests?" + azureVersion + "&" + query.Encode()
 	_, err = a.call(ctx, http.MethodGet, address, nil, &result)
 	for _, p := range result.Value {
-		pull := Pull{Number: p.PullRequestID, Target: branchName(p.TargetRefName)}
+		pull := Pull{
+			Number:      p.PullRequestID,
+			Target:      branchName(p.TargetRefName),
+			Title:       p.Title,
+			Description: p.Description,
+		}
 		if p.ForkSource == nil {
 			pull.Branch = branchName(p.SourceRefName)
+		}
+		if err := a.completeDescription(ctx, &pull); err != nil {
+			return nil, false, err
 		}
 		found = append(found, pull)
 	}
 	return found, len(result.Value) == azurePageSize, err
+}
+
+// azureListedDescription is how many characters of each description a list of pull requests has.
+const azureListedDescription = 400
+
+// completeDescription fetches the description of a listed pull request, if the list may have truncated it.
+func (a *azure) completeDescription(ctx context.Context, pull *Pull) error {
+	if len(pull.Description) < azureListedDescription {
+		return nil
+	}
+	var result struct{ Description string }
+	address := fmt.Sprintf("%s/pullrequests/%d?%s", a.apiURL, pull.Number, azureVersion)
+	_, err := a.call(ctx, http.MethodGet, address, nil, &result)
+	pull.Description = result.Description
+	return err
 }
 
 func branchName(ref string) string { return strings.TrimPrefix(ref, "refs/heads/") }

@@ -81,12 +81,19 @@ func (b *bitbucket) listPulls(ctx context.Context, page int) (found []Pull, more
 		Values []struct {
 			ID                  int
 			Source, Destination pullRef
+			Title               string
+			Description         string
 		}
 	}
 	url := fmt.Sprintf("%s/pullrequests?state=OPEN&pagelen=50&page=%d", b.apiURL, page)
 	_, err = b.call(ctx, http.MethodGet, url, nil, &result)
 	for _, p := range result.Values {
-		pull := Pull{Number: p.ID, Target: p.Destination.Branch.Name}
+		pull := Pull{
+			Number:      p.ID,
+			Target:      p.Destination.Branch.Name,
+			Title:       p.Title,
+			Description: p.Description,
+		}
 		if p.Source.Repository == p.Destination.Repository {
 			pull.Branch = p.Source.Branch.Name
 		}

@@ -64,11 +64,18 @@ func (b *bitbucketServer) listPulls(ctx context.Context, page int) (found []Pull
 		Values     []struct {
 			ID             int
 			FromRef, ToRef pullRef
+			Title          string
+			Description    string
 		}
 	}
 	_, err = b.call(ctx, http.MethodGet, b.apiURL+"/pull-requests?state=OPEN&"+b.pageQuery(page), nil, &result)
 	for _, p := range result.Values {
-		pull := Pull{Number: p.ID, Target: branchName(p.ToRef.ID)}
+		pull := Pull{
+			Number:      p.ID,
+			Target:      branchName(p.ToRef.ID),
+			Title:       p.Title,
+			Description: p.Description,
+		}
 		if p.FromRef.Repository == p.ToRef.Repository {
 			pull.Branch = branchName(p.FromRef.ID)
 		}

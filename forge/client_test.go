@@ -223,6 +223,17 @@ func TestPullsListsOpenPullRequests(t *testing.T) {
 	})
 }
 
+func TestPullsHaveTitleAndWholeDescription(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		description := strings.Repeat("A long text. ", 100) + "The end."
+		site.Open(forgetest.Pull{Number: 7, Title: "Tidy up", Description: description})
+		got, err := f.Pulls(t.Context())
+		if err != nil || len(got) != 1 || got[0].Title != "Tidy up" || got[0].Description != description {
+			t.Errorf("pull requests %+v, error %v", got, err)
+		}
+	})
+}
+
 // Whoever may push to the branch can choose the address in mainstay.yaml.
 func TestTokenGoesOnlyToTrustedHosts(t *testing.T) {
 	const trusted = "http://code.lan:3000"

@@ -24,6 +24,9 @@ type Pull struct {
 	Number int
 	Branch string // the source branch; "" if it is in a fork
 	Target string // the target branch
+
+	// Forges copy these into the message of the merge commit.
+	Title, Description string
 }
 
 // Status is the content of a commit status.

@@ -63,11 +63,18 @@ func (g *github) listPulls(ctx context.Context, page int) (found []Pull, more bo
 	var result []struct {
 		Number     int
 		Head, Base pullRef
+		Title      string
+		Body       string
 	}
 	url := fmt.Sprintf("%s/pulls?state=open&per_page=100&limit=50&page=%d", g.apiURL, page)
 	header, err := g.call(ctx, http.MethodGet, url, nil, &result)
 	for _, p := range result {
-		pull := Pull{Number: p.Number, Target: p.Base.Ref}
+		pull := Pull{
+			Number:      p.Number,
+			Target:      p.Base.Ref,
+			Title:       p.Title,
+			Description: p.Body,
+		}
 		if p.Head.Repo == p.Base.Repo {
 			pull.Branch = p.Head.Ref
 		}

@@ -35,6 +35,8 @@ func (g *gitlab) capabilities() capabilities {
 func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bool, err error) {
 	var result []struct {
 		IID           int
+		Title         string
+		Description   string
 		Source        string `json:"source_branch"`
 		Target        string `json:"target_branch"`
 		SourceProject int64  `json:"source_project_id"`
@@ -43,7 +45,12 @@ func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bo
 	path := fmt.Sprintf("/merge_requests?state=opened&per_page=100&page=%d", page)
 	header, err := g.callProject(ctx, http.MethodGet, path, nil, &result)
 	for _, p := range result {
-		pull := Pull{Number: p.IID, Target: p.Target}
+		pull := Pull{
+			Number:      p.IID,
+			Target:      p.Target,
+			Title:       p.Title,
+			Description: p.Description,
+		}
 		if p.SourceProject == p.TargetProject {
 			pull.Branch = p.Source
 		}

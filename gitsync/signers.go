@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -134,9 +132,7 @@ func (c *loadedCommit) rejectAsUntrusted(message string) {
 
 // ignoreTrailers drops the message of a merge that no trusted key has signed, and adds a note if that has an effect.
 func (c *loadedCommit) ignoreTrailers() {
-	trailers := len(c.deletes) + plan.AllowedDeletions(c.message) + len(plan.ReplacedCommits(c.message)) +
-		len(plan.TransferTrailers(c.message))
-	if trailers > 0 || strings.Contains(c.message, clusterkey.Trailer+":") {
+	if len(plan.Mentions(c.message)) > 0 {
 		c.ignored = []object.Problem{{
 			Code: object.CodeUntrustedCommit,
 			Message: "the trailers in the merge's message were ignored, because it has no trusted signature: " +

@@ -222,6 +222,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		f.keepActive(tx, c)
 		return syncResult{}
 	}
+	c.notes = append(plan.MessageNotes(c.message), c.notes...) // A Revision keeps only the first notes.
 	var p plan.Plan
 	result := syncResult{problems: c.problems}
 	if len(result.problems) == 0 {
@@ -249,6 +250,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	plan.Apply(tx, p, c.provenance(), now)
 	deleted, kept := deleteVolumes(tx, c, now)
 	result.keptClaims = kept
+	c.notes = append(keptClaimNotes(kept), c.notes...)
 	c.requestedDeletions = object.RequestedDeletions{
 		ClaimCount: len(deleted),
 		Claims:     deleted,

@@ -28,15 +28,15 @@ func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Pr
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)
 }
 
-// skippedTransfers returns a note for each restore or rename in the commits that a head has brought along: earlier
+// skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier
 // commits of its push, the heads of merged branches, and commits that were rejected or held.
 func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) {
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)})
 	if !ok {
 		return nil
 	}
-	known := plan.TransferTrailers(c.message)
-	corrects := len(known) > 0
+	known := volumeTrailers(c.message)
+	corrects := len(plan.TransferTrailers(c.message)) > 0
 	queue := slices.Clone(c.parents)
 	for i := 0; i < min(len(queue), maxSkipped); i++ {
 		revision, seen := state.Get[*object.Revision](r, state.Key{Name: RevisionName(queue[i].String())})
@@ -52,7 +52,7 @@ func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) 
 		if corrects && seen && revision.Status.Phase == object.RevisionRejected {
 			continue
 		}
-		for _, line := range plan.TransferTrailers(earlier.Message) {
+		for _, line := range volumeTrailers(earlier.Message) {
 			if !slices.Contains(known, line) && !plan.WasApplied(r, line, earlier.Hash.String()) {
 				known = append(known, line)
 				why := "commit " + shortHash(earlier.Hash) + " was never the active one"
@@ -61,6 +61,15 @@ func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) 
 		}
 	}
 	return notes
+}
+
+// volumeTrailers returns the trailers of a commit message that act on volumes.
+func volumeTrailers(message string) []string {
+	lines := plan.TransferTrailers(message)
+	for _, claim := range plan.DeletedVolumes(message) {
+		lines = append(lines, plan.DeleteVolume+": "+claim)
+	}
+	return lines
 }
 
 // cancelTransfersAfter cancels the unfinished restores and renames of the commits after a revision, because they are

@@ -45,3 +45,15 @@ func deleteVolumes(tx *state.Txn, c loadedCommit, now time.Time) (deleted, kept 
 	}
 	return deleted, kept
 }
+
+// keptClaimNotes returns a note for each claim whose data is kept, although a commit message names it.
+func keptClaimNotes(kept []string) (notes []object.Problem) {
+	for _, claim := range kept {
+		notes = append(notes, object.Problem{
+			Code: object.CodeNoEffect,
+			Message: plan.DeleteVolume + ": " + claim + " in the commit message deletes no volume: " +
+				"the claim is still declared or has no data, or the commit is not new to this cluster",
+		})
+	}
+	return notes
+}

@@ -1,6 +1,8 @@
 package gitsync_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,4 +90,34 @@ func TestResetToPrunedRevisionDeletesNoData(t *testing.T) {
 	if dataExpires(c.awaitActive(forgotten)) {
 		t.Error("an old message deletes data")
 	}
+}
+
+func TestP13DeleteVolumeCountsOnlyAsTrailerOfTheHead(t *testing.T) {
+	t.Parallel()
+	r := newRepo(t)
+	r.write("a.yaml", configMap("a", "1"))
+	first := r.commit("start")
+	c := follow(t, withReleasedData(t), gitsync.Config{Repo: r.dir})
+	c.awaitActive(first)
+	expectNote := func(commit, want string) {
+		t.Helper()
+		view := c.awaitActive(commit)
+		if dataExpires(view) {
+			t.Fatalf("the data is deleted, want the note %q", want)
+		}
+		notes := fmt.Sprint(revision(view, commit).Notes())
+		if !strings.Contains(notes, want) {
+			t.Errorf("notes = %s, want %q", notes, want)
+		}
+	}
+	const squash = "Remove the shop (#7)\n\nThe plan suggests:\n\n```\nDelete-Volume: default/data\n```\n\nNot yet."
+	expectNote(r.commit(squash), "it is not a trailer")
+	expectNote(r.commit("Tidy up\n\nDelete-Volume: data"), "it names no claim")
+	expectNote(r.commit("Tidy up\n\nDelete-Volume: default/typo"), "deletes no volume")
+
+	r.git("switch", "-q", "-c", "topic")
+	r.commit(doGitRequest)
+	head := r.commit("go on")
+	r.git("update-ref", "refs/heads/main", head)
+	expectNote(head, "was never the active one")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -261,7 +262,7 @@ func (h *Hold) ConfirmedBy(message string) bool {
 
 // namesAll reports whether a message's trailers with a key list all names.
 func namesAll(key, message string, names []string) bool {
-	listed := object.SplitList(strings.Join(trailerValues(key, message), ","))
+	listed := object.SplitList(strings.Join(trailer.Values(key, message), ","))
 	for i, entry := range listed {
 		if project, service, _ := strings.Cut(entry, "/"); key == ReplaceMounts {
 			listed[i] = composeview.ObjectName(project) + "/" + composeview.ObjectName(service)
@@ -271,25 +272,15 @@ func namesAll(key, message string, names []string) bool {
 }
 
 // ReplacedCommits returns the values of a commit message's ReplaceHistory trailers.
-func ReplacedCommits(message string) []string { return trailerValues(ReplaceHistory, message) }
+func ReplacedCommits(message string) []string { return trailer.Values(ReplaceHistory, message) }
 
 // AllowedDeletions returns how many deletions a commit message allows, or 0 if the message has no DeleteObjects
 // trailer.
 func AllowedDeletions(message string) (limit int) {
-	for _, value := range trailerValues(DeleteObjects, message) {
+	for _, value := range trailer.Values(DeleteObjects, message) {
 		if n, err := strconv.ParseInt(value, 10, 32); err == nil {
 			limit = max(limit, int(n))
 		}
 	}
 	return limit
-}
-
-// trailerValues returns the value of each "key: value" line with the given key in a commit message.
-func trailerValues(trailer, message string) (values []string) {
-	for line := range strings.Lines(message) {
-		if key, value, _ := strings.Cut(line, ":"); strings.EqualFold(key, trailer) {
-			values = append(values, strings.TrimSpace(value))
-		}
-	}
-	return values
 }

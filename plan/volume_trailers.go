@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -25,10 +26,13 @@ const (
 	AcceptDataLoss = "Accept-Data-Loss" // NAMESPACE/CLAIM, or "all"
 )
 
-// TransferTrailers returns the lines of a commit message that have these keys, valid or not.
+// transferKeys are the keys of TransferTrailers.
+var transferKeys = []string{RestoreVolume, RenameVolume, AcceptDataLoss}
+
+// TransferTrailers returns the trailers of a commit message that have these keys, valid or not.
 func TransferTrailers(message string) (lines []string) {
-	for _, key := range []string{RestoreVolume, RenameVolume, AcceptDataLoss} {
-		for _, value := range trailerValues(key, message) {
+	for _, key := range transferKeys {
+		for _, value := range trailer.Values(key, message) {
 			if line := key + ": " + strings.Join(strings.Fields(value), " "); !slices.Contains(lines, line) {
 				lines = append(lines, line)
 			}

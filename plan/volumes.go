@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // DeleteVolume is the key of the commit message trailer that deletes a claim's data immediately: "Delete-Volume:
@@ -12,7 +14,7 @@ const DeleteVolume = "Delete-Volume"
 
 // DeletedVolumes returns the claims, as namespace/name, whose data a commit message asks to delete.
 func DeletedVolumes(message string) (claims []string) {
-	for _, value := range trailerValues(DeleteVolume, message) {
+	for _, value := range trailer.Values(DeleteVolume, message) {
 		if claim := parseClaim(value); claim.Name != "" && !slices.Contains(claims, claim.String()) {
 			claims = append(claims, claim.String())
 		}

@@ -42,6 +42,8 @@ func (s *Site) bitbucket(mux *http.ServeMux) {
 		for _, p := range all[from:to] {
 			values = append(values, object{
 				"id":          p.Number,
+				"title":       p.Title,
+				"description": p.Description,
 				"source":      pullRef(p.Branch, p.repositoryID()),
 				"destination": pullRef(p.Target, 1),
 			})
@@ -90,9 +92,11 @@ func (s *Site) bitbucketServer(mux *http.ServeMux) {
 		values := []object{}
 		for _, p := range s.openPulls() {
 			values = append(values, object{
-				"id":      p.Number,
-				"fromRef": object{"id": "refs/heads/" + p.Branch, "repository": object{"id": p.repositoryID()}},
-				"toRef":   object{"id": "refs/heads/" + p.Target, "repository": object{"id": 1}},
+				"id":          p.Number,
+				"title":       p.Title,
+				"description": p.Description,
+				"fromRef":     object{"id": "refs/heads/" + p.Branch, "repository": object{"id": p.repositoryID()}},
+				"toRef":       object{"id": "refs/heads/" + p.Target, "repository": object{"id": 1}},
 			})
 		}
 		writeRange(w, r, values)
@@ -151,12 +155,21 @@ func (s *Site) azure(mux *http.ServeMux) {
 		for _, p := range all[min(skip, len(all)):min(skip+top, len(all))] {
 			item := object{"pullRequestId": p.Number, "sourceRefName": "refs/heads/" + p.Branch}
 			item["targetRefName"] = "refs/heads/" + p.Target
+			item["title"] = p.Title
+			item["description"] = p.Description[:min(len(p.Description), 400)]
 			if p.Fork {
 				item["forkSource"] = object{"name": "refs/heads/" + p.Branch}
 			}
 			value = append(value, item)
 		}
 		writeJSON(w, http.StatusOK, object{"value": value, "count": len(value)})
+	})
+	mux.HandleFunc("GET "+repo+"/pullrequests/{pull}", func(w http.ResponseWriter, r *http.Request) {
+		for _, p := range s.openPulls() {
+			if strconv.Itoa(p.Number) == r.PathValue("pull") {
+				writeJSON(w, http.StatusOK, object{"description": p.Description})
+			}
+		}
 	})
 	s.azurePullStatuses(mux, repo+"/pullRequests/{pull}")
 	mux.HandleFunc("GET "+threads, func(w http.ResponseWriter, r *http.Request) {

@@ -61,6 +61,8 @@ func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen in
 		for _, p := range pageOf(w, r, s.openPulls()) {
 			values = append(values, object{
 				"number": p.Number,
+				"title":  p.Title,
+				"body":   p.Description,
 				"head":   object{"ref": p.Branch, "repo": object{"id": p.repositoryID()}},
 				"base":   object{"ref": p.Target, "repo": object{"id": 1}},
 			})
@@ -113,6 +115,8 @@ func (s *Site) gitlab(mux *http.ServeMux) {
 		for _, p := range pageOf(w, r, s.openPulls()) {
 			values = append(values, object{
 				"iid":               p.Number,
+				"title":             p.Title,
+				"description":       p.Description,
 				"source_branch":     p.Branch,
 				"target_branch":     p.Target,
 				"source_project_id": p.repositoryID(),

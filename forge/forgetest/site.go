@@ -49,6 +49,8 @@ type Pull struct {
 	Fork           bool // the branch is in another repository
 	Closed         bool
 	Commits        []string // the pull request's head commits so far, oldest first
+
+	Title, Description string
 }
 
 // Check records one update of a commit's check, with the forge's own name for the state.

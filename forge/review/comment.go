@@ -25,6 +25,7 @@ func (r *Review) Comment(limits CommentLimits) string {
 	}
 	b.line("### " + icon + " " + reason)
 	r.writeDataDeletions(b)
+	r.writeMentions(b)
 	r.writeProblems(b)
 	r.writeHold(b)
 	r.writePrivileges(b)

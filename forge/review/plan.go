@@ -1,6 +1,7 @@
 package review
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,8 @@ type target struct {
 	pull gitsync.Pull
 	// audience says which private inputs the plan may show.
 	audience gitsync.Audience
+	// mentions are those in the title and the description.
+	mentions []Mention
 }
 
 var errUnavailableInput = errors.New("a remote input is new, private or unreachable: run `mainstay lock`")
@@ -66,6 +69,7 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 				out.Trailers = append(out.Trailers, clusterkey.Trailer+": "+known)
 			}
 			out.checkSignature(limited, r.Git, objects)
+			err = cmp.Or(err, out.findMentions(limited, objects, t))
 		}
 		if limited.Err() != nil && ctx.Err() == nil {
 			err = errPlanTimeout

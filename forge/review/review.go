@@ -243,7 +243,7 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 		codeSpan(cluster.Name), codeSpan(inputs.branch))
 	status := forge.Status{State: forge.Stopped, Title: "not planned: it does not target " + inputs.branch}
 	if t.action == postPlan {
-		planned := target{base: inputs.commit, pull: t.Pull}
+		planned := target{base: inputs.commit, pull: t.Pull, mentions: pullMentions(t.pull)}
 		if t.Number == 0 || t.pull.Branch != "" { // it is not from a fork
 			planned.audience = gitsync.Pusher
 		}

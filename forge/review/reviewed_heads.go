@@ -25,8 +25,8 @@ const (
 )
 
 // reviewedHeads maps each ref to the inputs of its last review. The value starts with the ref's commit. If the ref was
-// planned as a pull request, the pull request's number, the base commit and the active revision follow, separated by
-// spaces.
+// planned as a pull request, the pull request's number, the base commit, the active revision and its mentionsDigest
+// follow, separated by spaces.
 type reviewedHeads map[string]string
 
 // pruned returns the heads whose refs still exist, limited to the newest maxRecorded.

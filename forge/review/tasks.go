@@ -36,7 +36,7 @@ const (
 )
 
 // dueTasks returns the tasks for the refs that match the cluster's patterns:
-//   - An open pull request into the cluster's branch is planned whenever it or planInputs change.
+//   - An open pull request into the cluster's branch is planned whenever it, its mentions or planInputs change.
 //   - A branch without a pull request is planned when it moves.
 //   - Pull requests that are closed or target another branch are not planned.
 func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, inputs planInputs) (tasks []task) {
@@ -49,6 +49,7 @@ func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, i
 		switch {
 		case pull.Target == inputs.branch:
 			t.head = fmt.Sprintf("%s %d %s %s", ref.Commit, pull.Number, inputs.commit, inputs.revision)
+			t.head += mentionsDigest(pull)
 		case pull.Number > 0 && plannedNumber(last) == pull.Number:
 			t.action = withdrawPlan
 		case ref.Number > 0, t.reviewedBefore:

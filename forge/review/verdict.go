@@ -2,6 +2,7 @@ package review
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
@@ -21,6 +22,8 @@ type Review struct {
 	SkipReason string           // why planning was skipped, or ""; never contains untrusted text
 	// Trailers are the lines of the newest commit's message that affect the report. The merge commit must repeat them.
 	Trailers []string
+	// Mentions are the lines that look like trailers, but are not part of the plan.
+	Mentions []Mention
 	// Verifies means that the servers have --signers. If they do not trust Head, Untrusted says why.
 	Verifies  bool
 	Untrusted string
@@ -34,6 +37,10 @@ func (r *Review) Verdict() (safe bool, reason string) {
 	if n := r.Report.Stopped; n > 0 {
 		losses = append(losses, pluralize(n, "undeclared workload")+" "+conjugate(n, "stop"))
 	}
+	risksData := slices.ContainsFunc(r.Mentions, Mention.affectsData)
+	if risksData {
+		losses = append(losses, "Unplanned trailers may delete or replace data")
+	}
 	switch {
 	case r.SkipReason != "":
 		return false, "Not planned: " + r.SkipReason
@@ -45,7 +52,7 @@ func (r *Review) Verdict() (safe bool, reason string) {
 		return false, strings.Join(append([]string{heldVerdict(r.Report.Held)}, losses...), ", ")
 	case len(outageList) > 0:
 		return false, strings.Join(append(losses, outageList...), ", ")
-	case r.Report.Empty():
+	case r.Report.Empty() && !risksData:
 		return true, "Changes nothing"
 	}
 	parts := losses

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 	Path = directory + "/cluster-key.json"
 	// Trailer confirms, in a commit message, that the commit replaces or removes the cluster key. Its value is the
 	// fingerprint of the old key.
-	Trailer = "Replace-Cluster-Key"
+	Trailer = trailer.ReplaceClusterKey
 	// maxFileBytes is enough for 200 post-quantum recipients.
 	maxFileBytes = 1 << 20
 )
@@ -125,13 +125,7 @@ func CheckTree(ctx context.Context, tree filetree.Tree, known, message string) (
 
 // Confirms reports whether a commit message confirms replacing or removing the cluster key with this fingerprint.
 func Confirms(message, fingerprint string) bool {
-	for line := range strings.Lines(message) {
-		key, value, _ := strings.Cut(line, ":")
-		if fingerprint != "" && strings.EqualFold(key, Trailer) && strings.TrimSpace(value) == fingerprint {
-			return true
-		}
-	}
-	return false
+	return fingerprint != "" && slices.Contains(trailer.Values(Trailer, message), fingerprint)
 }
 
 // Open decrypts the cluster key with the server's key, which may be nil. It returns neither a key nor a problem if

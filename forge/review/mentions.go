@@ -1,0 +1,86 @@
+package review
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// maxListedMentions keeps a long description from pushing the plan out of the comment.
+const maxListedMentions = 10
+
+// Mention is a line that looks like a trailer, in a text that the forge may copy into the merge commit's message.
+type Mention struct {
+	Line  trailer.Mention
+	Place string // such as "the description"; never contains untrusted text
+}
+
+func (m Mention) affectsData() bool { return plan.AffectsData(m.Line) }
+
+func mentionsIn(place, text string) (mentions []Mention) {
+	for _, line := range plan.Mentions(text) {
+		mentions = append(mentions, Mention{Line: line, Place: place})
+	}
+	return mentions
+}
+
+func pullMentions(pull forge.Pull) []Mention {
+	return append(mentionsIn("the title", pull.Title), mentionsIn("the description", pull.Description)...)
+}
+
+// mentionsDigest changes whenever an edit of a pull request changes its review. It is "" if there are no mentions.
+func mentionsDigest(pull forge.Pull) string {
+	mentions := pullMentions(pull)
+	if len(mentions) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" %.8x", sha256.Sum256(fmt.Appendf(nil, "%#v", mentions)))
+}
+
+// findMentions sets Mentions. It omits the trailers of the newest commit, because the plan shows their effect.
+func (r *Review) findMentions(ctx context.Context, objects storer.EncodedObjectStorer, t target) error {
+	commits, err := merge.AddedCommits(ctx, objects, t.base, t.pull.Commit)
+	if err != nil {
+		return err
+	}
+	mentions := slices.Clone(t.mentions)
+	for _, c := range commits {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		mentions = append(mentions, mentionsIn("commit "+shortHash(c.Hash.String()), c.Message)...)
+	}
+	planned := map[string]bool{}
+	for _, line := range plan.Mentions(commitMessage(objects, t.pull.Commit)) {
+		planned[line.String()] = line.IsTrailer
+	}
+	r.Mentions = slices.DeleteFunc(mentions, func(m Mention) bool { return planned[m.Line.String()] })
+	return nil
+}
+
+// writeMentions lists the lines that could make the merge do more than the plan shows, trailers first.
+func (r *Review) writeMentions(b *commentBuilder) {
+	var trailers, quoted []string
+	for _, m := range r.Mentions {
+		item := "- " + truncatedCodeSpan(maxMessageLen, m.Line.String()) + " in " + m.Place
+		if m.Line.IsTrailer {
+			trailers = append(trailers, item+" is a trailer: remove it, or repeat it in the last commit to plan it")
+		} else {
+			quoted = append(quoted, item+" is not a trailer, so it has no effect as it stands")
+		}
+	}
+	items := append(trailers, quoted...)
+	if len(items) > maxListedMentions {
+		rest := "- " + pluralize(len(items)-maxListedMentions, "more line")
+		items = append(items[:maxListedMentions], rest)
+	}
+	b.list("⚠️ Not in this plan, but applied if they end the merge commit message", items)
+}

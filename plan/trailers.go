@@ -1,0 +1,41 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+)
+
+// confirmationKeys are the keys of the trailers that only confirm what a commit's files do.
+var confirmationKeys = []string{DeleteObjects, ReplaceHistory, ChangePassword, ReplaceMounts, trailer.ReplaceClusterKey}
+
+// Mentions returns everything in a text that looks like one of Mainstay's trailers.
+func Mentions(text string) []trailer.Mention {
+	return trailer.Mentions(slices.Concat([]string{DeleteVolume}, transferKeys, confirmationKeys), text)
+}
+
+// AffectsData reports whether a mention acts on a claim's data, whatever the commit's files do.
+func AffectsData(m trailer.Mention) bool {
+	return m.IsTrailer && !slices.Contains(confirmationKeys, m.Key)
+}
+
+// MessageNotes returns a note for each line of a commit message that looks like a trailer, but is not read as one.
+func MessageNotes(message string) (notes []object.Problem) {
+	for _, m := range Mentions(message) {
+		var why string
+		switch {
+		case !m.IsTrailer:
+			why = "it is not a trailer: to apply it, end a commit message with a blank line and this line"
+		case m.Key == DeleteVolume && parseClaim(m.Value).Name == "":
+			why = "it names no claim: write NAMESPACE/CLAIM"
+		default:
+			continue
+		}
+		notes = append(notes, object.Problem{
+			Code:    object.CodeNoEffect,
+			Message: quoteTrailer(m.String()) + " in the commit message has no effect, because " + why,
+		})
+	}
+	return notes
+}
