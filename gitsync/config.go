@@ -52,6 +52,9 @@ type Config struct {
 	// ClusterLock keeps other writers from interrupting an activation. It may be nil.
 	ClusterLock ClusterLock
 
+	// Rewrite replaces the objects of a valid commit before they are planned. It is nil, except in a recovery drill.
+	Rewrite func([]plan.Desired) ([]plan.Desired, error)
+
 	// OnActivate is called just before a commit is stored, with the commit's objects and plan. It is called again if
 	// the transaction conflicts. It must not block, and may be nil.
 	OnActivate func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan)

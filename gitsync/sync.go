@@ -162,6 +162,12 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 		return err
 	}
 	c.desired = Desired(set)
+	if f.Rewrite != nil {
+		c.desired, err = f.Rewrite(c.desired)
+		if err != nil {
+			return err
+		}
+	}
 	c.sourceFiles = kustomizeSourceFiles(set)
 	c.lastChanges = f.findLastChanges(ctx, c)
 	return f.checkClusterKey(ctx, tree, c)

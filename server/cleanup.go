@@ -13,6 +13,9 @@ import (
 
 // Cleanup removes everything that the cluster in cfg.DataDir created on this host, and nothing else.
 func Cleanup(ctx context.Context, cfg Config) error {
+	if datadir.IsDrill(cfg.DataDir) {
+		return CleanupDrill(ctx, cfg)
+	}
 	if _, err := os.Stat(cfg.DataDir); err == nil {
 		release, err := datadir.Lock(cfg.DataDir)
 		if err != nil {

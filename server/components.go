@@ -71,6 +71,7 @@ type server struct {
 	observer   *healthcheck.Observer
 	alerts     *alerts.Service
 	runner     *leader.Runner
+	lead       func(context.Context) error // the work of one term
 	admin      *admin.Server
 	users      *users.Users
 	oidc       *oidc.Authenticator
@@ -92,9 +93,10 @@ type server struct {
 
 // testHooks lets tests override how a server reaches the others and which version it appears to be.
 type testHooks struct {
-	electionTimeout time.Duration // see raftlog.Config
-	dial            peers.Dial    // connects to other servers; nil means TCP
-	schema          *state.Schema // the store's schema; nil means this version's schema
+	electionTimeout time.Duration   // see raftlog.Config
+	dial            peers.Dial      // connects to other servers; nil means TCP
+	schema          *state.Schema   // the store's schema; nil means this version's schema
+	openHost        daemon.OpenHost // as in daemon.Config
 }
 
 func (h testHooks) storeSchema() *state.Schema {
@@ -183,6 +185,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 		listenIP:           listener.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(),
 		localAddress:       reachableAddress(listener),
 		podEndpoint:        podEndpoint(advertise, listener),
+		openHost:           cfg.hooks.openHost,
 	}
 	s.registry = newRegistry(s.store)
 	s.addComponents(identity, advertise)
@@ -258,6 +261,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		HadNodes:    identity.HadNodes,
 		QuietPeriod: leader.DefaultQuietPeriod,
 	}
+	s.lead = s.runner.Run
 	s.runner.NodePools = nodepools.Config{
 		Provider: s.cfg.NodeProvider,
 		NewToken: s.gate.CreateNodeToken,

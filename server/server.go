@@ -84,6 +84,7 @@ type Config struct {
 	NodeIP         netip.Addr
 	Limits         daemon.Limits
 	shutdown       *node.Shutdown
+	isDrill        bool
 
 	hooks testHooks // for tests
 }
@@ -140,7 +141,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 	g, ctx := errgroup.WithContext(runCtx)
 	serve := func(ctx context.Context) error { return s.serve(ctx, listener) }
 	serveAdmin := func(ctx context.Context) error { return s.admin.Run(ctx, socket) }
-	runLeader := func(ctx context.Context) error { return s.raft.RunLeader(ctx, s.runner.Run) }
+	runLeader := func(ctx context.Context) error { return s.raft.RunLeader(ctx, s.lead) }
 	parts := []part{
 		serve,                          // serves the API, agents and other servers on one port
 		serveAdmin,                     // the admin socket, for commands on this host

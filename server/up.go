@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -67,6 +68,10 @@ func (l localNode) run(ctx context.Context) error {
 
 // node returns this host's node. machine is the result of daemon.Machine.
 func (l localNode) node(cluster, name, machine string, ip netip.Addr) *daemon.Node {
+	var drill *podnet.Isolation
+	if l.cfg.isDrill {
+		drill = &podnet.Isolation{APIPort: netip.MustParseAddrPort(l.localAddress).Port()}
+	}
 	return &daemon.Node{
 		Config: daemon.Config{
 			Servers:        []string{l.localAddress},
@@ -84,6 +89,7 @@ func (l localNode) node(cluster, name, machine string, ip netip.Addr) *daemon.No
 		Name:     name,
 		Cluster:  cluster,
 		Registry: l.registry,
+		Drill:    drill,
 		Listen:   l.listenAddress(ip),
 		Identity: l.ca.IssueRenewing(pki.Identity{
 			Name:    name,

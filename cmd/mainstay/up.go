@@ -25,7 +25,7 @@ const gitTokenEnv = "MAINSTAY_GIT_TOKEN"
 func upCommand() *cobra.Command {
 	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
 	var logs logOptions
-	var cleanup bool
+	var cleanup, drill bool
 	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "up --repo PATH|URL | --serve-git",
@@ -40,7 +40,12 @@ running containers.
 
 Credentials for https:// are read from --git-token-file or $MAINSTAY_GIT_TOKEN. Credentials for
 ssh:// are read from --git-ssh-key, ~/.ssh or the SSH agent, and the host key is always verified
-against known_hosts.`,
+against known_hosts.
+
+With --drill, it rehearses a recovery on a spare machine. A drill only reads the backups, runs no
+CronJob, and lets no Pod reach another host. It ignores all settings for addresses, notifications,
+sign-in, ACME and node pools. It prints a report, deletes its containers and data, and exits with 0
+if everything came back, or with 1 if something is missing.`,
 		Example: `  # Run a cluster from a local repository
   mainstay up --repo /srv/deploy
 
@@ -53,6 +58,9 @@ against known_hosts.`,
   # Host the repository in the cluster, and push to it
   mainstay up --serve-git
 
+  # Check that the cluster can be recovered
+  mainstay up --drill --repo /srv/deploy --key-file mainstay.key
+
   # Remove everything that Mainstay created on this host's Docker Engine
   mainstay up --cleanup`,
 		Args: cli.NoArgs,
@@ -61,6 +69,9 @@ against known_hosts.`,
 				return err
 			}
 			cfg.Log = logs.logger(os.Stderr)
+			if cleanup && drill {
+				return server.CleanupDrill(cmd.Context(), cfg)
+			}
 			if cleanup {
 				return server.Cleanup(cmd.Context(), cfg)
 			}
@@ -69,6 +80,9 @@ against known_hosts.`,
 			}
 			if err := readCredentials(cmd, &cfg); err != nil {
 				return err
+			}
+			if drill {
+				return runDrill(cmd, cfg, logs)
 			}
 			return server.Up(cmd.Context(), cfg)
 		},
@@ -88,6 +102,8 @@ against known_hosts.`,
 	logs.addFlag(f)
 	f.BoolVar(&cleanup, "cleanup", false,
 		"remove the cluster's containers, networks and firewall rules from this host, and exit")
+	f.BoolVar(&drill, "drill", false,
+		"rehearse a recovery from the repository and the backups in isolation, print a report, and exit")
 	addDeleteVolumes(f, &cfg.DeleteVolumes)
 	return cmd
 }

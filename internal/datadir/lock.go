@@ -13,15 +13,31 @@ import (
 	"time"
 )
 
+const lockFile = "lock"
+
 // Lock creates dir if it is missing, and keeps other Mainstay processes from using dir until release is called.
+// It refuses the directory of a recovery drill.
 func Lock(dir string) (release func(), err error) {
+	release, err = LockAny(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := refuseDrill(dir); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// LockAny is like Lock, but accepts the directory of a recovery drill.
+func LockAny(dir string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	if err := checkOwner(dir); err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, "lock")
+	path := filepath.Join(dir, lockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)

@@ -26,6 +26,8 @@ type Config struct {
 	// Store is the ID of the cluster's store. It tells this cluster's snapshots and locks from those of another with
 	// the same name.
 	Store string
+	// ReadOnly makes everything fail that would write to the target, even a lock.
+	ReadOnly bool
 	// Simulator is nil, except in tests that run in virtual time.
 	Simulator Simulator
 }

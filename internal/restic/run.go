@@ -38,6 +38,19 @@ type command struct {
 	noCache bool
 }
 
+var errReadOnly = errors.New("a recovery drill never writes to the backup target")
+
+// onlyReads reports whether a command is known to leave the target as it is.
+func (c command) onlyReads() bool {
+	switch c.args[0] {
+	case "version":
+		return true
+	case "snapshots", "restore":
+		return slices.Contains(c.args, "--no-lock")
+	}
+	return false
+}
+
 // runUnlocking is like run, but removes stale locks if one is in the way. For restic, a lock is stale if it was not
 // refreshed for 30 minutes, or if it has this host's name and its process is gone.
 func (r *Repo) runUnlocking(ctx context.Context, c command) error {
@@ -61,6 +74,9 @@ func (r *Repo) lockHost() string {
 
 // run returns when restic has exited.
 func (r *Repo) run(ctx context.Context, c command) error {
+	if r.cfg.ReadOnly && !c.onlyReads() {
+		return errReadOnly
+	}
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	output := errorOutput{abort: abort, inspect: c.onError}

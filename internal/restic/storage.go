@@ -26,6 +26,10 @@ type files interface {
 	close()
 }
 
+type readOnlyFiles struct{ files }
+
+func (readOnlyFiles) remove(context.Context, string, string) error { return errReadOnly }
+
 // contents is what a target has of a repository.
 type contents struct {
 	exists    bool
@@ -123,6 +127,9 @@ func (r *Repo) withFiles(ctx context.Context, use func(context.Context, files) e
 	repo, err := r.storage(ctx)
 	if err == nil {
 		defer repo.close()
+		if r.cfg.ReadOnly {
+			repo = readOnlyFiles{repo}
+		}
 		err = use(ctx, repo)
 	}
 	if err == nil {

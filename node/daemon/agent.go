@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
+	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
@@ -73,6 +74,8 @@ type Node struct {
 	Identity Identity
 	Listen   netip.Addr // where logs and metrics are served
 	Registry *prometheus.Registry
+	// Drill is set in a recovery drill. The node then serves no other host, and never writes to the backup target.
+	Drill *podnet.Isolation
 
 	knownServers []string // server addresses that were saved before the agent restarted
 }
@@ -147,6 +150,7 @@ func (n *Node) Run(ctx context.Context) error {
 		DialPeer:  n.Identity.DialNode,
 		HasRestic: host.HasRestic,
 		Eviction:  n.Eviction,
+		ReadOnly:  n.Drill != nil,
 		Log:       n.Log,
 	})
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)

@@ -67,6 +67,7 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 		RegistryConfig: n.RegistryConfig,
 		PIDs:           n.Limits.PIDs,
 		OpenFiles:      n.Limits.OpenFiles,
+		Isolation:      n.Drill,
 	})
 	if err != nil {
 		unlock()
@@ -85,17 +86,13 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 
 // setUpNetwork returns a Host with the networking for rt's Pods: the routers and their background tasks.
 func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
-	firewallProbe := firewall.New(firewall.Config{
+	dnsServer := dns.New(dns.Config{
 		Node:     n.Name,
-		Attach:   rt.Plug,
-		Ping:     pingOnce,
-		TCPProbe: probeAgentPort,
+		Metrics:  n.Registry,
 		Log:      n.Log,
+		Isolated: n.Drill != nil,
 	})
-	dnsServer := dns.New(dns.Config{Node: n.Name, Metrics: n.Registry, Log: n.Log})
 	policies := policy.New(policy.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
-	balancers := announce.New(announce.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
-	loopbackRouter := loopback.New()
 	services := func(r ranges) applyFunc {
 		return proxy.New(proxy.Config{
 			Cluster:  cluster,
@@ -106,12 +103,6 @@ func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
 			Log:      n.Log,
 		}).Apply
 	}
-	httpRouter := feed.New(feed.Config{
-		Node:      n.Name,
-		Dir:       rt.RouterDir(),
-		Processes: rt,
-		Log:       n.Log,
-	})
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
 	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
 	tables := &tableGuard{
@@ -121,25 +112,49 @@ func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
 		others:     []table{servicesTable, standbyTable},
 		log:        n.Log,
 	}
-	return Host{
+	host := Host{
 		Routers: []routing.Router{
 			{Name: "pods", Apply: podRouter(rt)},
 			{Name: "services", Apply: rebuiltOnChange(rangesOf, services), Drifted: servicesTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "names", Apply: dnsServer.Apply},
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
-			{Name: "firewall", Apply: firewallProbe.Apply},
-			{Name: "addresses", Apply: balancers.Apply},
-			{Name: "loopback", Apply: loopbackRouter.Apply},
-			{Name: "http", Apply: httpRouter.Apply},
 		},
-		Tasks: []func(context.Context) error{
-			dnsServer.Run, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run, tables.run,
-		},
-		Secrets: httpRouter.Secrets,
-		Traffic: httpRouter.TakeTraffic,
-		Metrics: httpRouter,
+		Tasks: []func(context.Context) error{dnsServer.Run, tables.run},
 	}
+	if n.Drill == nil {
+		n.addExternalNetwork(&host, cluster, rt)
+	}
+	return host
+}
+
+// addExternalNetwork adds the routers and tasks that deal with clients outside the node's Pod network.
+func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime) {
+	firewallProbe := firewall.New(firewall.Config{
+		Node:     n.Name,
+		Attach:   rt.Plug,
+		Ping:     pingOnce,
+		TCPProbe: probeAgentPort,
+		Log:      n.Log,
+	})
+	balancers := announce.New(announce.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
+	loopbackRouter := loopback.New()
+	httpRouter := feed.New(feed.Config{
+		Node:      n.Name,
+		Dir:       rt.RouterDir(),
+		Processes: rt,
+		Log:       n.Log,
+	})
+	host.Routers = append(host.Routers,
+		routing.Router{Name: "firewall", Apply: firewallProbe.Apply},
+		routing.Router{Name: "addresses", Apply: balancers.Apply},
+		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
+		routing.Router{Name: "http", Apply: httpRouter.Apply},
+	)
+	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)
+	host.Secrets = httpRouter.Secrets
+	host.Traffic = httpRouter.TakeTraffic
+	host.Metrics = httpRouter
 }
 
 // openPinger returns the function that pings other nodes; nil if this process may not send pings.

@@ -13,6 +13,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
@@ -46,18 +47,33 @@ func CheckHost(host string) error {
 
 // HasCluster reports whether the engine at host has a container of the cluster with this id.
 func HasCluster(ctx context.Context, host, id string) (bool, error) {
-	e, err := newEngine(Config{Host: host, Cluster: id})
+	found, err := findCluster(ctx, host, labelCluster+"="+id)
+	return found != "", err
+}
+
+// AnyCluster returns the id of a cluster that has a container on the engine at host, or "".
+func AnyCluster(ctx context.Context, host string) (string, error) {
+	return findCluster(ctx, host, labelCluster)
+}
+
+// findCluster returns the cluster id of a container that matches a label filter, or "".
+func findCluster(ctx context.Context, host, label string) (string, error) {
+	cli, err := newClient(host)
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	defer e.cli().Close()
+	defer cli.Close()
 	ctx, cancel := withTimeout(ctx, shortTimeout, "list containers")
 	defer cancel()
-	containers, err := e.cli().ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
+	options := container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", label))}
+	containers, err := cli.ContainerList(ctx, options)
 	if err != nil {
-		return false, fmt.Errorf("list containers: %w", causeOr(ctx, err))
+		return "", fmt.Errorf("list containers: %w", causeOr(ctx, err))
 	}
-	return len(containers) > 0, nil
+	if len(containers) == 0 {
+		return "", nil
+	}
+	return containers[0].Labels[labelCluster], nil
 }
 
 func newClient(host string) (*client.Client, error) {

@@ -12,7 +12,8 @@ import (
 
 // podNetwork holds the network of the node's Pods. The network is replaced when the node gets another address range.
 type podNetwork struct {
-	cluster string
+	cluster   string
+	isolation *podnet.Isolation
 
 	mu           sync.Mutex      // guards the fields below
 	podnet       *podnet.Network // cannot connect Pods before Configure
@@ -69,6 +70,7 @@ func (pn *podNetwork) openNetwork(network runtime.Network) error {
 		Cluster:     pn.cluster,
 		PodCIDR:     network.PodCIDR,
 		ClusterCIDR: network.ClusterCIDR,
+		Isolation:   pn.isolation,
 	})
 	if err != nil {
 		return err

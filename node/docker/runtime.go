@@ -43,6 +43,8 @@ type Config struct {
 	// Root is the parent of the proc and sys directories, where GPUs, huge pages and limits are looked up. It defaults
 	// to /.
 	Root string
+	// Isolation is passed to podnet.Config.
+	Isolation *podnet.Isolation
 }
 
 // Runtime implements runtime.Runtime. Each embedded part implements one group of methods.
@@ -100,7 +102,7 @@ func New(config Config) (*Runtime, error) {
 	r := &Runtime{
 		engine:      engine,
 		pause:       &sandboxImage{pauseImage: pause, engine: engine},
-		podNetwork:  &podNetwork{cluster: config.Cluster, podnet: network},
+		podNetwork:  &podNetwork{cluster: config.Cluster, isolation: config.Isolation, podnet: network},
 		executor:    &executor{engine: engine, log: config.Log, agentID: rand.Text()},
 		logReader:   &logReader{engine: engine},
 		recordStore: &recordStore{engine: engine},

@@ -32,6 +32,7 @@ type Job struct {
 	Log       *slog.Logger
 	DialPeer  DialPeer
 	Simulator restic.Simulator // nil, except in tests
+	ReadOnly  bool             // as in restic.Config
 	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
 	Progress func(done, total int64)
 

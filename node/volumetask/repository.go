@@ -55,6 +55,7 @@ func (j *Job) openRepository() (*restic.Repo, error) {
 		CacheDir:    filepath.Join(j.Dir, cache),
 		Store:       j.Store,
 		Simulator:   j.Simulator,
+		ReadOnly:    j.ReadOnly,
 	})
 	if err != nil {
 		return nil, err

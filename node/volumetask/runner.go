@@ -43,6 +43,7 @@ type Config struct {
 	HasRestic func() bool
 	Simulator restic.Simulator  // nil, except in tests
 	Eviction  eviction.Settings // copies for backups keep clear of its thresholds
+	ReadOnly  bool              // as in restic.Config
 	Log       *slog.Logger
 }
 
@@ -179,6 +180,7 @@ func (r *Runner) newJob(ref nodeproto.TaskRef) *Job {
 		Log:       r.cfg.Log.With("task", ref.Namespace+"/"+ref.Name),
 		DialPeer:  r.cfg.DialPeer,
 		Simulator: r.cfg.Simulator,
+		ReadOnly:  r.cfg.ReadOnly,
 		Progress:  func(int64, int64) {},
 
 		eviction: r.cfg.Eviction,

@@ -93,11 +93,11 @@ func validateQuery(r *dns.Msg) int {
 // forward adds the upstream response for a name. client may be nil.
 func (s *Server) forward(ctx context.Context, m, r *dns.Msg, name string, client *member) responseSource {
 	q := question{name: name, qtype: r.Question[0].Qtype, checkingDisabled: r.CheckingDisabled}
+	if s.config.Isolated || client != nil && client.Internal {
+		m.Rcode = dns.RcodeNameError
+		return fromNowhere
+	}
 	if client != nil {
-		if client.Internal {
-			m.Rcode = dns.RcodeNameError
-			return fromNowhere
-		}
 		copy(q.nameservers[:], client.nameservers)
 	}
 	if opt := r.IsEdns0(); opt != nil {

@@ -155,6 +155,17 @@ func TestInternalNetworkResolvesNoOutsideNames(t *testing.T) {
 	}
 }
 
+func TestIsolatedServerForwardsNothing(t *testing.T) {
+	host := startFakeUpstream(t, "127.77.15.3", 0, respondWith(dns.RcodeSuccess, exampleRecord))
+	s := serverOf(t, composeNetwork())
+	s.upstream = upstreamOf(t, host.port, "127.77.15.3")
+	s.config.Isolated = true
+	outside, peer := ask(t, s, shopDB, "www.example.com"), ask(t, s, shopDB, "web")
+	if outside != notFound || peer != shopWeb {
+		t.Errorf("www.example.com is %q, web is %q", outside, peer)
+	}
+}
+
 func TestClientsWithOwnNameserversShareNoResponses(t *testing.T) {
 	host := startFakeUpstream(t, "127.77.15.1", 0, respondWith(dns.RcodeSuccess, exampleRecord))
 	startFakeUpstream(t, "127.77.15.2", host.port, respondWith(dns.RcodeSuccess, "www.example.com. 60 IN A 192.0.2.2"))

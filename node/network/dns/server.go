@@ -35,6 +35,7 @@ type Config struct {
 	Port       uint16               // 53 if zero
 	Metrics    *prometheus.Registry // may be nil
 	Log        *slog.Logger
+	Isolated   bool // no query is forwarded: names outside the cluster do not exist
 }
 
 // Server serves DNS queries. Its methods are safe for concurrent use, except that calls of Apply must not overlap.

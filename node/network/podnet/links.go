@@ -86,6 +86,7 @@ func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr)
 		return fmt.Errorf("create link %s: %w", attrs.Name, err)
 	}
 	for _, step := range []func() error{
+		func() error { return n.isolate(ctx, attrs.Name) },
 		func() error { return n.setUpPodVeth(ns, address) },
 		func() error { return n.setUpHostVeth(link, address) },
 		func() error { return n.forwardDockerDNS(ctx, s, ns) },

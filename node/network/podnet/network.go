@@ -27,6 +27,8 @@ type Config struct {
 	PodCIDR netip.Prefix
 	// ClusterCIDR covers the Pods of all nodes. Traffic to it is not masqueraded. Defaults to PodCIDR.
 	ClusterCIDR netip.Prefix
+	// Isolation is nil, except in a recovery drill.
+	Isolation *Isolation
 }
 
 // Sandbox is a network namespace to connect.

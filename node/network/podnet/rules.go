@@ -69,7 +69,11 @@ func (t *natTable) ensureChains(tx *knftables.Transaction) {
 	tx.Add(&knftables.Set{Name: setNodes, Type: "ipv4_addr"})
 	tx.Add(&knftables.Chain{Name: "hostports"})
 	tx.Flush(&knftables.Chain{Name: "hostports"})
-	for _, base := range baseChains {
+	bases := baseChains
+	if t.config.Isolation != nil {
+		bases = slices.Concat(baseChains, isolationChains)
+	}
+	for _, base := range bases {
 		tx.Add(&knftables.Chain{
 			Name:     base.name,
 			Type:     &base.kind,
@@ -85,12 +89,14 @@ func (t *natTable) ensureChains(tx *knftables.Transaction) {
 	}
 }
 
-var baseChains = []struct {
+type baseChain struct {
 	name     string
 	kind     knftables.BaseChainType
 	hook     knftables.BaseChainHook
 	priority knftables.BaseChainPriority
-}{
+}
+
+var baseChains = []baseChain{
 	{"prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority},
 	{"output", knftables.NATType, knftables.OutputHook, knftables.DNATPriority},
 	{"postrouting", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority},
@@ -113,7 +119,7 @@ func (t *natTable) chains() map[string][]string {
 	allPods := t.config.ClusterCIDR.Masked().String()
 	const hairpin = "ct state new ct status dnat fib daddr . iif oif exists "
 	const invalid = "ct state invalid meta l4proto tcp "
-	return map[string][]string{
+	chains := map[string][]string{
 		// A neighbour can send packets for 127.0.0.1 here, and the kernel would drop them only if untranslated.
 		"prerouting": {"ip daddr != 127.0.0.0/8 " + local},
 		"output":     {local},
@@ -145,6 +151,10 @@ func (t *natTable) chains() map[string][]string {
 			invalid + "ip daddr . meta l4proto . th dport @" + mapHostIPPorts + frontendsSuffix + " drop",
 		},
 	}
+	if t.config.Isolation != nil {
+		t.addIsolationRules(chains)
+	}
+	return chains
 }
 
 // setMasqueradeExemptions sets the nodes to which packets of Pods go without masquerading.
