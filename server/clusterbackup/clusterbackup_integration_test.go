@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
@@ -17,6 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/s3test"
 )
 
 func newStore(t *testing.T, id, target string) *state.Store {
@@ -89,5 +92,25 @@ func TestMissingTargetIsAnError(t *testing.T) {
 	}
 	if runs := statusOf(store).Backup; runs.Failures != 1 || !strings.Contains(runs.Error, "does not exist") {
 		t.Errorf("runs %+v", runs)
+	}
+}
+
+func TestAppendOnlyTargetKeepsAllSnapshots(t *testing.T) {
+	s3 := s3test.Start(t, "127.0.0.1:0")
+	s3.DenyDeletes()
+	store, cfg := newStore(t, "s", s3.Target()), newConfig(t)
+	statetest.Update(t, store, func(tx *state.Txn) {
+		cluster := tables.Cluster(tx).DeepCopy()
+		cluster.Spec.Backups.SecretRef = &corev1.SecretReference{Namespace: "default", Name: "s3"}
+		tx.Update(cluster)
+		meta := metav1.ObjectMeta{Namespace: "default", Name: "s3"}
+		tx.Create(&corev1.Secret{ObjectMeta: meta, Data: s3test.Credentials()})
+	})
+	var status object.BackupStatus
+	for _, day := range []int{7, 7, 8, 8} { // a backup and a pruning on each
+		status = performAt(t, store, cfg, time.Date(2030, 1, day, 12, 0, 0, 0, time.UTC))
+	}
+	if len(status.Snapshots) != 2 || status.Snapshots[1].Bytes == 0 || status.Prune.Skipped == "" {
+		t.Errorf("status %+v, want two snapshots with sizes, and skipped pruning", status)
 	}
 }

@@ -1,6 +1,7 @@
 package clusterbackup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -67,18 +68,24 @@ func (r *run) save(ctx context.Context, repo *restic.Repo, view *state.Snapshot)
 	if err != nil {
 		return err
 	}
+	var encrypted bytes.Buffer // its size becomes a tag, because restic 0.14 records none
+	file, err := r.Key.NewWriter(&encrypted)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view), file.Close()); err != nil {
+		return err
+	}
 	write := func(_ context.Context, w io.Writer) error {
-		file, err := r.Key.NewWriter(w)
-		if err != nil {
-			return err
-		}
-		return errors.Join(backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view), file.Close())
+		_, err := w.Write(encrypted.Bytes())
+		return err
 	}
 	saved, err := repo.BackupStream(ctx, write, restic.Snapshot{
 		Kind:        restic.KindBackup,
 		History:     r.repository.Store,
 		Consistency: string(object.ConsistencyPointInTime),
 		File:        fileName,
+		Bytes:       int64(encrypted.Len()),
 	})
 	if err == nil {
 		r.snapshots, r.result = slices.Insert(r.snapshots, 0, saved), describe(saved)
