@@ -115,7 +115,12 @@ func (j *judge) liveBackup(subject Ref, b *object.Backup) verdict {
 	}
 	text := "the last backup of " + ownerOfBackup(b) + " is Live, which is not safe for a database"
 	why := cmp.Or(last.LiveReason, "Pods are stopped only for scheduled backups")
-	return newAdvisory(subject, reasonBackupLive, withDetail(text, why), backupCommand("now", b))
+	text = withDetail(text, why)
+	if !stopsForBackups(claim) {
+		const advice = ". If that cannot change, give the claim the annotation %s or %s"
+		text += fmt.Sprintf(advice, object.BackupStopAnnotation, object.BackupBeforeAnnotation)
+	}
+	return newAdvisory(subject, reasonBackupLive, text, backupCommand("now", b))
 }
 
 func stopsForBackups(claim *corev1.PersistentVolumeClaim) bool {

@@ -97,7 +97,8 @@ func TestP15OnlyAFallbackToLiveIsAFinding(t *testing.T) {
 	change(s, "data", func(b *object.Backup) { b.Status.Backup.Snapshot.Consistency = object.ConsistencyLive })
 	s.expect(Healthy)
 	change(s, "data", func(b *object.Backup) { b.Status.Backup.Snapshot.LiveReason = "no room" })
-	s.expect(Degraded, "the last backup of claim shop/data is Live, which is not safe for a database: no room")
+	s.expect(Degraded, "the last backup of claim shop/data is Live, which is not safe for a database: no room. "+
+		"If that cannot change, give the claim the annotation mainstay.dev/backup-stop or mainstay.dev/backup-before")
 }
 
 func TestP14DeadMachineIsOneFindingThatNamesVisibleClaims(t *testing.T) {
