@@ -176,7 +176,8 @@ func TestVolumeStatusShowsNodeAndRetention(t *testing.T) {
 		volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "retained"})
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
 	})
-	if got := get[*corev1.PersistentVolume](s, "", "retained").Status.Reason; got != "on n1, last used 2030-01-02T03:04:05Z" {
+	got := get[*corev1.PersistentVolume](s, "", "retained").Status.Reason
+	if got != "on n1, last used 2030-01-02T03:04:05Z" {
 		t.Errorf("a volume that is kept without end says %q", got)
 	}
 }
