@@ -75,7 +75,7 @@ func (j *judge) lostWrites(claim state.Key, volume *corev1.PersistentVolume, los
 		step.Name = other.Name
 		step.Text = fmt.Sprintf("volume %s on node %s may still have them", other.Name, object.VolumeNode(other))
 		j.watch(Ref{Kind: kindNode, Name: object.VolumeNode(other)})
-		if volumes.IsLost(j.view, other) {
+		if !volumes.IsReachable(j.view, other) {
 			step.Text += ", if it returns"
 		} else {
 			step.Text += fmt.Sprintf(undo, claim, other.Name)

@@ -151,3 +151,40 @@ func TestP13EmptyStartAfterRebuildIsReported(t *testing.T) {
 		l.expectFinding("db", "started empty")
 	})
 }
+
+// Nothing waits for a node that Git does not declare.
+func TestP13VolumeOfLateNodeIsReported(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		old, nodes := l.volumeOf("files"), l.emptyNodeFirst()
+		l.loseServer(".")
+		l.current["nodes"] = "#"
+		l.pushChange("declare no nodes")
+		l.rebuildWith(nodes, time.Minute)
+		l.expectBackups()
+		l.expectFinding("files", old.Name)
+	})
+}
+
+func TestP13OldPodDoesNotServeAfterRebuild(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		old := l.nodeOf("db")
+		l.loseServerAndNode("db")
+		others := l.shuffledNodes()
+		l.loseServer(".")
+		l.current[old] = ""
+		l.pushChange("the node is back")
+		l.rebuildWith(append([]string{old}, others...), time.Second)
+		l.expectAllWrites()
+	})
+}
+
+func TestP13BackupOfRejectedCopyDoesNotReturn(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		old := l.volumeOf("db")
+		l.cluster.nodes[l.nodeOf("db")].restic.RefuseBackups()
+		l.moveVolume("db")
+		l.awaitBackups()
+		l.restore("db", old.Name)
+		l.loseOrReturnNode("db")
+	})
+}

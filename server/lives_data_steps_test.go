@@ -24,6 +24,7 @@ func (l *dataLife) randomDataStep() {
 		l.awaitBackups,
 		l.randomRebuild,
 		l.randomRebuild,
+		l.rebuildWithLostNode,
 		l.loseAllMachines,
 		l.renameFiles,
 		func() { l.setClockError(pick(l.life, year, -year, 0)) },
@@ -158,6 +159,21 @@ func (l *dataLife) randomGap() time.Duration {
 
 func (l *dataLife) randomRebuild() {
 	l.loseServer(pick(l.life, "raft", "."))
+	l.rebuildWith(l.shuffledNodes(), l.randomGap())
+	l.expectAllWrites()
+}
+
+// rebuildWithLostNode lets a node that was given up join a new server, with its old Pods and volumes.
+func (l *dataLife) rebuildWithLostNode() {
+	if len(l.down) == 0 {
+		l.loseOrReturnNode(pick(l.life, dataApps...))
+	}
+	l.loseServer(".")
+	for node := range l.down {
+		l.current[node] = ""
+	}
+	clear(l.down)
+	l.pushChange("all nodes are back")
 	l.rebuildWith(l.shuffledNodes(), l.randomGap())
 	l.expectAllWrites()
 }

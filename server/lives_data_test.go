@@ -184,7 +184,8 @@ func (l *dataLife) awaitRest() {
 				return false
 			}
 		}
-		return l.isBuilt() && l.fileInUse("db") != "" && l.fileInUse("files") != ""
+		hasSurplusPods := state.Len[*corev1.Pod](l.view()) > len(dataApps)
+		return l.isBuilt() && !hasSurplusPods && l.fileInUse("db") != "" && l.fileInUse("files") != ""
 	}
 	if !l.await(recoveryLimit, isAtRest) {
 		l.t.Fatal("the applications do not recover")

@@ -106,14 +106,33 @@ func (p *pass) stopStragglers(task *object.VolumeTask) string {
 	return fmt.Sprintf("Pod %s is terminating", users[0].Name)
 }
 
-func (p *pass) evict(pod *corev1.Pod, task *object.VolumeTask) {
-	if !podcontrol.Active(pod) {
-		return
+// evictFromOldVolumes evicts the Pods that a rebuilt cluster has adopted together with a volume that their claim no
+// longer has. They would go on serving its data.
+func (p *pass) evictFromOldVolumes(claim *corev1.PersistentVolumeClaim, bound *corev1.PersistentVolume) {
+	for _, pod := range volumes.PodsUsing(p.tx, state.KeyOf(claim)) {
+		node := pod.Spec.NodeName
+		if node == object.VolumeNode(bound) || !volumes.HasReturnedVolume(p.tx, bound, node) {
+			continue
+		}
+		// A nodeName can also put a new Pod on that node, where it only waits.
+		if pod.Status.Phase == corev1.PodRunning || !podcontrol.IsPinned(p.tx, pod) {
+			p.evictFor(pod, fmt.Sprintf("the data of claim %s is on node %s", claim.Name, object.VolumeNode(bound)))
+		}
 	}
+}
+
+func (p *pass) evict(pod *corev1.Pod, task *object.VolumeTask) {
 	why := fmt.Sprintf("the %s of claim %s needs the Pod to stop", strings.ToLower(string(task.Spec.Type)),
 		task.Spec.Claim)
 	if task.Spec.Reason != "" {
 		why += " (" + task.Spec.Reason + ")"
+	}
+	p.evictFor(pod, why)
+}
+
+func (p *pass) evictFor(pod *corev1.Pod, why string) {
+	if !podcontrol.Active(pod) {
+		return
 	}
 	event.Emit(p.tx, event.Event{
 		About:   pod,

@@ -66,6 +66,8 @@ func (p *pass) recover(claim *corev1.PersistentVolumeClaim) {
 			fmt.Sprintf("Volume %s is replaced by %s and released: %s", bound.Name, newer.Name, reason))
 	case volumes.IsSealed(bound): // its Move is gone
 		volumes.Bind(p.tx, claim, bound, p.now)
+	default:
+		p.evictFromOldVolumes(claim, bound)
 	}
 }
 

@@ -60,6 +60,12 @@ func Newest(volume *corev1.PersistentVolume, backups []object.BackupSnapshot) *o
 	return nil
 }
 
+// NewestOwn is like Newest, but ignores the backups of the volume's successors.
+func NewestOwn(volume *corev1.PersistentVolume, backups []object.BackupSnapshot) *object.BackupSnapshot {
+	isLater := func(backup object.BackupSnapshot) bool { return IsLater(&backup, volume) }
+	return Newest(volume, slices.DeleteFunc(slices.Clone(backups), isLater))
+}
+
 // isOrigin reports whether a volume was restored from a backup. Older versions recorded only the backup's history.
 func isOrigin(backup *object.BackupSnapshot, volume *corev1.PersistentVolume) bool {
 	if id := volume.Annotations[object.RestoredBackupAnnotation]; id != "" {

@@ -3,11 +3,11 @@ kind: Secret
 metadata: {name: alerts}
 stringData: {url: "http://alerts.example.com/"}
 ---
-{apiVersion: v1, kind: Node, metadata: {name: n1}, spec: {${n1}}}
+${nodes}{apiVersion: v1, kind: Node, metadata: {name: n1}, spec: {${n1}}}
 ---
-{apiVersion: v1, kind: Node, metadata: {name: n2}, spec: {${n2}}}
+${nodes}{apiVersion: v1, kind: Node, metadata: {name: n2}, spec: {${n2}}}
 ---
-{apiVersion: v1, kind: Node, metadata: {name: n3}, spec: {${n3}}}
+${nodes}{apiVersion: v1, kind: Node, metadata: {name: n3}, spec: {${n3}}}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -28,7 +28,9 @@ func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 		case isNewVolume(tx, node, volume.Name): // its transfer stores it
 		case !ok:
 			adopted := adoptedVolume(volume, node)
-			if !isFirstJoin {
+			if isFirstJoin {
+				addPredecessors(tx, adopted)
+			} else {
 				delete(adopted.Annotations, object.ReplacesAnnotation)
 			}
 			tx.Create(adopted)
@@ -42,6 +44,16 @@ func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 			}
 		default:
 			RecordNodeUse(tx, volume.Name, node)
+		}
+	}
+}
+
+// addPredecessors records which stored volumes a restored one has replaced. If a rebuilt cluster has restored it, it
+// knows only the history of their backups.
+func addPredecessors(r state.Reader, volume *corev1.PersistentVolume) {
+	for _, other := range siblings(r, volume) {
+		if hasLossAbout(volume, other) {
+			addReplaced(volume, other.Name)
 		}
 	}
 }

@@ -46,6 +46,11 @@ func isAbout(loss *object.DataLoss, volume *corev1.PersistentVolume) bool {
 	return loss.Volume == volume.Name || loss.History == object.HistoryOf(volume)
 }
 
+// hasLossAbout reports whether a volume records that it lacks the writes to another, accepted or not.
+func hasLossAbout(volume, other *corev1.PersistentVolume) bool {
+	return slices.ContainsFunc(lineage.Losses(volume), func(loss object.DataLoss) bool { return isAbout(&loss, other) })
+}
+
 // HasLostWrites reports whether a released volume may have writes whose loss no commit has accepted.
 func HasLostWrites(r state.Reader, released *corev1.PersistentVolume) bool {
 	current := LastVolume(r, claimKey(released))

@@ -61,13 +61,17 @@ func returnedVolumes(r state.Reader, bound *corev1.PersistentVolume) (returned [
 	return returned
 }
 
+// HasReturnedVolume reports whether a node has brought another volume of a claim than its bound, local one.
+func HasReturnedVolume(r state.Reader, bound *corev1.PersistentVolume, node string) bool {
+	return IsLocal(bound) && slices.ContainsFunc(returnedVolumes(r, bound), func(other *corev1.PersistentVolume) bool {
+		return object.VolumeNode(other) == node
+	})
+}
+
 // lossesToOtherVolumes returns a loss for each returned volume that nothing has replaced.
 func lossesToOtherVolumes(r state.Reader, bound *corev1.PersistentVolume, now time.Time) (losses []object.DataLoss) {
 	for _, other := range returnedVolumes(r, bound) {
-		isRecorded := slices.ContainsFunc(lineage.Losses(bound), func(loss object.DataLoss) bool {
-			return isAbout(&loss, other)
-		})
-		if isRecorded || Replacement(r, other) != nil {
+		if hasLossAbout(bound, other) || Replacement(r, other) != nil {
 			continue
 		}
 		loss := newLoss("beside "+other.Name, object.LossOtherVolume, time.Time{}, now)

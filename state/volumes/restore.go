@@ -133,10 +133,7 @@ func NewestBackup(r state.Reader, claim state.Key) (newest *object.BackupSnapsho
 		return newest, repository
 	}
 	for _, former := range slices.Backward(tables.FormerClaims(volume)) {
-		backups := slices.DeleteFunc(slices.Clone(ListedBackups(r, former)), func(b object.BackupSnapshot) bool {
-			return lineage.IsLater(&b, volume) // The old name may have a new claim.
-		})
-		backup := lineage.Newest(volume, backups)
+		backup := lineage.NewestOwn(volume, ListedBackups(r, former)) // The old name may have a new claim.
 		if backup != nil && (newest == nil || backup.Generation > newest.Generation) {
 			newest, repository = backup, former
 		}

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"slices"
 	"cmp"
 	"fmt"
 	"time"
@@ -170,12 +171,32 @@ func storeSuccessor(
 	if old != nil && task.Spec.Commit == "" {
 		recordSwitch(volume, old, task, now)
 	}
+	forkHistory(tx, volume, string(task.UID))
 	succeed(tx, task, claim, volume, now)
 	for _, own := range volumesOfClaim(tx, state.KeyOf(claim)) { // it may come from another claim
 		setGeneration(volume, max(object.VolumeGeneration(volume), nextGeneration(tx, own, now)))
 	}
 	tx.Update(volume)
 	return volume
+}
+
+// forkHistory begins a new history for a volume whose data has moved on to a copy. Otherwise the backups of that copy
+// would count as its own. It changes the given object only.
+func forkHistory(r state.Reader, volume *corev1.PersistentVolume, history string) {
+	if volume.Spec.ClaimRef == nil {
+		return
+	}
+	listed := ListedBackups(r, claimKey(volume))
+	isOfCopy := func(backup object.BackupSnapshot) bool {
+		return backup.History == object.HistoryOf(volume) && lineage.IsLater(&backup, volume)
+	}
+	if NewestCopy(r, volume) == volume && !slices.ContainsFunc(listed, isOfCopy) {
+		return
+	}
+	if origin := lineage.NewestOwn(volume, listed); origin != nil {
+		annotate(volume, object.RestoredBackupAnnotation, origin.ID)
+	}
+	annotate(volume, object.HistoryAnnotation, history)
 }
 
 // isNewVolume reports whether a transfer is about to give a volume to its claim.

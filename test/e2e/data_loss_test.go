@@ -39,7 +39,14 @@ func TestP13DatabaseNeverGoesBackInTimeUnnoticed(t *testing.T) {
 	f.startAgent(t, home)
 	undo := "Restore-Volume: default/" + databaseClaim + "@" + original
 	f.awaitHealthText(t, undo)
-	home.awaitNoContainers(t)
+	home.eventually(t, "the old Pod is removed", func() error {
+		var all []struct{ Names []string }
+		home.host.API(t, "GET", "/containers/json?all=1", nil, &all)
+		if names := fmt.Sprint(all); strings.Contains(names, "db-0") {
+			return errors.New(names)
+		}
+		return nil
+	})
 	f.rebuildServer(t)
 	f.awaitHealthText(t, undo)
 
