@@ -173,6 +173,7 @@ func TestLeaderStepsDownWhenPartitioned(t *testing.T) {
 		old := members[0]
 		acked := old.write(t, "before", 20)
 		network.isolate(old.address())
+		time.Sleep(pollInterval) // Raft would count a response that has arrived, but is not processed yet.
 		if index, err := old.ReadIndex(withTimeout(t, 10*time.Second)); err == nil {
 			t.Errorf("ReadIndex of a leader that is cut off = %d, want an error", index)
 		}
