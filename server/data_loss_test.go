@@ -1,6 +1,7 @@
 package server
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -186,5 +187,17 @@ func TestP13BackupOfRejectedCopyDoesNotReturn(t *testing.T) {
 		l.awaitBackups()
 		l.restore("db", old.Name)
 		l.loseOrReturnNode("db")
+	})
+}
+
+func TestSparseBackupThatOldResticCannotRestoreIsReported(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		file := l.fileInUse("db") + ".sparse"
+		must(l.t, os.WriteFile(file, nil, 0o600))
+		must(l.t, os.Truncate(file, 33<<20))
+		l.awaitBackups()
+		if output := l.cluster.output.drain(); !strings.Contains(output, "BackupTooLarge") {
+			l.t.Error("health does not report the backup")
+		}
 	})
 }

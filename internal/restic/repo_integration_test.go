@@ -182,7 +182,7 @@ func testAttributes(t *testing.T, repo *Repo) {
 			t.Errorf("extended attribute of %s: %v", name, err)
 		}
 	}
-	sparse, err := repo.restoresHoles(t.Context())
+	sparse, err := repo.RestoresHoles(t.Context())
 	must(t, err)
 	if _, onDisk, _ := measure(t.Context(), to); sparse && onDisk > 1<<20 || saved.Bytes != 8<<20+2 {
 		t.Errorf("%d bytes take %d on disk", saved.Bytes, onDisk)

@@ -12,8 +12,8 @@ import (
 // sparseSince is the minor version of restic 0.x that has learned to restore holes.
 const sparseSince = 15
 
-// restoresHoles reports whether Restore leaves holes in files, instead of writing zeros.
-func (r *Repo) restoresHoles(ctx context.Context) (bool, error) {
+// RestoresHoles reports whether Restore leaves holes in files, instead of writing zeros.
+func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) {
 	var output bytes.Buffer
 	if err := r.run(ctx, command{args: []string{"version"}, stdout: &output}); err != nil {
 		return false, err
@@ -30,7 +30,7 @@ func (r *Repo) restoresHoles(ctx context.Context) (bool, error) {
 //
 // It takes no lock, so that the lock of a cluster that no longer exists does not delay a recovery.
 func (r *Repo) Restore(ctx context.Context, snapshot Snapshot, dir string, progress func(done, total int64)) error {
-	sparse, err := r.restoresHoles(ctx)
+	sparse, err := r.RestoresHoles(ctx)
 	if err != nil {
 		return err
 	}

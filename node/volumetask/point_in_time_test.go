@@ -82,6 +82,19 @@ func TestStagedCopyShowsTheInstantOfTheFreeze(t *testing.T) {
 	})
 }
 
+func TestStagedCopyOutlastsAContainerThatStops(t *testing.T) {
+	withInstant(t, func(r *instantRig) {
+		err := errors.New("the container is gone")
+		r.on["Freeze"] = func() error {
+			defer func() { err = nil }()
+			r.write("frozen")
+			return err
+		}
+		r.takeWhileWriting()
+		r.wantCopy("frozen")
+	})
+}
+
 func TestStagedCopyOfAQuietVolumeNeedsNoFreeze(t *testing.T) {
 	withInstant(t, func(r *instantRig) {
 		r.on["Freeze"] = func() error { return errors.New("frozen without need") }

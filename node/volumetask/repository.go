@@ -35,7 +35,22 @@ func (j *Job) useRepository(ctx context.Context) (status object.VolumeTaskStatus
 	}
 	defer repo.Close()
 	err = perform(ctx, repo, &status)
+	countHoles(ctx, repo, &status)
 	return status, err
+}
+
+// countHoles adds the holes in files to the disk space that backups need, if this node's restic would fill them.
+func countHoles(ctx context.Context, repo *restic.Repo, status *object.VolumeTaskStatus) {
+	hasHoles := func(s object.BackupSnapshot) bool { return s.DiskBytes < s.Bytes }
+	if !slices.ContainsFunc(status.Snapshots, hasHoles) {
+		return
+	}
+	if keepsHoles, err := repo.RestoresHoles(ctx); keepsHoles || err != nil {
+		return
+	}
+	for i := range status.Snapshots {
+		status.Snapshots[i].DiskBytes = status.Snapshots[i].Bytes
+	}
 }
 
 func (j *Job) openRepository() (*restic.Repo, error) {

@@ -19,6 +19,9 @@ import (
 const (
 	// maxFreeze is how long a backup may freeze Pods. Few clients give up on a connection that soon.
 	maxFreeze = 10 * time.Second
+	// freezeAttempts and freezeRetryDelay outlast the restart of a container.
+	freezeAttempts   = 3
+	freezeRetryDelay = 2 * time.Second
 	// shortPass is a freeze so short that another pass before it is not worth while.
 	shortPass = 200 * time.Millisecond
 	// sparePercent of a disk stays free beyond the eviction thresholds, for what is written in a roomCheckInterval.
@@ -111,7 +114,7 @@ func (c *stagedCopy) remove() {
 func (c *stagedCopy) complete(ctx context.Context) error {
 	quiet, err := c.catchUp(ctx)
 	if err == nil && !quiet {
-		err = c.frozenPass(ctx)
+		err = c.retryFrozenPass(ctx)
 	}
 	if err != nil {
 		return err
@@ -141,6 +144,21 @@ func (c *stagedCopy) catchUp(ctx context.Context) (quiet bool, err error) {
 		return false, errTooBusy
 	}
 	return false, nil
+}
+
+// retryFrozenPass repeats a frozenPass that may have failed only because a container was stopping.
+func (c *stagedCopy) retryFrozenPass(ctx context.Context) error {
+	for attempt := 1; ; attempt++ {
+		start := time.Now()
+		err := c.frozenPass(ctx)
+		mayRetry := attempt < freezeAttempts && time.Since(start) < maxFreeze/freezeAttempts
+		if err == nil || !mayRetry || errors.Is(err, errNoRoom) {
+			return err
+		}
+		if !backoff.Sleep(ctx, freezeRetryDelay) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // frozenPass makes a pass while the claim's Pods are frozen.

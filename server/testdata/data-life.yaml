@@ -21,7 +21,7 @@ spec:
       containers: [{name: app, image: "app:1", volumeMounts: [{name: data, mountPath: /data}]}]
   volumeClaimTemplates:
   - metadata: {name: data, annotations: {${db.annotations}}}
-    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 32Mi}}}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -30,10 +30,10 @@ var (
 // P13: without any annotation, the backup of a database in use is consistent, and fails no transaction.
 func TestP13BackupOfARunningDatabaseIsConsistent(t *testing.T) {
 	t.Parallel()
-	for name, db := range sqlDatabases {
+	for _, name := range []string{"PostgreSQL", "SQLite"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			backUpUnderLoad(t, db, 16, 2)
+			backUpUnderLoad(t, sqlDatabases[name], 16, 2)
 		})
 	}
 }

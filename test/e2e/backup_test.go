@@ -98,6 +98,7 @@ func (f *backupFleet) moveAndLoseAllHosts(t *testing.T) (*ledger, object.BackupS
 	f.destroyAllHosts(t)
 	l.close()
 
+	f.commit(t, "give up "+from.name, withTaint(from, "node.kubernetes.io/out-of-service"))
 	recovered := f.recoverOnNewHost(t)
 	l = newLedger(t, recovered, recovered.nodes[0], backedUp)
 	l.checkComplete(t)
@@ -116,9 +117,11 @@ func (f *fleet) startDatabaseOnFirstOfTwo(t testing.TB, manifest string) (first,
 }
 
 // drained returns the file that drains one node, and no other.
-func drained(m *fleetNode) map[string]string {
-	const node = "{apiVersion: v1, kind: Node, metadata: {name: %s}, spec: {taints: [{key: old, effect: NoExecute}]}}\n"
-	return map[string]string{"drained.yaml": fmt.Sprintf(node, m.name)}
+func drained(m *fleetNode) map[string]string { return withTaint(m, "old") }
+
+func withTaint(m *fleetNode, key string) map[string]string {
+	const node = "{apiVersion: v1, kind: Node, metadata: {name: %s}, spec: {taints: [{key: %s, effect: NoExecute}]}}\n"
+	return map[string]string{"drained.yaml": fmt.Sprintf(node, m.name, key)}
 }
 
 // checkMoved checks that the database runs on one node, and that its old copy is kept on the other.
