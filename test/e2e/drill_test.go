@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,7 +19,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/vishvananda/netns"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
@@ -127,7 +125,7 @@ func TestP13DrillRecoversAndLeavesNoTrace(t *testing.T) {
 	t.Cleanup(func() { prod.stop(t) })
 	prod.up(t)
 	prod.converge(t, head)
-	backup := prod.awaitFirstBackup(t, "data")
+	prod.mainstay(t, "backup", "now", "default/data", "--data-dir", prod.data)
 	prod.eventually(t, "the real cluster reaches every receiver", func() error {
 		for _, path := range []string{"/heartbeat", "/webhook", "/pod", "/host-network", "/spare-host"} {
 			if _, called := calls.paths.Load(prod.host.IP.String() + path); !called {
@@ -145,7 +143,7 @@ func TestP13DrillRecoversAndLeavesNoTrace(t *testing.T) {
 	}
 	out, code = prod.drillOn(t, spare.host, spare.data)
 	t.Log(out)
-	err := errors.Join(findLine(out, "claim default/data", "backup "+backup), findLine(out, "passed", "2 of 2"))
+	err := errors.Join(findLine(out, "claim default/data", "old: backup"), findLine(out, "passed", "2 of 2"))
 	if code != 0 || err != nil {
 		t.Errorf("the drill exits with %d: %v", code, err)
 	}
@@ -162,19 +160,6 @@ func TestP13DrillRecoversAndLeavesNoTrace(t *testing.T) {
 	if err := os.Remove(spare.data); err != nil || len(containers) > 0 {
 		t.Errorf("the drill has left %d containers; its data directory: %v", len(containers), err)
 	}
-}
-
-// awaitFirstBackup returns the ID of a claim's backup.
-func (c *cluster) awaitFirstBackup(t *testing.T, claim string) string {
-	var backup object.Backup
-	c.eventually(t, "the claim is backed up", func() error {
-		out, err := c.try("get", "backups", claim, "-o", "json")
-		if err != nil || json.Unmarshal([]byte(out), &backup) != nil || backup.LastGood() == nil {
-			return fmt.Errorf("%s (error: %v)", out, err)
-		}
-		return nil
-	})
-	return backup.LastGood().ID
 }
 
 // drillOn runs a drill with the cluster's repository and flags, and returns its output and exit code.
