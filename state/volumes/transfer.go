@@ -1,9 +1,9 @@
 package volumes
 
 import (
-	"slices"
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
