@@ -114,7 +114,7 @@ func (w *watcher) readTransfers() error {
 		}
 		for _, change := range changes[:n] {
 			task := change.New
-			if task == nil {
+			if task == nil || !task.Spec.Type.IsTransfer() {
 				continue
 			}
 			claim := volumes.ClaimOfTask(task)
