@@ -124,23 +124,30 @@ func TestP13RebuildPrefersBackupToReplacedVolume(t *testing.T) {
 
 // The first node is off while its volume is replaced. So it cannot tell the rebuilt cluster.
 func TestP13RebuildReportsOutdatedVolume(t *testing.T) {
-	inDataLife(t, 0, func(l *dataLife) {
-		first := l.nodeOf("db")
-		l.loseOrReturnNode("db")
-		l.awaitBackups()
-		second := l.nodeOf("db")
-		l.loseServer(".")
-		l.current[first] = ""
-		delete(l.down, first)
-		l.loseNode(second)
-		l.rebuildWith(l.shuffledNodes(), time.Second)
-		l.awaitRest()
-		l.checkAndWrite()
-		l.expectFinding("db", "is of that volume")
-		l.returnNode(second)
-		l.awaitRest()
-		l.checkAndWrite()
-	})
+	for name, loseNodeOf := range map[string]func(*dataLife, string){
+		"replaced by the same server": (*dataLife).loseOrReturnNode,
+		"replaced by a rebuild":       (*dataLife).loseServerAndNode,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inDataLife(t, 0, func(l *dataLife) {
+				first := l.nodeOf("db")
+				loseNodeOf(l, "db")
+				l.awaitBackups()
+				second := l.nodeOf("db")
+				l.loseServer(".")
+				l.current[first] = ""
+				delete(l.down, first)
+				l.loseNode(second)
+				l.rebuildWith(l.shuffledNodes(), time.Second)
+				l.awaitRest()
+				l.checkAndWrite()
+				l.expectFinding("db", "is of that volume")
+				l.returnNode(second)
+				l.awaitRest()
+				l.checkAndWrite()
+			})
+		})
+	}
 }
 
 func TestP13EmptyStartAfterRebuildIsReported(t *testing.T) {
@@ -199,5 +206,27 @@ func TestSparseBackupThatOldResticCannotRestoreIsReported(t *testing.T) {
 		if output := l.cluster.output.drain(); !strings.Contains(output, "BackupTooLarge") {
 			l.t.Error("health does not report the backup")
 		}
+	})
+}
+
+func TestP13AcceptedLossStaysAcceptedAfterFire(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		l.loseOrReturnNode("db")
+		l.awaitBackups()
+		l.acceptLoss("db")
+		time.Sleep(10 * time.Second) // much less than backupInterval
+		l.loseAllMachines()
+		if losses := volumes.DataLosses(l.volumeOf("db")); len(losses) != 1 {
+			l.t.Errorf("the losses are %+v, want only that of the fire", losses)
+		}
+	})
+}
+
+// The first volume returns only after the second has moved on to a third, which is then lost.
+func TestP13ReturnedVolumeDoesNotOutrankLaterOnes(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		l.loseServerAndNode("db")
+		l.moveVolume("db")
+		l.loseServerAndNode("db")
 	})
 }

@@ -27,6 +27,7 @@ func (l *dataLife) randomDataStep() {
 		l.rebuildWithLostNode,
 		l.loseAllMachines,
 		l.renameFiles,
+		l.advanceAllClocks,
 		func() { l.setClockError(pick(l.life, year, -year, 0)) },
 		func() { l.unmountDisk(app) },
 		func() { l.giveUpDisk(app) },
@@ -55,6 +56,22 @@ func (l *dataLife) setClockError(d time.Duration) {
 		n.restic.SetClockError(d)
 	}
 	l.awaitBackups()
+}
+
+// advanceAllClocks restarts the server and the agents after every deadline that they have stored.
+func (l *dataLife) advanceAllClocks() {
+	l.note("all clocks jump ahead")
+	l.stopAll()
+	time.Sleep(year / 4)
+	l.rebuildWith(l.shuffledNodes(), time.Second)
+	l.expectAllWrites()
+}
+
+func (l *dataLife) stopAll() {
+	l.cluster.stop()
+	for _, n := range l.cluster.nodes {
+		n.stop()
+	}
 }
 
 func (l *dataLife) powerOff(node string) {
@@ -132,10 +149,7 @@ func (l *dataLife) shuffledNodes() []string {
 // loseServer deletes a directory of the server, and stops all agents.
 func (l *dataLife) loseServer(dir string) {
 	l.note("the server loses %q", dir)
-	l.cluster.stop()
-	for _, n := range l.cluster.nodes {
-		n.stop()
-	}
+	l.stopAll()
 	must(l.t, os.RemoveAll(filepath.Join(l.cluster.dataDir, dir)))
 	must(l.t, os.MkdirAll(l.cluster.dataDir, 0o700))
 	time.Sleep(5 * time.Second)

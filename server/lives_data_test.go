@@ -222,6 +222,11 @@ func hasPrefix(writes, prefix []string) bool {
 func (l *dataLife) checkAndWrite() {
 	time.Sleep(2 * time.Second)
 	synctest.Wait()
+	for backup := range state.List[*object.Backup](l.view(), "default") {
+		if vanished := backup.Status.Vanished; vanished != nil { // no step deletes a backup
+			l.t.Fatalf("the backups %v of %s count as vanished", vanished.IDs, backup.Name)
+		}
+	}
 	for _, app := range dataApps {
 		if l.fileInUse(app) == "" {
 			continue

@@ -9,12 +9,15 @@ import (
 type Retention struct{ Last, Hourly, Daily, Weekly, Monthly, Yearly int }
 
 // Expired returns the snapshots of a history that a cluster with the given store should forget: the backups that keep
-// does not cover, their dumps, and what unfinished backups have left. The newest backup always stays. snapshots are
-// newest first.
-func Expired(snapshots []Snapshot, store, history string, keep Retention) []Snapshot {
+// does not cover, their dumps, and what unfinished backups have left. The newest backup always stays, and so do those
+// whose short IDs are pinned. snapshots are newest first.
+func Expired(snapshots []Snapshot, store, history string, keep Retention, pinned ...string) []Snapshot {
 	own := ownSnapshots(snapshots, store, history)
 	backups := filter(own, func(s Snapshot) bool { return s.Kind == KindBackup })
 	kept := keep.apply(backups)
+	for _, id := range pinned {
+		kept[id] = true
+	}
 	for _, s := range backups {
 		if kept[s.ShortID()] && s.Dump != "" {
 			kept[s.Dump] = true

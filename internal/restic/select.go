@@ -3,6 +3,7 @@ package restic
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -77,25 +78,42 @@ func Backups(snapshots []Snapshot, store string) []Snapshot {
 	})
 }
 
+// RecordStores sets the fields of a store's next backup that tell drills from rebuilds, even after pruning.
+func (s *Snapshot) RecordStores(snapshots []Snapshot, store string) {
+	backups := filter(snapshots, func(s Snapshot) bool { return s.Kind == KindBackup })
+	s.Drills = strings.Join(slices.Sorted(maps.Keys(drillStores(backups))), " ")
+	if own, ok := first(backups, func(s Snapshot) bool { return s.Store == store }); ok {
+		s.StoreBegan = own.StoreBegan
+	} else if len(backups) > 0 {
+		s.StoreBegan = backups[0].LogicalTime().UnixNano()
+	}
+}
+
 // drillStores returns the stores that have restored a history of another cluster, which went on writing afterwards.
+// A store that began after the last write of another is its successor, even if it has gone back to an old history.
 func drillStores(backups []Snapshot) map[string]bool {
 	writers := map[string]map[string]bool{} // the stores of each history
 	lastWrite := map[string]time.Time{}     // by store
+	began := map[string]time.Time{}         // by store
 	for _, s := range slices.Backward(backups) {
 		if writers[s.History] == nil {
 			writers[s.History] = map[string]bool{}
 		}
 		writers[s.History][s.Store] = true
-		lastWrite[s.Store] = s.LogicalTime()
+		began[s.Store], lastWrite[s.Store] = time.Unix(0, s.StoreBegan), s.LogicalTime()
 	}
 	drills := map[string]bool{}
 	for _, s := range backups {
+		for store := range strings.FieldsSeq(s.Drills) {
+			drills[store] = true
+		}
 		own, origin := writers[s.History], writers[s.RestoredFrom]
 		if s.RestoredFrom == "" || origin[s.Store] { // a cluster that restores its own backup is no drill
 			continue
 		}
 		for store := range origin {
-			if !own[store] && lastWrite[store].After(s.Since) {
+			overlaps := began[store].Before(lastWrite[s.Store]) && lastWrite[store].After(s.Since)
+			if !own[store] && overlaps {
 				drills[s.Store] = true
 			}
 		}

@@ -119,3 +119,23 @@ func TestTagsNeverChange(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestP13DrillIsToldFromEarlierRebuild(t *testing.T) {
+	var all []Snapshot
+	backUp := func(store, history, restoredFrom string) {
+		s := Snapshot{Kind: KindBackup, Store: store, History: history}
+		s.Sequence = int64(len(all) + 1)
+		s.RestoredFrom, s.Since = restoredFrom, time.Unix(0, s.Sequence-1)
+		s.RecordStores(all, store)
+		all = append([]Snapshot{s}, all...)
+	}
+	backUp("first", "a", "")
+	backUp("drill", "b", "a")
+	backUp("first", "a", "")
+	backUp("second", "c", "a")
+	backUp("third", "a", "") // the first volume has returned
+	pruned := filter(all, func(s Snapshot) bool { return s.Store != "first" })
+	if got := drillStores(pruned); len(got) != 1 || !got["drill"] {
+		t.Errorf("drills = %v, want only drill", got)
+	}
+}

@@ -35,7 +35,9 @@ type Snapshot struct {
 	// Sequence orders the snapshots of a repository. It is Time in nanoseconds, but always above that of all earlier
 	// snapshots, whatever the clocks say. Older versions have recorded none.
 	Sequence   int64
-	Generation int64 // of the volume
+	Generation int64  // of the volume
+	StoreBegan int64  // the Sequence of the repository's last backup before the store's first
+	Drills     string // the stores that are known to be drills, separated by spaces
 	// RestoredFrom is the history from which History was restored. Since is the LogicalTime of the repository's last
 	// snapshot before History began.
 	RestoredFrom string
@@ -79,6 +81,7 @@ type record struct {
 func (s *Snapshot) textTags() map[string]*string {
 	return map[string]*string{
 		"store":         &s.Store,
+		"drills":        &s.Drills,
 		"history":       &s.History,
 		"restored-from": &s.RestoredFrom,
 		"consistency":   &s.Consistency,
@@ -93,11 +96,12 @@ func (s *Snapshot) textTags() map[string]*string {
 
 func (s *Snapshot) numberTags() map[string]*int64 {
 	return map[string]*int64{
-		"sequence":   &s.Sequence,
-		"generation": &s.Generation,
-		"bytes":      &s.Bytes,
-		"disk-bytes": &s.DiskBytes,
-		"dump-bytes": &s.DumpBytes,
+		"store-began": &s.StoreBegan,
+		"sequence":    &s.Sequence,
+		"generation":  &s.Generation,
+		"bytes":       &s.Bytes,
+		"disk-bytes":  &s.DiskBytes,
+		"dump-bytes":  &s.DumpBytes,
 	}
 }
 

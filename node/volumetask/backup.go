@@ -77,6 +77,7 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 	parent := newestSnapshot(snapshots, func(s restic.Snapshot) bool {
 		return s.History == snapshot.History && s.Kind != restic.KindDump
 	})
+	snapshot.RecordStores(snapshots, j.Store)
 	snapshot.Since = parent.Since
 	if snapshot.RestoredFrom != "" && snapshot.Since.IsZero() && len(snapshots) > 0 {
 		snapshot.Since = snapshots[0].LogicalTime()

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 )
@@ -81,11 +82,16 @@ func (j *Job) openRepository() (*restic.Repo, error) {
 
 // setSnapshots reports the repository's backups.
 func (j *Job) setSnapshots(status *object.VolumeTaskStatus, snapshots []restic.Snapshot) {
-	status.Snapshots, status.Listed = nil, true
-	backups := restic.Backups(snapshots, j.Store)
-	for _, backup := range backups[:min(len(backups), object.MaxListedSnapshots)] {
-		status.Snapshots = append(status.Snapshots, *describeSnapshot(backup))
+	backups := j.describeBackups(snapshots)
+	status.Snapshots, status.Listed = backups[:min(len(backups), object.MaxListedSnapshots)], true
+}
+
+// describeBackups returns the cluster's own backups, newest first.
+func (j *Job) describeBackups(snapshots []restic.Snapshot) (backups []object.BackupSnapshot) {
+	for _, backup := range restic.Backups(snapshots, j.Store) {
+		backups = append(backups, *describeSnapshot(backup))
 	}
+	return backups
 }
 
 func describeSnapshot(s restic.Snapshot) *object.BackupSnapshot {
@@ -117,7 +123,8 @@ func (j *Job) prune(ctx context.Context, repo *restic.Repo, status *object.Volum
 	if err != nil {
 		return err
 	}
-	expired := restic.Expired(snapshots, j.Store, object.HistoryOf(j.Volume), restic.Retention(j.Keep))
+	pinned := lineage.Pinned(j.Volume, j.describeBackups(snapshots))
+	expired := restic.Expired(snapshots, j.Store, object.HistoryOf(j.Volume), restic.Retention(j.Keep), pinned...)
 	if len(snapshots) > 0 {
 		err = repo.Forget(ctx, expired)
 	}

@@ -72,11 +72,7 @@ func (j *Job) selectBackup(snapshots []restic.Snapshot, selector restic.Selector
 	if err != nil || j.Volume == nil || selector != (restic.Selector{}) {
 		return selected, err
 	}
-	var backups []object.BackupSnapshot
-	for _, snapshot := range restic.Backups(snapshots, j.Store) {
-		backups = append(backups, *describeSnapshot(snapshot))
-	}
-	newest := lineage.Newest(j.Volume, backups)
+	newest := lineage.Newest(j.Volume, j.describeBackups(snapshots))
 	if newest == nil {
 		return restic.Snapshot{}, fmt.Errorf("%w of volume %s, only of other data", restic.ErrNotFound, j.Volume.Name)
 	}

@@ -148,9 +148,9 @@ func IsSealed(volume *corev1.PersistentVolume) bool {
 	return volume.Annotations[object.ReplacedByAnnotation] != ""
 }
 
-// SealedAt returns when a sealed volume was sealed.
+// SealedAt returns the last time at which a sealed volume is known to have had its claim's data.
 func SealedAt(volume *corev1.PersistentVolume) time.Time {
-	return time.Unix(object.VolumeGeneration(volume), 0)
+	return time.Unix(max(object.VolumeGeneration(volume), volume.CreationTimestamp.Unix()), 0)
 }
 
 // seal records that a volume is being replaced by another. It changes the given object only.

@@ -16,8 +16,13 @@ func DataLosses(volume *corev1.PersistentVolume) []object.DataLoss {
 	return slices.DeleteFunc(lineage.Losses(volume), func(loss object.DataLoss) bool { return loss.Accepted })
 }
 
-// AcceptDataLosses records that a commit has confirmed the losses of a claim.
+// AcceptDataLosses records that a commit has confirmed the losses of a claim. A backup follows, so that the
+// confirmation outlasts the volume.
 func AcceptDataLosses(tx *state.Txn, claim state.Key) {
+	current := LastVolume(tx, claim)
+	if current != nil && len(DataLosses(current)) > 0 && whyNoRequest(tx, claim) == "" {
+		updateBackup(tx, claim, func(s *object.BackupStatus) { s.Requests.Made++ })
+	}
 	for _, stored := range volumesOfClaim(tx, claim) {
 		volume := stored.DeepCopy()
 		if claimKey(volume) == claim && lineage.AcceptLosses(volume) {

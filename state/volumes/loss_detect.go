@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -36,7 +35,8 @@ func DetectDataLosses(tx *state.Txn, now time.Time) {
 		}
 		for _, other := range returnedVolumes(tx, stored) {
 			if !IsSealed(other) {
-				releaseReplaced(tx, other, stored, now)
+				// It keeps its generation: other volumes may have been used between it and the bound one.
+				releaseReplaced(tx, other, stored, object.VolumeGeneration(other), now)
 			}
 		}
 		if len(losses) == 0 {
@@ -85,7 +85,7 @@ func lossesToOtherVolumes(r state.Reader, bound *corev1.PersistentVolume, now ti
 func lossesToLaterBackups(r state.Reader, bound *corev1.PersistentVolume, now time.Time) []object.DataLoss {
 	for _, backup := range ListedBackups(r, claimKey(bound)) {
 		if lineage.IsLater(&backup, bound) {
-			loss := newLoss(fmt.Sprint("behind ", backup.Generation), object.LossLaterBackup, time.Time{}, now)
+			loss := newLoss(lineage.LaterBackupLossID(&backup), object.LossLaterBackup, time.Time{}, now)
 			loss.Backup = backup.ID
 			return []object.DataLoss{loss}
 		}

@@ -127,7 +127,12 @@ func CompleteTransfer(
 	volume := storeSuccessor(tx, task, claim, now)
 	Bind(tx, claim, volume, now)
 	if old != nil && old.Name != volume.Name {
-		releaseReplaced(tx, old, cmp.Or(task.Spec.NewVolume, volume), now)
+		successor := cmp.Or(task.Spec.NewVolume, volume)
+		generation := object.VolumeGeneration(successor) - 1
+		if task.Spec.Type == object.TaskRebind && task.Spec.Commit == "" { // it has been outdated all along
+			generation = object.VolumeGeneration(old)
+		}
+		releaseReplaced(tx, old, successor, generation, now)
 	}
 	if bound, _ := state.Get[*corev1.PersistentVolumeClaim](tx, state.KeyOf(claim)); len(bound.Status.Conditions) > 0 {
 		resized := *bound
@@ -141,12 +146,12 @@ func CompleteTransfer(
 	return volume
 }
 
-// releaseReplaced releases a volume that a transfer has replaced. It seals it, so that a rebuilt cluster that finds
+// releaseReplaced releases a volume that another has replaced. It seals it, so that a rebuilt cluster that finds
 // only this volume knows of its successor.
-func releaseReplaced(tx *state.Txn, old, successor *corev1.PersistentVolume, now time.Time) {
+func releaseReplaced(tx *state.Txn, old, successor *corev1.PersistentVolume, generation int64, now time.Time) {
 	if IsLocal(old) && IsLocal(successor) && !IsSealed(old) {
 		old = old.DeepCopy()
-		seal(old, successor, max(object.VolumeGeneration(old), object.VolumeGeneration(successor)-1, 1))
+		seal(old, successor, max(object.VolumeGeneration(old), generation, 1))
 		tx.Update(old)
 	}
 	SetPhase(tx, old, corev1.VolumeReleased, now)
