@@ -97,7 +97,7 @@ func printBackups(w io.Writer, backups []ListedBackup) error {
 	}
 	rows := [][]cell{plainCells("CLAIM", "ID", "TIME", "AGE", "SIZE", "DUMP", "CONSISTENCY", "NOTE")}
 	for _, b := range backups {
-		notes := []string{"", oneLine(b.LiveReason)}
+		notes := []string{"", oneLine(b.LiveReason), oneLine(b.Warning)}
 		if b.Current {
 			notes[0] = "current"
 		}

@@ -25,7 +25,7 @@ const (
 	maxTaskMessage = 1000
 	maxSnapshotID  = 64  // a SHA-256
 	maxHistory     = 253 // the name of a volume
-	maxLiveReason  = 200
+	maxNote        = 200
 )
 
 // maxGeneration leaves room for the generations that follow a reported one.
@@ -131,14 +131,16 @@ func cleanSnapshot(s object.BackupSnapshot) object.BackupSnapshot {
 		Generation:  min(max(s.Generation, 0), maxGeneration),
 		DiskBytes:   max(s.DiskBytes, 0),
 		DumpBytes:   max(s.DumpBytes, 0),
-		LiveReason:  cleanText(s.LiveReason, maxLiveReason),
+		LiveReason:  cleanText(s.LiveReason, maxNote),
+		Warning:     cleanText(s.Warning, maxNote),
 	}
 }
 
 // dropRecoveryFields clears the fields of a cleaned status that need object.RecoveryLevel.
 func dropRecoveryFields(status *object.VolumeTaskStatus) {
 	drop := func(s *object.BackupSnapshot) {
-		s.Generation, s.LiveReason = 0, ""
+		s.Generation = 0
+		s.LiveReason, s.Warning = "", ""
 		s.DiskBytes, s.DumpBytes = 0, 0
 	}
 	status.DataLosses = ""

@@ -189,6 +189,7 @@ type BackupSnapshot struct {
 	DiskBytes  int64  `json:"diskBytes,omitempty"`  // the size of the files without holes
 	DumpBytes  int64  `json:"dumpBytes,omitempty"`
 	LiveReason string `json:"liveReason,omitempty"` // why no point-in-time copy could be made
+	Warning    string `json:"warning,omitempty"`    // what a restore may not bring back
 }
 
 // Consistency says how files were kept from changing while they were copied.

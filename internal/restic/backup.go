@@ -24,6 +24,8 @@ type Source struct {
 	Parent string
 	// Progress gets numbers of bytes. It may be nil.
 	Progress func(done, total int64)
+	// Check is called after the files were read. If it fails, there is no snapshot. It may be nil.
+	Check func() error
 }
 
 // Backup stores the entries of a directory at the top of a new snapshot, so that its path does not matter. It returns
@@ -43,12 +45,16 @@ func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Sn
 var errUnreadableFile = errors.New("cannot back up")
 
 func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
-	args := []string{".", "--force"}
-	if source.Parent != "" {
-		args = []string{".", "--parent=" + source.Parent}
+	if err := r.discard(ctx, r.cache.unfinished()); err != nil {
+		return Snapshot{}, err
 	}
-	var err error
-	if snapshot.Bytes, snapshot.DiskBytes, err = measure(ctx, source.Dir); err != nil {
+	found, err := measure(ctx, source.Dir)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	snapshot.Bytes, snapshot.DiskBytes = found.size, found.onDisk
+	snapshot.Warning, err = r.warningAbout(ctx, found)
+	if err != nil {
 		return Snapshot{}, err
 	}
 	if snapshot.Root, err = readRoot(source.Dir); err != nil {
@@ -64,20 +70,59 @@ func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot
 			return Snapshot{}, err
 		}
 	}
+	return r.saveOrDiscard(ctx, source, r.stamp(snapshot))
+}
+
+// saveOrDiscard runs restic, which saves a snapshot before anybody knows whether it is complete.
+func (r *Repo) saveOrDiscard(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+	args := []string{".", "--force"}
+	if source.Parent != "" {
+		args = []string{".", "--parent=" + source.Parent}
+	}
+	r.cache.setUnfinished(snapshot.attempt())
 	skipped := skippedFiles{dir: source.Dir, start: time.Now()}
-	snapshot, err = r.backup(ctx, command{args: args, dir: source.Dir, onError: skipped.add}, snapshot, source.Progress)
+	saved, err := r.backup(ctx, command{args: args, dir: source.Dir, onError: skipped.add}, snapshot, source.Progress)
 	if errors.Is(err, errIncomplete) && skipped.vanished > 0 {
 		err = nil
 	}
-	if err = cmp.Or(skipped.unreadable, err); err == nil {
-		return snapshot, nil
+	err = cmp.Or(skipped.unreadable, err)
+	if err == nil && source.Check != nil {
+		err = source.Check()
 	}
-	if snapshot.ID != "" { // restic was faster than the interrupt
-		if discardErr := r.Discard(ctx, snapshot); discardErr != nil {
-			err = fmt.Errorf("%w; %w", err, discardErr)
-		}
+	if err == nil {
+		return saved, r.cache.clearUnfinished()
+	}
+	if saved.ID == "" && skipped.unreadable == nil { // the target may hang, so the next Prepare looks for a snapshot
+		return Snapshot{}, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	defer cancel()
+	if discardErr := r.discard(ctx, snapshot.attempt()); discardErr != nil {
+		err = fmt.Errorf("%w; %w", err, discardErr)
 	}
 	return Snapshot{}, err
+}
+
+// inventory describes the files below a directory.
+type inventory struct {
+	size, onDisk int64 // with and without holes
+	binaryLinks  int   // the symbolic links whose target is not UTF-8
+}
+
+// binaryLinksSince is a minor version of restic 0.x that keeps link targets that are not UTF-8.
+const binaryLinksSince = 17
+
+// warningAbout returns the Snapshot.Warning for a backup of some files. It names none, since users who may not read
+// the volume see it.
+func (r *Repo) warningAbout(ctx context.Context, found inventory) (string, error) {
+	if found.binaryLinks == 0 {
+		return "", nil
+	}
+	if keepsThem, err := r.isAtLeast(ctx, binaryLinksSince); keepsThem || err != nil {
+		return "", err
+	}
+	const text = "link targets that are not UTF-8 may be garbled (%d found): install restic 0.%d or later"
+	return fmt.Sprintf(text, found.binaryLinks, binaryLinksSince), nil
 }
 
 // placeholder is the only entry in the snapshot of an empty directory, since restic refuses to save one without any.
@@ -140,7 +185,7 @@ func (r *Repo) BackupStream(
 	ctx context.Context, write func(context.Context, io.Writer) error, snapshot Snapshot,
 ) (Snapshot, error) {
 	args := []string{"--stdin", "--stdin-filename=" + snapshot.File}
-	return r.backup(ctx, command{args: args, input: write}, snapshot, nil)
+	return r.backup(ctx, command{args: args, input: write}, r.stamp(snapshot), nil)
 }
 
 func (r *Repo) now() time.Time {
@@ -150,11 +195,16 @@ func (r *Repo) now() time.Time {
 	return time.Now()
 }
 
-// backup runs restic backup with the arguments of c. The result has an ID if restic has saved it, even with an error.
-func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(done, total int64)) (Snapshot, error) {
+// stamp returns a snapshot as the next one of the repository.
+func (r *Repo) stamp(s Snapshot) Snapshot {
 	s.Time, s.Store = r.now().UTC(), r.cfg.Store
 	r.sequence = max(r.sequence+1, s.Time.UnixNano())
 	s.Sequence = r.sequence
+	return s
+}
+
+// backup runs restic backup with the arguments of c. The result has an ID if restic has saved it, even with an error.
+func (r *Repo) backup(ctx context.Context, c command, s Snapshot, progress func(done, total int64)) (Snapshot, error) {
 	saved := record{Time: s.Time, Tags: s.tags()}
 	c.args = append([]string{"backup", "--json", "--host=" + cmp.Or(s.History, "mainstay"),
 		"--time=" + s.Time.Format("2006-01-02 15:04:05.000000000")}, c.args...)

@@ -51,7 +51,7 @@ func (c cache) trim() {
 		}
 		return nil
 	})
-	if size > maxCacheBytes {
+	if size > maxCacheBytes && c.unfinished() == "" {
 		_ = os.RemoveAll(string(c))
 	}
 	parent := filepath.Dir(string(c))

@@ -12,15 +12,19 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 )
 
-// measure returns the size of the files below dir, with and without their holes. A file with several names counts once.
-func measure(ctx context.Context, dir string) (size, onDisk int64, err error) {
+// measure describes the files below dir. A file with several names counts once.
+func measure(ctx context.Context, dir string) (found inventory, err error) {
 	const blockSize = 512
 	linked := map[uint64]bool{}
-	err = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+	err = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && info.Mode().Type() == fs.ModeSymlink && hasBinaryTarget(path) {
+			found.binaryLinks++
+		}
 		if err != nil || !info.Mode().IsRegular() { // restic reports the errors that matter
 			return context.Cause(ctx)
 		}
@@ -31,11 +35,16 @@ func measure(ctx context.Context, dir string) (size, onDisk int64, err error) {
 		if stat.Nlink > 1 {
 			linked[stat.Ino] = true
 		}
-		size += stat.Size
-		onDisk += min(stat.Size, stat.Blocks*blockSize)
+		found.size += stat.Size
+		found.onDisk += min(stat.Size, stat.Blocks*blockSize)
 		return context.Cause(ctx)
 	})
-	return size, onDisk, err
+	return found, err
+}
+
+func hasBinaryTarget(link string) bool {
+	target, _ := os.Readlink(link) // it may have vanished
+	return !utf8.ValidString(target)
 }
 
 // maxAttributes is Linux's limit for an extended attribute, and for the list of their names.

@@ -40,11 +40,11 @@ func Cleanup() {}
 
 // Only nodes need these, and nodes run Linux.
 
-func lowerPriority(int)                                     {}
-func bytesWritten(int) int64                                { return 0 }
-func replacedSince(string, time.Time) bool                  { return false }
-func measure(context.Context, string) (int64, int64, error) { return 0, 0, errors.ErrUnsupported }
-func readRoot(string) (string, error)                       { return "", errors.ErrUnsupported }
-func writeRoot(string, string) error                        { return errors.ErrUnsupported }
-func freeBytes(string) (int64, error)                       { return 0, errors.ErrUnsupported }
-func syncFileSystem(string) error                           { return errors.ErrUnsupported }
+func lowerPriority(int)                                  {}
+func bytesWritten(int) int64                             { return 0 }
+func replacedSince(string, time.Time) bool               { return false }
+func measure(context.Context, string) (inventory, error) { return inventory{}, errors.ErrUnsupported }
+func readRoot(string) (string, error)                    { return "", errors.ErrUnsupported }
+func writeRoot(string, string) error                     { return errors.ErrUnsupported }
+func freeBytes(string) (int64, error)                    { return 0, errors.ErrUnsupported }
+func syncFileSystem(string) error                        { return errors.ErrUnsupported }

@@ -33,7 +33,7 @@ func TestReadOnlyRepoRefusesEveryWrite(t *testing.T) {
 	}
 	for name, err := range map[string]error{
 		"init":             initErr,
-		"forget":           repo.Discard(t.Context(), snapshot),
+		"forget":           repo.Forget(t.Context(), []Snapshot{snapshot}),
 		"verify":           repo.ReadBack(t.Context(), snapshot, io.Discard),
 		"list with a lock": repo.run(t.Context(), command{args: []string{"snapshots"}}),
 		"backup, no lock":  repo.run(t.Context(), command{args: []string{"backup", "--no-lock"}}),

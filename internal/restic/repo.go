@@ -158,8 +158,12 @@ func (r *Repo) Snapshots(ctx context.Context) ([]Snapshot, error) {
 	return r.loadSnapshots(ctx, found.snapshots)
 }
 
-// Prepare is like Snapshots, but creates the repository if there is none. It never creates the target itself.
+// Prepare is like Snapshots, but creates the repository if there is none, and discards the snapshot of a Backup that
+// was interrupted. It never creates the target itself.
 func (r *Repo) Prepare(ctx context.Context) ([]Snapshot, error) {
+	if err := r.discard(ctx, r.cache.unfinished()); err != nil {
+		return nil, err
+	}
 	found, err := r.inspect(ctx)
 	if err != nil {
 		return nil, err
@@ -173,7 +177,11 @@ func (r *Repo) Prepare(ctx context.Context) ([]Snapshot, error) {
 	return nil, r.run(ctx, command{args: []string{"init"}})
 }
 
-// Forget deletes snapshots, and all data that no other snapshot needs. The error may be ErrAppendOnly.
+// SkipsPruning reports whether an error of Forget is no failure: the target is append-only, or another host has a lock,
+// which it releases or which expires.
+func SkipsPruning(err error) bool { return errors.Is(err, errAppendOnly) || errors.Is(err, errLocked) }
+
+// Forget deletes snapshots, and all data that no other snapshot needs. See SkipsPruning for its errors.
 func (r *Repo) Forget(ctx context.Context, snapshots []Snapshot) error {
 	if err := r.checkDeletable(ctx); err != nil {
 		return err
@@ -186,14 +194,4 @@ func (r *Repo) Forget(ctx context.Context, snapshots []Snapshot) error {
 		args = append(args, snapshot.ID)
 	}
 	return r.runUnlocking(ctx, command{args: args})
-}
-
-// Discard deletes a snapshot that must not be used, even if ctx is done. Its data stays until the next Forget.
-func (r *Repo) Discard(ctx context.Context, snapshot Snapshot) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
-	defer cancel()
-	if err := r.runUnlocking(ctx, command{args: []string{"forget", snapshot.ID}}); err != nil {
-		return fmt.Errorf("delete the incomplete snapshot %s: %w", snapshot.ShortID(), err)
-	}
-	return nil
 }

@@ -184,8 +184,8 @@ func testAttributes(t *testing.T, repo *Repo) {
 	}
 	sparse, err := repo.RestoresHoles(t.Context())
 	must(t, err)
-	if _, onDisk, _ := measure(t.Context(), to); sparse && onDisk > 1<<20 || saved.Bytes != 8<<20+2 {
-		t.Errorf("%d bytes take %d on disk", saved.Bytes, onDisk)
+	if found, _ := measure(t.Context(), to); sparse && found.onDisk > 1<<20 || saved.Bytes != 8<<20+2 {
+		t.Errorf("%d bytes take %d on disk", saved.Bytes, found.onDisk)
 	}
 	saved.Bytes, saved.DiskBytes = 1<<60, 1<<60
 	wantError(t, repo.Restore(t.Context(), saved, t.TempDir(), nil), "request more storage")
@@ -272,7 +272,7 @@ func testLocks(t *testing.T, repo *Repo) {
 	other, err := Open(cfg)
 	must(t, err)
 	defer other.Close()
-	if err := other.Forget(t.Context(), nil); !errors.Is(err, errLocked) {
+	if err := other.Forget(t.Context(), nil); !errors.Is(err, errLocked) || !SkipsPruning(err) {
 		t.Errorf("another cluster: error = %v", err)
 	}
 	must(t, repo.Forget(t.Context(), nil))

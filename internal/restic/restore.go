@@ -13,7 +13,10 @@ import (
 const sparseSince = 15
 
 // RestoresHoles reports whether Restore leaves holes in files, instead of writing zeros.
-func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) {
+func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) { return r.isAtLeast(ctx, sparseSince) }
+
+// isAtLeast reports whether restic has the version 0.wantMinor or a later one.
+func (r *Repo) isAtLeast(ctx context.Context, wantMinor int) (bool, error) {
 	var output bytes.Buffer
 	if err := r.run(ctx, command{args: []string{"version"}, stdout: &output}); err != nil {
 		return false, err
@@ -22,7 +25,7 @@ func (r *Repo) RestoresHoles(ctx context.Context) (bool, error) {
 	if _, err := fmt.Sscanf(output.String(), "restic %d.%d", &major, &minor); err != nil {
 		return false, fmt.Errorf("read the output of restic version: %w", err)
 	}
-	return major > 0 || minor >= sparseSince, nil
+	return major > 0 || minor >= wantMinor, nil
 }
 
 // Restore writes the files of a snapshot into an empty directory, and syncs them to disk. progress gets about how many

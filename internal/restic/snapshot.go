@@ -22,6 +22,7 @@ const (
 	KindDump       Kind = "dump"       // counts only once a backup refers to it
 	KindWarmUp     Kind = "warm-up"    // shortens the backup for which Pods are stopped
 	KindUnreadable Kind = "unreadable" // the target has the snapshot's file, but restic cannot read it
+	kindTombstone  Kind = "tombstone"  // hides a snapshot that could not be deleted; neither is listed
 )
 
 // Snapshot is a restic snapshot. All fields after Time are stored as tags, whose format must never change.
@@ -51,6 +52,8 @@ type Snapshot struct {
 	DumpBytes    int64
 	LiveReason   string // why no point-in-time copy could be made
 	DataLosses   string // those of the volume
+	Warning      string // what a restore may not bring back
+	Discards     string // the ID of the snapshot that a tombstone hides
 	// Root has the attributes of the directory that was backed up. restic stores only those of its entries.
 	Root string
 }
@@ -91,6 +94,8 @@ func (s *Snapshot) textTags() map[string]*string {
 		"root":          &s.Root,
 		"live-reason":   &s.LiveReason,
 		"data-losses":   &s.DataLosses,
+		"warning":       &s.Warning,
+		"discards":      &s.Discards,
 	}
 }
 
@@ -129,7 +134,7 @@ func (r record) snapshot() Snapshot {
 	texts, numbers := s.textTags(), s.numberTags()
 	for _, tag := range r.Tags {
 		switch name, value, hasValue := strings.Cut(tag, "="); {
-		case !hasValue && slices.Contains([]Kind{KindBackup, KindDump, KindWarmUp}, Kind(tag)):
+		case !hasValue && slices.Contains([]Kind{KindBackup, KindDump, KindWarmUp, kindTombstone}, Kind(tag)):
 			s.Kind = Kind(tag)
 		case texts[name] != nil:
 			*texts[name], _ = url.PathUnescape(value)
@@ -175,7 +180,7 @@ func (r *Repo) loadSnapshots(ctx context.Context, ids []string) ([]Snapshot, err
 	if len(records) > 0 {
 		r.sequence = snapshots[0].LogicalTime().UnixNano()
 	}
-	return snapshots, nil
+	return withoutDiscarded(snapshots), nil
 }
 
 // findRecords returns the records with the given IDs, and the IDs that have none. known may have short IDs.

@@ -92,8 +92,8 @@ func (r *Repo) removeKeys(ctx context.Context, keys []string) error {
 	})
 }
 
-// ErrAppendOnly means that the target can be read, but refuses to delete snapshots.
-var ErrAppendOnly = errors.New("the target refuses deletion, so old backups are not pruned")
+// errAppendOnly means that the target can be read, but refuses to delete snapshots.
+var errAppendOnly = errors.New("the target refuses deletion, so old backups are not pruned")
 
 // checkDeletable asks the target to delete a snapshot that does not exist. restic cannot tell us: it retries a refused
 // deletion, and some versions then report success. Other failures are left for restic to explain.
@@ -105,7 +105,7 @@ func (r *Repo) checkDeletable(ctx context.Context) error {
 		return err
 	})
 	if err == nil && errors.Is(removeErr, errDenied) {
-		return ErrAppendOnly
+		return errAppendOnly
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -160,15 +161,8 @@ func (b *backupRun) saveUnused(ctx context.Context) error {
 
 // saveStopped backs up files that nothing writes. It discards the backup if checkStillStopped then fails.
 func (b *backupRun) saveStopped(ctx context.Context, checkStillStopped func() error) error {
-	if err := b.save(ctx, b.source.Dir, object.ConsistencyStopped); err != nil {
-		return err
-	}
-	err := checkStillStopped()
-	if err != nil {
-		err = joinErrors(err, b.repo.Discard(ctx, b.snapshot))
-		b.snapshot.ID = ""
-	}
-	return err
+	b.source.Check = checkStillStopped
+	return b.save(ctx, b.source.Dir, object.ConsistencyStopped)
 }
 
 // save creates the snapshot of the files in dir.
@@ -209,4 +203,16 @@ func (b *backupRun) writeDump(ctx context.Context, w io.Writer) error {
 	}
 	b.snapshot.DumpBytes = size.total
 	return nil
+}
+
+// recordedGeneration returns the generation that a rebuild would find with the task's volume. That of the servers is
+// higher until a Pod mounts the volume, and would make a backup look newer than its own volume.
+func (j *Job) recordedGeneration(ctx context.Context) int64 {
+	records, _ := j.Runtime.Volumes(ctx) // those that can be read
+	for i := range records {
+		if records[i].Name == j.Volume.Name {
+			return lineage.BackupGeneration(&records[i])
+		}
+	}
+	return lineage.BackupGeneration(j.Volume)
 }

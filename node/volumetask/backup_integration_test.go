@@ -288,3 +288,21 @@ func BenchmarkBackup(b *testing.B) {
 		})
 	}
 }
+
+func TestP9BackupKeepsLinkTargetsOrWarns(t *testing.T) {
+	r := newBackupRig(t)
+	r.check(os.Symlink("café", filepath.Join(r.data, "text")))
+	if warning := r.do(object.TaskBackup, "").Snapshot.Warning; warning != "" {
+		t.Errorf("a target in UTF-8 gives the warning %q", warning)
+	}
+	const latin1 = "caf\xe9"
+	r.check(os.Symlink(latin1, filepath.Join(r.data, "binary")))
+	r.do(object.TaskBackup, "")
+	dir := r.startRestore(object.RestoreSource{})
+	warning := r.step(object.StepCopy, "").Snapshot.Warning
+	target, err := os.Readlink(filepath.Join(dir, "binary"))
+	r.check(err)
+	if target != latin1 && !strings.Contains(warning, "1 found") {
+		t.Errorf("the target is %q, and the warning %q", target, warning)
+	}
+}

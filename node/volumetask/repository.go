@@ -106,6 +106,7 @@ func describeSnapshot(s restic.Snapshot) *object.BackupSnapshot {
 		DiskBytes:   s.DiskBytes,
 		DumpBytes:   s.DumpBytes,
 		LiveReason:  s.LiveReason,
+		Warning:     s.Warning,
 	}
 }
 
@@ -128,7 +129,7 @@ func (j *Job) prune(ctx context.Context, repo *restic.Repo, status *object.Volum
 	if len(snapshots) > 0 {
 		err = repo.Forget(ctx, expired)
 	}
-	if errors.Is(err, restic.ErrAppendOnly) {
+	if restic.SkipsPruning(err) {
 		status.Skipped, expired = err.Error(), nil
 	} else if err != nil {
 		return err

@@ -141,15 +141,3 @@ func (j *Job) restoreAgainIfLost(
 	}
 	return j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
 }
-
-// recordedGeneration returns the generation that a rebuild would find with the task's volume. That of the servers is
-// higher until a Pod mounts the volume, and would make a backup look newer than its own volume.
-func (j *Job) recordedGeneration(ctx context.Context) int64 {
-	records, _ := j.Runtime.Volumes(ctx) // those that can be read
-	for i := range records {
-		if records[i].Name == j.Volume.Name {
-			return lineage.BackupGeneration(&records[i])
-		}
-	}
-	return lineage.BackupGeneration(j.Volume)
-}

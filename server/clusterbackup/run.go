@@ -99,7 +99,7 @@ func (r *run) prune(ctx context.Context, repo *restic.Repo) error {
 		return nil
 	}
 	err := repo.Forget(ctx, expired)
-	if errors.Is(err, restic.ErrAppendOnly) {
+	if restic.SkipsPruning(err) {
 		r.skipped = err.Error()
 		return nil
 	}

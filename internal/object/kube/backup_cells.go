@@ -47,7 +47,7 @@ func backupCells(b *object.Backup) []any {
 		orNone(consistency),
 		orNone(size),
 		ageOrNone(verified.Time),
-		object.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, b.Status.Prune.Skipped)),
+		object.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)),
 		int64(len(b.Status.Snapshots)),
 		orNone(b.Status.Repository),
 	}
