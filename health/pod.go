@@ -145,7 +145,7 @@ func crashedContainer(pod *corev1.Pod) *corev1.ContainerStatus {
 // lastExitCode returns how a container exited before its last restart, or 0 if it has not been restarted, or
 // only for a backup.
 func lastExitCode(c *corev1.ContainerStatus) int32 {
-	if last := c.LastTerminationState.Terminated; last != nil && last.Reason != object.StoppedForBackup {
+	if last := c.LastTerminationState.Terminated; last != nil && last.Reason != object.StoppedForCopy {
 		return last.ExitCode
 	}
 	return 0

@@ -164,7 +164,7 @@ func (j *judge) backupStopEnd(pod *corev1.Pod, h podHealth) time.Time {
 		return time.Time{}
 	}
 	isStopped := slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
-		return c.State.Waiting != nil && c.State.Waiting.Reason == object.StoppedForBackup
+		return c.State.Waiting != nil && c.State.Waiting.Reason == object.StoppedForCopy
 	})
 	task := j.taskAwaitedBy(pod)
 	isHeld := task.VolumeTask != nil && task.Spec.StopPods

@@ -153,8 +153,8 @@ func TestTransferWithoutNodeFailsOnlyIfItIsNeeded(t *testing.T) {
 }
 
 func TestStopForABackupRaisesNoAlertUnlessItLasts(t *testing.T) {
-	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: object.StoppedForBackup}
-	stopped := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.StoppedForBackup}}
+	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: object.StoppedForCopy}
+	stopped := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.StoppedForCopy}}
 	for _, restarts := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)

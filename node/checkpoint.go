@@ -28,7 +28,7 @@ const (
 )
 
 // checkpoint holds what the agent must remember across a restart, because the engine and the servers may not know it:
-// which Pods the agent has evicted, which containers it has stopped for a backup, and which images were pre-pulled for
+// which Pods the agent has evicted, which containers it has stopped for a copy, and which images were pre-pulled for
 // a rollout. It is safe for concurrent use.
 type checkpoint struct {
 	path string // if "", the checkpoint is kept only in memory
@@ -44,7 +44,7 @@ type checkpoint struct {
 // checkpointData is the content of checkpointFile.
 type checkpointData struct {
 	Evicted   map[types.UID]evictionRequest `json:"evicted,omitempty"`
-	Stopped   map[types.UID][]string        `json:"stoppedForBackup,omitempty"`
+	Stopped   map[types.UID][]string        `json:"stoppedForCopy,omitempty"`
 	PrePulled map[string]time.Time          `json:"ahead,omitempty"`
 }
 
@@ -91,16 +91,16 @@ func (c *checkpoint) eviction(uid types.UID) evictionRequest {
 	return c.evicted[uid]
 }
 
-// recordBackupStop sets the container instances of a Pod that backups have stopped.
-func (c *checkpoint) recordBackupStop(uid types.UID, ids []string) {
+// recordCopyStop sets the container instances of a Pod that tasks have stopped.
+func (c *checkpoint) recordCopyStop(uid types.UID, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stopped[uid] = ids
 	notify(c.wake)
 }
 
-// stoppedForBackup returns what recordBackupStop has set.
-func (c *checkpoint) stoppedForBackup(uid types.UID) []string {
+// stoppedForCopy returns what recordCopyStop has set.
+func (c *checkpoint) stoppedForCopy(uid types.UID) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stopped[uid]

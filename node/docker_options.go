@@ -140,7 +140,7 @@ func (w *warmUp) expectsFailure(age time.Duration) bool {
 // losing its sandbox.
 func (o *observedState) exitedByItself(inst *containerInstance) bool {
 	return inst.State == runtime.Exited && !inst.Signaled && !inst.Unknown && !inst.failedStart() &&
-		o.inCurrentSandbox(inst) && !o.stoppedForBackup(inst)
+		o.inCurrentSandbox(inst) && !o.stoppedForCopy(inst)
 }
 
 // staysExited reports whether the option restart keeps an app container from starting again. Removing the container

@@ -72,8 +72,8 @@ func nextAction(d desiredState, o *observedState) action {
 			return action{Verb: idle}
 		}
 	}
-	if o.BackupStop {
-		return nextBackupStopAction(d, o)
+	if o.CopyStop {
+		return nextCopyStopAction(d, o)
 	}
 	if o.AdmissionBlocked != "" {
 		deadline, _ := activeDeadline(d, o)

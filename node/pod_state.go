@@ -133,8 +133,8 @@ type observedState struct {
 	AdmissionBlocked string                         // why the Pod must not start yet; "" if it may
 	RejectAt         time.Time                      // when a host port conflict rejects the Pod, or zero
 	ShuttingDown     bool                           // the Pod must stop now for a node shutdown
-	BackupStop       bool                           // the Pod must be stopped now for a backup
-	StoppedForBackup []string                       // IDs of the instances that backups have stopped
+	CopyStop         bool                           // the Pod must be stopped now for a copy
+	StoppedForCopy   []string                       // IDs of the instances that tasks have stopped
 	ResizeError      string                         // why the last resize failed; "" if it did not
 	Removed          bool                           // nothing of the Pod is left on the engine
 }
@@ -186,10 +186,10 @@ func (o *observedState) exitAnnounced(inst *containerInstance) bool {
 	return o.Exited[inst.ID] || o.Exited[o.Sandbox.ID]
 }
 
-// removedExternally reports whether a container instance did not exit by itself: it was removed manually, a backup
+// removedExternally reports whether a container instance did not exit by itself: it was removed manually, a task
 // has stopped it, or its sandbox is gone. That is not a crash, so no back-off follows.
 func (o *observedState) removedExternally(inst *containerInstance) bool {
-	return inst.Lost || o.stoppedForBackup(inst) || !o.inCurrentSandbox(inst)
+	return inst.Lost || o.stoppedForCopy(inst) || !o.inCurrentSandbox(inst)
 }
 
 // healthOf returns a container instance's health. It returns the zero value if the recorded health belongs to another

@@ -143,7 +143,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		isExiting := o.exitAnnounced(last) && !object.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running &&
 			o.inCurrentSandbox(last) && !isExiting &&
-			o.EvictionMessage == "" && !o.ShuttingDown && !o.BackupStop && !deadlineExceeded(d, o)
+			o.EvictionMessage == "" && !o.ShuttingDown && !o.CopyStop && !deadlineExceeded(d, o)
 	case last.State == runtime.Created:
 		s.State.Waiting = waitingState(d, o, c)
 	default:
@@ -223,8 +223,8 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 		return &corev1.ContainerStateWaiting{Reason: reasonCrashLoop, Message: message}
 	case state.Failure.Reason != "":
 		return waitingStateForFailure(state.Failure, c.Image, o.Now)
-	case o.stoppedForBackup(last):
-		return &corev1.ContainerStateWaiting{Reason: object.StoppedForBackup}
+	case o.stoppedForCopy(last):
+		return &corev1.ContainerStateWaiting{Reason: object.StoppedForCopy}
 	case !o.Sandbox.Running && o.SandboxFailure.Reason == object.WaitingForTakeover:
 		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
 	default:
@@ -276,8 +276,8 @@ func (o *observedState) terminatedState(inst *containerInstance) *corev1.Contain
 	switch {
 	case inst.Unknown:
 		t.Reason, t.Message = reasonStatusUnknown, messageLost
-	case o.stoppedForBackup(inst):
-		t.Reason = object.StoppedForBackup
+	case o.stoppedForCopy(inst):
+		t.Reason = object.StoppedForCopy
 	case inst.OOMKilled:
 		t.Reason = reasonOOMKilled
 	case inst.failedStart():

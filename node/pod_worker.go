@@ -61,7 +61,7 @@ type podWorker struct {
 	images            imagePuller
 	volumes           podVolumes
 	hostPortsReserved atomic.Bool   // the Pod was admitted with its host ports
-	stoppedForBackup  atomic.Bool   // no container runs, and none starts while a claim is in stoppedClaims
+	stoppedForCopy    atomic.Bool   // no container runs, and none starts while a claim is in stoppedClaims
 	shutdownDone      chan struct{} // closed once the Pod is ready for the node's shutdown
 
 	mu                sync.Mutex
@@ -159,7 +159,7 @@ func (w *podWorker) run(ctx context.Context) {
 			if w.observed.ShuttingDown && !w.observed.anyAlive() && a.Verb == idle {
 				w.markShutdownDone()
 			}
-			w.stoppedForBackup.Store(w.observed.BackupStop && !w.observed.anyAlive())
+			w.stoppedForCopy.Store(w.observed.CopyStop && !w.observed.anyAlive())
 		}
 		switch a.Verb {
 		case exitWorker:

@@ -109,7 +109,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 	if in.shutdown {
 		w.handleShutdown()
 	}
-	w.checkBackupStop()
+	w.checkCopyStop()
 	w.checkAdmission()
 }
 

@@ -106,11 +106,11 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		return w.thenRelist(func(ctx context.Context) error { return w.killContainer(ctx, pod, v, a.Grace) })
 	case killPod:
 		toKill := w.containersToKill()
-		forBackup := w.observed.BackupStop && !w.desired.terminating()
-		if forBackup {
-			w.recordBackupStop(toKill)
+		forCopy := w.observed.CopyStop && !w.desired.terminating()
+		if forCopy {
+			w.recordCopyStop(toKill)
 		}
-		isOwnDecision := forBackup || w.observed.ShuttingDown
+		isOwnDecision := forCopy || w.observed.ShuttingDown
 		return w.thenRelist(func(ctx context.Context) error {
 			if isOwnDecision {
 				w.withdrawEndpoints(ctx)

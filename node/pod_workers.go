@@ -74,7 +74,7 @@ func (a *agent) cleanUpOrphanedPod(ctx context.Context, uid types.UID) {
 func (a *agent) startWorker(ctx context.Context, w *podWorker) {
 	a.workers[w.ref.UID] = w
 	w.observed.markEvicted(a.deps.checkpoint.eviction(w.ref.UID))
-	w.observed.StoppedForBackup = a.deps.checkpoint.stoppedForBackup(w.ref.UID)
+	w.observed.StoppedForCopy = a.deps.checkpoint.stoppedForCopy(w.ref.UID)
 	a.deps.checkpoint.releaseImages(imagesOf(w.desired.Pod))
 	a.deps.files.Add(w.desired.Pod)
 	if _, known := a.podVersions[w.ref.UID]; !known {

@@ -29,7 +29,7 @@ func (a *agent) runVolumeTasks(ctx context.Context) error {
 		a.volumes.relist(ctx)
 		return a.deps.statusManager.flush(ctx)
 	}
-	return a.cfg.Tasks.Run(ctx, volumetask.Agent{ReportVolumes: reportVolumes, StopPods: a.stopPodsForBackup})
+	return a.cfg.Tasks.Run(ctx, volumetask.Agent{ReportVolumes: reportVolumes, StopPods: a.stopPodsForCopy})
 }
 
 // knownTasks returns the tasks from the last poll.

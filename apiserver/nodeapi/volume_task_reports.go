@@ -65,14 +65,15 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 // canComplete reports whether a node can have completed a step while its task is in another.
 func canComplete(current, completed object.TaskStep) bool {
 	return completed == "" || completed == object.StepCopy ||
+		completed == object.StepStop && (current == object.StepStop || current == object.StepFinish) ||
 		completed == object.StepFinish && current == object.StepFinish
 }
 
 // isCurrent reports whether a report is about a task's current step, and does not undo the result of that step.
 func isCurrent(task *object.VolumeTask, report *nodeproto.VolumeTaskReport) bool {
 	isBetween := func(step object.TaskStep) bool { return step == object.StepWait || step == object.StepStop }
-	switch step := task.Spec.Step; step {
-	case object.StepCopy, object.StepFinish:
+	switch step := task.Spec.Step; {
+	case task.NeedsNode():
 		return report.Task.Step == step && (task.Status.Completed != step || report.Status.Completed == step)
 	default: // a Move keeps copying
 		return task.Spec.Type.IsTransfer() && isBetween(step) && isBetween(report.Task.Step) &&

@@ -79,14 +79,17 @@ func countPods(r state.Reader, budget *policyv1.PodDisruptionBudget) (status Bud
 // isServing reports whether a Pod is Ready, and is not about to be stopped.
 func isServing(r state.Reader, pod *corev1.Pod) bool {
 	return object.PodReady(pod) && Active(pod) &&
-		!slices.ContainsFunc(stoppingBackups(r, pod), (*object.VolumeTask).HoldsClaim)
+		!slices.ContainsFunc(stoppingTasks(r, pod), (*object.VolumeTask).HoldsClaim)
 }
 
-// stoppingBackups returns the backups that stop a Pod when they hold its claim. They do so without deleting it.
-func stoppingBackups(r state.Reader, pod *corev1.Pod) (tasks []*object.VolumeTask) {
+// stoppingTasks returns the tasks that may stop a Pod without deleting it, when they hold its claim.
+func stoppingTasks(r state.Reader, pod *corev1.Pod) (tasks []*object.VolumeTask) {
 	for _, claim := range object.Claims(pod) {
-		task := tables.BackupTask(r, state.Key{Namespace: pod.Namespace, Name: claim})
-		if task != nil && task.Spec.StopPods {
+		key := state.Key{Namespace: pod.Namespace, Name: claim}
+		if task := tables.BackupTask(r, key); task != nil && task.Spec.StopPods {
+			tasks = append(tasks, task)
+		}
+		if task := tables.Transfer(r, key); task != nil && (task.Spec.StopPods || task.Spec.Step == object.StepWait) {
 			tasks = append(tasks, task)
 		}
 	}
@@ -160,7 +163,7 @@ func (b *Budgets) Require(tx *state.Txn) {
 			}
 			if isServing(tx, pod) && b.selectors[budget].Matches(labels.Set(pod.Labels)) {
 				tx.Require(pod)
-				for _, task := range stoppingBackups(tx, pod) {
+				for _, task := range stoppingTasks(tx, pod) {
 					tx.Require(task)
 				}
 				needed--

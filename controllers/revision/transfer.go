@@ -112,8 +112,7 @@ func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
 }
 
 func isAtWork(task *object.VolumeTask) bool {
-	step := task.Spec.Step
-	return (step == object.StepCopy || step == object.StepFinish) && volumes.TaskObstacle(task) == ""
+	return task.NeedsNode() && volumes.TaskObstacle(task) == ""
 }
 
 // stopProgress returns when a Pod last came closer to being stopped, or when it is due to stop.

@@ -75,7 +75,7 @@ func (p *pass) stopForBackup(task *object.VolumeTask) {
 		}
 		return
 	}
-	if running := p.stopStragglers(task); running != "" || task.Spec.Step == object.StepFinish {
+	if running := p.stopStragglers(task, p.usersToEvict); running != "" || task.Spec.Step == object.StepFinish {
 		p.wait(running, task)
 	} else {
 		p.enter(task, object.StepFinish)

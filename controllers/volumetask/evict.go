@@ -1,6 +1,7 @@
 package volumetask
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,16 +46,21 @@ func (p *pass) users(task *object.VolumeTask) []*corev1.Pod {
 	})
 }
 
-// usersToEvict returns the users of a task's claim, except those that the node of a backup stops and starts by itself.
+// usersToEvict returns the users of a task's claim, except those that their node stops and starts by itself.
 func (p *pass) usersToEvict(task *object.VolumeTask) []*corev1.Pod {
-	node := p.node(task.Spec.Node)
-	if !task.Spec.StopPods || node == nil || !object.HasFeature(node, object.FeatureBackupStop) {
-		return p.users(task)
+	return slices.DeleteFunc(p.users(task), func(pod *corev1.Pod) bool { return p.nodeStops(task, pod) })
+}
+
+// nodeStops reports whether a task leaves it to the node to stop a Pod.
+func (p *pass) nodeStops(task *object.VolumeTask, pod *corev1.Pod) bool {
+	canStop := func(name string) bool {
+		node := p.node(name)
+		return node != nil && object.HasFeature(node, object.FeatureBackupStop)
 	}
-	return slices.DeleteFunc(p.users(task), func(pod *corev1.Pod) bool {
-		isRunning := podcontrol.Active(pod) && pod.Status.Phase == corev1.PodRunning
-		return isRunning && pod.Spec.NodeName == node.Name && !runsToCompletion(pod)
-	})
+	source := cmp.Or(task.Spec.SourceNode, task.Spec.Node)
+	isRunning := podcontrol.Active(pod) && pod.Status.Phase == corev1.PodRunning
+	return task.Spec.StopPods && canStop(source) && canStop(task.Spec.Node) &&
+		isRunning && pod.Spec.NodeName == source && !runsToCompletion(pod)
 }
 
 func runsToCompletion(pod *corev1.Pod) bool {
@@ -88,13 +94,13 @@ func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 	return ""
 }
 
-// stopStragglers evicts Pods that were scheduled just as their claim was held. It says which Pod the task waits for, or
-// returns "".
-func (p *pass) stopStragglers(task *object.VolumeTask) string {
-	for _, pod := range p.usersToEvict(task) {
+// stopStragglers evicts the Pods that list returns, such as those that were scheduled just as their claim was held. It
+// says which Pod the task waits for, or returns "".
+func (p *pass) stopStragglers(task *object.VolumeTask, list func(*object.VolumeTask) []*corev1.Pod) string {
+	for _, pod := range list(task) {
 		p.evict(pod, task)
 	}
-	users := p.usersToEvict(task)
+	users := list(task)
 	if len(users) == 0 {
 		return ""
 	}

@@ -213,9 +213,11 @@ func (m *machine) work() {
 // workOn does the next part of a step: a crash can come between any two.
 func (m *machine) workOn(j *job) {
 	spec := &j.task.Spec
-	working := spec.Step == object.StepCopy || spec.Step == object.StepFinish
 	switch {
-	case spec.Node != m.name || !working || j.status.Completed == spec.Step || m.stalled:
+	case spec.Step == object.StepWait && spec.StopPods && spec.Type == object.TaskMove && m.failure == "":
+		j.status = object.VolumeTaskStatus{Completed: object.StepCopy} // a pass after a stop that was undone
+		return
+	case spec.Node != m.name || !j.task.NeedsNode() || j.status.Completed == spec.Step || m.stalled:
 		return
 	case m.failure != "":
 		if j.status.Error == "" {

@@ -32,6 +32,9 @@ func TestP13MovesLoseNoWrite(t *testing.T) {
 				declared = []object.Object{database()}
 			}
 			w := newWorld(t, declared...)
+			if seed%2 == 0 {
+				w.upgradeAgents()
+			}
 			for range 4000 {
 				if random.IntN(faultInterval(w)) == 0 {
 					injectFault(w, random)

@@ -1,6 +1,7 @@
 package volumetask
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,12 +11,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
-// restart replaces a task with one that is Pending, and returns it. Steps never go back.
+// restart replaces a task with one that is Pending, and returns it.
 func (p *pass) restart(task *object.VolumeTask, reason string, failed []string) *object.VolumeTask {
 	p.emitCanceled(task, reason)
 	spec := *task.Spec.DeepCopy()
 	spec.Node, spec.Waiting = "", ""
 	spec.NewVolume, spec.Pod = nil, nil
+	spec.StopPods = false
 	fresh := volumes.StartTask(p.tx, task.Namespace, spec, p.now).DeepCopy()
 	fresh.Annotations = task.DeepCopy().Annotations
 	if len(failed) > 0 {
@@ -34,7 +36,11 @@ func (p *pass) restartIfOutdated(g *group) {
 	})
 	for _, task := range placed {
 		if reason := p.whyOutdated(g, task); reason != "" {
+			isStuck := p.isSwitchStuck(g, task)
 			for _, task := range placed {
+				if isStuck {
+					task = withFailedStop(task, reason)
+				}
 				p.restart(task, reason, nil)
 			}
 			return
@@ -64,7 +70,9 @@ func (p *pass) whyOutdated(g *group, task *object.VolumeTask) string {
 		return "the volume could not stay there"
 	case task.Spec.Type == object.TaskClone && source != nil && source.Name != task.Spec.Volume:
 		return "its source has moved"
-	case home != nil && task.HoldsClaim() && p.keepsFailing(task): // the Pods can use the old volume meanwhile
+	case p.isSwitchStuck(g, task):
+		return cmp.Or(task.Status.Error, "the new volume was not ready within "+maxSwitchTime.String())
+	case home != nil && task.HoldsClaim() && p.keepsFailing(task):
 		return task.Status.Error
 	case err == nil && (!task.HoldsClaim() || task.Status.Error != "") &&
 		wanted.Spec.Capacity.Storage().Cmp(*task.Spec.NewVolume.Spec.Capacity.Storage()) > 0:

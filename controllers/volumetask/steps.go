@@ -27,11 +27,14 @@ func (p *pass) advance(g *group) {
 		if reason := p.whyWait(g, waiting); reason != "" {
 			p.wait(reason, waiting...)
 		} else {
-			p.hold(waiting)
+			p.hold(p.withLastPass(waiting))
 		}
 	}
+	if p.awaitLastPass(g) {
+		return
+	}
 	for _, task := range g.in(object.StepStop, object.StepFinish) {
-		running := p.stopStragglers(task)
+		running := p.stopStragglers(task, p.users)
 		if running == "" && task.Spec.Step == object.StepStop && task.Spec.Type != object.TaskRebind {
 			p.enter(task, object.StepFinish)
 		} else {
@@ -65,6 +68,9 @@ func (p *pass) whyWait(g *group, waiting []*object.VolumeTask) string {
 		}
 		if task.Status.Error != "" { // A Move goes on copying while it waits.
 			return fmt.Sprintf("the copy of claim %s fails: %s", task.Spec.Claim, task.Status.Error)
+		}
+		if reason := p.whyBacksOff(task); reason != "" {
+			return reason
 		}
 		for _, pod := range p.users(task) {
 			if reason := p.whyKeep(g, pod); reason != "" {
@@ -104,7 +110,7 @@ func (p *pass) whyKeep(g *group, pod *corev1.Pod) string {
 	return fmt.Sprintf("the rollout has not replaced Pod %s yet", pod.Name)
 }
 
-// hold evicts all Pods of the tasks and keeps others from starting, or does neither if a budget forbids it.
+// hold stops all Pods of the tasks and keeps others from starting, or does neither if a budget forbids it.
 func (p *pass) hold(tasks []*object.VolumeTask) {
 	if reason := p.evictAll(tasks); reason != "" {
 		p.wait(reason, tasks...)

@@ -6,11 +6,11 @@ import (
 )
 
 // FeatureBackupStop, in a Node's status.declaredFeatures, means that the agent itself stops a Pod's containers for a
-// backup, and starts them again. Otherwise servers evict the Pod.
+// backup or a move, and starts them again. Otherwise servers evict the Pod.
 const FeatureBackupStop = "BackupStop"
 
-// StoppedForBackup is the reason of a container's termination for a backup, and of its wait until it starts again.
-const StoppedForBackup = "StoppedForBackup"
+// StoppedForCopy is the reason of a container's termination for a backup or a move, and of its wait afterwards.
+const StoppedForCopy = "StoppedForCopy"
 
 // UsesClaim reports whether a Pod has a claim among its volumes.
 func UsesClaim(pod *corev1.Pod, claim types.NamespacedName) bool {

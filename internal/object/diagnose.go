@@ -132,5 +132,5 @@ func IsCrashing(c *corev1.ContainerStatus) bool {
 // isStartupReason reports whether a waiting reason is a normal part of a container's start.
 func isStartupReason(reason string) bool {
 	return reason == "" || reason == "ContainerCreating" || reason == "PodInitializing" ||
-		reason == RequestingVolume || reason == StoppedForBackup
+		reason == RequestingVolume || reason == StoppedForCopy
 }

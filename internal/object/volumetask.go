@@ -100,10 +100,10 @@ func VolumeTaskName(taskType TaskType, claim string) string {
 	return "backup." + claim
 }
 
-// TaskStep is how far a VolumeTask has come. Steps never go back.
+// TaskStep is how far a VolumeTask has come. Only a Move goes back, from StepStop to StepWait.
 type TaskStep string
 
-// The steps, in order. Nodes work in StepCopy and StepFinish.
+// The steps, in order. See VolumeTask.NeedsNode for those in which nodes work.
 const (
 	StepPending TaskStep = "Pending" // a transfer has no node yet
 	StepCopy    TaskStep = "Copy"    // the work that is possible while Pods run
@@ -135,7 +135,8 @@ type VolumeTaskSpec struct {
 	Pod *corev1.PodTemplateSpec `json:"pod,omitempty"`
 
 	Restore *RestoreSource `json:"restore,omitempty"`
-	// StopPods makes a Backup stop the claim's Pods. Without it, the task is done after StepCopy.
+	// StopPods makes a Backup stop the claim's Pods. Without it, the task is done after StepCopy. In a Move, it
+	// makes the source stop them for a last pass in StepStop, before they are evicted. That needs RecoveryLevel.
 	StopPods bool `json:"stopPods,omitempty"`
 }
 
@@ -177,6 +178,16 @@ type VolumeTaskStatus struct {
 
 // HoldsClaim reports whether no Pod may start with the task's claim.
 func (t *VolumeTask) HoldsClaim() bool { return t.Spec.Step == StepStop || t.Spec.Step == StepFinish }
+
+// InLastPass reports whether the task is a Move whose source stops the Pods, and can still start them again.
+func (t *VolumeTask) InLastPass() bool {
+	return t.Spec.Type == TaskMove && t.Spec.StopPods && t.Spec.Step == StepStop
+}
+
+// NeedsNode reports whether the task is in a step that its node completes.
+func (t *VolumeTask) NeedsNode() bool {
+	return t.Spec.Step == StepCopy || t.Spec.Step == StepFinish || t.InLastPass()
+}
 
 // Percent returns how much of the data has been copied. It is 0 if the total is unknown.
 func (t *VolumeTask) Percent() int {

@@ -15,6 +15,8 @@ type applier struct {
 	*Receiver
 	in       *decoder
 	progress func(done, total int64) // may be nil
+	advanced func()                  // may be nil
+	done     int64                   // as last reported
 	result   Result
 
 	open []*handle // the root, the directories below it, and possibly another file
@@ -40,8 +42,12 @@ func (a *applier) run(root *handle) (sum string, err error) {
 		if a.in.err != nil {
 			return "", a.in.err
 		}
+		before := a.done
 		if err := perform(); err != nil {
 			return "", err
+		}
+		if a.advanced != nil && (op != opProgress || a.done != before) {
+			a.advanced()
 		}
 	}
 }
@@ -116,7 +122,7 @@ func unexpected(op int64) func() error {
 }
 
 func (a *applier) report(done, total int64) {
-	a.result.Total = max(done, total)
+	a.done, a.result.Total = done, max(done, total)
 	if a.progress != nil && total > 0 {
 		a.progress(done, a.result.Total)
 	}

@@ -27,6 +27,8 @@ type Pass struct {
 	Thorough bool
 	// Progress gets how many bytes the source has compared or sent. It may be nil.
 	Progress func(done, total int64)
+	// Advanced is called whenever the source has compared or sent more, even if the total is unknown. It may be nil.
+	Advanced func()
 
 	exact bool // see Mirror
 }
@@ -98,6 +100,7 @@ func (r *Receiver) receive(ctx context.Context, root *handle, pass Pass) (Result
 	}
 	r.tree = nil
 	a := applier{Receiver: r, in: newDecoder(timedConn{conn}), progress: pass.Progress}
+	a.advanced = pass.Advanced
 	sum, err := a.run(root)
 	if err != nil {
 		return a.result, err

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// maxStall is how long Pods stay stopped for a backup that makes no progress.
+	// maxStall is how long Pods stay stopped for a copy that makes no progress, or for a Move without servers.
 	maxStall = time.Minute
-	// maxStop is how long they stay stopped in any case. Servers give up after the same time.
+	// maxStop is how long they stay stopped for a backup in any case. Servers give up after the same time.
 	maxStop = 15 * time.Minute
 )
 

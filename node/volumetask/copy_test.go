@@ -30,7 +30,8 @@ type copyRig struct {
 	ca          *pki.CA
 	source      *copySource
 	destination *runtimetest.Fake
-	job         *Job // of n2
+	job         *Job     // of n2
+	stop        *podStop // of n1
 
 	mu      sync.Mutex
 	details nodeproto.VolumeTaskResponse // as the leader has them; guarded by mu
@@ -109,6 +110,7 @@ func (r *copyRig) startSource() (address string) {
 	runner := New(Config{Node: "n1", Servers: r, Runtime: r.source, Log: log})
 	ref := nodeproto.TaskRef{UID: "uid"}
 	runner.tasks[ref.UID] = &task{ref: ref, gone: ctx.Done()}
+	r.stop = &runner.tasks[ref.UID].stop
 	server := &http.Server{Handler: runner, TLSConfig: r.certificate("n1", pki.GroupNodes).ServerTLS()}
 	var running sync.WaitGroup
 	running.Go(func() { _ = serve.TLS(ctx, server, listener, log) })

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"syscall"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -46,10 +47,14 @@ type Job struct {
 
 	receiver *treesync.Receiver       // of a Move or a Clone; nil before the first pass
 	cloned   *object.VolumeTaskStatus // of a Clone whose copy is complete
+
+	stop       *podStop    // only in a Job that serves a pass
+	comparedIn string      // the ID of the source's stop during which a Move has compared everything, or ""
+	advanced   atomic.Bool // set whenever the last pass of a Move makes progress
 }
 
-// perform makes one attempt at the task's step, which is Copy or Finish. In Wait and Stop, it is called repeatedly for
-// a Move, and copies what has changed. ctx ends when the task is gone or has advanced.
+// perform makes one attempt at the task's step. While a Move waits, it is called repeatedly, and
+// copies what has changed. ctx ends when the task is gone or has advanced.
 //
 // The status is reported even with an error. The Runner sets its Completed, Error and ErrorSince.
 func (j *Job) perform(ctx context.Context) (object.VolumeTaskStatus, error) {
@@ -96,7 +101,10 @@ func (j *Job) publishCopy(ctx context.Context) error {
 }
 
 // forgetCopy makes the next pass compare everything, because the runtime may have deleted the staged volume.
-func (j *Job) forgetCopy() { j.receiver, j.cloned = nil, nil }
+func (j *Job) forgetCopy() {
+	j.receiver, j.cloned = nil, nil
+	j.comparedIn = ""
+}
 
 func (j *Job) claim() types.NamespacedName {
 	return types.NamespacedName{Namespace: j.Task.Namespace, Name: j.Task.Spec.Claim}

@@ -25,6 +25,10 @@ func (j *Job) move(ctx context.Context, dir string) (object.VolumeTaskStatus, er
 	case object.StepFinish:
 		return j.copyRest(ctx, dir)
 	}
+	if j.Task.InLastPass() {
+		return j.lastPass(ctx, dir)
+	}
+	j.comparedIn = ""
 	_, err := j.pull(ctx, treesync.Pass{Dir: dir})
 	return j.sizes(), err
 }
@@ -44,18 +48,54 @@ func (j *Job) copyMost(ctx context.Context, dir string) (object.VolumeTaskStatus
 	}
 }
 
-// copyRest compares all of the sealed source with the copy, and publishes the copy.
+// lastPass compares all of the source with the copy, once the source has stopped the Pods.
+func (j *Job) lastPass(ctx context.Context, dir string) (object.VolumeTaskStatus, error) {
+	j.comparedIn = ""
+	pass := treesync.Pass{Dir: dir, Thorough: true, Advanced: func() { j.advanced.Store(true) }}
+	p, err := j.pull(ctx, pass)
+	for errors.Is(err, errPodsStopping) {
+		pass.Advanced()
+		p, err = j.pull(ctx, pass)
+	}
+	switch {
+	case err != nil:
+		return j.sizes(), err
+	case p.Unstable > 0:
+		return j.sizes(), j.sourceChanges()
+	}
+	j.comparedIn = p.stop
+	return p.status(), nil
+}
+
+// pullSealed makes the copy equal to the sealed source. File times are enough for that if the Pods have stayed stopped
+// since lastPass began.
+func (j *Job) pullSealed(ctx context.Context, dir string) (pulled, error) {
+	if stop := j.comparedIn; stop != "" {
+		j.comparedIn = ""
+		p, err := j.pull(ctx, treesync.Pass{Dir: dir})
+		if err != nil || p.stop == stop && p.Changes == 0 {
+			return p, err
+		}
+	}
+	return j.pull(ctx, treesync.Pass{Dir: dir, Thorough: true})
+}
+
+func (j *Job) sourceChanges() error {
+	return fmt.Errorf("volume %s changes although no Pod uses it: stop what writes to it on node %s",
+		j.Task.Spec.Volume, j.Task.Spec.SourceNode)
+}
+
+// copyRest completes the copy from the sealed source, and publishes it.
 func (j *Job) copyRest(ctx context.Context, dir string) (object.VolumeTaskStatus, error) {
 	spec := &j.Task.Spec
-	p, err := j.pull(ctx, treesync.Pass{Dir: dir, Thorough: true})
+	p, err := j.pullSealed(ctx, dir)
 	switch {
 	case err != nil:
 		return j.sizes(), err
 	case p.consistency != object.ConsistencyStopped:
 		return j.sizes(), errors.New("node " + spec.SourceNode + " has not sealed its copy")
 	case p.Unstable > 0:
-		return j.sizes(), fmt.Errorf("volume %s changes although no Pod uses it: stop what writes to it on node %s",
-			spec.Volume, spec.SourceNode)
+		return j.sizes(), j.sourceChanges()
 	}
 	return p.status(), j.publishCopy(ctx)
 }

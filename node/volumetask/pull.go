@@ -31,7 +31,7 @@ var errNeverCreated = errors.New("the source has no data, although some has been
 // pulled is the outcome of a pass.
 type pulled struct {
 	treesync.Result
-	consistency object.Consistency // "" if the source's files could change
+	sourceState
 }
 
 func (p pulled) status() object.VolumeTaskStatus {
@@ -50,9 +50,9 @@ func (j *Job) pull(ctx context.Context, pass treesync.Pass) (p pulled, err error
 	defer localSource.Wait()
 	pass.Dial = func(ctx context.Context) (conn net.Conn, err error) {
 		if spec.SourceNode == spec.Node {
-			conn, p.consistency, err = j.pipeSource(ctx, &localSource)
+			conn, p.sourceState, err = j.pipeSource(ctx, &localSource)
 		} else {
-			conn, p.consistency, err = j.dialSource(ctx)
+			conn, p.sourceState, err = j.dialSource(ctx)
 		}
 		return conn, err
 	}
@@ -61,7 +61,7 @@ func (j *Job) pull(ctx context.Context, pass treesync.Pass) (p pulled, err error
 	switch {
 	case errors.Is(err, errNeverCreated):
 		if empty, _ := hasNoFiles(pass.Dir); empty {
-			return pulled{consistency: object.ConsistencyStopped}, nil
+			return pulled{sourceState: sourceState{consistency: object.ConsistencyStopped}}, nil
 		}
 	case errors.Is(err, treesync.ErrFull):
 		err = fmt.Errorf("%w: free some space on node %s, or raise the claim's size", err, spec.Node)
@@ -74,47 +74,47 @@ func (j *Job) pull(ctx context.Context, pass treesync.Pass) (p pulled, err error
 }
 
 // pipeSource is like dialSource for a volume of this node. Its goroutine returns after the connection is closed.
-func (j *Job) pipeSource(ctx context.Context, running *sync.WaitGroup) (net.Conn, object.Consistency, error) {
+func (j *Job) pipeSource(ctx context.Context, running *sync.WaitGroup) (net.Conn, sourceState, error) {
 	source, err := j.openSource(ctx, j.Task.Spec.Step)
 	if j.wasNeverCreated(err) {
 		err = errNeverCreated
 	}
 	if err != nil {
-		return nil, "", err
+		return nil, sourceState{}, err
 	}
 	near, far := net.Pipe()
 	running.Go(func() {
 		defer source.release()
 		_ = treesync.Send(ctx, far, source.dir) // the Receiver gets the error
 	})
-	return near, source.consistency, nil
+	return near, source.sourceState, nil
 }
 
 // dialSource returns a connection on which the source serves a pass.
-func (j *Job) dialSource(ctx context.Context) (net.Conn, object.Consistency, error) {
+func (j *Job) dialSource(ctx context.Context) (net.Conn, sourceState, error) {
 	if j.SourceAddress == "" {
-		return nil, "", errors.New("its agent has reported no address")
+		return nil, sourceState{}, errors.New("its agent has reported no address")
 	}
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := j.DialPeer(dialCtx, j.Task.Spec.SourceNode, j.SourceAddress)
 	if err != nil {
-		return nil, "", fmt.Errorf("connect to its agent at %s: %w", j.SourceAddress, err)
+		return nil, sourceState{}, fmt.Errorf("connect to its agent at %s: %w", j.SourceAddress, err)
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	consistency, err := j.requestPass(conn)
+	state, err := j.requestPass(conn)
 	if err != nil {
 		conn.Close()
-		return nil, "", err
+		return nil, sourceState{}, err
 	}
-	return conn, consistency, nil
+	return conn, state, nil
 }
 
-func (j *Job) requestPass(conn net.Conn) (object.Consistency, error) {
+func (j *Job) requestPass(conn net.Conn) (sourceState, error) {
 	url := "https://" + j.SourceAddress + nodeproto.PathTransfers + string(j.Task.UID)
 	req, err := http.NewRequest(http.MethodPost, url, nil)
 	if err != nil {
-		return "", err
+		return sourceState{}, err
 	}
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", syncProtocol)
@@ -124,18 +124,21 @@ func (j *Job) requestPass(conn net.Conn) (object.Consistency, error) {
 		timeout = snapshotTimeout
 	}
 	if err := errors.Join(conn.SetDeadline(time.Now().Add(timeout)), req.Write(conn)); err != nil {
-		return "", err
+		return sourceState{}, err
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, 2*maxErrorSize)), req)
 	if err != nil {
-		return "", fmt.Errorf("read its agent's response: %w", err)
+		return sourceState{}, fmt.Errorf("read its agent's response: %w", err)
 	}
 	switch resp.StatusCode {
 	case http.StatusSwitchingProtocols:
-		return object.Consistency(resp.Header.Get(consistencyHeader)), nil
+		consistency := object.Consistency(resp.Header.Get(consistencyHeader))
+		return sourceState{consistency: consistency, stop: resp.Header.Get(stopHeader)}, nil
+	case http.StatusTooEarly:
+		return sourceState{}, errPodsStopping
 	case http.StatusNoContent:
-		return "", errNeverCreated
+		return sourceState{}, errNeverCreated
 	}
 	message, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize)) // the status is enough
-	return "", fmt.Errorf("%s (%s)", strings.TrimSpace(string(message)), resp.Status)
+	return sourceState{}, fmt.Errorf("%s (%s)", strings.TrimSpace(string(message)), resp.Status)
 }

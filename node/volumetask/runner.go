@@ -94,7 +94,7 @@ func (r *Runner) Features() []string {
 	if r.cfg.HasRestic != nil && r.cfg.HasRestic() {
 		return []string{object.FeatureBackupStop, object.FeatureRestic, object.FeatureVolumeTasks}
 	}
-	return []string{object.FeatureVolumeTasks}
+	return []string{object.FeatureBackupStop, object.FeatureVolumeTasks}
 }
 
 // Tasks returns what was last passed to SetTasks.
@@ -255,6 +255,7 @@ func (r *Runner) sourceJob(ctx context.Context, uid types.UID) (job *Job, gone <
 		return nil, nil, errNotSource
 	}
 	job = r.newJob(t.currentRef())
+	job.stop = &t.stop
 	if job.VolumeTaskResponse, err = r.fetch(ctx, t); err != nil {
 		return nil, nil, err
 	}

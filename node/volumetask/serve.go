@@ -24,6 +24,8 @@ const (
 	stepHeader = "Mainstay-Step"
 	// consistencyHeader, in the response, is the object.Consistency of the files, if they cannot change.
 	consistencyHeader = "Mainstay-Consistency"
+	// stopHeader, in the response, is the ID of the podStop that is in effect. The status is 425 while Pods stop.
+	stopHeader = "Mainstay-Stop"
 )
 
 // ServeHTTP serves one pass over the volume of a Move or a Clone, and only to the node that the task copies it to.
@@ -68,12 +70,15 @@ func (j *Job) servePass(ctx context.Context, w http.ResponseWriter, step object.
 	case j.wasNeverCreated(err):
 		w.WriteHeader(http.StatusNoContent)
 		return
+	case errors.Is(err, errPodsStopping):
+		w.WriteHeader(http.StatusTooEarly)
+		return
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
 	defer source.release()
-	conn, err := upgradeConn(w, source.consistency)
+	conn, err := upgradeConn(w, source.sourceState)
 	if err == nil {
 		err = treesync.Send(ctx, conn, source.dir)
 	}
@@ -83,13 +88,14 @@ func (j *Job) servePass(ctx context.Context, w http.ResponseWriter, step object.
 }
 
 // upgradeConn takes over the connection before it responds. Until then, the HTTP server may read the peer's first byte.
-func upgradeConn(w http.ResponseWriter, consistency object.Consistency) (net.Conn, error) {
+func upgradeConn(w http.ResponseWriter, state sourceState) (net.Conn, error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return nil, err
 	}
-	const response = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n\r\n"
-	if _, err := fmt.Fprintf(conn, response, syncProtocol, consistencyHeader, consistency); err != nil {
+	const response = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n" +
+		consistencyHeader + ": %s\r\n" + stopHeader + ": %s\r\n\r\n"
+	if _, err := fmt.Fprintf(conn, response, syncProtocol, state.consistency, state.stop); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -107,9 +113,15 @@ func (j *Job) wasNeverCreated(err error) bool {
 
 // sourceFiles are the files that a pass reads.
 type sourceFiles struct {
-	dir         string
-	release     func()
+	dir     string
+	release func()
+	sourceState
+}
+
+// sourceState says what keeps the files of a pass from changing.
+type sourceState struct {
 	consistency object.Consistency // "" if they may change
+	stop        string             // as in stopHeader
 }
 
 // openSource opens the task's volume for a destination that is in a step.
@@ -132,6 +144,12 @@ func (j *Job) openSource(ctx context.Context, step object.TaskStep) (source sour
 			return source, err
 		}
 		source.consistency = object.ConsistencyStopped
+		source.stop = j.stop.current() // only now that no Pod can start
+	case step == object.StepStop && j.Task.InLastPass():
+		source.stop = j.stop.await(ctx)
+		if source.stop == "" {
+			return source, errPodsStopping
+		}
 	}
 	source.dir, source.release, err = j.Runtime.OpenVolume(ctx, j.Volume)
 	return source, err

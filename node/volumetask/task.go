@@ -18,20 +18,13 @@ var (
 type task struct {
 	cancel context.CancelCauseFunc
 	gone   <-chan struct{} // closed by cancel
+	stop   podStop         // on the source of a Move
 
 	mu        sync.Mutex
 	ref       nodeproto.TaskRef       // guarded by mu
 	interrupt context.CancelCauseFunc // ends the work on the current step; may be nil; guarded by mu
 	fetched   bool                    // newVolume is known; guarded by mu
 	newVolume string                  // the volume that the task stages on this node, or ""; guarded by mu
-}
-
-// phaseOf maps Stop to Wait. A node does the same in both, so the change between them interrupts nothing.
-func phaseOf(step object.TaskStep) object.TaskStep {
-	if step == object.StepStop {
-		return object.StepWait
-	}
-	return step
 }
 
 func (t *task) currentRef() nodeproto.TaskRef {
@@ -43,18 +36,18 @@ func (t *task) currentRef() nodeproto.TaskRef {
 func (t *task) setStep(step object.TaskStep) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if phaseOf(step) != phaseOf(t.ref.Step) && t.interrupt != nil {
+	if step != t.ref.Step && t.interrupt != nil {
 		t.interrupt(errTaskAdvanced)
 	}
 	t.ref.Step = step
 }
 
-// beginPhase returns the current phase, and a context that ends with it.
+// beginPhase returns the current step, and a context that ends with it.
 func (t *task) beginPhase(ctx context.Context) (context.Context, object.TaskStep) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ctx, t.interrupt = context.WithCancelCause(ctx)
-	return ctx, phaseOf(t.ref.Step)
+	return ctx, t.ref.Step
 }
 
 func (t *task) stagedVolume() (name string, known bool) {

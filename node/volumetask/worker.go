@@ -62,10 +62,16 @@ type worker struct {
 
 // run returns when ctx is done.
 func (w *worker) run(ctx context.Context) {
+	var watchdog sync.WaitGroup
+	defer watchdog.Wait()
+	watchdog.Go(func() { w.watchLastPass(ctx) })
 	for ctx.Err() == nil {
-		ctx, phase := w.task.beginPhase(ctx)
-		w.runPhase(ctx, phase)
-		<-ctx.Done()
+		phaseCtx, phase := w.task.beginPhase(ctx)
+		w.runPhase(phaseCtx, phase)
+		for w.mustStopPods() && w.refresh(phaseCtx, object.StepStop) {
+			w.keepPodsStopped(ctx)
+		}
+		<-phaseCtx.Done()
 	}
 }
 
@@ -82,7 +88,7 @@ func (w *worker) runPhase(ctx context.Context, phase object.TaskStep) {
 		case w.status.Error != "":
 			failures++
 			pause = backoffOf(w.job.Task.Spec.Type, phase).Delay(failures)
-		case phase == object.StepWait:
+		case !w.job.Task.NeedsNode():
 			failures = 0
 			pause = min(max(passPauseFactor*time.Since(start), minPassPause), maxPassPause)
 		}
@@ -97,12 +103,12 @@ func (w *worker) hasWork(phase object.TaskStep) bool {
 	switch {
 	case t.Spec.Node != w.runner.cfg.Node:
 		return false
-	case phase == object.StepFinish && t.Spec.StopPods && t.Status.Error != "":
+	case phase == object.StepFinish && t.Spec.Type == object.TaskBackup && t.Status.Error != "":
 		return false // a retry would stop the Pods again
-	case phase == object.StepWait:
-		return t.Spec.Type == object.TaskMove
+	case t.NeedsNode():
+		return t.Status.Completed != phase
 	}
-	return (phase == object.StepCopy || phase == object.StepFinish) && t.Status.Completed != phase
+	return t.Spec.Type == object.TaskMove && (phase == object.StepWait || phase == object.StepStop)
 }
 
 // refresh fetches the task until the leader has it in the given phase. It returns false if ctx ends first, as it does
@@ -114,11 +120,14 @@ func (w *worker) refresh(ctx context.Context, phase object.TaskStep) bool {
 			return fmt.Errorf("fetch the task: %w", err)
 		}
 		spec := &details.Task.Spec
-		if details.Task.UID != w.task.currentRef().UID || phaseOf(spec.Step) != phase {
+		if details.Task.UID != w.task.currentRef().UID || spec.Step != phase {
 			return errTaskAdvanced
 		}
 		if _, known := w.task.stagedVolume(); !known {
 			w.status, w.errorSince = details.Task.Status, details.Task.Status.ErrorSince
+		}
+		if phase == object.StepWait && w.status.Completed == object.StepStop { // the stop was undone
+			w.status.Completed = object.StepCopy
 		}
 		volume := ""
 		if spec.NewVolume != nil && spec.Node == w.runner.cfg.Node {
@@ -155,14 +164,14 @@ func (w *worker) attempt(ctx context.Context, phase object.TaskStep) bool {
 		return false
 	}
 	start := time.Now()
-	stopProgress := w.startProgress(ctx, phase)
+	stopProgress := w.startProgress(ctx)
 	status, err := w.runner.perform(w.job, ctx)
 	stopProgress()
 	if ctx.Err() != nil {
 		return false
 	}
 	w.recordOutcome(phase, status, err)
-	if err == nil && phase != object.StepWait {
+	if err == nil && w.job.Task.NeedsNode() {
 		w.job.Log.Info("volume task step completed", "type", w.job.Task.Spec.Type, "step", phase,
 			"took", time.Since(start).Round(time.Millisecond))
 	}
@@ -205,7 +214,7 @@ func (w *worker) recordOutcome(phase object.TaskStep, status object.VolumeTaskSt
 		if status.Error != w.status.Error {
 			w.job.Log.Warn("volume task step failed, and will be retried", "step", phase, "err", err)
 		}
-	case phase == object.StepWait: // keep the sizes of the whole copy
+	case !w.job.Task.NeedsNode(): // keep the sizes of the whole copy
 		status = w.status
 		status.Error, status.ErrorSince = "", nil
 		w.errorSince = nil
@@ -237,7 +246,7 @@ func (w *worker) report(ctx context.Context, status object.VolumeTaskStatus) err
 }
 
 // startProgress reports the job's progress until stop is called. stop waits for a report that is under way.
-func (w *worker) startProgress(ctx context.Context, phase object.TaskStep) (stop func()) {
+func (w *worker) startProgress(ctx context.Context) (stop func()) {
 	var mu sync.Mutex
 	var latest [2]int64 // done and total; guarded by mu
 	w.job.Progress = func(done, total int64) {
@@ -245,7 +254,7 @@ func (w *worker) startProgress(ctx context.Context, phase object.TaskStep) (stop
 		defer mu.Unlock()
 		latest = [2]int64{done, total}
 	}
-	if phase == object.StepWait {
+	if !w.job.Task.NeedsNode() {
 		return func() {}
 	}
 	ticking, cancel := context.WithCancel(ctx)

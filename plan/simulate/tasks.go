@@ -58,6 +58,6 @@ func fallsBackToSource(r state.Reader, task *object.VolumeTask) bool {
 
 func canWorkOn(r state.Reader, task *object.VolumeTask) bool {
 	spec := &task.Spec
-	return (spec.Step == object.StepCopy || spec.Step == object.StepFinish) && !task.Status.NotFound &&
+	return task.NeedsNode() && !task.Status.NotFound &&
 		nodeReady(r, spec.Node) && (spec.SourceNode == "" || nodeReady(r, spec.SourceNode))
 }

@@ -24,9 +24,9 @@ func (c *cluster) startDatabase(change func(*corev1.Pod)) {
 	c.settle()
 }
 
-func (c *cluster) stopForBackup() (restart func()) {
+func (c *cluster) stopForCopy() (restart func()) {
 	c.t.Helper()
-	restart, err := c.shutdown.agent.Load().stopPodsForBackup(c.t.Context(), dataClaim)
+	restart, err := c.shutdown.agent.Load().stopPodsForCopy(c.t.Context(), dataClaim)
 	if err != nil || c.isRunning("uid-db") {
 		c.t.Fatalf("the Pod is not stopped: %v", err)
 	}
@@ -38,12 +38,12 @@ func (c *cluster) isRunning(uid types.UID) bool {
 	return err == nil
 }
 
-func TestP5PodStoppedForBackupStartsWithoutAServer(t *testing.T) {
+func TestP5PodStoppedForCopyStartsWithoutAServer(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.startDatabase(withOptions("app", object.ContainerOptions{Restart: "no"}))
-		restart := c.stopForBackup()
+		restart := c.stopForCopy()
 		c.advance(time.Minute)
-		c.wantStatus("uid-db", "Running app#0:StoppedForBackup")
+		c.wantStatus("uid-db", "Running app#0:StoppedForCopy")
 		c.wantStatus("uid-web", "Running app#0:Ready")
 		c.server.failRequests(unreachable)
 		for round := range 3 { // a crash would be followed by a back-off
@@ -52,7 +52,7 @@ func TestP5PodStoppedForBackupStartsWithoutAServer(t *testing.T) {
 			if !c.isRunning("uid-db") {
 				c.t.Fatalf("the Pod stays down after backup %d", round)
 			}
-			restart = c.stopForBackup()
+			restart = c.stopForCopy()
 		}
 		c.restart()
 		c.advance(serverWaitAtStartup + 5*time.Second)
@@ -79,5 +79,17 @@ func TestFrozenContainerFailsNoProbe(t *testing.T) {
 		if err := thaw(); !errors.Is(err, runtime.ErrThawed) {
 			t.Errorf("a freeze beyond its limit ends with %v", err)
 		}
+	})
+}
+
+// A Move cancels the claim's backup, whose stop may end only after that of the Move has begun.
+func TestP13PodStaysStoppedUntilItsLastStopEnds(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.startDatabase(func(*corev1.Pod) {})
+		endFirst := c.stopForCopy()
+		c.stopForCopy()
+		endFirst()
+		c.settle()
+		c.wantStatus("uid-db", "Running app#0:StoppedForCopy")
 	})
 }

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+// stopCheckInterval is short, because it adds to a Pod's downtime.
+const stopCheckInterval = 20 * time.Millisecond
+
+// stoppedClaims holds the claims whose Pods are stopped for a copy. It is only in memory, so the Pods also start
+// again if the agent restarts.
+type stoppedClaims struct {
+	claims sync.Map // has a *types.NamespacedName as the key for each stop, so that none ends another
+}
+
+func (s *stoppedClaims) includeClaimOf(pod *corev1.Pod) bool {
+	for claim := range s.claims.Range {
+		if object.UsesClaim(pod, *claim.(*types.NamespacedName)) {
+			return true
+		}
+	}
+	return false
+}
+
+// stopPodsForCopy implements volumetask.Agent.StopPods.
+func (a *agent) stopPodsForCopy(ctx context.Context, claim types.NamespacedName) (restart func(), err error) {
+	users := func() []*podWorker {
+		return slices.DeleteFunc(a.allWorkers(), func(w *podWorker) bool {
+			return !object.UsesClaim(w.snapshot(), claim)
+		})
+	}
+	wakeUsers := func() {
+		for _, w := range users() {
+			notify(w.wake)
+		}
+	}
+	restart = sync.OnceFunc(func() {
+		a.deps.stoppedClaims.claims.Delete(&claim)
+		wakeUsers()
+	})
+	a.deps.stoppedClaims.claims.Store(&claim, nil)
+	wakeUsers()
+	for slices.ContainsFunc(users(), func(w *podWorker) bool { return !w.stoppedForCopy.Load() }) {
+		if !backoff.Sleep(ctx, stopCheckInterval) {
+			restart()
+			return nil, context.Cause(ctx)
+		}
+	}
+	return restart, nil
+}
+
+// checkCopyStop finds out whether a task needs the Pod to be stopped.
+func (w *podWorker) checkCopyStop() {
+	w.stoppedForCopy.Store(false) // first, so that the next task cannot rely on a stop that is ending
+	w.observed.CopyStop = w.stoppedClaims.includeClaimOf(w.desired.Pod)
+}
+
+// recordCopyStop records the container instances that a task is about to stop.
+func (w *podWorker) recordCopyStop(toKill []containerToKill) {
+	o := w.observed
+	isRemoved := func(id string) bool { return o.instanceByID(id) == nil }
+	ids := slices.DeleteFunc(slices.Clone(o.StoppedForCopy), isRemoved)
+	for _, k := range toKill {
+		if !slices.Contains(ids, k.ID) {
+			ids = append(ids, k.ID)
+		}
+	}
+	o.StoppedForCopy = ids
+	w.checkpoint.recordCopyStop(w.ref.UID, ids)
+}
+
+// stoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
+func (o *observedState) stoppedForCopy(inst *containerInstance) bool {
+	return inst != nil && inst.State == runtime.Exited && slices.Contains(o.StoppedForCopy, inst.ID)
+}
+
+// nextCopyStopAction returns the next action for a Pod that a task needs stopped. The sandbox stays, and with it
+// the Pod's volumes, so that the Pod can start again without a server. A Pod that would not start again is not stopped.
+func nextCopyStopAction(d desiredState, o *observedState) action {
+	if o.anyAlive() && d.Pod.Spec.RestartPolicy == corev1.RestartPolicyAlways {
+		return action{Verb: killPod, Grace: d.gracePeriod()}
+	}
+	return action{Verb: idle}
+}
