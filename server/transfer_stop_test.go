@@ -113,7 +113,7 @@ func TestP5PodRunsAgainIfItsRestoreHangs(t *testing.T) {
 		file := l.fileInUse("db")
 		repair := l.hangInSteps("PublishVolume", object.StepFinish)
 		defer repair()
-		l.pushChange("restore", "Restore-Volume: "+l.claimOf("db").String()+" latest")
+		l.pushChange("restore", "Restore-Volume: "+l.claimOf("db").String()+"@latest")
 		l.expectWithinStopLimit("the stop", func() bool { return l.fileInUse("db") == "" })
 		l.expectWithinStopLimit("the restart", func() bool { return l.fileInUse("db") == file })
 		repair()

@@ -54,5 +54,8 @@ func TestRestoreThatCannotFinishLetsItsPodsStartAgain(t *testing.T) {
 		w.fatalf("the Pod stays down")
 	}
 	w.machine("n1").failure = ""
+	w.settle()
+	w.wantWaiting(data, "the next attempt is at")
+	w.sleep(time.Minute)
 	w.switchTo(data, 0)
 }
