@@ -21,17 +21,7 @@ import (
 // gitTokenEnv is the environment variable that holds the repository's token, if --git-token-file is not set.
 const gitTokenEnv = "MAINSTAY_GIT_TOKEN"
 
-// upCommand returns the command that runs a whole cluster on this host.
-func upCommand() *cobra.Command {
-	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
-	var logs logOptions
-	var cleanup, drill bool
-	var nodeIP string
-	cmd := &cobra.Command{
-		Use:     "up --repo PATH|URL | --serve-git",
-		GroupID: cli.GroupManagement,
-		Short:   managementSummaries["up"],
-		Long: `Run a complete cluster on this host's Docker Engine, and keep it in sync with a branch of a Git
+const upHelp = `Run a complete cluster on this host's Docker Engine, and keep it in sync with a branch of a Git
 repository. It requires root, and writes a kubeconfig to <data-dir>/kubeconfig.
 
 Containers keep running when the process stops, and it resumes where it left off when it is
@@ -45,8 +35,9 @@ against known_hosts.
 With --drill, it rehearses a recovery on a spare machine. A drill only reads the backups, runs no
 CronJob, and lets no Pod reach another host. It ignores all settings for addresses, notifications,
 sign-in, ACME and node pools. It prints a report, deletes its containers and data, and exits with 0
-if everything came back, or with 1 if something is missing.`,
-		Example: `  # Run a cluster from a local repository
+if everything came back, or with 1 if something is missing.`
+
+const upExamples = `  # Run a cluster from a local repository
   mainstay up --repo /srv/deploy
 
   # Sync one directory of a remote repository
@@ -62,8 +53,21 @@ if everything came back, or with 1 if something is missing.`,
   mainstay up --drill --repo /srv/deploy --key-file mainstay.key
 
   # Remove everything that Mainstay created on this host's Docker Engine
-  mainstay up --cleanup`,
-		Args: cli.NoArgs,
+  mainstay up --cleanup`
+
+// upCommand returns the command that runs a whole cluster on this host.
+func upCommand() *cobra.Command {
+	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
+	var logs logOptions
+	var cleanup, drill bool
+	var nodeIP string
+	cmd := &cobra.Command{
+		Use:     "up --repo PATH|URL | --serve-git",
+		GroupID: cli.GroupManagement,
+		Short:   managementSummaries["up"],
+		Long:    upHelp,
+		Example: upExamples,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
 				return err
