@@ -58,7 +58,7 @@ func (j *judge) backup(b *object.Backup) verdict {
 	}
 	if cause, ok := j.localCause(b); ok {
 		v.DependsOn = []Ref{cause}
-	} else if v.Reason == reasonBackupFailed {
+	} else if v.Reason == reasonBackupFailed && j.commonFailure().includes(b) {
 		v.DependsOn = []Ref{AllBackups}
 	}
 	return v
@@ -163,28 +163,6 @@ func (j *judge) localCause(b *object.Backup) (cause Ref, ok bool) {
 		return resticOf(node.Name), true
 	}
 	return Ref{}, false
-}
-
-// failingBackups checks whether several backups fail. They share a target, and a target that is down is one alert.
-func (j *judge) failingBackups() verdict {
-	j.watch(Ref{Kind: kindCluster})
-	if tables.Backups(j.view) == nil {
-		return verdict{}
-	}
-	failing := 0
-	for b := range state.List[*object.Backup](j.view, "") {
-		if b.Status.Backup.Error == "" {
-			continue
-		}
-		if _, explained := j.localCause(b); !explained {
-			failing++
-		}
-	}
-	if failing < 2 {
-		return verdict{}
-	}
-	text := fmt.Sprintf("%d backups are failing: check the repository and the Secret in spec.backups", failing)
-	return newAdvisory(AllBackups, reasonBackupFailed, text, "mainstay get backups -A")
 }
 
 // restic checks whether a Ready node can back up its volumes.

@@ -80,6 +80,28 @@ func TestBackupsThatFailTogetherAreOneFinding(t *testing.T) {
 	expectReport(t, tenant, Degraded, "claim team7/data cannot be backed up: refused")
 }
 
+func TestBackupsThatFailDifferentlyAreSeparateFindings(t *testing.T) {
+	s := newBackedUpShop(t)
+	for i, step := range []struct {
+		failure  string
+		findings int
+	}{
+		{"the dump has failed", 1},
+		{"refused", 2},
+		{"refused", 2},
+		{"cannot write a", 3},
+		{"cannot write b", 4},
+		{"cannot write c", 5},
+		{"cannot write d", 6},
+		{"cannot write e", 1},
+	} {
+		s.addBackup(inShop(fmt.Sprint("data", i)), step.failure)
+		if got := s.report().Findings; len(got) != step.findings {
+			t.Fatalf("%d failures give %d findings, want %d: %+v", i+1, len(got), step.findings, got)
+		}
+	}
+}
+
 func TestP15NodeWithoutResticIsNamed(t *testing.T) {
 	s := newBackedUpShop(t)
 	change(s, "n1", declare(object.FeatureVolumeTasks))

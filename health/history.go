@@ -135,6 +135,11 @@ func asFlapping(failed *Check) Check {
 	c.Advisory = true
 	c.Steps = slices.Clone(c.Steps)
 	c.Steps[0].Text = c.Subject.String() + " keeps failing, and has recovered only recently"
+	isNodeOrTask := func(cause Ref) bool { return cause.Kind == kindNode || cause.Kind == kindTask }
+	if c.Reason == reasonStarting || slices.ContainsFunc(c.DependsOn, isNodeOrTask) { // no fault of its Pods
+		c.Steps = c.Steps[:1]
+		c.Steps[0].Text = c.Subject.String() + " runs again, but was interrupted more than once within minutes"
+	}
 	return c
 }
 

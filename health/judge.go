@@ -42,6 +42,8 @@ type judge struct {
 	routers *routers
 	// claimsByNode is the index of claimsOn, once a check has needed it.
 	claimsByNode map[string][]RecoveryPoint
+	// backupFailure holds the result of findCommonFailure, once a check has needed it.
+	backupFailure *commonFailure
 
 	// watched lists what else the check has read. The check is repeated when any of it changes.
 	watched []Ref
