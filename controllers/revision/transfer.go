@@ -73,7 +73,11 @@ func lacksSource(r state.Reader, pod *corev1.Pod) bool {
 }
 
 func transferMessage(r state.Reader, task *object.VolumeTask) string {
-	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), volumes.DescribeTask(task))
+	action := volumes.DescribeTask(task)
+	if task.Spec.Type == object.TaskMove && task.Status.TotalBytes == 0 && task.Status.Completed == "" {
+		action = cmp.Or(describeExpectedLoss(r, volumes.ClaimOfTask(task)), action)
+	}
+	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), action)
 	if status := &task.Status; status.TotalBytes > 0 {
 		text += " (" + volumes.FormatBytes(status.DoneBytes) + " of " + volumes.FormatBytes(status.TotalBytes) + ")"
 	}
@@ -82,6 +86,26 @@ func transferMessage(r state.Reader, task *object.VolumeTask) string {
 		text = strings.TrimSuffix(text, ".") + ". " + advice
 	}
 	return text
+}
+
+// describeExpectedLoss says what awaits a claim whose node is declared out of service, or returns "". Such a node is
+// usually dead, but it is drained like any other until it has missed its heartbeats.
+func describeExpectedLoss(r state.Reader, key state.Key) string {
+	volume := volumes.LastVolume(r, key)
+	if volume == nil {
+		return ""
+	}
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	isOutOfService := func(taint corev1.Taint) bool { return taint.Key == corev1.TaintNodeOutOfService }
+	if !ok || !slices.ContainsFunc(node.Spec.Taints, isOutOfService) {
+		return ""
+	}
+	outcome := "will lose its volume"
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	if ok && volumes.BackupSkipped(r, claim) == "" && volumes.RestorableBackup(r, claim) != nil {
+		outcome = "will be restored from its backup"
+	}
+	return outcome + ", unless the out-of-service node " + node.Name + " still responds"
 }
 
 // transferProgress returns when a transfer last advanced. A node that is Ready and reports no error is at work.
@@ -162,7 +186,8 @@ func (c *progressCheck) unstartedMoves() []pendingWorkload {
 		switch move := podcontrol.MoveOf(c, claim); {
 		case move.Wanted() && tables.Transfer(c, key) == nil:
 			c.requeueAfter(outdatedRecheckInterval)
-			return []pendingWorkload{*pendingf("PersistentVolumeClaim %s is about to be moved: %s", key, move.Reason)}
+			action := cmp.Or(describeExpectedLoss(c, key), "is about to be moved: "+move.Reason)
+			return []pendingWorkload{*pendingf("PersistentVolumeClaim %s %s", key, action)}
 		case move.Reason != "":
 			c.unmoved = append(c.unmoved, key.String())
 		}
