@@ -337,3 +337,18 @@ func TestAdoptedPodsKeepOnlyAddressesOfTheirNode(t *testing.T) {
 		t.Errorf("a Pod in the host's network got the address %s of another host", got)
 	}
 }
+
+func TestP13AdoptedPodGetsNoSecondWriter(t *testing.T) {
+	running, waiting := runningPod("old", "n1", "u1", "10.1.0.2"), pod("a", "new", "")
+	claim := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
+	running.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: claim}}}
+	waiting.Spec.Volumes = running.Spec.Volumes
+	waiting.OwnerReferences = []metav1.OwnerReference{{Kind: "ReplicaSet", Name: "db", Controller: new(true)}}
+	s := serve(t, apiserver.Config{}, cluster("home", "10.1.0.0/16"), waiting)
+	if _, err := s.agent("n1").Register(t.Context(), registration("n1", running)); err != nil {
+		t.Fatal(err)
+	}
+	if _, ok := state.Get[*corev1.Pod](s.store.View(), state.KeyOf(waiting)); ok {
+		t.Error("the replacement can still be scheduled")
+	}
+}

@@ -74,7 +74,7 @@ func New(cfg Config) *Handler {
 func (h *Handler) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return notifyOnChanges(ctx, h, h.polls.reset, h.nodesOfChangedPod) })
-	g.Go(notifier(ctx, h, nodeIfPullsChanged))
+	g.Go(notifier(ctx, h, nodeIfWorkChanged))
 	g.Go(notifier(ctx, h, nodesWithVolumeWork))
 	g.Go(notifier(ctx, h, nodesOfTask))
 	g.Go(notifier(ctx, h, nodeIfFeaturesChanged))
@@ -207,11 +207,11 @@ func checkOwnNode(id auth.Identity, node string) error {
 	return nil
 }
 
-// reachableNode returns a registered node that has not been marked unreachable. An unreachable node gets the same
-// response as an unknown one, so that it registers again and reports everything that it runs.
+// reachableNode returns a registered node that has a Pod range and is not marked unreachable. Any other node gets the
+// same response as an unknown one, so that it registers again and reports everything that it runs.
 func reachableNode(view state.Reader, name string) (*corev1.Node, error) {
 	node, err := replica.RegisteredNode(view, name)
-	if err == nil && (object.NodeUnreachable(node) || !object.NodeJoined(node)) {
+	if err == nil && (object.NodeUnreachable(node) || !object.NodeJoined(node) || node.Spec.PodCIDR == "") {
 		return nil, apierrors.NewNotFound(nodeproto.NodesResource, name)
 	}
 	return node, err

@@ -3,6 +3,7 @@ package nodeapi
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (
@@ -48,6 +51,53 @@ func allocatePodCIDR(r state.Reader, clusterCIDR string, req nodeproto.Registrat
 	}
 	return "", apierrors.NewServiceUnavailable(fmt.Sprintf(
 		"every /%d of %s is allocated to a node: set a larger spec.podCIDR on the Cluster", bits, clusterCIDR))
+}
+
+// reclaimPodCIDR frees the previous range of an awaited node, if a node without Pods from before the rebuild has it.
+// The first node gets its range before the repository is read, when nothing tells a rebuild from a new cluster.
+func reclaimPodCIDR(tx *state.Txn, cluster *object.Cluster, req nodeproto.Registration) {
+	isFormer := func(pod *corev1.Pod) bool {
+		return !object.PodFinished(pod) && pod.CreationTimestamp.Before(&cluster.CreationTimestamp)
+	}
+	previous := previousCIDRs(req)
+	hasFormerPods := slices.ContainsFunc(req.Pods, func(pod corev1.Pod) bool { return isFormer(&pod) })
+	if len(previous) == 0 || !hasFormerPods || time.Since(cluster.CreationTimestamp.Time) > rebuildWindow {
+		return
+	}
+	holder := nodeWithPodAddress(tx, previous[0].Addr())
+	if holder == nil || !slices.Contains(volumes.AwaitedNodes(tx), req.Node.Name) {
+		return
+	}
+	pods := slices.Collect(state.ListBy(tx, tables.PodsByNode, holder.Name))
+	if !slices.ContainsFunc(pods, isFormer) {
+		revokePodCIDR(tx, holder, pods)
+	}
+}
+
+// nodeWithPodAddress returns the node that has joined with a range that contains an address, or nil.
+func nodeWithPodAddress(r state.Reader, address netip.Addr) *corev1.Node {
+	for node := range state.List[*corev1.Node](r, "") {
+		if object.NodeJoined(node) && inPodCIDR(node)(address) {
+			return node
+		}
+	}
+	return nil
+}
+
+// revokePodCIDR removes a node's range and the addresses of its Pods. Its agent then registers again for a new range.
+func revokePodCIDR(tx *state.Txn, node *corev1.Node, pods []*corev1.Pod) {
+	node = node.DeepCopy()
+	node.Spec.PodCIDR, node.Spec.PodCIDRs = "", nil
+	tx.Update(node)
+	for _, pod := range pods {
+		if pod.Spec.HostNetwork || pod.Status.PodIP == "" || object.PodFinished(pod) {
+			continue
+		}
+		why := "node " + node.Name + " is getting another Pod range"
+		pod = object.MarkNotReady(pod, "SandboxChanged", why, time.Now())
+		dropForeignAddresses(&pod.Status, pod, node)
+		tx.SetStatus(pod)
+	}
 }
 
 func allocatedCIDRs(r state.Reader) map[netip.Prefix]bool {

@@ -174,10 +174,13 @@ func nodesOfPod(c state.Change[*corev1.Pod]) []string {
 	return nodes
 }
 
-// nodeIfPullsChanged returns the node's name if the list of images that it should pull has changed.
-func nodeIfPullsChanged(c state.Change[*corev1.Node]) []string {
+// nodeIfWorkChanged returns the node's name if its Pod range or the list of images that it should pull has changed.
+func nodeIfWorkChanged(c state.Change[*corev1.Node]) []string {
 	const images = object.PullAnnotation
-	if c.Old == nil || c.New == nil || c.Old.Annotations[images] == c.New.Annotations[images] {
+	if c.Old == nil || c.New == nil {
+		return nil
+	}
+	if c.Old.Annotations[images] == c.New.Annotations[images] && c.Old.Spec.PodCIDR == c.New.Spec.PodCIDR {
 		return nil
 	}
 	return []string{c.New.Name}
@@ -215,7 +218,7 @@ func (h *Handler) waitForPods(
 		resp := h.podsUpdate(view, req)
 		changed := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
 		changed = changed || !slices.Equal(resp.Tasks, req.Tasks)
-		if changed || hasNewVolumeWork(view, req, resp) {
+		if changed || hasNewVolumeWork(view, req, resp) || registered(view) != nil {
 			return resp, nil
 		}
 		select {

@@ -3,10 +3,12 @@ package nodeapi
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
@@ -163,6 +165,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	before, known := state.Get[*corev1.Node](tx, state.Key{Name: name})
 	node := tables.WithPoolSettings(tx, nodeFrom(before, req))
 	if node.Spec.PodCIDR == "" {
+		reclaimPodCIDR(tx, cluster, req)
 		cidr, err := allocatePodCIDR(tx, out.ClusterCIDR, req)
 		if err != nil {
 			return nodeproto.RegisterResponse{}, err
@@ -294,8 +297,23 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 		pod.OwnerReferences = nil
 		pod.ResourceVersion = ""
 		pod.ManagedFields = nil
+		deleteReplacements(tx, pod)
 		tx.Create(pod)
 		n++
 	}
 	return n
+}
+
+// deleteReplacements deletes the Pods of ReplicaSets that wait for the claims of an adopted Pod. Otherwise they could
+// start on its volumes before their ReplicaSet has counted it.
+func deleteReplacements(tx *state.Txn, adopted *corev1.Pod) {
+	for _, name := range object.Claims(adopted) {
+		claim := state.Key{Namespace: adopted.Namespace, Name: name}
+		for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsByClaim, claim.String())) {
+			owner := metav1.GetControllerOfNoCopy(pod)
+			if pod.Spec.NodeName == "" && owner != nil && owner.Kind == "ReplicaSet" {
+				tx.Delete(pod)
+			}
+		}
+	}
 }

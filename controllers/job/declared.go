@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // source returns the Job's Source, or nil if Git does not declare the Job.
@@ -71,6 +72,10 @@ func (r *jobSync) heldReason() string {
 		if !metav1.IsControlledBy(pod, r.job) {
 			return "waits for Pod " + pod.Name + " of its previous run to stop"
 		}
+	}
+	if nodes := podcontrol.UnreportedNodes(r.tx, r.job); len(nodes) > 0 {
+		r.requeueAt(r.now.Add(podcontrol.NodePollInterval))
+		return "waits for nodes that may have run it: start " + object.FirstFew(nodes) + "; " + volumes.LostNodeAdvice
 	}
 	return podcontrol.HeldReason(r.tx, r.job)
 }

@@ -87,7 +87,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	r.countPods(r.claimPods())
 	if r.syncHeldCondition() {
 		r.save(stored)
-		return 0, nil
+		return r.again, nil
 	}
 	r.syncSuspended()
 	r.evaluateOutcome()

@@ -8,11 +8,9 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
@@ -20,25 +18,13 @@ import (
 // a missing Pod cannot be running anywhere.
 const allPodsKnown appsv1.StatefulSetConditionType = "AllPodsKnown"
 
-// nodePollInterval is how often a StatefulSet checks whether the nodes that it waits for are back.
-const nodePollInterval = 5 * time.Second
-
 // unreportedNodes returns the nodes on which missing Pods may still be running. These are the nodes that have not
 // reported their Pods since the cluster was rebuilt.
 func (r *statefulSetSync) unreportedNodes() []string {
 	if slices.ContainsFunc(r.status.Conditions, isAllPodsKnown) {
 		return nil
 	}
-	cluster := tables.Cluster(r.tx)
-	if cluster == nil {
-		return nil
-	}
-	rebuilt := apimeta.FindStatusCondition(cluster.Status.Conditions, object.Recovering)
-	if rebuilt == nil || rebuilt.Status == metav1.ConditionFalse &&
-		r.set.CreationTimestamp.After(rebuilt.LastTransitionTime.Time) {
-		return nil // The StatefulSet is newer than the rebuild, so it has no Pods from before.
-	}
-	return volumes.AwaitedNodes(r.tx)
+	return podcontrol.UnreportedNodes(r.tx, r.set)
 }
 
 func isAllPodsKnown(c appsv1.StatefulSetCondition) bool { return c.Type == allPodsKnown }
@@ -64,6 +50,6 @@ func (r *statefulSetSync) mayRunElsewhere(name string) bool {
 	}
 	r.waitReason = fmt.Sprintf("Pod %s may still be running on a node that has not joined yet: start %s; %s",
 		name, strings.Join(nodes, ", "), volumes.LostNodeAdvice)
-	r.requeueAfter(nodePollInterval)
+	r.requeueAfter(podcontrol.NodePollInterval)
 	return true
 }

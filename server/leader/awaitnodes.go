@@ -51,7 +51,7 @@ func (r *Runner) beginRecovery(ctx context.Context) error {
 // awaitNodes waits until the nodes of a rebuilt cluster have reported their Pods. It first waits for the nodes that are
 // listed in Git or in a snapshot. It then waits for other nodes, until none has joined for QuietPeriod. Meanwhile,
 // nothing is started or stopped: a Pod that seems to be missing may run on a node that has not reported yet. A
-// cluster that may be new does not wait here. Only its claims and StatefulSets do: see volumes.AwaitedNodes.
+// cluster that may be new does not wait here. Only its claims, StatefulSets and Jobs do: see volumes.AwaitedNodes.
 func (r *Runner) awaitNodes(ctx context.Context) error {
 	if !object.IsRecovering(tables.Cluster(r.Store.View())) {
 		return nil
@@ -125,7 +125,7 @@ func (r *Runner) markRecovering(ctx context.Context, message string) error {
 func (r *Runner) markRecovered(ctx context.Context) error {
 	view := r.Store.View()
 	if absent := volumes.AwaitedNodes(view); len(absent) > 0 {
-		r.Log.Warn("claims and StatefulSets wait for nodes that may have their data; "+volumes.LostNodeAdvice,
+		r.Log.Warn("claims, StatefulSets and Jobs wait for nodes that may have their data; "+volumes.LostNodeAdvice,
 			"nodes", absent)
 	} else if !object.IsRecovering(tables.Cluster(view)) {
 		return r.updateConditions(ctx, func(all *[]metav1.Condition) {

@@ -38,3 +38,5 @@ spec:
     spec:
       containers: [{name: app, image: "app:1", volumeMounts: [{name: data, mountPath: /data}]}]
       volumes: [{name: data, persistentVolumeClaim: {claimName: "${files.claim}"}}]
+---
+${extra}
