@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/test/s3test"
 )
 
 var (
@@ -55,7 +56,7 @@ func BenchmarkDatabaseBackup(b *testing.B) {
 
 // backUpUnderLoad makes backups while a client writes, and then restores and checks each. It returns the client.
 func backUpUnderLoad(t testing.TB, db sqlDatabase, mib, count int) *teller {
-	f := newBackupFleet(t, func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil })
+	f := newBackupFleet(t, directoryTarget(t))
 	f.setSchedule(t, "    schedule:", "    keep: {last: 1000}\n    schedule:")
 	client := f.startAccounts(t, db, mib)
 	ctx, stop := context.WithCancel(t.Context())
@@ -131,13 +132,7 @@ func (f *backupFleet) checkAccounts(t testing.TB, db sqlDatabase, backup object.
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	const claim = "default/" + databaseClaim
-	restore := exec.Command("restic", "restore", backup.ID, "--no-lock", "--no-cache", "--target", dir)
-	restore.Env = []string{
-		"RESTIC_REPOSITORY=" + strings.TrimSpace(f.inRepository(t, "", "backup", "repository", claim)),
-		"RESTIC_PASSWORD=" + strings.TrimSpace(f.inRepository(t, "", "backup", "password", claim, "--key-file", f.key)),
-	}
-	mustOutput(t, restore)
+	f.restic(t, dir, "restore", backup.ID, "--no-lock", "--target", dir)
 	result := db.check(t, dir, "SELECT sum(balance), (SELECT count(*) FROM transfers) FROM accounts")
 	var sum, transfers int
 	_, err = fmt.Sscanf(result, "%d|%d", &sum, &transfers)
@@ -146,10 +141,50 @@ func (f *backupFleet) checkAccounts(t testing.TB, db sqlDatabase, backup object.
 	}
 }
 
+// restic runs restic in a directory, on the database's repository.
+func (f *backupFleet) restic(t testing.TB, dir string, args ...string) string {
+	const claim = "default/" + databaseClaim
+	cmd := exec.Command("restic", append(args, "--no-cache")...)
+	cmd.Dir = dir
+	cmd.Env = []string{
+		"RESTIC_REPOSITORY=" + strings.TrimSpace(f.inRepository(t, "", "backup", "repository", claim)),
+		"RESTIC_PASSWORD=" + strings.TrimSpace(f.inRepository(t, "", "backup", "password", claim, "--key-file", f.key)),
+	}
+	return mustOutput(t, cmd)
+}
+
 // P5: the node starts what it has stopped for a backup, although the server is gone.
 func TestP5PodStoppedForBackupStartsWithoutServer(t *testing.T) {
 	t.Parallel()
-	f := newBackupFleet(t, func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil })
+	f := newBackupFleet(t, directoryTarget(t))
+	since := time.Now()
+	l := f.interruptStoppedBackup(t, func() { f.kill(t) })
+	f.startServer(t)
+	l.checkComplete(t)
+	if backup := f.awaitBackupAfter(t, since); backup.DumpBytes == 0 {
+		t.Errorf("the backup has no dump: %+v", backup)
+	}
+}
+
+// P5: a target that hangs while the database is stopped is a finding, and no lasting outage.
+func TestP5PodStoppedForBackupStartsWithoutTarget(t *testing.T) {
+	t.Parallel()
+	var port string
+	f := newBackupFleet(t, func(f *fleet) (string, map[string][]byte) {
+		listener, err := net.Listen("tcp", f.network.Gateway().String()+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, port, _ = net.SplitHostPort(listener.Addr().String())
+		return s3test.Serve(t, listener).Target(), s3test.Credentials()
+	})
+	l := f.interruptStoppedBackup(t, func() { f.nodes[0].drop(t, "tcp sport "+port) })
+	l.checkComplete(t)
+	f.awaitHealthText(t, databaseClaim+" cannot be backed up")
+}
+
+// interruptStoppedBackup injects a fault while a database stops for its backup, and waits until it runs again.
+func (f *backupFleet) interruptStoppedBackup(t *testing.T, fault func()) *ledger {
 	m := f.addNode(t)
 	m.host.PostgresImage(t, "postgres:15")
 	manifest := strings.NewReplacer(
@@ -160,10 +195,9 @@ func TestP5PodStoppedForBackupStartsWithoutServer(t *testing.T) {
 	l := openLedger(t, f.fleet, m)
 	started := l.execute(t, "SELECT extract(epoch FROM pg_postmaster_start_time())")[0]
 	f.backUpNow(t) // this stops no Pod
-	since := time.Now()
 	f.setSchedule(t, rarely, "@every 20s")
 	f.awaitOutput(t, []string{f.bin, "get", "pods"}, "db-0", "0/1")
-	f.kill(t)
+	fault()
 	m.eventually(t, "the database has restarted", func() error {
 		now, err := l.query(t.Context(), "SELECT extract(epoch FROM pg_postmaster_start_time())")
 		if slices.Contains(now, started) {
@@ -171,9 +205,5 @@ func TestP5PodStoppedForBackupStartsWithoutServer(t *testing.T) {
 		}
 		return err
 	})
-	f.startServer(t)
-	l.checkComplete(t)
-	if backup := f.awaitBackupAfter(t, since); backup.DumpBytes == 0 {
-		t.Errorf("the backup has no dump: %+v", backup)
-	}
+	return l
 }

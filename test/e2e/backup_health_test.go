@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -60,7 +62,7 @@ func TestP15HealthFollowsBackups(t *testing.T) {
 		t.Errorf("a claim that does not exist: %v", err)
 	}
 
-	f.host.Run(t, "env", "MAINSTAY_DATA_DIR="+f.data, f.bin, "exec", "db-0", "--", "rm", "/data/rows")
+	f.execInDatabase(t, "rm", "/data/rows")
 	f.requestBackup(t, claim)
 	restore := "Restore-Volume: " + claim + "@" + full.ID
 	f.awaitLineOf(t, "health", "has shrunk from 2 MiB", restore)
@@ -114,4 +116,33 @@ func deleteRepository(t *testing.T, s3 *s3test.Server, claim string) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// P15: a database whose budget forbids its scheduled backups is not Healthy, and still gets the others.
+func TestP15ImpossibleAndVanishedBackupsOfDatabaseAreReported(t *testing.T) {
+	t.Parallel()
+	const budget = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: db}, " +
+		"spec: {minAvailable: 1, selector: {matchLabels: {app: db}}}}"
+	f := newBackupFleet(t, directoryTarget(t))
+	f.addNode(t).host.PostgresImage(t, "postgres:15")
+	f.deploy(t, map[string]string{"db.yaml": backedUpDatabase, "budget.yaml": budget})
+	if err := findLine(f.inRepository(t, "", "lint"), "never lets"); err != nil {
+		t.Error(err)
+	}
+	f.awaitHealthText(t, "never lets its Pods stop")
+	f.awaitLineOf(t, "get backups", databaseClaim, "PointInTime")
+	f.backUpNow(t)
+
+	repository := strings.TrimSpace(f.inRepository(t, "", "backup", "repository", "default/"+databaseClaim))
+	f.eventually(t, "pruning has ended", func() error {
+		if out := f.mainstay(t, "get", "volumetasks", "-o", "name"); strings.Contains(out, databaseClaim) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if err := os.Rename(repository, repository+".deleted"); err != nil {
+		t.Fatal(err)
+	}
+	f.backUpNow(t)
+	f.awaitHealthText(t, "have vanished")
 }

@@ -39,7 +39,7 @@ func TestP13DatabaseMovesAndOutlivesAllHosts(t *testing.T) {
 	t.Parallel()
 	t.Run("path", func(t *testing.T) {
 		t.Parallel()
-		f := newBackupFleet(t, func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil })
+		f := newBackupFleet(t, directoryTarget(t))
 		l, backup := f.moveAndLoseAllHosts(t)
 		l.fleet.restoreAndUndo(t, l, backup)
 	})
@@ -76,6 +76,10 @@ func newBackupFleet(t testing.TB, startTarget func(*fleet) (string, map[string][
 	f.startServer(t)
 	f.commit(t, "make backups", nil)
 	return f
+}
+
+func directoryTarget(t testing.TB) func(*fleet) (string, map[string][]byte) {
+	return func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil }
 }
 
 // moveAndLoseAllHosts returns a ledger on the new host, and the backup that was restored there.

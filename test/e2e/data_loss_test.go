@@ -16,7 +16,7 @@ import (
 // rebuild, until a commit brings the writes back.
 func TestP13DatabaseNeverGoesBackInTimeUnnoticed(t *testing.T) {
 	t.Parallel()
-	f := newBackupFleet(t, func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil })
+	f := newBackupFleet(t, directoryTarget(t))
 	home, other := f.startDatabaseOnFirstOfTwo(t, database)
 	f.deploy(t, declaredNodes(""))
 	original := strings.TrimSpace(path.Base(f.mainstay(t, "get", "pv", "-o", "name"))) // there is only one
@@ -55,6 +55,40 @@ func TestP13DatabaseNeverGoesBackInTimeUnnoticed(t *testing.T) {
 	if out, _ := f.try("health", "-o", "json"); strings.Contains(out, "DataLost") {
 		t.Errorf("the loss is undone, but health says:\n%s", out)
 	}
+}
+
+// P13: a server on a new machine waits for the database's node, and adopts its containers as they are.
+func TestP13ServerOnNewMachineAdoptsDatabase(t *testing.T) {
+	t.Parallel()
+	f := newBackupFleet(t, directoryTarget(t))
+	home := f.addNode(t)
+	home.host.PostgresImage(t, "postgres:15")
+	f.deploy(t, map[string]string{
+		"db.yaml":   database,
+		"web.yaml":  deployment("web", "hello:1.0", 1),
+		"node.yaml": "{apiVersion: v1, kind: Node, metadata: {name: n1}}",
+	})
+	l := openLedger(t, f.fleet, home)
+	f.backUpNow(t)
+	before := f.containersOn(t, home)
+	f.kill(t)
+
+	host, repo := f.network.Host(t), f.repo
+	loadImages(t, host)
+	f.cluster = f.newHostCluster(t, host)
+	f.repo, f.address = repo, host.IP.String()+serverPort
+	t.Cleanup(func() { f.stop(t) })
+	f.launch(t, "up", "--repo", repo, "--key-file", f.key, "--listen", f.address,
+		"--data-dir", f.data, "--docker-host", host.DockerHost(), "--node-name", "new")
+	f.awaitLineOf(t, "status", home.name, "out-of-service")
+	f.awaitLineOf(t, "get pods", "web-", "1/1")
+	home.stop(t)
+	f.join(t, home)
+	f.converge(t, f.head(t))
+	l.close()
+	newLedger(t, f.fleet, &fleetNode{cluster: f.cluster}, l.acknowledged()).checkComplete(t)
+	checkUntouched(t, before, f.containersOn(t, home))
+	f.awaitLineOf(t, "health", "Healthy")
 }
 
 // declaredNodes returns the file that declares two nodes. The first may have a taint.

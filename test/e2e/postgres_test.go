@@ -3,11 +3,9 @@
 package e2e
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -148,17 +146,10 @@ spec:
 
 // cutPower cuts the power of a node's machine and starts it again.
 func (f *fleet) cutPower(t *testing.T, m *fleetNode, disk *testhost.Disk) {
-	running := m.containers(t)
 	if err := disk.CutPower(); err != nil {
 		t.Fatal(err)
 	}
-	m.kill(t)
-	m.host.KillEngine(t)
-	for _, c := range running {
-		if err := syscall.Kill(c.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			t.Fatal(err)
-		}
-	}
+	m.powerOff(t)
 	if err := disk.RestorePower(); err != nil {
 		t.Fatal(err)
 	}
