@@ -112,8 +112,8 @@ func drillStores(backups []Snapshot) map[string]bool {
 			continue
 		}
 		for store := range origin {
-			overlaps := began[store].Before(lastWrite[s.Store]) && lastWrite[store].After(s.Since)
-			if !own[store] && overlaps {
+			overlaps := began[store].Before(lastWrite[s.Store]) && began[s.Store].Before(lastWrite[store])
+			if !own[store] && overlaps && lastWrite[store].After(s.Since) {
 				drills[s.Store] = true
 			}
 		}

@@ -133,7 +133,9 @@ func TestP13DrillIsToldFromEarlierRebuild(t *testing.T) {
 	backUp("drill", "b", "a")
 	backUp("first", "a", "")
 	backUp("second", "c", "a")
-	backUp("third", "a", "") // the first volume has returned
+	backUp("third", "a", "")   // the first volume has returned
+	backUp("fourth", "c", "a") // and so has the second
+	all[0].Since = all[2].Since
 	pruned := filter(all, func(s Snapshot) bool { return s.Store != "first" })
 	if got := drillStores(pruned); len(got) != 1 || !got["drill"] {
 		t.Errorf("drills = %v, want only drill", got)
