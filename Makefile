@@ -9,7 +9,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-race
-.PHONY: bench-compare browser-test readers-test sops-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -107,7 +107,7 @@ e2e-gate: test-prerequisites ## the same, but only the tests in test/e2e/gate.tx
 
 check: lint test ## run the linters and the quick tests
 
-TAGS := integration,chaos,quota,browser,readers,sops
+TAGS := integration,chaos,quota,browser,readers,sops,upgrade
 lint: lint-format lint-lines lint-vet lint-staticcheck ## check gofmt and line lengths, and run vet and staticcheck
 
 lint-format:
@@ -159,6 +159,10 @@ readers-test: ## build kubectl, Prometheus, k9s and other clients from their mod
 	hack/build-readers.sh $(BIN)/readers
 	MAINSTAY_TEST_KUBECTL=$(BIN)/readers/kubectl $(STATIC) $(GO) test -tags integration -count=1 ./apiserver -run Kubectl
 	$(STATIC) $(GO) test -tags integration,readers -count=1 -v -timeout 30m ./test/e2e -run TestReaders -readers $(BIN)/readers
+
+upgrade-test: test-prerequisites ## build earlier releases from Git's history, and upgrade real clusters of them
+	$(STATIC) hack/build-releases.sh $(BIN)/releases 05c2283 f03c61f7
+	$(TEST) -tags integration,upgrade -count=1 -timeout 20m ./test/e2e -run TestP17 -releases $(BIN)/releases
 
 SOPS ?= sops
 sops-test: ## exchange encrypted files with the real sops, version 3.13 or newer: SOPS=/path/to/sops

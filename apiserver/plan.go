@@ -29,6 +29,8 @@ type PlanRequest struct {
 	Below string `json:"below,omitempty"`
 	// Deletes lists the claims, as namespace/name, whose data the commit message asks to delete.
 	Deletes []string `json:"deletes,omitempty"`
+	// AcceptUpgrade lists the values of the Accept-Upgrade lines of the commit message.
+	AcceptUpgrade []string `json:"acceptUpgrade,omitempty"`
 	// Transfers lists the Restore-Volume and Rename-Volume lines of the commit message.
 	Transfers []string `json:"transfers,omitempty"`
 	// Unrelated is the active revision if it shares no history with the planned commit. Otherwise it is "".

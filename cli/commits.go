@@ -136,13 +136,13 @@ func commitError(hash plumbing.Hash, err error) error {
 }
 
 // load returns the objects that a commit declares. A commit with problems declares no objects, because a cluster would
-// reject it.
+// reject it. Policies do not count, since they may be newer than the commit.
 func (r *commitReader) load(ctx context.Context, c *gitobject.Commit) (load.Set, []object.Problem, error) {
 	tree, err := load.Git(r.repo.Storer, c.Hash, r.dir)
 	if err != nil {
 		return load.Set{}, nil, err
 	}
-	return r.loader.Load(ctx, remote.WithFetcher(tree, fetcherOf(ctx)))
+	return r.loader.Load(ctx, load.Lenient(remote.WithFetcher(tree, fetcherOf(ctx))))
 }
 
 // objects returns the objects that a commit declares. It fails if a cluster would reject the commit.

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // historyOptions are the flags of `history`.
@@ -86,6 +87,7 @@ type Commit struct {
 	Confirm      string                     `json:"confirm,omitempty"`       // the line that confirms a held commit
 	Notes        []object.Problem           `json:"notes,omitempty"`         // warnings, such as skipped files
 	Violations   []object.Problem           `json:"violations,omitempty"`    // of policies that are newer than it
+	Deferred     []object.Problem           `json:"deferred,omitempty"`      // what an upgrade would change
 	RolledBack   bool                       `json:"takenBack,omitempty"`     // failed; Fallback is active again
 	Fallback     string                     `json:"fallback,omitempty"`      // the rollback target
 	Requested    *object.RequestedDeletions `json:"ordered,omitempty"`       // deletions requested in the message
@@ -120,6 +122,7 @@ func commitOf(r *object.Revision, active string) Commit {
 		ProblemCount: problemCount(r),
 		Notes:        r.Notes(),
 		Violations:   r.Violations(),
+		Deferred:     upgrade.Describe(upgrade.DeferralsOf(r)),
 		RolledBack:   s.RolledBack,
 		Fallback:     s.Fallback,
 		Requested:    r.RequestedDeletions(),

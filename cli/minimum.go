@@ -17,16 +17,18 @@ func AddMinimumFlags(f *pflag.FlagSet, flags *load.MinimumFlags) {
 		"`DIRECTORY` with ValidatingAdmissionPolicies that every commit must pass; read at startup")
 }
 
-// violationRows returns the rows of `status` about the policies that the active commit violates.
-func violationRows(violations []object.Problem) (rows [][]cell) {
-	const maxShown = 3
-	if len(violations) == 0 {
+// noteRows returns a heading and the first few notes, or nothing if there are no notes.
+func noteRows(heading string, notes []object.Problem) (rows [][]cell) {
+	const maxShown = 5
+	if len(notes) == 0 {
 		return nil
 	}
-	const text = "it stays active, but the next commit must fix its policy violations; `mainstay plan` lists them"
-	rows = append(rows, []cell{{"", ""}, {text, yellow}})
-	for _, p := range violations[:min(len(violations), maxShown)] {
+	rows = append(rows, []cell{{"", ""}, {heading, yellow}})
+	for _, p := range notes[:min(len(notes), maxShown)] {
 		rows = append(rows, plainCells("", problemLine(p)))
+	}
+	if len(notes) > maxShown {
+		rows = append(rows, plainCells("", "and more; `mainstay plan` lists them all"))
 	}
 	return rows
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -257,7 +258,10 @@ func (o *planOptions) requestPlan(
 	fetcher := fetcherOf(ctx)
 	fetcher.Pins = target.unlockedInputs()
 	loader := load.Loader{Fetcher: fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
-	set, problems, err := loader.Load(ctx, input.tree)
+	accepted := upgrade.Accepted(input.newMessage(target))
+	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), accepted)
+	set, problems, err := loader.Load(ctx, load.WithDeferrals(input.tree, deferrals))
+	set.Notes = append(notes, set.Notes...)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
 	}
@@ -287,10 +291,11 @@ func (o *planOptions) requestPlan(
 			Unrelated string              `json:"unrelated,omitempty"`
 			Secrets   map[string][]string `json:"changedSecrets,omitempty"`
 			Transfers []string            `json:"transfers,omitempty"`
+			Accepted  []string            `json:"acceptUpgrade,omitempty"`
 			load.Modes
 		}{
 			input.tree.Prefix(), files, subdir, sources, input.claimsToDelete(target), input.unrelated, secrets.keys,
-			input.transfers(target), load.ModesOf(set.Sources),
+			input.transfers(target), accepted, load.ModesOf(set.Sources),
 		}
 		if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
 			return nil, err

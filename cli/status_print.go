@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // The number of items of each list that fit on one screen.
@@ -151,7 +152,9 @@ func (p *statusPrinter) commits(s Status) [][]cell {
 		if r.Requested != nil {
 			rows = append(rows, []cell{{"", ""}, {"it " + oneLine(r.Requested.String()), red}})
 		}
-		rows = append(rows, violationRows(r.Violations)...)
+		const violated = "it stays active, but the next commit must fix its policy violations"
+		rows = append(rows, noteRows(violated, r.Violations)...)
+		rows = append(rows, noteRows(upgrade.Advice, r.Deferred)...)
 	} else {
 		rows = append(rows, p.label("Active", "none yet"))
 	}

@@ -30,7 +30,7 @@ const maxSkipped = 20
 // related.
 func (f *follower) compareWithActive(ctx context.Context, c commit) (unrelated string, skipped []string) {
 	snap := f.store.View()
-	revision, ok := state.Get[*own.Revision](snap, state.Key{Name: lastGoodRevision(snap)})
+	revision, ok := state.Get[*own.Revision](snap, state.Key{Name: tables.LastGoodRevision(snap)})
 	if !ok {
 		return "", nil
 	}

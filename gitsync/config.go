@@ -52,6 +52,8 @@ type Config struct {
 	// ClusterLock keeps other writers from interrupting an activation. It may be nil.
 	ClusterLock ClusterLock
 
+	// Version identifies this binary. What it would change about a commit of another version is deferred.
+	Version string
 	// Rewrite replaces the objects of a valid commit before they are planned. It is nil, except in a recovery drill.
 	Rewrite func([]plan.Desired) ([]plan.Desired, error)
 

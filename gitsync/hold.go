@@ -43,7 +43,7 @@ func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold 
 	if len(p.TransferTrailers()) > 0 {
 		message += "; the confirming commit must repeat the lines that restore or rename volumes"
 	}
-	f.recordNotApplied(tx, c, lastGoodRevision(tx), object.RevisionStatus{
+	f.recordNotApplied(tx, c, tables.LastGoodRevision(tx), object.RevisionStatus{
 		Phase:         object.RevisionHeld,
 		Message:       message,
 		Confirm:       hold.Confirm,
@@ -56,21 +56,6 @@ func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold 
 		Problems:      problemsToStore(tx, deletions),
 		ProblemsTotal: int32(len(deletions)),
 	})
-}
-
-// lastGoodRevision returns the name of the revision that the declared objects come from, or "" if there is none. That
-// is the active revision or, if none is active after a restore, the revision that was active last.
-func lastGoodRevision(r state.Reader) string {
-	if cluster := tables.Cluster(r); cluster != nil && cluster.Status.Revision != "" {
-		return cluster.Status.Revision
-	}
-	name, newest := "", int64(0)
-	for rev := range state.List[*object.Revision](r, "") {
-		if !rev.IsRejectedOrHeld() && rev.Spec.Sequence > newest {
-			name, newest = rev.Name, rev.Spec.Sequence
-		}
-	}
-	return name
 }
 
 // recommendHolding recommends spec.holdDeletions to a cluster that predates the setting. It adds a note to one

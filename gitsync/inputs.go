@@ -97,7 +97,7 @@ func storeInputs(tx *state.Txn, downloads map[string][]byte, now time.Time) {
 // neededInputs returns the inputs of the active revision, of its fallback, of the last converged one, and of a held
 // head. The commit that confirms a held one must get the versions that were reviewed.
 func neededInputs(r state.Reader) []object.RemoteInput {
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)})
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
 	if !ok {
 		return nil
 	}
@@ -211,7 +211,7 @@ func (p *proposalInputs) Fetch(ctx context.Context, request remote.Request) (rem
 func (p *proposalInputs) download(ctx context.Context, request remote.Request) (remote.Download, error) {
 	host, isKnown := remote.HostOf(request.URL), false
 	request.Secrets = nil
-	active, _ := state.Get[*object.Revision](p.view, state.Key{Name: lastGoodRevision(p.view)})
+	active, _ := state.Get[*object.Revision](p.view, state.Key{Name: tables.LastGoodRevision(p.view)})
 	for i := 0; active != nil && i < len(active.Spec.Inputs); i++ {
 		in := active.Spec.Inputs[i]
 		isKnown = isKnown || remote.HostOf(in.URL) == host

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -55,6 +56,7 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
 	c.baseline = p.Baseline(tx, previous)
 	supersedeOthers(tx, status.Revision, now)
+	upgrade.DropDeferrals(tx, status.Revision, fallback)
 	recommendHolding(cluster, &status, &c)
 	n := p.Counts
 	putRevision(tx, c, object.RevisionStatus{
@@ -160,6 +162,12 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	}
 	rev.Name = RevisionName(c.hash.String())
 	old, known := state.Get[*object.Revision](tx, state.KeyOf(rev))
+	if known {
+		rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
+	}
+	if status.Phase == object.RevisionActive {
+		c.upgrade.StoreIn(rev)
+	}
 	if !known {
 		rev.SetNotes(c.notes)
 		rev.SetRequestedDeletions(c.requestedDeletions)
@@ -168,7 +176,6 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 		tx.Create(rev)
 		return
 	}
-	rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
 	if status.Phase == object.RevisionRejected { // it may still be a fallback
 		rev.Spec.Inputs = old.Spec.Inputs
 	}

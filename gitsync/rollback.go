@@ -83,7 +83,7 @@ func rollbackTarget(active *object.Revision) string {
 // stored.
 func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
 	target := ""
-	active, ok := state.Get[*object.Revision](tx, state.Key{Name: lastGoodRevision(tx)})
+	active, ok := state.Get[*object.Revision](tx, state.Key{Name: tables.LastGoodRevision(tx)})
 	if cluster := tables.Cluster(tx); ok && cluster != nil && cluster.RollsBackOnFailure() {
 		target = rollbackTarget(active)
 	}
@@ -108,6 +108,6 @@ func (f *follower) wasRolledBack(r state.Reader, c loadedCommit) bool {
 // skipRolledBack records that the branch is at a commit that was rolled back. The active revision is unchanged.
 func (f *follower) skipRolledBack(tx *state.Txn, c loadedCommit) {
 	status := f.repositoryStatus(c.head)
-	status.Revision = lastGoodRevision(tx)
+	status.Revision = tables.LastGoodRevision(tx)
 	setStatus(tx, f.getOrCreateCluster(tx), status)
 }

@@ -70,7 +70,7 @@ func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
 	}
 	c.lastVerified = lastVerifiedCommit(snap)
 	// The branch may always return to the active commit, even to one from before --signers was set.
-	isActive := isKnown && !known.IsRejectedOrHeld() && known.Name == lastGoodRevision(snap)
+	isActive := isKnown && !known.IsRejectedOrHeld() && known.Name == tables.LastGoodRevision(snap)
 	signer, err := signers.Head(ctx, c.objects, c.hash)
 	untrusted := errors.As(err, new(*verify.UntrustedError))
 	switch {
@@ -101,7 +101,7 @@ func lastVerifiedCommit(r state.Reader) string {
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Status.Verified != "" {
 		return cluster.Status.Verified
 	}
-	if active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)}); ok {
+	if active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)}); ok {
 		return active.Spec.Commit
 	}
 	return ""

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -64,6 +65,7 @@ type loadedCommit struct {
 	desired     []plan.Desired
 	problems    []object.Problem
 	notes       []object.Problem
+	upgrade     upgrade.Record
 	fetchedAt   time.Time
 	lastChanges map[string]lastChange  // the last change of each file, as far as the history was read
 	sourceFiles map[state.Key][]string // the source files of each object that kustomize built, by the key of its Source
@@ -84,6 +86,10 @@ type loadedCommit struct {
 // syncCommit activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing
 // has been written, and step names the step that failed.
 func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
+	upgradeNotes, err := f.checkUpgrade(ctx)
+	if err != nil {
+		return "activate", err
+	}
 	if f.isActive(tip) {
 		f.rejectedBy = nil
 		f.warmLoader(ctx, tip)
@@ -100,6 +106,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 		}
 		return "load", err
 	}
+	loaded.notes = append(upgradeNotes, loaded.notes...)
 	result, err := f.storeCommit(ctx, loaded)
 	if err != nil {
 		return "activate", err
@@ -152,7 +159,12 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if c.isProposal {
 		loadTree = f.loader.Load
 	}
-	set, problems, err := loadTree(ctx, remote.WithFetcher(tree, c.fetcher))
+	view := f.store.View()
+	var accepted []string
+	if isNewCommit(view, *c) {
+		accepted = upgrade.Accepted(c.message)
+	}
+	set, desired, problems, err := LoadNext(ctx, loadTree, remote.WithFetcher(tree, c.fetcher), view, accepted)
 	c.notes = append(c.ignored, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		c.problems = problems
@@ -161,7 +173,8 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if err := c.keepInputs(ctx, f.store.View(), set.Inputs); err != nil {
 		return err
 	}
-	c.desired = Desired(set)
+	c.desired = desired
+	c.upgrade = upgrade.Record{Level: object.Level, Version: f.Version, Deferrals: set.Deferrals}
 	if f.Rewrite != nil {
 		c.desired, err = f.Rewrite(c.desired)
 		if err != nil {

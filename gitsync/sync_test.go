@@ -426,7 +426,7 @@ func TestRevisionNotesSkippedFiles(t *testing.T) {
 	}
 	r.git("rm", "-q", "b.yaml.txt", "c.yaml")
 	clean := r.commit("gone")
-	if rev := revision(c.awaitActive(clean), clean); len(rev.Notes()) != 0 || len(rev.Annotations) != 0 {
+	if rev := revision(c.awaitActive(clean), clean); rev.Annotations["mainstay.dev/notes"] != "" {
 		t.Errorf("annotations of a commit without notes: %v", rev.Annotations)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
@@ -31,7 +32,7 @@ func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Pr
 // skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier
 // commits of its push, the heads of merged branches, and commits that were rejected or held.
 func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) {
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: lastGoodRevision(r)})
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
 	if !ok {
 		return nil
 	}

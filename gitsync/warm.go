@@ -85,7 +85,8 @@ func (f *follower) warmHead(ctx context.Context) bool {
 	err := f.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
 		if err == nil {
-			_, _, err = f.Loader.LoadDecrypted(ctx, remote.WithFetcher(tree, storedInputs{view: snap}))
+			tree = remote.WithFetcher(tree, storedInputs{view: snap})
+			_, _, _, err = LoadNext(ctx, f.Loader.LoadDecrypted, tree, snap, nil)
 		}
 		return err
 	})

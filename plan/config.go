@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -45,7 +46,11 @@ func (c *planner) rollOnConfig() {
 		return
 	}
 	changed, workloadIndex := c.changedConfig()
+	isDeferred := upgrade.Deferred(c.reader, upgrade.Reloader)
 	for _, d := range optedIn {
+		if isDeferred(d.Object) && c.isUnchanged(d) {
+			continue
+		}
 		key := state.KeyOf(d.Object)
 		live, exists := state.GetKind(c.reader, d.Kind, key)
 		if !exists || !usesChangedConfig(live, d.Object, changed) {

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -29,10 +30,11 @@ func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
 	}
 	secret := cmp.Or(after, before)
 	changed := map[string]configData{secretID(state.KeyOf(secret)): data}
+	isDeferred := upgrade.Deferred(tx, upgrade.Reloader)
 	var rolled []object.Object
 	for _, kind := range object.Workloads() {
 		for live := range state.ListKind(tx, kind, secret.Namespace) {
-			if _, ok := rollPolicyOf(live); !ok {
+			if _, ok := rollPolicyOf(live); !ok || isDeferred(live) {
 				continue
 			}
 			_, declared := state.Get[*object.Source](tx, sourceKey(kind, state.KeyOf(live)))

@@ -5,10 +5,13 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // confirmationKeys are the keys of the trailers that only confirm what a commit's files do.
-var confirmationKeys = []string{DeleteObjects, ReplaceHistory, ChangePassword, ReplaceMounts, trailer.ReplaceClusterKey}
+var confirmationKeys = []string{
+	DeleteObjects, ReplaceHistory, ChangePassword, ReplaceMounts, trailer.ReplaceClusterKey, upgrade.Trailer,
+}
 
 // Mentions returns everything in a text that looks like one of Mainstay's trailers.
 func Mentions(text string) []trailer.Mention {

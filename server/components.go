@@ -162,7 +162,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	cfg.Git = identity.Git
 	cfg.Git.CacheDir = filepath.Join(cfg.DataDir, "git")
 	cfg.Git.CacheKey = cfg.Key
-	cfg.Git.Loader = cfg.newLoader()
+	cfg.Git.Loader, cfg.Git.Version = cfg.newLoader(), cfg.Version
 	pollTrigger := make(chan struct{}, 1)
 	cfg.Git.PollNow = pollTrigger
 	store := state.New(cfg.hooks.storeSchema(), time.Now)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"path"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
@@ -29,20 +31,20 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	// Each request gets its own Loader. A shared Loader would cache the repository's files, so its timing would reveal
 	// a correct guess of a Secret's value.
 	tree := remote.WithFetcher(uploadedTree(req, dir), gitsync.ProposalInputs(s.store.View(), gitsync.Anyone))
-	set, problems, err := s.cfg.newLoader().Load(ctx, tree)
+	view := s.store.View()
+	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader().Load, tree, view, req.AcceptUpgrade)
 	if err != nil {
 		return nil, err
 	}
 	if len(problems) > 0 {
 		return plan.Report{Problems: problems}, nil
 	}
-	desired, view := gitsync.Desired(set), s.store.View()
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
 	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
 	commit := simulate.Commit{Deletes: req.Deletes, Transfers: req.Transfers, Unrelated: req.Unrelated}
 	report, err := simulate.Run(ctx, view, leader.MeasuredSimulation(&s.usage), desired, commit)
-	report.Notes = append(report.Notes, violationNotes(set.Notes)...)
+	report.Notes = slices.Concat(report.Notes, upgrade.Notes(set.Deferrals), violationNotes(set.Notes))
 	return report, err
 }
 

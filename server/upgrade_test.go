@@ -4,11 +4,13 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -56,4 +58,32 @@ func TestCustomResourcesOfLevel5TakeEffect(t *testing.T) {
 	if got := uids(running.store.View()); !slices.Equal(got, pods) {
 		t.Errorf("Pods = %v, want %v", got, pods)
 	}
+}
+
+func TestP17TaintFromBeforeUpgradeMovesNoVolume(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		node := l.nodeOf("db")
+		l.cluster.nodes[node].stop() // so that nothing moves before the upgrade
+		l.current[node] = drainedSpec
+		l.pushChange("drain")
+		_, err := l.cluster.server.Load().store.Update(l.t.Context(), func(tx *state.Txn) error {
+			active := l.headIn(tx).DeepCopy()
+			upgrade.Record{Level: 5}.StoreIn(active)
+			tx.Update(active)
+			return nil
+		})
+		must(l.t, err)
+		l.powerOn(node)
+		time.Sleep(time.Minute)
+		l.pushChange("nothing")
+		time.Sleep(time.Minute)
+		if l.nodeOf("db") != node {
+			l.t.Fatal("the volume has moved")
+		}
+		l.pushChange("accept", upgrade.Trailer+": Node "+node)
+		if !l.await(time.Minute, func() bool { return l.nodeOf("db") != node }) {
+			l.t.Fatal("the volume does not move")
+		}
+		l.expectAllWrites()
+	})
 }

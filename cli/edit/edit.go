@@ -18,11 +18,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // Editor collects edits of a working tree in memory. Its paths are slash-separated, and relative to the repository's
 // root.
 type Editor struct {
+	deferrals []upgrade.Deferral // the problems of objects count only once they are edited
+
 	root    string
 	tree    load.Tree
 	loader  *load.Loader
@@ -45,14 +48,14 @@ func (e *NotFoundError) Error() string { return e.text }
 func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, error) {
 	e := &Editor{root: root, tree: tree, loader: loader}
 	e.onDisk, e.edited = map[string][]byte{}, map[string][]byte{}
-	set, problems, err := e.loader.Load(ctx, tree)
+	set, problems, err := e.loader.Load(ctx, load.Lenient(tree))
 	if err != nil {
 		return nil, err
 	}
 	if len(problems) > 0 {
 		return nil, &InvalidTreeError{problems}
 	}
-	e.objects = set.Objects
+	e.objects, e.deferrals = set.Objects, set.Deferrals
 	return e, nil
 }
 
@@ -165,7 +168,7 @@ func (e *Editor) try(ctx context.Context, c candidate, a assignment, wanted []as
 	}
 	edited := maps.Clone(e.edited)
 	edited[c.file] = after.text
-	set, problems, err := e.loader.Load(ctx, newEditedTree(e.tree, edited))
+	set, problems, err := e.loader.Load(ctx, load.WithDeferrals(newEditedTree(e.tree, edited), e.deferrals))
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
@@ -77,6 +78,10 @@ func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 		case c.Next.Spec.NodeName != "" || c.Pod != nil && c.Pod.Spec.NodeName == node.Name:
 			move.Obstacle = fmt.Sprintf("Pod %s uses it too, and stays on node %s", c.Next.Name, node.Name)
 		}
+	}
+	if move.Reason != "" && upgrade.Deferred(r, upgrade.VolumeMoves)(node) {
+		const text = `the node's taint is older than the upgrade: commit the line "%s: %s"`
+		move.Obstacle = fmt.Sprintf(text, upgrade.Trailer, upgrade.Title(node))
 	}
 	if move.Reason != "" && move.Obstacle == "" {
 		move.Obstacle = volumes.WhyNotMovable(r, claim)

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -128,14 +129,15 @@ func (r *reviewer) plan(
 	if err != nil {
 		return plan.Report{}, err
 	}
-	set, problems, err := r.loader.Load(ctx, remote.WithFetcher(tree, gitsync.ProposalInputs(r.store.View(), audience)))
+	withInputs := remote.WithFetcher(tree, gitsync.ProposalInputs(r.store.View(), audience))
+	snap := r.store.View()
+	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader.Load, withInputs, snap, upgrade.Accepted(message))
 	if _, ok := gitsync.Unavailable(problems); ok {
 		return plan.Report{}, errUnavailableInput
 	}
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, tree, gitsync.ClusterKeyOf(r.store.View()), message)
 	}
-	desired, snap := gitsync.Desired(set), r.store.View()
 	defer redactSecrets(&report, plan.PlainSecrets(desired, snap))
 	if err != nil || len(problems) > 0 {
 		return plan.Report{Problems: problems, Notes: set.Notes}, err
@@ -148,7 +150,7 @@ func (r *reviewer) plan(
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
 	commit.Transfers = plan.TransferTrailers(message)
 	report, err = simulate.Run(ctx, snap, r.Cluster, desired, commit)
-	report.Notes = set.Notes
+	report.Notes = append(set.Notes, upgrade.Notes(set.Deferrals)...)
 	return report, err
 }
 

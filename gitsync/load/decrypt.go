@@ -32,8 +32,9 @@ func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 	if err != nil {
 		return Set{}, nil, err
 	}
-	defer func() { set.Inputs = first.scope.Remotes.Inputs() }()
+	defer func() { set.Inputs, set.Deferrals = first.scope.Remotes.Inputs(), first.deferrer.deferrals() }()
 	t := first.tree()
+	first.deferrer.match(t)
 	if err := first.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
@@ -41,7 +42,7 @@ func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 		return Set{}, nil, err
 	}
 	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
-	if hasProblems(t) {
+	if t.HasProblems() {
 		return l.finish(ctx, t)
 	}
 	if !hasSecrets(t) {
@@ -141,12 +142,6 @@ func encryptedFiles(t check.Tree) (all []source.EncryptedFile) {
 		all = append(all, m.Encrypted...)
 	}
 	return all
-}
-
-// hasProblems reports whether a tree is known to be invalid before its objects are checked against each other.
-func hasProblems(t check.Tree) bool {
-	isInvalid := func(m *decode.Manifest) bool { return m == nil || len(m.Problems) > 0 }
-	return len(t.Listing.Problems) > 0 || slices.ContainsFunc(t.Manifests(), isInvalid)
 }
 
 // foreignFiles returns a problem for each file that is not encrypted for an age key.

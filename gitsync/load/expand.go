@@ -164,7 +164,7 @@ func (p *pass) sortOut(x *index) (next map[source.ID]*expansion, stale []indexed
 	next = map[source.ID]*expansion{}
 	var releases []indexed
 	for id, d := range x.objects {
-		if p.expanderOf(id) == nil {
+		if p.expanderOf(id) == nil || p.isUnexpanded(id, d.Located) {
 			continue
 		}
 		d.Application = ownerOf(id, d.Application)

@@ -27,6 +27,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // Set is what one tree declares. Everything in it is shared with later loads and must not be modified.
@@ -44,6 +45,8 @@ type Set struct {
 	Sources []Entry
 	// Inputs are the remote inputs. They are also set if there are problems.
 	Inputs []remote.Input
+	// Deferrals are those that still apply: see WithDeferrals. They are also set if there are problems.
+	Deferrals []upgrade.Deferral
 	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
 	Survey *check.Survey
 }
@@ -151,8 +154,9 @@ func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []objec
 	if err != nil {
 		return Set{}, nil, err
 	}
-	defer func() { set.Inputs = p.scope.Remotes.Inputs() }()
+	defer func() { set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals() }()
 	t := p.tree()
+	p.deferrer.match(t)
 	if err := p.checkKeyExists(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}

@@ -30,6 +30,7 @@ type pass struct {
 	prefix    string
 	scope     source.Scope // each expansion gets a copy, with its own Index and Repository
 	expanders []source.Expander
+	deferrer  *deferrer
 	// credentials returns the data of a Secret for signing in to a remote host.
 	credentials func(context.Context, indexed) map[string][]byte
 	slots       chan struct{} // holds a value for each unit that is being rendered
@@ -76,9 +77,11 @@ func plainCredentials(_ context.Context, d indexed) map[string][]byte {
 
 // read renders and decodes a tree with placeholders. It may decrypt credentials if d is not nil.
 func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, error) {
-	own, tree := tree, filetree.Locked(tree)
+	deferrer := newDeferrer(tree)
+	own, tree := deferrer.Tree, filetree.Locked(deferrer.Tree)
 	repository := source.NewRepository(tree, &l.dirs)
 	p := l.newPass(tree.Prefix(), source.Scope{Repository: repository, Dirs: &l.dirs, Program: l.Program})
+	p.deferrer = deferrer
 	if d != nil {
 		p.credentials = d.credentials
 	}
@@ -161,7 +164,7 @@ func (p *pass) tree() check.Tree {
 	listing := *p.listing
 	listing.Problems = slices.Concat(listing.Problems, p.problems)
 	listing.Incomplete = listing.Incomplete || len(p.problems) > 0
-	t := check.Tree{Prefix: p.prefix, Listing: &listing}
+	t := check.Tree{Prefix: p.prefix, Listing: &listing, Waive: p.deferrer.waive}
 	claimed := p.claimed()
 	listing.Files = nil
 	for i, file := range p.listing.Files {

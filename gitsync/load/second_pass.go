@@ -155,7 +155,7 @@ func (p *pass) secretOf(o decode.Located) *decode.Declaration {
 
 // decrypt returns a manifest with the real values in place of the placeholders of its SOPS files.
 func (d *decryption) decrypt(m *decode.Manifest) *decode.Manifest {
-	if len(m.Encrypted) == 0 || len(m.Problems) > 0 {
+	if len(m.Encrypted) == 0 || m.HasFailed() {
 		return m
 	}
 	if known, ok := cached[*decode.Manifest](&d.current.manifests, &d.previous.manifests, m); ok {
@@ -197,6 +197,7 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	}
 	p := d.loader.newPass(first.prefix, scope)
 	p.decryption, p.listing, p.reusable = d, first.listing, d.remember(first)
+	p.deferrer = first.deferrer
 	p.files, p.charts = slices.Clone(first.files), first.charts
 	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
 	p.definitions, p.projects = first.definitions, first.projects.decrypted(d)
@@ -271,16 +272,14 @@ func (p *pass) renderDecrypted(
 	d, comparison := p.decryption, decode.Compare(public)
 	m, err := p.render(ctx, unit, comparison.HideChecksums)
 	switch {
-	case err != nil || len(m.Problems) > 0:
+	case err != nil || m.HasFailed():
 		return m, err
 	case m.NeedsKey != nil && d.clusterKey == nil:
 		return failedManifest([]object.Problem{noClusterKey(*m.NeedsKey, 0)}), nil
 	}
-	if m = d.fill(m); len(m.Problems) > 0 {
-		return m, nil
-	}
+	m = d.fill(m) // even if it has problems, which may be skipped or waived
 	if at, ok := comparison.Mark(m); !ok {
-		return failedManifest([]object.Problem{secretName(at)}), nil
+		return failedManifest(append(m.Problems, secretName(at))), nil
 	}
 	return m, nil
 }

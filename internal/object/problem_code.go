@@ -51,6 +51,7 @@ const (
 	CodeSuspiciousValue    ProblemCode = "SuspiciousValue"    // valid, but probably not what the author meant
 	CodeInvalidCertificate ProblemCode = "InvalidCertificate" // clients will reject the certificate
 	CodeReadOnlyAPI        ProblemCode = "ReadOnlyAPI"        // a workload expects to write to the API
+	CodeDeferred           ProblemCode = "Deferred"           // what an upgrade would change waits for a commit
 	CodeRecommendation     ProblemCode = "Recommendation"     // a setting or a step that is advisable
 )
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -47,6 +48,7 @@ func (m *Members) RaiseLevel(ctx context.Context) error {
 func (m *Members) raiseOnce(ctx context.Context) error {
 	_, err := m.Store.Update(ctx, func(tx *state.Txn) error {
 		if cluster := tables.Cluster(tx); cluster != nil && commonLevel(tx) > tables.Level(tx) {
+			upgrade.RecordLevel(tx)
 			raised := cluster.DeepCopy()
 			raised.Status.Level = commonLevel(tx)
 			tx.Require(cluster) // conflict if another writer has changed the status

@@ -54,7 +54,12 @@ func TestP13DatabaseMovesAndOutlivesAllHosts(t *testing.T) {
 
 // newBackupFleet starts a server that makes backups, without nodes.
 func newBackupFleet(t testing.TB, startTarget func(*fleet) (string, map[string][]byte)) *backupFleet {
-	f := &backupFleet{fleet: newServer(t, defaultSettings())}
+	return withBackups(t, newServer(t, defaultSettings()), startTarget)
+}
+
+// withBackups gives a running server a key and a backup target.
+func withBackups(t testing.TB, server *fleet, startTarget func(*fleet) (string, map[string][]byte)) *backupFleet {
+	f := &backupFleet{fleet: server}
 	f.key = filepath.Join(t.TempDir(), "mainstay.key")
 	target, credentials := startTarget(f.fleet)
 	settings := fmt.Sprintf("%sspec:\n  backups:\n    repository: %s\n    schedule: %q\n    verifySchedule: %[3]q\n",

@@ -94,6 +94,7 @@ func (f *fleet) addNodeAt(t testing.TB, data string, engine ...string) *fleetNod
 	host.StartEngine(t, engine...)
 	loadImages(t, host)
 	m := &fleetNode{cluster: f.newHostCluster(t, host), name: fmt.Sprintf("n%d", len(f.nodes)+1), engine: engine}
+	m.bin = f.bin
 	if data != "" {
 		m.data = data
 	}

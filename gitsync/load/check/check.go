@@ -37,6 +37,8 @@ type Tree struct {
 	Unseal   Unseal            // if nil, SealedSecrets get placeholders
 	Policies policy.Checker
 	UIHost   string // the host name that is reserved for the web UI, or ""
+	// Waive reports whether a problem is ignored. It may be nil.
+	Waive func(object.Problem) bool
 }
 
 // Rendered is the manifest of a unit, or the problems that keep an application from having one.
@@ -71,9 +73,7 @@ type Result struct {
 // Run resolves hooks and custom resources, and runs all checks that need more than one object. An error means that the
 // tree could not be checked.
 func Run(ctx context.Context, t Tree) (Result, error) {
-	in := t.collect()
-	in.objects = withoutCopies(withDeclaredNamespaces(in.objects))
-	skipper := t.skipObjects(in)
+	in, skipper := t.collectDeployed()
 	incomplete := t.Listing.Incomplete || t.Partial
 	all, skipped := t.resolveHooks(in.objects, in.hooks, &in.unparsed)
 	survey := &Survey{Omitted: skipper.omitted}
@@ -154,6 +154,13 @@ type content struct {
 	problems       []object.Problem
 	unparsed       decode.Unparsed
 	rejected       []rejectedObject
+}
+
+// collectDeployed is like collect, but omits copies and skipped objects.
+func (t Tree) collectDeployed() (*content, *skipper) {
+	in := t.collect()
+	in.objects = withoutCopies(withDeclaredNamespaces(in.objects))
+	return in, t.skipObjects(in)
 }
 
 func (t Tree) collect() *content {

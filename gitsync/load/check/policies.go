@@ -10,13 +10,15 @@ import (
 
 // applyPolicies adds the findings of package policy to a result. They never depend on placeholders.
 func (t Tree) applyPolicies(ctx context.Context, r Result) (Result, error) {
+	r.Problems = t.withoutWaived(r.Problems)
 	tree := policy.Tree{Objects: r.Objects, Partial: t.Partial, Invalid: len(r.Problems) > 0}
 	findings, err := t.Policies.CheckTree(ctx, tree)
 	if err != nil || len(findings) == 0 {
 		return r, err
 	}
 	problems, notes := PolicyProblems(findings)
-	r.Problems, r.Notes = sortProblems(append(r.Problems, problems...)), append(notes, r.Notes...)
+	r.Problems = sortProblems(append(r.Problems, t.withoutWaived(problems)...))
+	r.Notes = append(notes, r.Notes...)
 	return r, nil
 }
 

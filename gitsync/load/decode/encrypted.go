@@ -196,6 +196,7 @@ func fitPlaceholder(v *yamltree.Value, t reflect.Type) {
 // messages of the copy's problems may repeat decrypted values. An object keeps its placeholders if a value is missing.
 func (m *Manifest) Decrypted(values encrypted.Plaintexts) *Manifest {
 	out := *m
+	out.Problems = slices.Clip(m.Problems)
 	out.Declarations = slices.Clone(m.Declarations)
 	for i := range out.Declarations {
 		if d := &out.Declarations[i]; d.canDecrypt(values) {

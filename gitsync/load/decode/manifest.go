@@ -34,6 +34,9 @@ type Part struct {
 	LinesBefore int // the number of lines in the file before this part
 }
 
+// HasFailed reports whether a problem has kept some objects from being read at all.
+func (m *Manifest) HasFailed() bool { return m.Unparsed.All && len(m.Problems) > 0 }
+
 // Count returns how many objects the file declares.
 func (m *Manifest) Count() int {
 	n := len(m.Declarations)

@@ -1,0 +1,133 @@
+// Package upgrade describes what a new version would do differently to manifests that an older one has activated. Each
+// difference is deferred until a commit changes the manifest or accepts it. Package gitsync finds the differences, and
+// the active Revision records them. Start at Deferral.
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// Trailer accepts deferred changes. Its value is the Object of a Deferral, or "all".
+const Trailer = "Accept-Upgrade"
+
+const all = "all"
+
+// AcceptAll is the line that accepts all deferred changes.
+const AcceptAll = Trailer + ": " + all
+
+// Deferral is what this version would do differently to one manifest.
+type Deferral struct {
+	Object string `json:"object"`           // Kind namespace/name
+	Digest string `json:"digest,omitempty"` // of the manifest; "" if this version does not find it
+	Path   string `json:"path"`
+	Line   int    `json:"line"`
+
+	Waivers []Waiver `json:"waivers,omitempty"`
+	Changes []Change `json:"changes,omitempty"`
+	Rules   []Rule   `json:"rules,omitempty"`
+}
+
+// Waiver identifies a problem that rejects no commit. It has no message, which might contain a decrypted value.
+type Waiver struct {
+	Code   object.ProblemCode `json:"code"`
+	Field  string             `json:"field,omitempty"`
+	Policy string             `json:"policy,omitempty"`
+}
+
+// WaiverFor returns the Waiver that matches a problem.
+func WaiverFor(p object.Problem) Waiver {
+	w := Waiver{Code: p.Code, Field: p.Field}
+	if p.Code == object.CodePodSecurity || p.Code == object.CodePolicyViolation {
+		w.Policy = p.Subject
+	}
+	return w
+}
+
+// Change is a write to a stored object that is not made.
+type Change struct {
+	Action string    `json:"action"` // a plan.Action
+	Object string    `json:"object"`
+	Source state.Key `json:"source"`
+}
+
+// IsEmpty reports whether nothing is deferred.
+func (d *Deferral) IsEmpty() bool { return len(d.Waivers)+len(d.Changes)+len(d.Rules) == 0 }
+
+// Accepted returns the values of a commit message's Trailer lines.
+func Accepted(message string) []string { return trailer.Values(Trailer, message) }
+
+// Accept returns the deferrals that are not accepted, and a note for each value that names none.
+func Accept(deferrals []Deferral, accepted []string) (rest []Deferral, notes []object.Problem) {
+	if slices.Contains(accepted, all) {
+		return nil, nil
+	}
+	isFound := map[string]bool{}
+	for _, d := range deferrals {
+		isFound[d.Object] = true
+		if !slices.Contains(accepted, d.Object) {
+			rest = append(rest, d)
+		}
+	}
+	for _, value := range accepted {
+		if !isFound[value] {
+			const text = "%s: %s in the commit message has no effect: write all, or an object from `mainstay plan`"
+			message := fmt.Sprintf(text, Trailer, object.Printable(object.Shorten(value)))
+			notes = append(notes, object.Problem{Code: object.CodeNoEffect, Message: message})
+		}
+	}
+	return rest, notes
+}
+
+// Describe returns a note for each deferral.
+func Describe(deferrals []Deferral) (notes []object.Problem) {
+	for _, d := range deferrals {
+		notes = append(notes, object.Problem{
+			Path:    d.Path,
+			Line:    d.Line,
+			Object:  d.Object,
+			Code:    object.CodeDeferred,
+			Message: "this version would " + strings.Join(d.effects(), ", and "),
+		})
+	}
+	return notes
+}
+
+// Notes is like Describe, but begins with a note that says how to accept the changes.
+func Notes(deferrals []Deferral) []object.Problem {
+	if len(deferrals) == 0 {
+		return nil
+	}
+	return append([]object.Problem{{Code: object.CodeDeferred, Message: Advice}}, Describe(deferrals)...)
+}
+
+// Advice introduces a list of deferrals.
+const Advice = `these objects keep their behavior from before the upgrade until you change them, ` +
+	`or commit the line "` + AcceptAll + `"`
+
+func (d *Deferral) effects() (effects []string) {
+	if len(d.Waivers) > 0 {
+		effects = append(effects, fmt.Sprintf("reject it with %s (see `mainstay lint`)", d.Waivers[0].Code))
+	}
+	var own []string
+	for _, c := range d.Changes {
+		if c.Object == d.Object {
+			own = append(own, c.Action+" it")
+		} else {
+			effects = append(effects, c.Action+" "+c.Object)
+		}
+	}
+	if len(own) > 1 { // a custom resource is deleted, and a built-in object is created
+		own = []string{"act on it instead of only storing it"}
+	}
+	effects = append(effects, own...)
+	for _, rule := range d.Rules {
+		effects = append(effects, rules[rule].effect)
+	}
+	return effects
+}

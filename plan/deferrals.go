@@ -1,0 +1,120 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// passiveKinds do nothing until another object uses them. Their creation is never deferred, because a later commit may
+// refer to them.
+var passiveKinds = []string{"Namespace", "ConfigMap", "Secret", "ServiceAccount", "CustomResourceDefinition"}
+
+// DeferChanges compares the active commit, as this version loads it, with what an older one has recorded. It adds each
+// difference to the deferral of its manifest. deferrals must have an entry for every manifest.
+func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, r state.Reader) []upgrade.Deferral {
+	known := map[string]*upgrade.Deferral{} // by object, and by place
+	placeOf := func(path string, line int) string { return fmt.Sprint(path, ":", line) }
+	for i := range deferrals {
+		d := &deferrals[i]
+		known[d.Object], known[placeOf(d.Path, d.Line)] = d, d
+	}
+	var withoutManifest []upgrade.Deferral
+	add := func(action Action, d *Desired) {
+		if isInventory(d.Kind) {
+			return
+		}
+		change := upgrade.Change{Action: string(action), Object: upgrade.Title(d.Object), Source: sourceKeyOf(d)}
+		if deferral := cmp.Or(known[change.Object], known[placeOf(d.Path, d.Line)]); deferral != nil {
+			deferral.Changes = append(deferral.Changes, change)
+			return
+		}
+		withoutManifest = append(withoutManifest, upgrade.Deferral{
+			Object:  change.Object,
+			Path:    d.Path,
+			Line:    d.Line,
+			Changes: []upgrade.Change{change},
+		})
+	}
+	for i, source := range SourcesOf(desired, r) {
+		switch d := &desired[i]; {
+		case source == nil && !slices.Contains(passiveKinds, d.Kind.Kind):
+			add(Create, d)
+		case source != nil && differsFromRecord(d, source, rules) && !hasPlainSecretValues(d):
+			add(Update, d)
+		}
+	}
+	isDeclared := sourceKeys(desired)
+	for source := range state.List[*object.Source](r, "") {
+		if isDeclared[state.KeyOf(source)] {
+			continue
+		}
+		if recorded, ok := recordedDesired(source, rules); ok {
+			add(Delete, &recorded)
+		}
+	}
+	return append(deferrals, withoutManifest...)
+}
+
+func differsFromRecord(d *Desired, source *object.Source, rules Rules) bool {
+	if bytes.Equal(d.Declared, source.Spec.Declared) {
+		return false
+	}
+	recorded, ok := recordedDesired(source, rules)
+	return ok && !apiequality.Semantic.DeepEqual(recorded.Object, d.Object)
+}
+
+// hasPlainSecretValues reports whether a deferral would miss a commit that changes the object's values.
+func hasPlainSecretValues(d *Desired) bool {
+	secret, ok := d.Object.(*corev1.Secret)
+	if !ok {
+		return false
+	}
+	for key := range secret.Data {
+		isKey := func(f object.EncryptedField) bool { return slices.Equal(f.Path, []string{"data", key}) }
+		if d.Generated[key] == "" && !slices.ContainsFunc(d.Encrypted, isKey) {
+			return true
+		}
+	}
+	return false
+}
+
+// KeepDeferred gives the objects with deferred changes their recorded declarations, and omits those that have none.
+func KeepDeferred(desired []Desired, deferrals []upgrade.Deferral, rules Rules, r state.Reader) []Desired {
+	if len(deferrals) == 0 {
+		return desired
+	}
+	isDeclared, isDeferred := sourceKeys(desired), map[state.Key]bool{}
+	var kept []Desired
+	for _, deferral := range deferrals {
+		for _, change := range deferral.Changes {
+			if isDeclared[change.Source] == (Action(change.Action) == Delete) {
+				continue // another file has added or removed the object since
+			}
+			isDeferred[change.Source] = true
+			source, ok := state.Get[*object.Source](r, change.Source)
+			if !ok {
+				continue
+			}
+			if recorded, ok := recordedDesired(source, rules); ok {
+				recorded.Path, recorded.Line = deferral.Path, deferral.Line
+				kept = append(kept, recorded)
+			}
+		}
+	}
+	return append(slices.DeleteFunc(desired, func(d Desired) bool { return isDeferred[sourceKeyOf(&d)] }), kept...)
+}
+
+// isUnchanged reports whether an object is declared as it was before.
+func (c *planner) isUnchanged(d *Desired) bool {
+	source, ok := state.Get[*object.Source](c.reader, sourceKeyOf(d))
+	return ok && bytes.Equal(source.Spec.Declared, d.Declared)
+}
