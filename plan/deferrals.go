@@ -28,11 +28,12 @@ func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, 
 		known[d.Object], known[placeOf(d.Path, d.Line)] = d, d
 	}
 	var withoutManifest []upgrade.Deferral
-	add := func(action Action, d *Desired) {
+	add := func(action Action, d *Desired, fields ...string) {
 		if isInventory(d.Kind) {
 			return
 		}
 		change := upgrade.Change{Action: string(action), Object: upgrade.Title(d.Object), Source: sourceKeyOf(d)}
+		change.Fields = object.FirstFew(fields)
 		if deferral := cmp.Or(known[change.Object], known[placeOf(d.Path, d.Line)]); deferral != nil {
 			deferral.Changes = append(deferral.Changes, change)
 			return
@@ -48,8 +49,10 @@ func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, 
 		switch d := &desired[i]; {
 		case source == nil && !slices.Contains(passiveKinds, d.Kind.Kind):
 			add(Create, d)
-		case source != nil && differsFromRecord(d, source, rules) && !hasPlainSecretValues(d):
-			add(Update, d)
+		case source != nil && !hasPlainSecretValues(d):
+			if fields, differs := compareWithRecord(d, source, rules); differs {
+				add(Update, d, fields...)
+			}
 		}
 	}
 	isDeclared := sourceKeys(desired)
@@ -64,12 +67,21 @@ func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, 
 	return append(deferrals, withoutManifest...)
 }
 
-func differsFromRecord(d *Desired, source *object.Source, rules Rules) bool {
+// compareWithRecord names no fields of an object with encrypted values, because a path may contain one.
+func compareWithRecord(d *Desired, source *object.Source, rules Rules) (fields []string, differs bool) {
 	if bytes.Equal(d.Declared, source.Spec.Declared) {
-		return false
+		return nil, false
 	}
 	recorded, ok := recordedDesired(source, rules)
-	return ok && !apiequality.Semantic.DeepEqual(recorded.Object, d.Object)
+	if !ok || apiequality.Semantic.DeepEqual(recorded.Object, d.Object) {
+		return nil, false
+	}
+	if len(d.Encrypted) == 0 && len(recorded.Encrypted) == 0 {
+		for _, change := range Diff(recorded.Object, d.Object) {
+			fields = append(fields, change.Path)
+		}
+	}
+	return fields, true
 }
 
 // hasPlainSecretValues reports whether a deferral would miss a commit that changes the object's values.

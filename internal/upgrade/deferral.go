@@ -4,6 +4,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,6 +54,7 @@ func WaiverFor(p object.Problem) Waiver {
 type Change struct {
 	Action string    `json:"action"` // a plan.Action
 	Object string    `json:"object"`
+	Fields string    `json:"fields,omitempty"` // the first few that an update changes
 	Source state.Key `json:"source"`
 }
 
@@ -117,7 +119,7 @@ func (d *Deferral) effects() (effects []string) {
 	var own []string
 	for _, c := range d.Changes {
 		if c.Object == d.Object {
-			own = append(own, c.Action+" it")
+			own = append(own, c.Action+" "+cmp.Or(c.Fields, "it"))
 		} else {
 			effects = append(effects, c.Action+" "+c.Object)
 		}

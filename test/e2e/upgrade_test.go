@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -161,4 +163,38 @@ func TestP17StoredObjectsOfLevel5ActOnlyWhenAccepted(t *testing.T) {
 	}
 	activate("accept\n\nAccept-Upgrade: all")
 	c.awaitOutput(t, []string{c.bin, "get", "secrets", "-n", "shop"}, "wiki-tls")
+}
+
+const internalGateway = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: internal}
+spec: {gatewayClassName: mainstay, listeners: [{name: http, protocol: HTTP, port: 80}]}
+`
+
+func TestP17InternalGatewayOfLevel6IsServedUntilAccepted(t *testing.T) {
+	t.Parallel()
+	f := prepareRelease(t, "f03c61f7")
+	f.startServer(t)
+	m := f.addNode(t)
+	f.deploy(t, map[string]string{"gateway.yaml": internalGateway})
+	f.upgradeServer(t)
+	f.converge(t, f.commit(t, "nothing", nil))
+	f.awaitOutput(t, []string{f.bin, "status"}, "Gateway default/internal", "gateway.mainstay.dev/public")
+	f.awaitOutput(t, []string{f.bin, "get", "gateways"}, "internal", "True")
+	connect := func() error {
+		conn, err := net.DialTimeout("tcp", net.JoinHostPort(m.host.IP.String(), "80"), time.Second)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+	m.eventually(t, "the router listens", connect)
+	f.converge(t, f.commit(t, "accept\n\nAccept-Upgrade: all", nil))
+	f.awaitOutput(t, []string{f.bin, "get", "gateways"}, "internal", "False")
+	m.eventually(t, "the port is closed", func() error {
+		if connect() == nil {
+			return errors.New("the router still listens")
+		}
+		return nil
+	})
 }

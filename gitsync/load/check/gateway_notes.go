@@ -32,6 +32,9 @@ func (c *checker) gatewayNotes(all []decode.Located) (notes []object.Problem) {
 				notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.controllerName", text, other))
 			}
 		case *gatewayv1.Gateway:
+			if !gateway.IsServed(o) {
+				continue // the decoder has a note on it
+			}
 			class := o.Spec.GatewayClassName
 			_, known := c.byIdentity[decode.Identity{Kind: "GatewayClass", Name: string(class)}]
 			if !known && class != object.DefaultIngressClass {

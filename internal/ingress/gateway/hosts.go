@@ -47,7 +47,7 @@ func ListenerKeys(gw *gatewayv1.Gateway) (keys []string) {
 func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes []*object.Route) (parts []ingress.Host) {
 	for _, gw := range gateways {
 		for i := range gw.Spec.Listeners {
-			if l := &gw.Spec.Listeners[i]; listenerName(l) == name {
+			if l := &gw.Spec.Listeners[i]; listenerName(l) == name && IsServed(gw) {
 				parts = append(parts, hostOf(objects, gw, l, name))
 			}
 		}
@@ -56,6 +56,9 @@ func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes [
 		var rules []ingress.Rule
 		served := map[int32]bool{} // ports that already got the rules through another listener
 		for _, parent := range Parents(objects, route) {
+			if parent.Gateway == nil || !IsServed(parent.Gateway) {
+				continue
+			}
 			for _, l := range parent.Listeners {
 				if !slices.Contains(l.Names, name) || listenerFor(parent.Gateway, l.Port, name) != l.Listener {
 					continue

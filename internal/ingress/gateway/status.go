@@ -137,6 +137,10 @@ func SetStatus(
 		status.AttachedRoutes = attached[l.Name]
 		c.setListener(objects, gw, l, &status.Conditions)
 	}
+	whyNoAddress := "no node is running an HTTP router"
+	if !IsServed(gw) {
+		addresses, whyNoAddress = nil, NotServed
+	}
 	const maxAddresses = 16 // the API's limit
 	gw.Status.Addresses = nil
 	for _, address := range addresses[:min(len(addresses), maxAddresses)] {
@@ -149,7 +153,7 @@ func SetStatus(
 	c.set(conditions, string(gatewayv1.GatewayConditionAccepted), string(gatewayv1.GatewayReasonAccepted), "")
 	reason, problem := gatewayv1.GatewayReasonProgrammed, ""
 	if len(addresses) == 0 {
-		reason, problem = gatewayv1.GatewayReasonAddressNotAssigned, "no node is running an HTTP router"
+		reason, problem = gatewayv1.GatewayReasonAddressNotAssigned, whyNoAddress
 	}
 	c.set(conditions, string(gatewayv1.GatewayConditionProgrammed), string(reason), problem)
 }

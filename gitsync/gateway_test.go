@@ -1,0 +1,52 @@
+package gitsync_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/hosts"
+)
+
+func TestInternalGatewayIsNotServed(t *testing.T) {
+	const manifests = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: %[1]s, annotations: {%[2]s}}
+spec: {listeners: [{name: http, protocol: HTTP, port: 80}], gatewayClassName: %[3]s}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: admin}
+spec: {parentRefs: [{name: %[1]s}], hostnames: [admin.example.com]}
+`
+	const ownAddress = "envoy, infrastructure: {annotations: {lbipam.cilium.io/ips: 192.0.2.11}}"
+	r := newRepo(t)
+	r.put("unrelated", "1")
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
+	for _, tc := range []struct {
+		name, annotations, spec string
+		isServed                bool
+	}{
+		{"web", "", "envoy, infrastructure: {labels: {team: a}}", true},
+		{"web", "", ownAddress, false},
+		{"web", "", "tailscale", false},
+		{"internal", "", "mainstay", false},
+		{"internal", gateway.PublicAnnotation + `: "true"`, ownAddress, true},
+	} {
+		r.write("gateway.yaml", fmt.Sprintf(manifests, tc.name, tc.annotations, tc.spec))
+		commit := r.commit("next")
+		view := c.awaitActive(commit)
+		isServed := len(hosts.DNSNames(view, time.Now())) > 0
+		hasNote := slices.ContainsFunc(revision(view, commit).Notes(), func(note object.Problem) bool {
+			return strings.Contains(note.Message, gateway.NotServed)
+		})
+		if isServed != tc.isServed || hasNote == isServed {
+			t.Errorf("%+v: served: %v, note: %v", tc, isServed, hasNote)
+		}
+	}
+}
