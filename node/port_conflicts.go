@@ -10,18 +10,29 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// portsInUse returns the port conflicts on this node. LoadBalancers and HTTP routers claim ports on all nodes. The
-// result maps each conflicting port to its other user: a local program, or a Pod with a hostPort. It returns nil if the
-// users cannot be determined.
+// portsInUse returns the port conflicts on this node. LoadBalancers and HTTP routers claim ports on all nodes, and Pods
+// on their own. The result maps each conflicting port to its other user: a local program, or a Pod with a hostPort. It
+// returns nil if the users cannot be determined.
 func (a *agent) portsInUse() map[string]string {
-	lbPorts := a.deps.routes.LoadBalancerPorts()
-	wanted := a.deps.routes.HTTPRouterPorts()
-	maps.Copy(wanted, lbPorts)
-	if len(wanted) == 0 || a.cfg.PortUsers == nil {
+	if a.cfg.PortUsers == nil || len(a.deps.hostIPs) == 0 {
 		return nil
 	}
 	nodeIP, err := netip.ParseAddr(a.deps.hostIPs[0])
 	if err != nil {
+		return nil
+	}
+	lbPorts := a.deps.routes.LoadBalancerPorts()
+	wanted := a.deps.routes.HTTPRouterPorts()
+	maps.Copy(wanted, lbPorts)
+	takenByPods := map[string]string{}
+	for port, pod := range a.podsByHostPort(nodeIP) {
+		if wanted[port] {
+			takenByPods[port] = "Pod " + pod.Namespace + "/" + pod.Name
+		} else if pod.Status.Phase == corev1.PodRunning { // a Pod that waits for its port says so itself
+			wanted[port] = true
+		}
+	}
+	if len(wanted) == 0 {
 		return nil
 	}
 	used, err := a.cfg.PortUsers(nodeIP, wanted)
@@ -29,19 +40,21 @@ func (a *agent) portsInUse() map[string]string {
 		a.cfg.Log.Debug("cannot list the ports in use", "err", err)
 		return nil
 	}
+	maps.Copy(used, takenByPods)
+	maps.DeleteFunc(used, func(port, user string) bool { return !lbPorts[port] && !object.IsPortConflict(user) })
+	return used
+}
+
+func (a *agent) podsByHostPort(nodeIP netip.Addr) map[string]*corev1.Pod {
+	pods := map[string]*corev1.Pod{}
 	for _, w := range a.allWorkers() {
-		pod := w.snapshot()
-		if pod == nil || object.PodFinished(pod) {
-			continue
-		}
-		for _, port := range hostPortsAt(pod, nodeIP) {
-			if wanted[port] {
-				used[port] = "Pod " + pod.Namespace + "/" + pod.Name
+		if pod := w.snapshot(); pod != nil && !object.PodFinished(pod) {
+			for _, port := range hostPortsAt(pod, nodeIP) {
+				pods[port] = pod
 			}
 		}
 	}
-	maps.DeleteFunc(used, func(port, user string) bool { return !lbPorts[port] && !object.IsPortConflict(user) })
-	return used
+	return pods
 }
 
 // hostPortsAt returns the host ports that a Pod binds at nodeIP.

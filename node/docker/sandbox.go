@@ -69,6 +69,9 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		if err := sm.engine.checkComposeStopped(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
+		if err := checkHostPortsFree(p); err != nil {
+			return runtime.Sandbox{}, err
+		}
 		if c, err = sm.replaceSandbox(ctx, p, c); err != nil {
 			return runtime.Sandbox{}, err
 		}
