@@ -137,7 +137,7 @@ func printCauses(w io.Writer, problems []object.Problem) {
 	index := map[string]int{}
 	for _, p := range problems {
 		cause := listIndex.ReplaceAllString(p.Field, "[]") + " " + withoutTemplate(p.Message)
-		if p.Subject != "" {
+		if p.Subject != "" && p.Code != object.CodePodSecurity { // a standard has many rules
 			cause = string(p.Code) + " " + p.Subject
 		}
 		if _, known := index[cause]; !known {

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/privilege"
 )
 
 // These texts replace encrypted values where a whole object is shown. They are valid as base64, and as names.
@@ -108,14 +109,14 @@ func KeepHidden(d *Desired, recorded []object.EncryptedField) {
 func WithoutEncryptedImages(images []string, desired []Desired) []string {
 	isHidden := map[string]bool{}
 	for i := range desired {
-		spec, specPath := podSpecOf(desired[i].Object)
+		spec, specPath := privilege.PodSpec(desired[i].Object)
 		if spec == nil {
 			continue
 		}
 		encrypted := treeOf(desired[i].Encrypted)
-		for at, c := range containersOf(spec, specPath) {
+		for at, c := range privilege.Containers(spec, specPath) {
 			hidden, seen := isHidden[c.Image]
-			isHidden[c.Image] = (hidden || !seen) && encrypted.at(at.to("image")...) != nil
+			isHidden[c.Image] = (hidden || !seen) && encrypted.at(at.To("image")...) != nil
 		}
 	}
 	return slices.DeleteFunc(images, func(image string) bool { return isHidden[image] })

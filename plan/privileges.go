@@ -7,10 +7,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
-	storagev1 "k8s.io/api/storage/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/privilege"
 )
 
 // maxPrivileges limits the privileges that are listed for one object. Finding each one's line parses the manifest.
@@ -49,10 +47,6 @@ func (r *Report) Privileges() (all []ObjectPrivilege) {
 // fieldPath leads to a field, like object.EncryptedField.Path.
 type fieldPath []string
 
-func (p fieldPath) to(steps ...string) fieldPath { return slices.Concat(p, steps) }
-
-func (p fieldPath) item(list string, i int) fieldPath { return p.to(list, strconv.Itoa(i)) }
-
 // String returns the path as problems show it.
 func (p fieldPath) String() string {
 	var at path
@@ -66,18 +60,9 @@ func (p fieldPath) String() string {
 	return at.text
 }
 
-// grant is a privilege that one version of an object has.
-type grant struct {
-	message string
-	value   string // identifies the grant together with message, but is never shown
-	broader string // the message of a grant that includes this one, or ""
-	field   fieldPath
-	quotes  fieldPath // another field that message quotes, or nil
-}
-
 // ciphertexts returns the digests of the encrypted fields that a grant depends on, or "" if there are none.
-func (g *grant) ciphertexts(encrypted *fieldTree) (digests string) {
-	for _, field := range []fieldPath{g.field, g.quotes} {
+func ciphertexts(g privilege.Grant, encrypted *fieldTree) (digests string) {
+	for _, field := range []privilege.Path{g.Field, g.Quotes} {
 		if t := encrypted.at(field...); t != nil && field != nil {
 			digests += string(marshal(t.nested()))
 		}
@@ -94,10 +79,10 @@ func (c *Change) privileges(described *ObjectChange) []Privilege {
 	gained := c.gainedGrants(described)
 	var out []Privilege
 	for _, g := range gained[:min(len(gained), maxPrivileges)] {
-		p := Privilege{Message: excerpt(g.message, 0), Field: excerpt(g.field.String(), 0)}
+		p := Privilege{Message: excerpt(g.Message, 0), Field: excerpt(fieldPath(g.Field).String(), 0)}
 		p.Path, p.Line = described.Path, described.Line
 		if c.desired != nil && c.desired.Position != nil && p.Field != "" {
-			p.Path, p.Line, _ = c.desired.Position(g.field.String())
+			p.Path, p.Line, _ = c.desired.Position(fieldPath(g.Field).String())
 		}
 		out = append(out, p)
 	}
@@ -108,7 +93,7 @@ func (c *Change) privileges(described *ObjectChange) []Privilege {
 	return out
 }
 
-func (c *Change) gainedGrants(described *ObjectChange) (gained []grant) {
+func (c *Change) gainedGrants(described *ObjectChange) (gained []privilege.Grant) {
 	if c.Kind.Group == "admissionregistration.k8s.io" {
 		return policyChange(described)
 	}
@@ -118,102 +103,63 @@ func (c *Change) gainedGrants(described *ObjectChange) (gained []grant) {
 	oldFields, newFields := c.encryption()
 	type identity struct{ message, value, ciphertexts string }
 	had := map[identity]bool{}
-	for _, g := range grantsOf(c.Before) {
-		had[identity{g.message, g.value, g.ciphertexts(oldFields)}] = true
+	for _, g := range privilege.Of(c.Before) {
+		had[identity{g.Message, g.Value, ciphertexts(g, oldFields)}] = true
 	}
 	encrypted := c.changedEncryptedField(oldFields)
-	for _, g := range grantsOf(c.After) {
-		id := identity{g.message, g.value, g.ciphertexts(newFields)}
+	for _, g := range privilege.Of(c.After) {
+		id := identity{g.Message, g.Value, ciphertexts(g, newFields)}
 		switch {
-		case had[id], had[identity{g.broader, g.value, id.ciphertexts}]:
+		case had[id], had[identity{g.Broader, g.Value, id.ciphertexts}]:
 		case id.ciphertexts != "":
-			encrypted = g.field
+			encrypted = g.Field
 		default:
 			had[id], gained = true, append(gained, g)
 		}
 	}
 	if encrypted != nil {
-		gained = append(gained, grant{message: encryptedGrant, field: encrypted})
+		gained = append(gained, privilege.Grant{Message: encryptedGrant, Field: encrypted})
 	}
 	return append(gained, c.loweredPodSecurity(oldFields, newFields)...)
 }
 
-func grantsOf(obj object.Object) []grant {
-	switch o := obj.(type) {
-	case nil:
-		return nil
-	case *corev1.Namespace:
-		return takeoverGrants(o)
-	case *corev1.PersistentVolume:
-		return volumeGrants(o)
-	case *storagev1.StorageClass:
-		return classGrants(o)
-	case *rbacv1.Role:
-		return ruleGrants(o.Rules)
-	case *rbacv1.ClusterRole:
-		return clusterRoleGrants(o)
-	case *rbacv1.RoleBinding:
-		return bindingGrants(o.RoleRef, o.Subjects)
-	case *rbacv1.ClusterRoleBinding:
-		return bindingGrants(o.RoleRef, o.Subjects)
-	}
-	return podGrants(obj)
-}
-
 // changedEncryptedField returns a new or changed encrypted field that may affect privileges, or nil.
-func (c *Change) changedEncryptedField(oldFields *fieldTree) fieldPath {
+func (c *Change) changedEncryptedField(oldFields *fieldTree) privilege.Path {
 	for _, f := range EncryptedFields(c.Source) {
-		if !oldFields.has(f) && decidesPrivileges(c.After, f.Path) {
+		if !oldFields.has(f) && privilege.DependsOn(c.After, f.Path) {
 			return f.Path
 		}
 	}
 	return nil
 }
 
-// decidesPrivileges reports whether a field may affect an object's grants.
-func decidesPrivileges(obj object.Object, field fieldPath) bool {
-	switch obj.(type) {
-	case *corev1.Namespace:
-		return slices.Contains(field, enforceLabel) || slices.Contains(field, object.AdoptAnnotation) ||
-			slices.Contains(field, object.DockerVolumesAnnotation)
-	case *corev1.PersistentVolume, *storagev1.StorageClass,
-		*rbacv1.Role, *rbacv1.ClusterRole, *rbacv1.RoleBinding, *rbacv1.ClusterRoleBinding:
-		return !slices.Contains(field, "annotations")
-	}
-	spec, _ := podSpecOf(obj)
-	return spec != nil && slices.ContainsFunc(field, isPrivilegedPodField)
-}
-
-// enforceLabel sets the Pod Security level of a namespace.
-const enforceLabel = "pod-security.kubernetes.io/enforce"
-
 // loweredPodSecurity returns a grant if a namespace's Pod Security level is lowered or removed.
-func (c *Change) loweredPodSecurity(oldFields, newFields *fieldTree) []grant {
-	field := fieldPath{"metadata", "labels", enforceLabel}
+func (c *Change) loweredPodSecurity(oldFields, newFields *fieldTree) []privilege.Grant {
+	field := privilege.Path{"metadata", "labels", privilege.EnforceLabel}
 	if _, ok := c.Before.(*corev1.Namespace); !ok || newFields.at(field...) != nil {
 		return nil
 	}
 	levels := []string{"baseline", "restricted"}
-	before, after := c.Before.GetLabels()[enforceLabel], c.After.GetLabels()[enforceLabel]
+	before, after := c.Before.GetLabels()[privilege.EnforceLabel], c.After.GetLabels()[privilege.EnforceLabel]
 	switch {
 	case oldFields.at(field...) != nil:
-		return []grant{{message: "Pod Security level may be lowered: it was encrypted", field: field}}
+		return []privilege.Grant{{Message: "Pod Security level may be lowered: it was encrypted", Field: field}}
 	case slices.Index(levels, after) >= slices.Index(levels, before):
 		return nil
 	case after == "":
-		return []grant{{message: "Pod Security level " + before + " is no longer enforced", field: field}}
+		return []privilege.Grant{{Message: "Pod Security level " + before + " is no longer enforced", Field: field}}
 	}
-	return []grant{{message: "Pod Security level is lowered from " + before + " to " + after, field: field}}
+	return []privilege.Grant{{Message: "Pod Security level is lowered from " + before + " to " + after, Field: field}}
 }
 
 // policyChange returns a grant if an admission policy or its binding is removed, or if its spec changes.
-func policyChange(c *ObjectChange) []grant {
+func policyChange(c *ObjectChange) []privilege.Grant {
 	changesSpec := func(f FieldChange) bool { return strings.HasPrefix(f.Path, "spec.") }
 	switch {
 	case c.Action == Delete:
-		return []grant{{message: "is removed, so its rules no longer apply"}}
+		return []privilege.Grant{{Message: "is removed, so its rules no longer apply"}}
 	case slices.ContainsFunc(c.Fields, changesSpec):
-		return []grant{{message: "is changed, and may allow more", field: fieldPath{"spec"}}}
+		return []privilege.Grant{{Message: "is changed, and may allow more", Field: privilege.Path{"spec"}}}
 	}
 	return nil
 }

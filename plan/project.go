@@ -2,8 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -39,26 +37,4 @@ func (c *planner) checkProjectNodes() {
 				fmt.Sprintf(text, cause, nodes, object.NodeAdvice(node)))
 		}
 	}
-}
-
-// takeoverGrants returns the access to Docker volumes that the Pods of a Compose project have.
-func takeoverGrants(namespace *corev1.Namespace) (grants []grant) {
-	annotations := fieldPath{"metadata", "annotations"}
-	adopts := namespace.Annotations[object.AdoptAnnotation] == "true"
-	if adopts {
-		grants = append(grants, grant{
-			message: "can use the anonymous volumes of Compose project " + namespace.Labels[object.ComposeProjectLabel],
-			field:   annotations.to(object.AdoptAnnotation),
-		})
-	}
-	volumes, _ := object.DockerVolumesOf(namespace) // validated
-	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
-		if volume := volumes[claim]; adopts || volume.External {
-			grants = append(grants, grant{
-				message: "can write to the Docker volume " + volume.Name,
-				field:   annotations.to(object.DockerVolumesAnnotation),
-			})
-		}
-	}
-	return grants
 }

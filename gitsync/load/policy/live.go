@@ -25,8 +25,7 @@ func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *d
 	d := decode.Located{Declaration: declared}
 	r := c.newRun(c.Recorded.mark(liveInputs(view, d.ID.Namespace)))
 	defer r.process.close()
-	r.add(d, r.podSecurity(d)...)
-	r.add(d, r.Minimum.nodeAccess(d)...)
+	r.add(d, r.security(d)...)
 	r.applyPolicies(ctx, []decode.Located{d})
 	return r.findings, r.err
 }

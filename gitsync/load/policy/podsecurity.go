@@ -81,6 +81,27 @@ func (s standard) origin() string {
 	return fmt.Sprintf("the namespace's %s label requests Pod Security level %s", s.mode, s.Level)
 }
 
+// subject identifies the level and its origin.
+func (s standard) subject() string {
+	switch s.mode {
+	case "":
+		return "--pod-security " + string(s.Level)
+	case modes[0]:
+		return string(s.Level)
+	}
+	return s.mode + " " + string(s.Level)
+}
+
+func (s standard) remark(v violation) Remark {
+	return Remark{
+		Code:    object.CodePodSecurity,
+		Subject: s.subject(),
+		Field:   v.field,
+		Message: v.advice + ": " + s.origin(),
+		IsNote:  s.mode != "" && s.mode != modes[0],
+	}
+}
+
 // standardsOf returns the standards of a namespace, the enforced ones first. It skips invalid labels.
 func (r *run) standardsOf(namespace string) (all []standard) {
 	if r.Minimum.appliesTo(namespace) {
@@ -127,12 +148,7 @@ func (r *run) podSecurity(d decode.Located) (remarks []Remark) {
 	}
 	for _, s := range r.standardsOf(d.ID.Namespace) {
 		for _, v := range find(d, s.LevelVersion) {
-			remarks = appendNew(remarks, seen, Remark{
-				Code:    object.CodePodSecurity,
-				Field:   v.field,
-				Message: v.advice + ": " + s.origin(),
-				IsNote:  s.mode != "" && s.mode != modes[0],
-			})
+			remarks = appendNew(remarks, seen, s.remark(v))
 		}
 	}
 	return remarks

@@ -61,8 +61,7 @@ func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Finding, error) {
 		return r.findings, r.err
 	}
 	for _, d := range t.Objects {
-		r.add(d, r.podSecurity(d)...)
-		r.add(d, r.Minimum.nodeAccess(d)...)
+		r.add(d, r.security(d)...)
 	}
 	if usable && !t.Invalid {
 		r.applyPolicies(ctx, t.Objects)

@@ -1,4 +1,4 @@
-package plan
+package privilege
 
 import (
 	"maps"
@@ -27,12 +27,12 @@ var sensitiveResources = []struct {
 var proxyVerbs = []string{"get", "create", "update", "patch", "delete"}
 
 // ruleGrants returns the access to sensitiveResources that a role's rules allow.
-func ruleGrants(rules []rbacv1.PolicyRule) (grants []grant) {
+func ruleGrants(rules []rbacv1.PolicyRule) (grants []Grant) {
 	for i, rule := range rules {
 		if !matchesAny(rule.APIGroups, "") {
 			continue
 		}
-		field := fieldPath{}.item("rules", i)
+		field := Path{}.Item("rules", i)
 		for _, r := range sensitiveResources {
 			_, subresource, _ := strings.Cut(r.name, "/")
 			if !matchesAny(rule.Resources, r.name, "*/"+subresource) || !matchesAny(rule.Verbs, r.verbs...) {
@@ -40,10 +40,10 @@ func ruleGrants(rules []rbacv1.PolicyRule) (grants []grant) {
 			}
 			all := "allows " + r.access
 			if len(rule.ResourceNames) == 0 {
-				grants = append(grants, grant{message: all, field: field})
+				grants = append(grants, Grant{Message: all, Field: field})
 			}
 			for _, name := range rule.ResourceNames {
-				grants = append(grants, grant{message: all + " named " + name, broader: all, field: field})
+				grants = append(grants, Grant{Message: all + " named " + name, Broader: all, Field: field})
 			}
 		}
 	}
@@ -56,12 +56,12 @@ func matchesAny(list []string, wanted ...string) bool {
 }
 
 // clusterRoleGrants also covers aggregation, by which a role gets the rules of others without listing them.
-func clusterRoleGrants(role *rbacv1.ClusterRole) (grants []grant) {
+func clusterRoleGrants(role *rbacv1.ClusterRole) (grants []Grant) {
 	if role.AggregationRule != nil {
 		for i, selector := range role.AggregationRule.ClusterRoleSelectors {
-			grants = append(grants, grant{
-				message: "gets the rules of the ClusterRoles that match " + metav1.FormatLabelSelector(&selector),
-				field:   fieldPath{"aggregationRule"}.item("clusterRoleSelectors", i),
+			grants = append(grants, Grant{
+				Message: "gets the rules of the ClusterRoles that match " + metav1.FormatLabelSelector(&selector),
+				Field:   Path{"aggregationRule"}.Item("clusterRoleSelectors", i),
 			})
 		}
 		return grants
@@ -71,20 +71,20 @@ func clusterRoleGrants(role *rbacv1.ClusterRole) (grants []grant) {
 	}
 	for _, label := range slices.Sorted(maps.Keys(role.Labels)) {
 		if _, target, ok := strings.Cut(label, "aggregate-to-"); ok {
-			field := fieldPath{"metadata", "labels", label}
-			grants = append(grants, grant{message: "adds its rules to the ClusterRole " + target, field: field})
+			field := Path{"metadata", "labels", label}
+			grants = append(grants, Grant{Message: "adds its rules to the ClusterRole " + target, Field: field})
 		}
 	}
 	return grants
 }
 
-func bindingGrants(role rbacv1.RoleRef, subjects []rbacv1.Subject) (grants []grant) {
+func bindingGrants(role rbacv1.RoleRef, subjects []rbacv1.Subject) (grants []Grant) {
 	for i, s := range subjects {
 		subject := s.Kind + " " + strings.TrimPrefix(s.Namespace+"/"+s.Name, "/")
-		grants = append(grants, grant{
-			message: "grants " + role.Kind + " " + role.Name + " to " + subject,
-			field:   fieldPath{}.item("subjects", i),
-			quotes:  fieldPath{"roleRef"},
+		grants = append(grants, Grant{
+			Message: "grants " + role.Kind + " " + role.Name + " to " + subject,
+			Field:   Path{}.Item("subjects", i),
+			Quotes:  Path{"roleRef"},
 		})
 	}
 	return grants

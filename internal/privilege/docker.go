@@ -1,0 +1,75 @@
+package privilege
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// isPrivilegedOption reports whether optionGrants looks at an annotation.
+func isPrivilegedOption(key string) bool {
+	_, option := object.SplitDockerOption(key)
+	return slices.Contains([]string{"devices", "deviceCgroupRules", "deviceRequests", "mounts"}, option)
+}
+
+// optionGrants returns the access to devices and shares that Docker options give. at is the path of the Pod's spec.
+func optionGrants(annotations map[string]string, spec *corev1.PodSpec, at Path) (grants []Grant) {
+	if !object.HasDockerOptions(annotations) {
+		return nil
+	}
+	for container, c := range Containers(spec, at) {
+		o, _ := object.ContainerOptionsOf(annotations, c.Name) // validation reports errors
+		add := func(class Class, option, what, value string) {
+			grants = append(grants, Grant{
+				Class:   class,
+				Message: "container " + c.Name + " can use " + what,
+				Value:   value,
+				Field:   at[:len(at)-1].To("metadata", "annotations", object.ContainerOptionKey(c.Name, option)),
+				Quotes:  container.To("name"),
+			})
+		}
+		for _, d := range o.Devices {
+			add(Host, "devices", "the host's device "+d.Host, d.Permissions)
+		}
+		for _, rule := range o.DeviceCgroupRules {
+			add(Host, "deviceCgroupRules", "the host's devices that match "+rule, "")
+		}
+		for _, r := range o.DeviceRequests {
+			add(Host, "deviceRequests", "the host's GPUs or other devices without reserving them", fmt.Sprint(r))
+		}
+		for _, target := range slices.Sorted(maps.Keys(o.Mounts)) {
+			share := o.Mounts[target].Share
+			if share != nil && share.Type != "tmpfs" { // the device is not shown: it may hold a password
+				add(Share, "mounts", "a share of type "+share.Type+" at "+target, share.Device+" "+share.SubPath)
+			}
+		}
+	}
+	return grants
+}
+
+// takeoverGrants returns the access to Docker volumes that the Pods of a Compose project have.
+func takeoverGrants(namespace *corev1.Namespace) (grants []Grant) {
+	annotations := Path{"metadata", "annotations"}
+	adopts := namespace.Annotations[object.AdoptAnnotation] == "true"
+	if adopts {
+		grants = append(grants, Grant{
+			Message: "can use the anonymous volumes of Compose project " + namespace.Labels[object.ComposeProjectLabel],
+			Field:   annotations.To(object.AdoptAnnotation),
+			Quotes:  Path{"metadata", "labels", object.ComposeProjectLabel},
+		})
+	}
+	volumes, _ := object.DockerVolumesOf(namespace) // validated
+	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
+		if volume := volumes[claim]; adopts || volume.External {
+			grants = append(grants, Grant{
+				Message: "can write to the Docker volume " + volume.Name,
+				Field:   annotations.To(object.DockerVolumesAnnotation),
+			})
+		}
+	}
+	return grants
+}
