@@ -24,7 +24,11 @@ import (
 
 // LoadDecrypted is like Load, but its objects have the real values of encrypted fields. Only activation may use it: the
 // author of a pull request or a plan could otherwise have any ciphertext decrypted.
-func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
+	return l.withinBudget(ctx, tree, l.loadDecrypted)
+}
+
+func (l *Loader) loadDecrypted(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
 	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
 	defer l.kustomize.Helm.Close()
 	d := l.newDecryption()

@@ -257,7 +257,10 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 		}
 		e.used = scope.Repository.Used()
 	}()
-	declared, err := p.expanderOf(e.object.ID).Expand(ctx, &scope, e.object)
+	ctx = chargedAt(ctx, e.object.Place("metadata.name"))
+	declared, err := metered(ctx, func(ctx context.Context) ([]*source.Application, error) {
+		return p.expanderOf(e.object.ID).Expand(ctx, &scope, e.object)
+	})
 	if e.problems, e.err = splitError(err); err != nil {
 		return e
 	}
@@ -273,7 +276,7 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 
 // build renders the units of an application.
 func (p *pass) build(ctx context.Context, app *application) error {
-	units, err := app.Build(ctx)
+	units, err := metered(ctx, app.Build)
 	if err != nil {
 		return err
 	}
@@ -288,6 +291,7 @@ func (p *pass) build(ctx context.Context, app *application) error {
 		hidden.WriteString(unit.Hidden)
 		keys.WriteString(unit.key)
 	}
+	refuseRecursion(ctx, app.Application)
 	if hidden.Len() > 0 {
 		app.Digest = encrypted.Digest(hidden.String()) + ":" + encrypted.Digest(keys.String())
 	}

@@ -1,6 +1,10 @@
 package load
 
-import "time"
+import (
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
+)
 
 var (
 	DecodeFile    = decodeFile
@@ -10,3 +14,6 @@ var (
 
 // WithRuleTime returns a Loader with another limit on the CPU time of CEL rules.
 func WithRuleTime(limit time.Duration) *Loader { return &Loader{ruleTime: limit} }
+
+// WithBudget returns a Loader with another budget.
+func WithBudget(budget limits.Budget) *Loader { return &Loader{budget: budget} }

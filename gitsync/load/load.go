@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
@@ -74,6 +75,7 @@ type Loader struct {
 	// Recorded must be set if the trees are made of recorded declarations, which hold decrypted values.
 	Recorded policy.RecordedFunc
 
+	budget                    limits.Budget // overrides the default in tests
 	ruleTime                  time.Duration // overrides celrules.MaxTime in tests
 	cache                     manifestCache
 	policyResults             policy.Cache
@@ -147,7 +149,11 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 // problem, too; a repository that is meant to be empty has to declare a Cluster in mainstay.yaml.
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
-func (l *Loader) Load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
+	return l.withinBudget(ctx, tree, l.load)
+}
+
+func (l *Loader) load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
 	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
 	defer l.kustomize.Helm.Close()
 	p, err := l.read(ctx, tree, nil)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -35,7 +34,6 @@ type pass struct {
 	credentials func(context.Context, indexed) map[string][]byte
 	slots       chan struct{} // holds a value for each unit that is being rendered
 	rendered    sync.Map      // this pass's manifests by cache key, including those with problems
-	bytes       atomic.Int64  // the size of all units' output
 
 	listing     *source.Listing
 	files       []*decode.Manifest // for each of listing.Files

@@ -26,11 +26,15 @@ func (p *pass) renderUnits(ctx context.Context, app source.ID, units []source.Un
 	errs := make([]error, len(units))
 	inParallel(len(units), cap(p.slots), func(i int) {
 		unit := units[i]
+		ctx := chargedAt(ctx, startOf(unit))
 		rendered[i] = renderedUnit{root: unit.Root(), key: unit.CacheKey()}
 		if p.decryption != nil {
 			rendered[i].Manifest, errs[i] = p.decryptUnit(ctx, unitID{app, i}, unit)
 		} else {
 			rendered[i].Manifest, errs[i] = p.manifestOf(ctx, unit)
+		}
+		if errs[i] == nil {
+			errs[i] = limits.Charge(ctx, referenceBytes*int64(1+rendered[i].Count()))
 		}
 	})
 	return rendered, cmp.Or(errs...)
@@ -52,9 +56,8 @@ func (p *pass) manifestOf(ctx context.Context, unit source.Unit) (*decode.Manife
 			p.cache.put(key, m)
 		}
 		m = withoutDoubtfulProblems(m)
-	}
-	if p.bytes.Add(int64(m.Size)) > limits.RenderedBytes {
-		return tooMuchOutput(unit), nil
+	} else if limits.Charge(ctx, int64(m.Size)) != nil { // the verdict must not depend on the cache
+		return nil, context.Cause(ctx)
 	}
 	if key == "" {
 		return m, nil
@@ -75,22 +78,18 @@ func (p *pass) render(
 			m, err = failedManifest([]object.Problem{problem}), nil
 		}
 	}()
-	switch {
-	case ctx.Err() != nil:
+	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
-	case p.bytes.Load() > limits.RenderedBytes:
-		return tooMuchOutput(unit), nil
 	}
 	var d decode.Decoder
-	var out source.Output
-	if err = unit.Read(ctx); err == nil {
-		out, err = unit.Render(ctx, &d.Problems, func(doc source.Document) {
+	out, err := metered(ctx, func(ctx context.Context) (source.Output, error) {
+		return renderCharged(ctx, unit, &d.Problems, func(doc source.Document) {
 			if edit != nil {
 				doc.Value = edit(doc)
 			}
 			d.Decode(doc)
 		})
-	}
+	})
 	problems, err := splitError(err)
 	out.Problems = append(out.Problems, problems...)
 	p.parsed.Add(1)
@@ -99,11 +98,6 @@ func (p *pass) render(
 
 func startOf(unit source.Unit) source.Place {
 	return source.Place{Path: unit.Root(), Position: yamltree.Start()}
-}
-
-func tooMuchOutput(unit source.Unit) *decode.Manifest {
-	const text = "with this, the charts and kustomizations render more than %d bytes"
-	return failedManifest([]object.Problem{startOf(unit).Problem(object.CodeLimitExceeded, text, limits.RenderedBytes)})
 }
 
 // withoutDoubtfulProblems turns the problems of a chart with hidden values into notes. These values may solve them.

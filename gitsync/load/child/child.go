@@ -10,9 +10,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 )
 
 // flag precedes the name of the job in the child's only argument. A program that does not call Serve rejects it.
@@ -42,6 +45,7 @@ type Process struct {
 	limited   io.LimitedReader
 	limits    Limits
 	cancelled atomic.Bool // the context passed to Start is done
+	stopMeter func()
 }
 
 // Start runs program as a child process. The program must call Serve with a job of the given name. The process is
@@ -54,7 +58,7 @@ func Start(ctx context.Context, program, job string, limits Limits) (*Process, e
 	cmd := exec.CommandContext(ctx, program, flag+job)
 	cmd.Env = []string{"GOMAXPROCS=1", fmt.Sprint("GOMEMLIMIT=", limits.Memory/2)} // inherits no credentials
 	cmd.SysProcAttr = sysProcAttr()
-	p := &Process{cmd: cmd, limits: limits}
+	p := &Process{cmd: cmd, limits: limits, stopMeter: func() {}}
 	cmd.Cancel = func() error {
 		p.cancelled.Store(true)
 		return cmd.Process.Kill()
@@ -64,6 +68,7 @@ func Start(ctx context.Context, program, job string, limits Limits) (*Process, e
 	if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {
 		return nil, fmt.Errorf("%w for %s: %w", ErrUnavailable, job, err)
 	}
+	p.ChargeTo(ctx)
 	p.to, p.limited = json.NewEncoder(stdin), io.LimitedReader{R: stdout, N: maxResponse}
 	p.from = json.NewDecoder(&p.limited)
 	var failure string
@@ -75,6 +80,22 @@ func Start(ctx context.Context, program, job string, limits Limits) (*Process, e
 		return nil, fmt.Errorf("%w for %s: %s", ErrUnavailable, job, failure)
 	}
 	return p, nil
+}
+
+// ChargeTo charges the process's further CPU time to the budget of ctx, instead of the one that Start was given.
+func (p *Process) ChargeTo(ctx context.Context) {
+	p.stopMeter()
+	p.stopMeter = limits.Meter(ctx, processClock(p.cmd.Process.Pid))
+}
+
+// MeterCaller charges the calling goroutine's CPU time like that of a child process, until that goroutine calls stop.
+func MeterCaller(ctx context.Context) (stop func()) {
+	runtime.LockOSThread()
+	stopMeter := limits.Meter(ctx, threadClock())
+	return func() {
+		stopMeter()
+		runtime.UnlockOSThread()
+	}
 }
 
 // Send passes a value to the job. The error is ErrLimitExceeded or ErrUnavailable; in either case the process has
@@ -113,6 +134,7 @@ func (p *Process) wasStopped(state *os.ProcessState) bool {
 
 // Close kills the process and waits for it. It may be called more than once.
 func (p *Process) Close() {
+	p.stopMeter()
 	_ = p.cmd.Process.Kill() // it may have exited already
 	_ = p.cmd.Wait()
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	Serve(map[string]Job{"allocate": allocate})
+	Serve(map[string]Job{"allocate": allocate, "spin": spin})
 	os.Exit(m.Run())
 }
 
@@ -34,10 +34,10 @@ func allocate(from *json.Decoder, to *json.Encoder) error {
 	return errors.Join(unix.MunmapPtr(at, size), to.Encode(size))
 }
 
-var limits = Limits{Time: time.Minute, Memory: 1 << 30}
+var ample = Limits{Time: time.Minute, Memory: 1 << 30}
 
 func start(t *testing.T) *Process {
-	p, err := Start(t.Context(), Self, "allocate", limits)
+	p, err := Start(t.Context(), Self, "allocate", ample)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func start(t *testing.T) *Process {
 }
 
 func TestMemoryLimitStopsOneLargeAllocation(t *testing.T) {
-	for size, want := range map[uint64]error{1 << 20: nil, 2 * limits.Memory: ErrLimitExceeded} {
+	for size, want := range map[uint64]error{1 << 20: nil, 2 * ample.Memory: ErrLimitExceeded} {
 		p := start(t)
 		if err := errors.Join(p.Send(size), p.Receive(new(int))); !errors.Is(err, want) {
 			t.Errorf("%d bytes: error %v, want %v", size, err, want)
@@ -67,7 +67,7 @@ func TestStoppedProcessIsUnavailable(t *testing.T) {
 }
 
 func TestUnknownJobIsUnavailable(t *testing.T) {
-	if _, err := Start(t.Context(), Self, "unknown", limits); !errors.Is(err, ErrUnavailable) {
+	if _, err := Start(t.Context(), Self, "unknown", ample); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v, want %v", err, ErrUnavailable)
 	}
 }

@@ -62,3 +62,24 @@ func lowerRlimit(resource int, limit uint64) error {
 func executable(program string) (string, error) { return program, nil }
 
 func sysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+// Linux derives the ID of a CPU clock from that of its process or thread, and these flags.
+const (
+	clockScheduler = 2
+	clockPerThread = 4
+)
+
+func processClock(pid int) func() time.Duration { return cpuClock(pid, clockScheduler) }
+
+// threadClock returns the clock of the calling thread. Any thread may read it.
+func threadClock() func() time.Duration {
+	return cpuClock(unix.Gettid(), clockScheduler|clockPerThread)
+}
+
+func cpuClock(id, flags int) func() time.Duration {
+	return func() time.Duration {
+		var used unix.Timespec
+		_ = unix.ClockGettime(int32(^id<<3|flags), &used) // it stays 0 if the process is gone
+		return time.Duration(used.Nano())
+	}
+}

@@ -38,3 +38,10 @@ func (l Limits) exitWhenExceeded() {
 		}
 	}
 }
+
+// CPU time is not charged to a budget here, where no server runs.
+func stoppedClock() time.Duration { return 0 }
+
+func processClock(int) func() time.Duration { return stoppedClock }
+
+func threadClock() func() time.Duration { return stoppedClock }

@@ -1,4 +1,4 @@
-// Package limits holds the limits that all stages of loading share.
+// Package limits holds the limits that all stages of loading share, and the budget of a load.
 package limits
 
 // These limits protect a server from trees that would take too much memory or time. They are far above what a
@@ -16,9 +16,9 @@ const (
 	LinkBytes    = 4096     // the target of a symbolic link: PATH_MAX
 	DirBytes     = 8 << 20  // a Git tree object: 20 000 names of 255 bytes are 5.6 MB
 
-	Applications  = 5_000     // Helm releases, Flux Kustomizations and Argo CD Applications
-	Rounds        = 64        // how often applications may lead to further ones, or to new values
-	RenderedBytes = 256 << 20 // the output of all charts and kustomizations together
+	Applications = 5_000 // Helm releases, Flux Kustomizations and Argo CD Applications
+	Rounds       = 64    // how often applications may lead to further ones, or to new values
+	ChartDepth   = 6     // releases of one chart that declare each other
 
 	// AliasGrowth is how many bytes a document may grow by when all aliases are expanded.
 	AliasGrowth = 1 << 20

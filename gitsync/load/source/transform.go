@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
@@ -39,6 +40,9 @@ func (t transformed) CacheKey() string {
 func (t transformed) Render(ctx context.Context, p *yamltree.Problems, emit func(Document)) (Output, error) {
 	var problems []object.Problem
 	out, err := t.Unit.Render(ctx, p, func(doc Document) {
+		if ctx.Err() != nil {
+			return
+		}
 		changed, found := t.change(doc)
 		if problems = append(problems, found...); changed.Value != nil && len(found) == 0 {
 			changed.File = transformedFile(doc, t.change)
@@ -46,7 +50,7 @@ func (t transformed) Render(ctx context.Context, p *yamltree.Problems, emit func
 		}
 	})
 	out.Problems = append(out.Problems, problems...)
-	return out, err
+	return out, cmp.Or(context.Cause(ctx), err)
 }
 
 // transformedFile returns a File that yields one document of doc.File, after the change.

@@ -269,3 +269,18 @@ func ListField(v *Value, field string) []*Value {
 	}
 	return nil
 }
+
+// Weight returns the bytes of all text in v, plus perValue for each value. Unlike Size, it follows edits. v may be nil.
+func (v *Value) Weight(perValue int) int64 {
+	if v == nil {
+		return 0
+	}
+	weight := int64(perValue + len(v.Text))
+	for _, key := range v.Keys {
+		weight += int64(len(key.Name))
+	}
+	for _, item := range v.Items {
+		weight += item.Weight(perValue)
+	}
+	return weight
+}

@@ -31,6 +31,8 @@ type generation struct {
 	scope  *source.Scope
 	object *source.Object
 	spec   setSpec
+	// charge pays for memory before it is taken. After an error, the load has ended.
+	charge func(bytes int64) error
 	// unmatched is about a selector that does not match this cluster. It counts only if the set yields nothing.
 	unmatched source.Problems
 
@@ -45,6 +47,7 @@ func (s Source) generate(
 	ctx context.Context, scope *source.Scope, o *source.Object,
 ) (apps []*source.Object, notes []source.Finding, err error) {
 	g := &generation{Source: s, scope: scope, object: o}
+	g.charge = func(bytes int64) error { return limits.Charge(ctx, overhead*bytes) }
 	r := o.ReadSpec(&g.spec)
 	r.NoEffect("an application that is no longer generated is deleted with its objects", "spec.syncPolicy")
 	r.NoEffect("all applications are updated together; order them with sync waves", "spec.strategy.rollingSync")
@@ -128,6 +131,9 @@ func (g *generation) patched(
 				"does not yield valid YAML: %s", problems.List[0].Message)}
 		}
 		if len(parsed) > 0 {
+			if err := g.charge(parsed[0].Weight(valueBytes)); err != nil {
+				return nil, err
+			}
 			patch := movedTo(parsed[0], text.Position)
 			if spec := patch.Get("spec"); spec.Get("project") != nil { // as in Argo CD, a patch cannot change it
 				spec.Remove("project")

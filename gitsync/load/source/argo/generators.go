@@ -81,6 +81,7 @@ func (g *generation) parametersOf(ctx context.Context, v *yamltree.Value, depth 
 	default:
 		r.Addf(object.CodeMissingField, "generator", "needs list, git, clusters, matrix or merge")
 	}
+	err = cmp.Or(context.Cause(ctx), err)
 	if err != nil {
 		return nil, err
 	}
@@ -129,8 +130,11 @@ func flatten(set parameters) labels.Set {
 	return flat
 }
 
-// inForm returns nested parameters in the form that the set's templates use.
+// inForm returns nested parameters in the form that the set's templates use, or none if the load has ended.
 func (g *generation) inForm(nested parameters) parameters {
+	if g.charge(parameterCost(0, nested)) != nil {
+		return parameters{}
+	}
 	if g.spec.GoTemplate {
 		return nested
 	}
@@ -230,6 +234,9 @@ func (g *generation) matrix(
 			return nil, err
 		}
 		for _, second := range seconds {
+			if err := g.charge(parameterCost(0, firsts[i])); err != nil {
+				return nil, err
+			}
 			sets = append(sets, overlaid(second, firsts[i]))
 		}
 	}
@@ -262,6 +269,9 @@ func (g *generation) merge(
 			case n == 0:
 				indexes[key], sets = len(sets), append(sets, set)
 			case exists:
+				if err := g.charge(parameterCost(0, sets[i])); err != nil {
+					return nil, err
+				}
 				sets[i] = overlaid(sets[i], set)
 			}
 		}

@@ -174,12 +174,15 @@ func (g *generation) pathParameters(prefix, dir, file string) parameters {
 	if g.spec.GoTemplate {
 		names["path"], names["segments"] = dir, segments
 		if prefix != "" {
-			return parameters{prefix: parameters{"path": names}}
+			return g.inForm(parameters{prefix: parameters{"path": names}})
 		}
-		return parameters{"path": names}
+		return g.inForm(parameters{"path": names})
 	}
 	key := strings.TrimPrefix(prefix+".path", ".")
 	set := g.inForm(parameters{key: names})
+	if g.charge(int64(len(segments)*len(key))) != nil {
+		return set
+	}
 	set[key] = dir
 	for i, segment := range segments {
 		set[fmt.Sprintf("%s[%d]", key, i)] = segment

@@ -64,6 +64,9 @@ var placeholder = regexp.MustCompile(`\{\{\s*([^{}]*?)\s*\}\}`)
 
 // render returns a copy of v for each set of parameters, with the templates in its strings and keys replaced.
 func (g *generation) render(ctx context.Context, v *yamltree.Value, sets []parameters) ([]*yamltree.Value, error) {
+	if err := g.charge(renderCost(v, sets)); err != nil {
+		return nil, err
+	}
 	rendered := make([]*yamltree.Value, len(sets))
 	if !g.spec.GoTemplate {
 		for i, set := range sets {
@@ -74,6 +77,11 @@ func (g *generation) render(ctx context.Context, v *yamltree.Value, sets []param
 	outputs, err := g.runTemplates(ctx, v, sets)
 	if err != nil {
 		return nil, err
+	}
+	for _, output := range outputs {
+		if err := g.charge(int64(len(output))); err != nil {
+			return nil, err
+		}
 	}
 	for i := range sets {
 		rendered[i] = mapStrings(v, func(text string) string {
@@ -89,7 +97,7 @@ func (g *generation) render(ctx context.Context, v *yamltree.Value, sets []param
 // replaceParameters leaves unknown parameters as they are, like Argo CD.
 func replaceParameters(text string, set parameters) string {
 	return placeholder.ReplaceAllStringFunc(text, func(found string) string {
-		if value, ok := set[strings.TrimSpace(found[2:len(found)-2])]; ok {
+		if value, ok := set[parameterName(found)]; ok {
 			return fmt.Sprint(value)
 		}
 		return found

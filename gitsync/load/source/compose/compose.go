@@ -11,11 +11,14 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -48,12 +51,21 @@ func (s *Source) Projects(ctx context.Context, scope *source.Scope, files []stri
 	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
 	settings := encrypted.Digest(string(cluster))
 	projects := make([]*Project, len(files))
+	var size atomic.Int64 // the loader charges it only when all projects have been rendered
 	var group errgroup.Group
 	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i, file := range files {
 		group.Go(func() (err error) {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			ctx := limits.At(ctx, limits.Place{Path: scope.Repository.DisplayPath(file), Line: 1, Column: 1})
+			defer child.MeterCaller(ctx)()
 			projects[i], err = s.project(ctx, scope, file, settings)
-			return err
+			if err != nil {
+				return err
+			}
+			return limits.Afford(ctx, size.Add(int64(projects[i].output.Size)))
 		})
 	}
 	if err := group.Wait(); err != nil {

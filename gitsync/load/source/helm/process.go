@@ -58,6 +58,7 @@ func (s *Source) render(ctx context.Context, program, key string, request *job.R
 	if err != nil {
 		return nil, err
 	}
+	p.ChargeTo(ctx) // another load may have started it
 	s.renders.Add(1)
 	start := time.Now()
 	stop := context.AfterFunc(ctx, p.kill)

@@ -194,6 +194,10 @@ func (u *unit) Render(ctx context.Context, p *yamltree.Problems, emit func(sourc
 	case errors.Is(err, child.ErrLimitExceeded):
 		const text = "the chart takes more than %s to render, or too much memory: look for a loop in its templates"
 		out.Problems = append(out.Problems, u.release.At.Problem(object.CodeLimitExceeded, text, MaxTime))
+		if u.release.Hidden == "" || u.scope.Decrypt != nil { // otherwise the hidden values may end the loop
+			at := limits.Place{Path: u.at.Path, Line: u.at.Line, Column: u.at.Column}
+			limits.Refuse(limits.At(ctx, at), text, MaxTime) // each further release would take as long
+		}
 		return out, nil
 	case err != nil:
 		return out, err
