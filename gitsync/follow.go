@@ -89,6 +89,8 @@ type follower struct {
 	failures     int             // number of consecutive failures
 	failingSince time.Time       // when the first of those failures occurred
 	loggedError  string          // the last error logged; "" after a success
+
+	cancelledLoads int // consecutive loads that a newer head has cancelled
 }
 
 func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logger) (*follower, error) {
@@ -210,6 +212,9 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 		return wait // heads that are superseded during the wait are skipped
 	}
 	if step, err := f.syncCommit(ctx, tip, since); err != nil {
+		if errors.Is(err, errSuperseded) {
+			return 0
+		}
 		if down, ok := errors.AsType[*fetch.HostError](err); ok {
 			return f.awaitHost(ctx, tip, down)
 		}
@@ -319,7 +324,7 @@ func (f *follower) withCommit(ctx context.Context, tip head, fn func(commit) err
 		if err = readErr; err == nil {
 			err = fn(c)
 		}
-		if err == nil || ctx.Err() != nil || isUnverifiable(err) || isHostError(err) {
+		if err == nil || ctx.Err() != nil || isUnverifiable(err) || isHostError(err) || errors.Is(err, errSuperseded) {
 			return err
 		}
 	}

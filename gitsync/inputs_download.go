@@ -91,6 +91,23 @@ func (d *downloader) start(ctx context.Context, request remote.Request, wake cha
 	return next
 }
 
+// hasDelivered reports whether the commit has needed downloads, and waits for none of them.
+func (d *downloader) hasDelivered() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, one := range d.downloads {
+		select {
+		case <-one.done:
+			if isHostError(one.err) {
+				return false
+			}
+		default:
+			return false
+		}
+	}
+	return len(d.downloads) > 0
+}
+
 func (d *download) isDue() bool {
 	select {
 	case <-d.done:

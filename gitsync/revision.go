@@ -298,6 +298,9 @@ func (f *follower) recordError(ctx context.Context, text string) error {
 			status.ErrorAt = timestamp(time.Now())
 		}
 		status.Error = sanitizeText(text)
+		if status.Waiting != nil && status.Waiting.Host == renderingHost {
+			status.Waiting = nil
+		}
 		setStatus(tx, cluster, status)
 		return nil
 	})

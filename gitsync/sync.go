@@ -98,7 +98,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 	var loaded loadedCommit
 	if err := f.withCommit(ctx, tip, func(c commit) error {
 		loaded = loadedCommit{commit: c, fetchedAt: time.Now(), fetcher: f.headInputs(ctx, tip)}
-		return f.loadManifests(ctx, &loaded)
+		return f.loadHead(ctx, &loaded)
 	}); err != nil {
 		var unreachable *unreachableError
 		if errors.As(err, &unreachable) {

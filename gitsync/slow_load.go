@@ -1,0 +1,109 @@
+package gitsync
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// slowLoad is when a load is reported, and may be cancelled. One that only waits for a host has ended by then.
+const slowLoad = downloadWait + time.Second
+
+// renderingHost is what a commit waits for during a slow load. Clients of all versions print it in a sentence.
+const renderingHost = "the leader"
+
+// loadPatience is how long a load is safe from a newer head. It grows with each cancelled load, so that a branch that
+// moves faster than it loads is still deployed.
+var loadPatience = backoff.Exponential{First: slowLoad, Max: time.Hour}
+
+var errSuperseded = errors.New("the branch has a newer head")
+
+// loadHead is loadManifests for the head. It returns errSuperseded if the branch moves during a slow load.
+func (f *follower) loadHead(ctx context.Context, c *loadedCommit) error {
+	loading, cancel := context.WithCancelCause(ctx)
+	tip, patience := c.head, loadPatience.Delay(f.cancelledLoads+1)
+	var observers sync.WaitGroup
+	observers.Go(func() {
+		if backoff.Sleep(loading, slowLoad) {
+			f.recordRendering(ctx, tip)
+		}
+	})
+	observers.Go(func() {
+		if backoff.Sleep(loading, patience) && f.awaitOtherHead(loading, tip) {
+			cancel(errSuperseded)
+		}
+	})
+	err := f.loadManifests(loading, c)
+	cancel(nil)
+	observers.Wait()
+	if errors.Is(context.Cause(loading), errSuperseded) {
+		f.cancelledLoads++
+		f.log.Info("load cancelled for a newer head", "commit", shortHash(tip.hash))
+		return errSuperseded
+	}
+	f.cancelledLoads = 0
+	return err
+}
+
+// awaitOtherHead reports whether the branch leaves tip before ctx is done.
+func (f *follower) awaitOtherHead(ctx context.Context, tip head) bool {
+	src, err := openRepository(f.Config) // the load uses the first handle
+	if err != nil {
+		return false
+	}
+	defer src.Close()
+	interval := f.pollInterval()
+	if f.isLocal() {
+		interval = min(interval, unwatchedPollInterval)
+	}
+	wasWoken := false
+	for ctx.Err() == nil {
+		now, err := src.head(ctx, tip.branch)
+		if err == nil && now.hash != tip.hash {
+			return true
+		}
+		select {
+		case <-f.wake:
+			wasWoken = true
+		case <-time.After(interval):
+		case <-ctx.Done():
+		}
+	}
+	if wasWoken { // run may need it, as for a finished download
+		wakeUp(f.wake)
+	}
+	return false
+}
+
+// recordRendering records that the head is being loaded, unless the status has a better reason for the delay.
+func (f *follower) recordRendering(ctx context.Context, tip head) {
+	hasInputs := f.downloader.hasDelivered()
+	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+		requireCluster(tx)
+		cluster := tables.Cluster(tx)
+		if cluster == nil || cluster.Status.Error != "" || tables.Level(tx) < object.RemoteLevel {
+			return nil
+		}
+		status := cluster.Status
+		if status.Waiting != nil && status.Waiting.Commit == tip.hash.String() && !hasInputs {
+			return nil
+		}
+		status.Waiting = &object.WaitingCommit{
+			Commit: tip.hash.String(),
+			Host:   renderingHost,
+			Reason: "rendering its manifests",
+			Since:  *timestamp(time.Now()),
+		}
+		setStatus(tx, cluster, status)
+		return nil
+	})
+	if err != nil {
+		f.log.Debug("record the rendering commit", "err", err)
+	}
+}
