@@ -29,6 +29,7 @@ func wantOnly(t *testing.T, lines []string, place, message string) {
 
 func TestLargeSetIsRefusedBeforeItTakesTheMemory(t *testing.T) {
 	long := strings.Repeat("x", 100_000)
+	wide := "[{? " + long + " : [" + numbered("%d,", 2000) + "]}]"
 	one := func(fields string) string { return "{list: {elements: [{" + fields + "}]}}" }
 	matrix := func(a, b string) string { return "{matrix: {generators: [" + a + ", " + b + "]}}" }
 	for name, tc := range map[string]struct {
@@ -40,7 +41,7 @@ func TestLargeSetIsRefusedBeforeItTakesTheMemory(t *testing.T) {
 		"large Go template":  {listOf("a", 1000), "{{.a}}" + long, true},
 		"repeated parameter": {one("a: " + long), strings.Repeat("{{a}}", 1000), false},
 		"shared parameter":   {matrix(one("a: "+long), listOf("b", 2000)), "{{.b}}", true},
-		"flattened key":      {one("? " + long + " : [" + numbered("%d,", 2000) + "]"), "a", false},
+		"flattened key":      {"{list: {elementsYaml: '" + wide + "'}}", "a", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			set := applicationSet(fmt.Sprintf("goTemplate: %t\n  generators: [%s]", tc.isGo, tc.generator), tc.name)
