@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -88,24 +89,56 @@ func (v *Vault) get(ctx context.Context, path string, query url.Values, data any
 	return decodeVault(resp, data)
 }
 
-func decodeVault(resp response, data any) error {
+// explainNotFound returns what a 404 means. Only two responses say that a secret is absent (P3): an empty list of
+// errors, and the metadata of a deleted version. A proxy, a wrong mount path and a wrong KV version cause others.
+func explainNotFound(resp response) error {
 	var body struct {
-		Data   json.RawMessage
-		Errors *[]string
+		Data     struct{ Metadata map[string]any }
+		Errors   []string
+		Warnings []string
 	}
 	isJSON := decodeJSON(resp.body, &body) == nil
-	// A 404 from a proxy, or for a wrong mount path, says nothing about the secret (P3). For a missing secret, Vault
-	// sends an empty list of errors. For a deleted version, it sends the metadata.
-	isAbsent := isJSON && (body.Errors != nil && len(*body.Errors) == 0 || body.Errors == nil && body.Data != nil)
+	isAboutVersion := func(warning string) bool { return strings.Contains(warning, "versioned K/V") }
 	switch {
-	case resp.code == http.StatusNotFound && isAbsent:
+	case slices.ContainsFunc(body.Warnings, isAboutVersion):
+		return errors.New("the path is invalid for KV version 2: set `version: v2` in the store, and check its path")
+	case isJSON && len(body.Errors) == 0 && (body.Errors != nil || body.Data.Metadata != nil):
 		return ErrNotFound
+	}
+	return errors.New(resp.err().Error() + ": check its server, path and version")
+}
+
+// confirmAbsent returns ErrNotFound unless the engine has KV version 1 and the store says 2. Such an engine takes
+// data/ for a directory, and responds as for a missing secret. Any token that may use a mount may look it up.
+func (v *Vault) confirmAbsent(ctx context.Context, mount string) error {
+	if !v.isVersioned() {
+		return ErrNotFound
+	}
+	var engine struct{ Options struct{ Version string } }
+	err := v.get(ctx, "sys/internal/ui/mounts/"+mount, nil, &engine)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return errors.New("the store has no such secrets engine: check its path")
+	case err != nil:
+		return fmt.Errorf("look up the KV version, because the secret was not found: %w", err)
+	case engine.Options.Version != "2":
+		return errors.New("the secrets engine has KV version 1: set `version: v1` in the store")
+	}
+	return ErrNotFound
+}
+
+func decodeVault(resp response, data any) error {
+	switch {
 	case resp.code == http.StatusNotFound:
-		return errors.New(resp.err().Error() + ": check its server, path and version")
+		return explainNotFound(resp)
 	case resp.code == http.StatusForbidden:
 		return errors.New(resp.err().Error() + ": check that the token is valid, and that its policy allows this path")
 	case resp.err() != nil:
 		return resp.err()
+	}
+	var body struct{ Data json.RawMessage }
+	if err := decodeJSON(resp.body, &body); err != nil {
+		return err
 	}
 	return decodeJSON(body.Data, data)
 }
@@ -171,6 +204,9 @@ func (v *Vault) read(ctx context.Context, ref object.RemoteRef) (any, error) {
 	if v.secrets[id] == nil {
 		mount, path := v.locate(ref.Key)
 		secret, err := v.readSecret(ctx, mount, path, ref.Version)
+		if errors.Is(err, ErrNotFound) {
+			return nil, v.confirmAbsent(ctx, mount)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -48,7 +48,7 @@ func (v *Vault) Find(ctx context.Context, query *object.RemoteFind) (map[string]
 		}
 	}
 	if len(found) == 0 {
-		return nil, ErrNotFound
+		return nil, v.confirmAbsent(ctx, v.mount())
 	}
 	return found, nil
 }

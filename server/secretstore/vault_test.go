@@ -108,6 +108,7 @@ func TestVaultErrors(t *testing.T) {
 		"rate limit":       {handler: respondWith(429, vaulttest.Leak), want: "429 Too Many Requests"},
 		"proxy's 404":      {handler: respondWith(404, vaulttest.Leak), want: "404 Not Found: check"},
 		"JSON proxy's 404": {handler: respondWith(404, `{}`), want: "404 Not Found: check"},
+		"404 without data": {handler: respondWith(404, `{"data": null}`), want: "404 Not Found: check"},
 		"not JSON":         {handler: respondWith(200, vaulttest.Leak), want: "not the expected JSON"},
 		"other JSON":       {handler: respondWith(200, `{"data": {}}`), want: "not the expected JSON"},
 		"too large":        {handler: respondWith(200, strings.Repeat(" ", MaxBytes+1)), want: "larger than 2 MiB"},
@@ -241,5 +242,23 @@ func TestVaultLogsInAgainOnlyAfterARevocation(t *testing.T) {
 	spec.Auth.AppRole.SecretRef.Name = "wrong"
 	if err := read("app/db"); fmt.Sprint(err) != "the login failed: the store responded with 400 Bad Request" {
 		t.Errorf("with a wrong secret ID, the error is %v", err)
+	}
+}
+
+func TestP3WrongKVVersionIsNotAMissingSecret(t *testing.T) {
+	url := serve(t, sampleVault())
+	for _, tc := range []struct{ mount, version, want string }{
+		{"secret", "v1", "set `version: v2`"},
+		{"kv", "v2", "set `version: v1`"},
+	} {
+		vault := newVault(t, object.VaultProvider{Server: url, Path: tc.mount, Version: tc.version})
+		_, valueErr := vault.Value(t.Context(), object.RemoteRef{Key: "app/db"})
+		_, valuesErr := vault.Values(t.Context(), object.RemoteRef{Key: "app/db"})
+		_, findErr := vault.Find(t.Context(), &object.RemoteFind{Path: "app"})
+		for _, err := range []error{valueErr, valuesErr, findErr} {
+			if errors.Is(err, ErrNotFound) || !strings.Contains(fmt.Sprint(err), tc.want) {
+				t.Errorf("%v: error is %v", tc, err)
+			}
+		}
 	}
 }

@@ -98,9 +98,26 @@ func (v *Vault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer v.mu.Unlock()
 	v.requests = append(v.requests, r.URL.String())
 	code, body := v.respond(r)
+	if body["errors"] == nil {
+		body = inEnvelope(body)
+	}
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body) // the client may be gone
 }
+
+// inEnvelope adds the fields that Vault sends in every response but an error, even if they are null.
+func inEnvelope(body fields) fields {
+	all := fields{
+		"request_id": Leak, "lease_id": "", "renewable": false, "lease_duration": 0,
+		"data": nil, "wrap_info": nil, "warnings": nil, "auth": nil,
+	}
+	maps.Copy(all, body)
+	return all
+}
+
+// invalidPath begins the warning of KV version 2 for a path that is none of its endpoints. See pathInvalid in
+// hashicorp/vault-plugin-secrets-kv.
+const invalidPath = "Invalid path for a versioned K/V secrets engine. "
 
 func failure(code int) (int, fields) { return code, fields{"errors": []string{Leak}} }
 
@@ -117,6 +134,10 @@ func (v *Vault) respond(r *http.Request) (int, fields) {
 		return v.login(r, path)
 	case token != Token && !time.Now().Before(v.tokens[token].expires), strings.HasSuffix(path, "/denied"):
 		return failure(http.StatusForbidden)
+	case path == "sys/internal/ui/mounts/secret":
+		return http.StatusOK, fields{"data": fields{"type": "kv", "path": "secret/", "options": fields{"version": "2"}}}
+	case path == "sys/internal/ui/mounts/kv":
+		return http.StatusOK, fields{"data": fields{"type": "kv", "path": "kv/", "options": nil}}
 	case path == "auth/token/lookup-self":
 		return http.StatusOK, fields{"data": fields{"id": token}}
 	case r.Method == http.MethodPost && path == "auth/token/renew-self":
@@ -126,6 +147,9 @@ func (v *Vault) respond(r *http.Request) (int, fields) {
 		if rest, ok := strings.CutPrefix(path, prefix); ok && r.Method == http.MethodGet {
 			return v.read(r, prefix, rest)
 		}
+	}
+	if strings.HasPrefix(path, "secret/") {
+		return http.StatusNotFound, fields{"warnings": []string{invalidPath + Leak}}
 	}
 	return failure(http.StatusNotFound)
 }
