@@ -214,7 +214,12 @@ func (s *server) openLog(identity *bootstrap.Server) (err error) {
 		ElectionTimeout: s.cfg.hooks.electionTimeout,
 	})
 	s.peers.Raft = s.raft
-	if err == nil && s.cfg.Key != nil {
+	switch {
+	case err != nil || s.cfg.Key == nil:
+	case identity.OldStoresErr != nil:
+		s.log.Warn("cannot encrypt a store that was reset: delete it if you do not need it, and restart the server",
+			"err", identity.OldStoresErr)
+	default:
 		s.log.Info("the data directory is encrypted", "recipients", s.cfg.Key.ShortRecipients())
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"io"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"net/http/cgi"
 	"net/http/httptest"
@@ -21,6 +22,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/archive"
+	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
@@ -231,4 +234,29 @@ func TestRotatedKeyOpensNothingAndChangesNothing(t *testing.T) {
 	s.configureKey(s.repo, old)
 	running, _ := s.startUp(t)
 	until(t, running, "the cluster is rebuilt", hasPlantedSecret)
+}
+
+func TestDataDirectoryWithAPlainOldStoreIsNotCalledEncrypted(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, map[string]string{"db.yaml": plantedManifest})
+	key, _ := newServerKey(t)
+	s.configureKey(s.repo, key)
+	claimsEncryption := func() bool {
+		var log lockedBuffer
+		cfg := s.config()
+		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		started, err := newServer(t.Context(), cfg, addressOnly{})
+		must(t, err)
+		started.raft.Close()
+		return strings.Contains(log.drain(), "the data directory is encrypted")
+	}
+	if !claimsEncryption() {
+		t.Error("a new data directory is not called encrypted")
+	}
+	old := filepath.Join(s.data, datadir.ResetDir, "old")
+	must(t, os.MkdirAll(old, 0o700))
+	must(t, os.MkdirAll(filepath.Join(old+archive.Suffix, "in-the-way"), 0o700))
+	if claimsEncryption() {
+		t.Error("the data directory is called encrypted")
+	}
 }

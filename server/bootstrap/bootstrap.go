@@ -46,6 +46,8 @@ type Server struct {
 	CA       *pki.CA        // the cluster's CA
 	Git      gitsync.Config // the repository that the cluster follows
 	HadNodes bool           // nodes may have joined the cluster before this process started
+
+	OldStoresErr error // why a store that was reset is not encrypted for the key
 }
 
 // Check rejects an obviously wrong --repo before anything is created. An existing cluster may start while its
@@ -98,6 +100,8 @@ func (cfg Config) Bootstrap(ctx context.Context) (*Server, error) {
 		CA:       ca,
 		Git:      gitConfig,
 		HadNodes: self.Joined || pkiStatErr == nil && !datadir.IsUninitialized(cfg.DataDir),
+
+		OldStoresErr: cfg.encryptOldStores(),
 	}, nil
 }
 

@@ -31,8 +31,10 @@ func (cfg Config) encryptDataDir(ca *pki.CA) error {
 	if err != nil {
 		return fmt.Errorf("encrypt the data directory: %w", err)
 	}
-	if err := archive.EncryptAll(filepath.Join(cfg.DataDir, datadir.ResetDir), cfg.Key); err != nil {
-		cfg.Log.Warn("cannot encrypt a store that was reset: delete it if you do not need it", "err", err)
-	}
 	return nil
+}
+
+// encryptOldStores archives the stores that were reset. A server does not need them, so it starts even if this fails.
+func (cfg Config) encryptOldStores() error {
+	return archive.EncryptAll(filepath.Join(cfg.DataDir, datadir.ResetDir), cfg.Key)
 }
