@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -12,7 +13,7 @@ import (
 
 // declaredFeatures returns the node's status.declaredFeatures, sorted.
 func declaredFeatures(cfg *Config) []string {
-	features := []string{object.FeatureDockerOptions, object.InPlaceImages, ingress.FeatureMiddlewares}
+	features := append(agentfeature.Supported(), object.InPlaceImages, ingress.FeatureMiddlewares)
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
 	}

@@ -50,3 +50,19 @@ func TestPodWithDockerOptionsIsScheduledOnceTheAgentIsUpgraded(t *testing.T) {
 		}
 	})
 }
+
+func TestLaterDockerOptionNeedsAnAgentThatKnowsIt(t *testing.T) {
+	later := func(p *corev1.Pod) { p.Annotations = map[string]string{object.PodOptionKey("later"): "true"} }
+	knowsIt := func(n *corev1.Node) { n.Status.DeclaredFeatures = []string{"DockerPodOption/later"} }
+	testSelectNode(t, map[string]nodeCase{
+		"one does": {have: cluster(aNode("a", upgraded), aNode("b", knowsIt)), pod: aPod("p", later), want: "b"},
+		"none does": {
+			have: cluster(aNode("a", upgraded)),
+			pod:  aPod("p", later),
+			why:  failureReasons{reasonOldAgent: 1},
+		},
+	})
+	if classKey(aPod("p", later)) == classKey(aPod("p", withDockerOption)) {
+		t.Error("Pods that need different features share a class")
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
 
+	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -47,8 +48,8 @@ func classKey(p *corev1.Pod) string {
 	if isBestEffort(p) { // see toleratesByQOS
 		qos = "B"
 	}
-	if object.HasDockerOptions(p.Annotations) {
-		qos = "D" + qos
+	for _, feature := range agentfeature.Required(p.Annotations) {
+		qos = feature + "," + qos
 	}
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
 		return qos
@@ -143,8 +144,10 @@ func (n *nodeInfo) filterTaintsAndAffinity(p *corev1.Pod, required nodeaffinity.
 	if !matchesNode(required, n.object) {
 		return reasonNodeAffinity
 	}
-	if object.HasDockerOptions(p.Annotations) && !object.HasFeature(n.object, object.FeatureDockerOptions) {
-		return reasonOldAgent
+	for _, feature := range agentfeature.Required(p.Annotations) {
+		if !object.HasFeature(n.object, feature) {
+			return reasonOldAgent
+		}
 	}
 	return ""
 }

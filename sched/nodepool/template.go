@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/admission"
@@ -53,7 +54,7 @@ func (pool *pool) expected() *object.ObservedMachine {
 	maps.Copy(allocatable, pool.Spec.Capacity)
 	return &object.ObservedMachine{
 		Allocatable: allocatable,
-		Features:    []string{object.FeatureDockerOptions, object.FeatureVolumeTasks},
+		Features:    append(agentfeature.Supported(), object.FeatureVolumeTasks),
 	}
 }
 
