@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -38,6 +40,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		return w.handleStartError(ctx, req, mountErr)
 	}
 	options, err := object.ContainerOptionsOf(req.pod.Annotations, req.container.Name)
+	err = cmp.Or(err, agentfeature.CheckOptions(req.pod.Annotations))
 	if err != nil {
 		return w.handleStartError(ctx, req, &runtime.ConfigError{Err: err})
 	}
@@ -60,6 +63,12 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		return nil, err
 	}
 	defer w.startLimiter.release()
+	for _, secret := range w.files.SecretsOf(req.pod) {
+		w.recorder.secrets.addSecret(req.pod, secret)
+	}
+	if config == nil { // the environment may be that of an earlier instance
+		w.recorder.secrets.addEnv(req.pod, req.container, env)
+	}
 	command, args := expandCommand(req.container, env)
 	env, hidden := splitHidden(env, options.HiddenEnv)
 	err = w.rt.StartContainer(ctx, req.sandbox, runtime.ContainerConfig{

@@ -181,3 +181,13 @@ func TestStopSecondsShortenTheGracePeriod(t *testing.T) {
 		}
 	})
 }
+
+func TestUnknownDockerOptionStartsNothing(t *testing.T) {
+	for _, key := range []string{object.PodOptionKey("later"), object.ContainerOptionKey("app", "later")} {
+		inCluster(t, func(c *cluster) {
+			c.server.bind(aPod("p", func(p *corev1.Pod) { p.Annotations = map[string]string{key: "true"} }))
+			c.advance(3 * time.Second)
+			c.wantStatus("uid-p", "Pending app#0:CreateContainerConfigError")
+		})
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 const (
@@ -57,6 +58,8 @@ type eventRecorder struct {
 	client *nodeproto.Client
 	log    *slog.Logger
 
+	secrets redactor
+
 	mu      sync.Mutex
 	seen    map[eventKey]*corev1.Event // guarded by mu
 	unsent  []eventKey                 // in arrival order; guarded by mu
@@ -88,7 +91,7 @@ func (r *eventRecorder) normal(pod *corev1.Pod, container, reason, message strin
 	})
 }
 
-// warning records an Event of type Warning. The message must hold nothing secret.
+// warning records an Event of type Warning.
 func (r *eventRecorder) warning(pod *corev1.Pod, container, reason, message string) {
 	r.record(podReference(pod, container), eventKey{
 		Object:  pod.UID,
@@ -151,6 +154,10 @@ func containerFieldPath(pod *corev1.Pod, container string) string {
 // budget of key.Object.
 func (r *eventRecorder) record(ref corev1.ObjectReference, key eventKey) {
 	key.Field = ref.FieldPath
+	hasOutput := object.EventWithoutOutput(key.Reason, key.Message) != key.Message
+	if !hasOutput {
+		key.Message = r.secrets.redact(key.Object, key.Message)
+	}
 	now := metav1.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,6 +20,7 @@ func (w *podWorker) syncStatus() {
 	}
 	s := podStatus(w.desired, o)
 	debug := w.sessions.AddToStatus(w.ref.UID, &o.LastStatus, &s)
+	w.redactStatus(&s)
 	w.recordStartDuration(&s)
 	snapshot := *w.desired.Pod
 	snapshot.Status = s
@@ -35,6 +36,7 @@ func (w *podWorker) syncStatus() {
 	}
 	if w.releasingHostPorts() {
 		s = unreadyStatus(w.desired, o)
+		w.redactStatus(&s)
 	}
 	if w.desired.Gone || !w.assigned || apiequality.Semantic.DeepEqual(o.LastStatus, s) {
 		return

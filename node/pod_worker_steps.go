@@ -61,7 +61,8 @@ func (w *podWorker) finishStep(s stepResult) {
 	if s.effect == nil { // otherwise the effect says when to try again
 		w.retryLater()
 	}
-	w.log.Debug("sync step failed", "action", s.action.Verb, "container", s.action.Container, "err", s.err)
+	w.log.Debug("sync step failed", "action", s.action.Verb, "container", s.action.Container,
+		"err", w.recorder.secrets.redact(w.ref.UID, s.err.Error()))
 }
 
 // retryLater delays the next step, with exponential back-off.
@@ -322,5 +323,9 @@ func (w *podWorker) newStartRequest(pod *corev1.Pod, c *corev1.Container, n int)
 
 // fetchConfig fetches the ConfigMaps and Secrets that the Pod's environment refers to.
 func (w *podWorker) fetchConfig(ctx context.Context) (nodeproto.ConfigResponse, error) {
-	return w.client.Config(ctx, nodeproto.ConfigRequest{Node: w.node, Pod: w.ref})
+	config, err := w.client.Config(ctx, nodeproto.ConfigRequest{Node: w.node, Pod: w.ref})
+	for i := range config.Secrets {
+		w.recorder.secrets.addSecret(w.snapshot(), &config.Secrets[i])
+	}
+	return config, err
 }

@@ -103,6 +103,7 @@ func (a *agent) removeWorker(w *podWorker) {
 	}
 	a.mu.Unlock()
 	a.deps.files.Remove(w.ref.UID)
+	a.deps.recorder.secrets.forget(w.ref.UID)
 	a.deps.checkpoint.forgetPods(func(uid types.UID) bool { return uid == w.ref.UID })
 	a.cfg.Log.Info("pod removed", "pod", w.ref.Namespace+"/"+w.ref.Name, "uid", w.ref.UID)
 	if w.desired.Gone {

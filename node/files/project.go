@@ -192,3 +192,14 @@ func (t *projection) addDownwardAPI(items []corev1.DownwardAPIVolumeFile) {
 		t.addFile(item.Path, item.Mode, []byte(value))
 	}
 }
+
+// SecretsOf returns the Secrets that a Pod mounts. The caller must not modify them.
+func (f *Follower) SecretsOf(p *corev1.Pod) (secrets []*corev1.Secret) {
+	objects, _ := f.mountedBy(p.UID)
+	for _, obj := range objects {
+		if secret, ok := obj.(*corev1.Secret); ok {
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
+}
