@@ -87,12 +87,15 @@ func (r *Result) HideValues(public Result) {
 	for _, p := range slices.Concat(public.Problems, public.Notes, public.Doubtful) {
 		known[p] = true
 	}
-	doubts := doubtsOf(public.Objects)
+	doubts, names := doubtsOf(public.Objects), publicNamesOf(public)
 	for i, p := range r.Problems {
 		d, isEncrypted := doubts.objects[p.Object]
 		isSecretData := isEncrypted && d.ID.Kind == "Secret" && strings.HasPrefix(p.Field, "data")
 		if !known[p] && !isSecretData && p.Message != encrypted.BinaryMessage && p.Code != object.CodeDecryptionFailed {
 			r.Problems[i].Subject, r.Problems[i].Message = "", hiddenMessage
+		}
+		if !known[p] {
+			r.Problems[i] = names.restrict(r.Problems[i])
 		}
 	}
 	r.Problems = slices.Compact(r.Problems)
@@ -100,6 +103,29 @@ func (r *Result) HideValues(public Result) {
 		_, isEncrypted := doubts.objects[p.Object]
 		return !known[p] && (isEncrypted || p.Code != object.CodeInvalidCertificate) // see certificateDetail
 	})
+}
+
+// publicNames holds the objects of a tree with placeholders, by title. Their names are known without a key.
+type publicNames map[string]bool
+
+func publicNamesOf(public Result) publicNames {
+	names := publicNames{"": true}
+	for _, d := range public.Objects {
+		names[d.Title()] = true
+	}
+	for _, p := range slices.Concat(public.Problems, public.Doubtful) {
+		names[p.Object] = true
+	}
+	return names
+}
+
+// restrict leaves only the position of a problem whose object got its name from a decrypted value.
+func (names publicNames) restrict(p object.Problem) object.Problem {
+	if !names[p.Object] {
+		p.Object, p.Field = "", ""
+		p.Subject, p.Message = "", hiddenMessage
+	}
+	return p
 }
 
 const hiddenMessage = "is rejected after decryption, and the reason may contain a secret: " +
