@@ -69,7 +69,7 @@ func (c *Change) write(tx *state.Txn, retained retentionCache, now time.Time) {
 		case retained.mustRetain(tx, c.Before):
 			tx.Update(object.Retain(c.outliving()))
 		default:
-			deleteObject(tx, c.Before, now)
+			deleteObject(tx, c.outliving(), now)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -51,7 +52,8 @@ func (h *Handler) serveDebug(w http.ResponseWriter, r *http.Request, key state.K
 			return err
 		}
 	}
-	result := auth.AuthzOf(r).RedactOutput(pod).(*corev1.Pod).DeepCopy()
+	visibility := auth.VisibilityOf(r, object.KindOf(pod))
+	result := visibility.Apply(pod).(*corev1.Pod).DeepCopy()
 	result.Spec.EphemeralContainers = append(result.Spec.EphemeralContainers, c)
 	getPod := auth.Access{Verb: "get", Resource: "pods", Namespace: pod.Namespace, Name: pod.Name}
 	if !h.Authz.Allowed(auth.CallerOf(r), getPod) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ type RequestAuthz struct {
 	policy       *rbac.Policy    // the policy under which decisions are known to hold
 	version      state.Version   // the store's version at the last check
 	expiry       *time.Timer     // nil if the credentials do not expire
-	secretAccess *Access         // the access that reveals Secret values to the caller; may be nil
+	secretAccess []Access        // the accesses that reveal Secret values to the caller
 	err          error           // why the request was canceled
 	audited      bool            // this request's denial has been written to the audit log
 }
@@ -75,8 +76,8 @@ func (ra *RequestAuthz) allowsSecretValues(access Access) bool {
 	defer ra.mu.Unlock()
 	allowed := ra.id.ServiceAccount && isSecret(access) && ra.decisions[access] &&
 		ra.policy.AllowsValues(ra.id.rbacUser(), access)
-	if allowed {
-		ra.secretAccess = &access
+	if allowed && !slices.Contains(ra.secretAccess, access) {
+		ra.secretAccess = append(ra.secretAccess, access)
 	}
 	return allowed
 }
@@ -149,8 +150,10 @@ func (ra *RequestAuthz) reauthorize() error {
 // changedDecision returns an error if a decision no longer holds. If the caller has only gained permissions, the error
 // is a 410, which makes the client relist. The caller holds ra.mu.
 func (ra *RequestAuthz) changedDecision() (err error) {
-	if ra.secretAccess != nil && !ra.policy.AllowsValues(ra.id.rbacUser(), *ra.secretAccess) {
-		return ra.permissionLostError()
+	for _, access := range ra.secretAccess {
+		if !ra.policy.AllowsValues(ra.id.rbacUser(), access) {
+			return ra.permissionLostError()
+		}
 	}
 	for access, wasAllowed := range ra.decisions {
 		switch allowed := isAllowed(ra.policy, ra.id, access); {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
+	"github.com/mainstay-cluster/mainstay/apiserver/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -30,6 +31,10 @@ type VisibilityFilter struct {
 	access     Access
 	authz      *RequestAuthz
 	Unredacted bool // the caller sees the values of a Secret, or the details of Revisions
+
+	// Sources must cover the objects that are passed to Apply. At first, it covers those of the newest snapshot.
+	Sources  conceal.Sources
+	Revealed bool // Apply has returned a value that is encrypted in Git, outside a Secret's data
 }
 
 // VisibilityOf returns the VisibilityFilter for a request on a Kubernetes path.
@@ -45,6 +50,7 @@ func VisibilityFor(r *http.Request, kind object.Kind, access Access) VisibilityF
 		access: access,
 		authz:  AuthzOf(r),
 	}
+	f.Sources.View = f.authz.authorizer.Store.View()
 	if kind.GroupKind() == object.KindFor[*object.Revision]().GroupKind() {
 		f.Unredacted = f.authz.Allows(ListEverything)
 	} else {
@@ -95,7 +101,25 @@ func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
 			return o.WithoutOldOutput()
 		}
 	}
-	return f.authz.RedactOutput(Redact(f.kind, obj))
+	return f.hideEncrypted(f.authz.RedactOutput(Redact(f.kind, obj)))
+}
+
+// hideEncrypted hides the values that are encrypted in Git, unless the caller could read them in a Secret of the
+// object's namespace. obj may be nil.
+func (f *VisibilityFilter) hideEncrypted(obj object.Object) object.Object {
+	if obj == nil {
+		return nil
+	}
+	hidden := f.Sources.Hide(f.kind, obj)
+	if hidden == obj || !CallerOf(f.r).ServiceAccount {
+		return hidden
+	}
+	secrets := Access{Verb: "get", Resource: "secrets", Namespace: obj.GetNamespace()}
+	if f.authz.Allows(secrets) && f.authz.allowsSecretValues(secrets) {
+		f.Revealed = true
+		return obj
+	}
+	return hidden
 }
 
 // covers reports whether a Secret is among those that the request was authorized for.

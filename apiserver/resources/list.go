@@ -79,6 +79,7 @@ func (h *Handler) get(w http.ResponseWriter, q readRequest, write objectWriter) 
 		return err
 	}
 	visibility := auth.VisibilityOf(q.r, q.kind)
+	visibility.Sources.View = view
 	obj := h.lookup(view, q)
 	if obj = visibility.Apply(obj); obj == nil {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
@@ -112,6 +113,10 @@ func (h *Handler) list(w http.ResponseWriter, q readRequest, l listResponse) err
 		return err
 	}
 	all, err := h.sourceOf(q.kind).list(versioned, l.namespace)
+	l.visibility.Sources.View = versioned.view
+	if err == nil && versioned.version != versioned.view.Version {
+		err = l.visibility.Sources.Include(q.r.Context(), h.Store, versioned.version)
+	}
 	if err != nil {
 		return h.expiredListError(versioned.version, after)
 	}

@@ -14,6 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
+	"github.com/mainstay-cluster/mainstay/apiserver/conceal"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -94,6 +96,7 @@ func (s *watcher) start(ctx context.Context) (feed, error) {
 		return nil, err
 	}
 	s.nextBookmark = view
+	s.visibility.Sources.View = view
 	s.out.Header().Set("Content-Type", "application/json")
 	s.out.Header().Set("Cache-Control", "no-cache, private")
 	s.out.WriteHeader(http.StatusOK)
@@ -171,7 +174,7 @@ func (s *watcher) sendChanges(ctx context.Context, feed feed, changes []change) 
 			return err
 		}
 		for _, c := range changes[:n] {
-			if err := s.sendChange(c); err != nil {
+			if err := s.sendChange(ctx, c); err != nil {
 				return err
 			}
 		}
@@ -194,6 +197,7 @@ func (s *watcher) sendChanges(ctx context.Context, feed feed, changes []change) 
 func (s *watcher) sendPeriodicBookmark() error {
 	past := s.nextBookmark
 	s.nextBookmark = s.handler.Store.View()
+	s.visibility.Sources = conceal.Sources{View: s.nextBookmark} // a quiet watch must not keep an old snapshot
 	if !s.opts.AllowWatchBookmarks {
 		return nil
 	}
@@ -203,7 +207,13 @@ func (s *watcher) sendPeriodicBookmark() error {
 	return s.flush()
 }
 
-func (s *watcher) sendChange(c change) error {
+func (s *watcher) sendChange(ctx context.Context, c change) error {
+	if s.kind.GroupVersionKind != catalog.LeaseKind.GroupVersionKind { // heartbeats are not in the store
+		// The change is in a feed, so the wait is short. A bookmark that becomes due must not drop it.
+		if err := s.visibility.Sources.Include(context.WithoutCancel(ctx), s.handler.Store, c.Version); err != nil {
+			return err
+		}
+	}
 	s.sent = c.Version
 	before, after := s.selectVisible(c.Old), s.selectVisible(c.New)
 	eventType, obj := watch.Modified, after

@@ -110,6 +110,9 @@ func (s *watcher) encodeChange(version state.Version, obj object.Object, deleted
 		}
 		return e.encodeObject(obj)
 	}
+	if s.visibility.Revealed {
+		return encode() // other watchers may not see the same values
+	}
 	if _, ok := s.source.(convertedSource); !ok {
 		return encode() // one version may stand for several changes
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const (
@@ -103,7 +104,8 @@ func (h *Handler) waitForNews(ctx context.Context, seen *overview.Viewer, rest t
 
 // viewerFor returns the cluster as the caller sees it now.
 func (h *Handler) viewerFor(r *http.Request, staleSince time.Time) *overview.Viewer {
-	v := &overview.Viewer{Permissions: permissionsOf(r), Now: time.Now(), View: h.Store.View()}
+	view := h.Store.View()
+	v := &overview.Viewer{Permissions: permissionsOf(r, view), Now: time.Now(), View: view}
 	v.Checks = h.Health.Current() // after View, so that no new object is Healthy only because it has not been checked
 	reports := healthapi.Handler{Replica: h.Replica, Monitor: h.Health}
 	v.Report, _ = reports.ReportOf(r, v.Checks, staleSince) // a user without a role gets a report without a state
@@ -111,7 +113,7 @@ func (h *Handler) viewerFor(r *http.Request, staleSince time.Time) *overview.Vie
 	return v
 }
 
-func permissionsOf(r *http.Request) overview.Permissions {
+func permissionsOf(r *http.Request, view *state.Snapshot) overview.Permissions {
 	authz, filters := auth.AuthzOf(r), map[string]*auth.VisibilityFilter{}
 	return overview.Permissions{
 		Allows: func(verb, group, resource, namespace string) bool {
@@ -120,6 +122,7 @@ func permissionsOf(r *http.Request) overview.Permissions {
 		Redact: func(kind object.Kind, obj object.Object) object.Object {
 			if filters[kind.Kind] == nil {
 				filters[kind.Kind] = new(auth.VisibilityFor(r, kind, accessToList(kind, "")))
+				filters[kind.Kind].Sources.View = view
 			}
 			return filters[kind.Kind].Apply(obj)
 		},

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -174,6 +175,7 @@ func (r *cronJobSync) tryCreateJob(job *batchv1.Job, due time.Time) bool {
 		r.recordReplaced(active, due)
 		r.deleteJobs(active)
 	}
+	podcontrol.InheritEncrypted(r.tx, job)
 	r.tx.Create(job)
 	r.emitEvent(corev1.EventTypeNormal, "SuccessfulCreate", "Created job "+job.Name)
 	return true

@@ -100,6 +100,7 @@ func (r *deploymentSync) createNewReplicaSet() {
 	rs.Spec.Replicas = &n
 	r.setNewReplicaSetAnnotations(rs)
 	setReplicasAnnotations(rs, r.desired(), r.maxSurge())
+	podcontrol.InheritEncrypted(r.tx, rs)
 	r.tx.Create(rs)
 	r.loadReplicaSets()
 	if adopted := int32(len(running)); n > adopted { // the Event counts only the Pods that are added

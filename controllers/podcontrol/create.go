@@ -13,5 +13,6 @@ import (
 func Create(tx *state.Txn, pod *corev1.Pod) {
 	admission.AdmitPod(tx, pod)
 	admission.ApplyRecommendation(tx, pod)
+	InheritEncrypted(tx, pod)
 	tx.Create(pod)
 }

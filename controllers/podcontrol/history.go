@@ -52,6 +52,7 @@ func RecordTemplate(tx *state.Txn, workload object.Object, collisions *int32) (*
 	newest := h.revisionWith(data)
 	if newest == nil {
 		newest = h.newRevision(data)
+		InheritEncrypted(tx, newest)
 		tx.Create(h.withHashLabel(newest))
 	} else if last := h.Revisions[len(h.Revisions)-1]; newest != last { // a rollback
 		renumbered := newest.DeepCopy()

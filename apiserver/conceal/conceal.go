@@ -1,0 +1,124 @@
+// Package conceal hides the values that are encrypted in Git, in objects of every kind and in the copies that
+// controllers make of them. Package auth decides from whom. Start at Sources.Hide.
+package conceal
+
+import (
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// maxOwners is the longest chain of controllers above an object: a Job and its CronJob.
+const maxOwners = 2
+
+// Hide returns a copy of obj without the values that are encrypted in Git, or obj itself if it has none.
+func (s *Sources) Hide(kind object.Kind, obj object.Object) object.Object {
+	paths := s.pathsOf(kind, obj)
+	origin, copies := s.originOf(obj)
+	var values []string
+	if origin != nil {
+		values = textsAt(origin, s.pathsOf(object.KindOf(origin), origin))
+	}
+	if len(paths) == 0 && len(values) == 0 {
+		return obj
+	}
+	values = append(values, textsAt(obj, paths)...)
+	hidden := hideFields(obj, paths)
+	return hideCopies(hidden, append(copies, []string{"status"}), values)
+}
+
+// pathsOf returns the fields of obj that are encrypted in its declaration, or in that of its controller.
+func (s *Sources) pathsOf(kind object.Kind, obj object.Object) (paths [][]string) {
+	if _, isSource := obj.(*object.Source); isSource {
+		return nil // its annotation describes another object
+	}
+	fields := s.fieldsOf(kind, obj)
+	child := obj
+	for range maxOwners {
+		ref := metav1.GetControllerOfNoCopy(child)
+		if ref == nil {
+			break
+		}
+		child = s.find(ref.APIVersion, ref.Kind, state.Key{Namespace: obj.GetNamespace(), Name: ref.Name})
+		if child == nil {
+			break
+		}
+		fields = append(fields, s.fieldsOf(object.KindOf(child), child)...)
+	}
+	for _, f := range fields {
+		if !isExempt(kind, f.Path) {
+			paths = append(paths, relocate(kind, obj, f.Path))
+		}
+	}
+	return paths
+}
+
+// isExempt reports whether a field is a Secret's data, which is hidden in its own way, or the name of a container,
+// which clients need in order to ask for a log.
+func isExempt(kind object.Kind, path []string) bool {
+	n := len(path)
+	if n == 0 || kind.Redact != nil && path[0] == "data" {
+		return true
+	}
+	return n > 3 && path[n-1] == "name" && (path[n-3] == "containers" || path[n-3] == "initContainers")
+}
+
+// relocate returns where obj has a field of its controller's template.
+func relocate(kind object.Kind, obj object.Object, path []string) []string {
+	_, isPod := obj.(*corev1.Pod)
+	_, isRevision := obj.(*appsv1.ControllerRevision)
+	if isPod || kind.Workload != nil && !strings.HasPrefix(kind.Workload.PodSpec, "spec.jobTemplate.") {
+		path = trimPrefix(path, "spec", "jobTemplate")
+	}
+	switch {
+	case isPod:
+		return trimPrefix(path, "spec", "template")
+	case isRevision && path[0] == "spec":
+		return slices.Concat([]string{"data"}, path)
+	}
+	return path
+}
+
+func trimPrefix(path []string, prefix ...string) []string {
+	if len(path) > len(prefix) && slices.Equal(path[:len(prefix)], prefix) {
+		return path[len(prefix):]
+	}
+	return path
+}
+
+// originOf returns another object whose values obj may repeat, or nil, and the fields in which it may do so.
+func (s *Sources) originOf(obj object.Object) (origin object.Object, copies [][]string) {
+	subject := func(ref corev1.ObjectReference) object.Object {
+		return s.find(ref.APIVersion, ref.Kind, state.Key{Namespace: ref.Namespace, Name: ref.Name})
+	}
+	switch o := obj.(type) {
+	case *corev1.Event:
+		return subject(o.InvolvedObject), [][]string{{"message"}}
+	case *eventsv1.Event:
+		return subject(o.Regarding), [][]string{{"note"}}
+	case *corev1.PersistentVolume:
+		class := s.find("storage.k8s.io/v1", "StorageClass", state.Key{Name: o.Spec.StorageClassName})
+		return class, [][]string{{"spec"}}
+	}
+	return nil, nil
+}
+
+// find returns nil if there is no such object.
+func (s *Sources) find(apiVersion, kindName string, key state.Key) object.Object {
+	kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(apiVersion, kindName))
+	if !ok {
+		return nil
+	}
+	if obj, ok := state.GetKind(s.View, kind, key); ok {
+		return obj
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package conceal
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const (
+	// hiddenValue is the text that dry runs show too. It is valid as base64, and as a name.
+	hiddenValue = "redacted"
+	// minCopyBytes is the length from which copies of a value are searched for. Shorter ones match other words.
+	minCopyBytes = 6
+)
+
+func treeOf(obj object.Object) (tree any) {
+	text, err := json.Marshal(obj)
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err != nil || decoder.Decode(&tree) != nil {
+		panic(fmt.Sprintf("conceal: a stored %T is not JSON", obj))
+	}
+	return tree
+}
+
+// mapLeaves replaces each text, number and boolean at or below a path.
+func mapLeaves(node any, path []string, replace func(any) any) any {
+	rest := path[min(1, len(path)):]
+	switch node := node.(type) {
+	case nil:
+	case map[string]any:
+		for key, child := range node {
+			if len(path) == 0 || path[0] == key {
+				node[key] = mapLeaves(child, rest, replace)
+			}
+		}
+	case []any:
+		for i, child := range node {
+			if len(path) == 0 || path[0] == strconv.Itoa(i) {
+				node[i] = mapLeaves(child, rest, replace)
+			}
+		}
+	default:
+		if len(path) == 0 {
+			return replace(node)
+		}
+	}
+	return node
+}
+
+// rewrite returns a copy of obj in which the values at the paths are replaced. It skips the paths at which the new
+// value does not fit the field's type.
+func rewrite(obj object.Object, paths [][]string, replace func(any) any) object.Object {
+	if len(paths) == 0 {
+		return obj
+	}
+	tree := treeOf(obj)
+	for _, path := range paths {
+		mapLeaves(tree, path, replace)
+	}
+	rewritten := reflect.New(reflect.TypeOf(obj).Elem()).Interface().(object.Object)
+	if custom, ok := obj.(*object.Custom); ok {
+		rewritten = &object.Custom{Resource: custom.Resource}
+	}
+	text, _ := json.Marshal(tree) // it was decoded from JSON
+	switch {
+	case json.Unmarshal(text, rewritten) == nil:
+		return rewritten
+	case len(paths) == 1:
+		return obj
+	}
+	half := len(paths) / 2
+	return rewrite(rewrite(obj, paths[:half], replace), paths[half:], replace)
+}
+
+// hideFields hides the fields that can hold text. The others, such as replicas, are settings that clients calculate
+// with.
+func hideFields(obj object.Object, paths [][]string) object.Object {
+	slices.SortFunc(paths, slices.Compare)
+	return rewrite(obj, slices.CompactFunc(paths, slices.Equal), func(any) any { return hiddenValue })
+}
+
+// textsAt returns the texts at the paths that are long enough to be searched for.
+func textsAt(obj object.Object, paths [][]string) (texts []string) {
+	if len(paths) == 0 {
+		return nil
+	}
+	tree := treeOf(obj)
+	for _, path := range paths {
+		mapLeaves(tree, path, func(value any) any {
+			text, _ := value.(string)
+			if len(text) >= minCopyBytes {
+				texts = append(texts, text)
+			}
+			return value
+		})
+	}
+	return texts
+}
+
+// hideCopies removes values from all texts below the paths. It keeps a value that is part of the object's name,
+// because the gap would give it away.
+func hideCopies(obj object.Object, paths [][]string, values []string) object.Object {
+	slices.SortFunc(values, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest match first
+	var pairs []string
+	for _, value := range values {
+		if !strings.Contains(obj.GetName(), value) {
+			pairs = append(pairs, value, hiddenValue)
+		}
+	}
+	replacer := strings.NewReplacer(pairs...)
+	return rewrite(obj, paths, func(value any) any {
+		if text, ok := value.(string); ok {
+			return replacer.Replace(text)
+		}
+		return value
+	})
+}

@@ -1,0 +1,44 @@
+package podcontrol
+
+import (
+	"maps"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// InheritEncrypted records in a new object which fields of its controller are encrypted in Git. The API hides the
+// copies of these fields, also after the controller has changed or is gone.
+func InheritEncrypted(r state.Reader, child object.Object) {
+	record := encryptedInController(r, child)
+	if record == "" {
+		return
+	}
+	annotations := map[string]string{}
+	maps.Copy(annotations, child.GetAnnotations())
+	annotations[object.EncryptedAnnotation] = record
+	child.SetAnnotations(annotations)
+}
+
+func encryptedInController(r state.Reader, child object.Object) string {
+	ref := metav1.GetControllerOfNoCopy(child)
+	if ref == nil {
+		return ""
+	}
+	kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind))
+	if !ok {
+		return ""
+	}
+	key := state.Key{Namespace: child.GetNamespace(), Name: object.SourceName(kind, ref.Name)}
+	if source, ok := state.Get[*object.Source](r, key); ok {
+		return source.Annotations[object.EncryptedAnnotation]
+	}
+	key.Name = ref.Name
+	if owner, ok := state.GetKind(r, kind, key); ok {
+		return owner.GetAnnotations()[object.EncryptedAnnotation]
+	}
+	return ""
+}
