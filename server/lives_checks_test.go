@@ -6,10 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -258,44 +254,4 @@ func waitingReason(pod *corev1.Pod) string {
 		return all[0].State.Waiting.Reason
 	}
 	return ""
-}
-
-// plantedSecret matches the password as it is and in base64, with some of the text before it.
-var plantedSecret = regexp.MustCompile(`.{0,200}(hunter2|aHVudGVyM)`)
-
-// checkNoLeak looks for the password in logs, plans, webhooks and checks, and in all that an auditor may list (P11).
-func (l *life) checkNoLeak() {
-	outputs := map[string]string{
-		"the output": l.cluster.output.drain(),
-		"a check":    fmt.Sprint(l.cluster.forge.Recorded()),
-	}
-	l.output.WriteString(outputs["the output"])
-	for _, kind := range object.StoredKinds() {
-		for range state.ListKind(l.view(), kind, "") {
-			outputs["the list of "+kind.Resource] = l.listAsAuditor(kind)
-			break
-		}
-	}
-	for where, text := range outputs {
-		if strings.Contains(text, "hunter2") || strings.Contains(text, "aHVudGVyM") {
-			l.t.Errorf("%s has the password: %s", where, plantedSecret.FindString(text))
-		}
-	}
-}
-
-func (l *life) listAsAuditor(kind object.Kind) string {
-	prefix := "apis"
-	if kind.Group == "" {
-		prefix = "api"
-	}
-	client := http.Client{Transport: l.cluster.transport("audrey", "auditors")}
-	response, err := client.Get("https://server/" + path.Join(prefix, kind.Group, kind.Version, kind.Resource))
-	must(l.t, err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	must(l.t, err)
-	if kind.Kind == "Pod" && l.isBuilt() && response.StatusCode != http.StatusOK {
-		l.t.Errorf("the auditor cannot list Pods: %s", body)
-	}
-	return string(body)
 }

@@ -78,7 +78,7 @@ func newLifeCluster(t *testing.T, repo string, key *lifeKey) *lifeCluster {
 	}
 	for _, name := range lifeNodes {
 		engine := runtimetest.NewFake("app:1")
-		for _, tag := range []string{"2", "3", tagCrash, tagUnready} {
+		for _, tag := range []string{"2", "3", tagCrash, tagUnready, tagRefused} {
 			engine.SetRegistry("app:"+tag, nil)
 		}
 		engine.OnExec(probeResult)
@@ -106,6 +106,9 @@ func probeResult(c runtime.Container, _ []string) (exitCode int, output []byte, 
 }
 
 func behaviourOf(c runtime.ContainerConfig) runtimetest.Behaviour {
+	if c.Container.Image == "app:"+tagRefused {
+		return runtimetest.Behaviour{StartErr: errors.New(connectError(c.Env))}
+	}
 	isJob := c.Container.Name == "job"
 	if c.Container.Image == "app:"+tagCrash || isJob && isBrokenImage(c.Container.Image) {
 		return runtimetest.Behaviour{Exits: true, RunFor: time.Second, ExitCode: 1, Output: connectError(c.Env)}

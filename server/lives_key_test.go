@@ -9,8 +9,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 )
 
-// lifeSecretFile is the file that a life with a key encrypts.
-const lifeSecretFile = "shop/secret.yaml"
+// lifeEncrypted has the files that a life with a key encrypts, and the keys whose values it encrypts in them.
+var lifeEncrypted = map[string]string{
+	"shop/secret.yaml":    "^stringData$",
+	"shop/variables.yaml": "^stringData$",
+	"shop/widget.yaml":    "^text$",
+	"logs.yaml":           "^value$",
+	"tool.yaml":           "^value$",
+	"backup.yaml":         "^value$",
+}
 
 // lifeKey is the key of a life whose Secret and data directory are encrypted. It is nil in other lives.
 type lifeKey struct {
@@ -42,22 +49,28 @@ func (k *lifeKey) forServer() *agekey.Key {
 	return key
 }
 
-// files returns the repository's files by path. A life with a key has a cluster key, and encrypts the Secret.
+// files returns the repository's files by path. A life with a key has a cluster key, and encrypts files. Only there is
+// ${encrypted} the planted password.
 func (l *life) files(v variables) map[string][]byte {
-	files := v.with("key", strconv.FormatBool(l.key != nil)).files(l.t)
-	if l.key != nil {
-		files[clusterkey.Path] = l.key.clusterKey
+	v = v.with("key", strconv.FormatBool(l.key != nil)).with("dollar", "$")
+	if l.key == nil {
+		return v.with("encrypted", "public").files(l.t)
 	}
-	plain, declared := files[lifeSecretFile]
-	if l.key == nil || !declared {
-		return files
+	files := v.with("encrypted", "hunter2").files(l.t)
+	files[clusterkey.Path] = l.key.clusterKey
+	for name, regex := range lifeEncrypted {
+		if files[name] != nil {
+			files[name] = l.key.encrypt(files[name], regex)
+		}
 	}
-	if l.key.encrypted[string(plain)] == nil {
-		rules := sops.Rules{EncryptedRegex: "^stringData$"}
-		text, err := sops.Encrypt(sops.YAML, plain, []string{l.key.recipient}, rules)
-		must(l.t, err)
-		l.key.encrypted[string(plain)] = text
-	}
-	files[lifeSecretFile] = l.key.encrypted[string(plain)]
 	return files
+}
+
+func (k *lifeKey) encrypt(plain []byte, regex string) []byte {
+	if k.encrypted[string(plain)] == nil {
+		text, err := sops.Encrypt(sops.YAML, plain, []string{k.recipient}, sops.Rules{EncryptedRegex: regex})
+		must(k.t, err)
+		k.encrypted[string(plain)] = text
+	}
+	return k.encrypted[string(plain)]
 }

@@ -57,10 +57,13 @@ const (
 	tagMissing = "missing" // no registry has it
 	tagCrash   = "crash"   // prints the password and exits
 	tagUnready = "unready" // its readiness probe prints the password and fails
+	tagRefused = "refused" // the engine cannot start it, and repeats the password
 )
 
+var brokenTags = []string{tagMissing, tagCrash, tagUnready, tagRefused}
+
 func isBrokenImage(image string) bool {
-	return slices.Contains([]string{tagMissing, tagCrash, tagUnready}, strings.TrimPrefix(image, "app:"))
+	return slices.Contains(brokenTags, strings.TrimPrefix(image, "app:"))
 }
 
 // with returns a copy in which one variable is set.

@@ -95,7 +95,7 @@ func (l *life) editProject() func() {
 
 func (l *life) breakImage() func() {
 	name := l.pickApp("web", "migrate", "migrate", "backup") + ".image"
-	return l.commit(l.edited(l.random.IntN(4)).with(name, pick(l, tagMissing, tagCrash, tagUnready)), "break")
+	return l.commit(l.edited(l.random.IntN(4)).with(name, pick(l, brokenTags...)), "break")
 }
 
 func (l *life) revert() func() {
@@ -182,7 +182,8 @@ func (l *life) mistake() func() {
 		return nil
 	}
 	next := l.current
-	for _, app := range append(slices.Collect(maps.Keys(restartsFor)), "shop", "backup", "blog") {
+	others := []string{"shop", "backup", "blog", "substituted", "report"}
+	for _, app := range slices.AppendSeq(others, maps.Keys(restartsFor)) {
 		next = next.with(app+".removed", "yes")
 	}
 	l.commitMistake(next, "delete everything")

@@ -16,3 +16,4 @@ spec:
           - name: job
             image: "app:${backup.image}"
             envFrom: [{secretRef: {name: db}}]
+            env: [{name: INLINE, value: "${encrypted}-inline"}]

@@ -7,6 +7,7 @@ spec:
       chart: ./cache
       sourceRef: {kind: GitRepository, name: flux-system, namespace: flux-system}
   values: {tag: "${cache.image}", host: "cache${cache.host}.example.com", generate: ${key}}
+  valuesFrom: [{kind: Secret, name: variables, valuesKey: TOKEN, targetPath: token}]
 ---
 apiVersion: cert-manager.io/v1
 kind: ClusterIssuer

@@ -16,7 +16,7 @@ spec: {${n2}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: auditor}
-rules: [{apiGroups: ["*"], resources: ["*"], verbs: [list]}]
+rules: [{apiGroups: ["*"], resources: ["*"], verbs: [list, watch]}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -14,3 +14,4 @@ spec:
         image: "app:${logs.image}"
         envFrom: [{configMapRef: {name: settings}}]
         readinessProbe: {exec: {command: [check]}, periodSeconds: 20}
+        env: [{name: INLINE, value: "${encrypted}-inline"}]

@@ -6,3 +6,4 @@ spec:
   - name: app
     image: "app:${tool.image}"
     readinessProbe: {exec: {command: [check]}, periodSeconds: 20}
+    env: [{name: INLINE, value: "${encrypted}-inline"}]

@@ -25,6 +25,7 @@ spec:
       containers:
       - name: app
         image: "app:{{ .Values.tag }}"
+        args: ["--token={{ .Values.token }}"]
         envFrom: [{secretRef: {name: {{ .Release.Name }}}}]
         readinessProbe: {exec: {command: [check]}, periodSeconds: 20}
         terminationMessagePolicy: FallbackToLogsOnError
