@@ -61,7 +61,8 @@ func (s *Sources) fieldsOf(kind object.Kind, obj object.Object) []object.Encrypt
 	}
 	for _, c := range s.former[key] {
 		written, _ := strconv.ParseUint(obj.GetResourceVersion(), 10, 64) // 0 hides the most
-		if c.Version > state.Version(written)+1 {                         // a commit writes a Source directly after its object
+		// A commit writes a Source directly after its object.
+		if c.Version > state.Version(written)+1 {
 			fields = append(fields, recordedIn(c.Old)...)
 		}
 	}
