@@ -96,6 +96,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 	w := &waiter{
 		hash:          hash,
 		revisions:     map[string]*object.Revision{},
+		startedAt:     time.Now(),
 		unsyncedKinds: len(waitKinds()),
 		progress:      progress{w: cmd.ErrOrStderr()},
 	}
@@ -167,10 +168,14 @@ type waiter struct {
 	diverged      bool   // during the wait, the branch moved to a head that is not in the commit's history
 	wasWaiting    bool   // the commit has been seen waiting for a remote input
 
+	startedAt  time.Time
 	progress   progress
 	lastReason string    // pendingReason at the last call of showProgress
 	lastShown  time.Time // when showProgress last printed something
 }
+
+// pushDoubt is when wait asks whether the commit was pushed. By then, a server has reported that it is rendering.
+const pushDoubt = 5 * time.Second
 
 // maxSilence is the longest time without progress output while the state keeps changing.
 const maxSilence = 3 * time.Second
@@ -325,8 +330,11 @@ func (w *waiter) pendingReason() string {
 	case s.Head != "" && strings.HasPrefix(s.Head, w.hash):
 		return "the cluster is reading the commit"
 	case s.Head != "":
-		head := shortCommit(s.Head)
-		return fmt.Sprintf("the cluster has not seen it; branch %s is at %s. Has it been pushed?", s.Branch, head)
+		reason := fmt.Sprintf("the cluster has not seen it; branch %s is at %s", s.Branch, shortCommit(s.Head))
+		if time.Since(w.startedAt) < pushDoubt {
+			return reason
+		}
+		return reason + ". Has it been pushed?"
 	case w.cluster.Name != "":
 		return "the cluster has not seen any commit yet, possibly because no node has joined: see `mainstay status`"
 	}

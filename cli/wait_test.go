@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-git/go-git/v5"
@@ -92,6 +93,21 @@ func TestWaitTimeoutAndAmbiguousHash(t *testing.T) {
 // notSynced is the progress line that `wait` prints first if the server is slow.
 const notSynced = "the server has not responded yet"
 
+const pushQuestion = ". Has it been pushed?"
+
+func TestWaitAsksAboutThePushOnlyAfterAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &waiter{hash: "abcdef0", startedAt: time.Now()}
+		w.cluster.Status.Head = commit1
+		early := w.pendingReason()
+		time.Sleep(pushDoubt)
+		late := w.pendingReason()
+		if late != early+pushQuestion {
+			t.Errorf("first %q, then %q", early, late)
+		}
+	})
+}
+
 func TestWaitShowsPendingReason(t *testing.T) {
 	for name, tc := range map[string]struct {
 		objects []object.Object
@@ -106,7 +122,7 @@ func TestWaitShowsPendingReason(t *testing.T) {
 		"never seen": {
 			objects: []object.Object{clusterAt(commit1, commit1[:12])},
 			commit:  "abcdef0",
-			want:    "the cluster has not seen it; branch main is at 1111111. Has it been pushed?",
+			want:    "the cluster has not seen it; branch main is at 1111111",
 		},
 		"being read": {
 			objects: []object.Object{clusterAt(commit1, "")},
@@ -132,7 +148,7 @@ func TestWaitShowsPendingReason(t *testing.T) {
 			args := []string{"wait", "--commit", tc.commit, "--kubeconfig", c.kubeconfig}
 			code := Execute(ctx, testRoot(out, out), args)
 			want := "Waiting for " + tc.commit + ": " + tc.want
-			if got := out.text(); code != exitInterrupt || got[0] != want {
+			if got := out.text(); code != exitInterrupt || strings.TrimSuffix(got[0], pushQuestion) != want {
 				t.Errorf("code %d, lines %q, want %q", code, got, want)
 			}
 		})
