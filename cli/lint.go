@@ -82,6 +82,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
+	fetcherOf(cmd.Context()).Rule = minimum.Network()
 	loader := newLoader(cmd.Context(), path)
 	loader.Minimum, loader.Survey = minimum, true
 	set, problems, err := loader.Load(cmd.Context(), tree)

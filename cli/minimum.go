@@ -15,6 +15,8 @@ func AddMinimumFlags(f *pflag.FlagSet, flags *load.MinimumFlags) {
 		"`NAMESPACE`s that are exempt from --pod-security, separated by commas")
 	f.StringVar(&flags.Policies, "policies", "",
 		"`DIRECTORY` with ValidatingAdmissionPolicies that every commit must pass; read at startup")
+	f.StringSliceVar(&flags.AllowedHosts, "allowed-hosts", nil,
+		"`HOSTS` and backup directories that remote inputs and mainstay.yaml may use under a minimum policy")
 }
 
 // noteRows returns a heading and the first few notes, or nothing if there are no notes.

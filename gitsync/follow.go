@@ -113,6 +113,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		metrics:    metrics,
 		log:        log.With("repo", repo),
 		loader:     cmp.Or(c.Loader, &load.Loader{}),
+		downloader: downloader{rule: c.Loader.Network()},
 		wake:       make(chan struct{}, 1),
 		watchState: make(chan bool, 1),
 		effects:    make(chan effectJob, maxEffectJobs),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -192,8 +193,8 @@ type proposalInputs struct {
 
 // ProposalInputs returns the Fetcher for one plan. It stores nothing, fetches only from the hosts of the active commit,
 // and ignores the credentials that the proposal names.
-func ProposalInputs(view state.Reader, audience Audience) remote.Fetcher {
-	return &proposalInputs{view: view, audience: audience}
+func ProposalInputs(view state.Reader, audience Audience, rule netguard.Rule) remote.Fetcher {
+	return &proposalInputs{view: view, audience: audience, client: fetch.Client{Rule: rule}}
 }
 
 func (p *proposalInputs) Fetch(ctx context.Context, request remote.Request) (remote.Download, error) {

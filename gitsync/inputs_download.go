@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/fetch"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -27,6 +28,7 @@ const oldNodeTimeout = 2 * time.Minute
 
 // downloader fetches the inputs of the branch's head in the background. The zero value is ready to use.
 type downloader struct {
+	rule    netguard.Rule
 	running sync.WaitGroup
 
 	mu        sync.Mutex
@@ -57,7 +59,7 @@ func (d *downloader) switchTo(commit plumbing.Hash) {
 	for _, old := range d.downloads {
 		old.cancel()
 	}
-	d.commit, d.client = commit, &fetch.Client{}
+	d.commit, d.client = commit, &fetch.Client{Rule: d.rule}
 	d.downloads = map[string]*download{}
 }
 

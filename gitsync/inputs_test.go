@@ -2,6 +2,7 @@ package gitsync_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,7 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -169,7 +172,8 @@ func TestP11ProposalGetsCredentialsOnlyForActiveInput(t *testing.T) {
 	} {
 		request := remote.Request{Ref: remote.Ref{Type: remote.File, URL: tc.url}, Secrets: []*remote.Secret{named}}
 		got := []byte("refused")
-		if download, err := gitsync.ProposalInputs(store.View(), tc.audience).Fetch(t.Context(), request); err == nil {
+		inputs := gitsync.ProposalInputs(store.View(), tc.audience, netguard.Rule{})
+		if download, err := inputs.Fetch(t.Context(), request); err == nil {
 			got, _ = download.Read(t.Context())
 		}
 		if string(got) != tc.want {
@@ -262,5 +266,20 @@ func TestConfirmedCommitUsesInputsOfHeldOne(t *testing.T) {
 	host.suffix.Store("newer")
 	if got := value(c.awaitActive(r.commit("confirm\n\n"+held.Status.Confirm)), "fetched"); got != "one" {
 		t.Errorf("value %q", got)
+	}
+}
+
+func TestMinimumRefusesInputFromInternalAddress(t *testing.T) {
+	t.Parallel()
+	minimum, _, err := load.MinimumFlags{PodSecurity: "baseline"}.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRepo(t)
+	commit := r.use(newFileHost(t), "one")
+	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir, Loader: &load.Loader{Minimum: minimum}})
+	snap := c.await("a verdict", func(r state.Reader) bool { return status(r).Head == commit })
+	if got := fmt.Sprint(revision(snap, commit).Status); !strings.Contains(got, "--allowed-hosts") {
+		t.Errorf("status = %s", got)
 	}
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/server/externalsecret"
 	"github.com/mainstay-cluster/mainstay/server/peers"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
@@ -51,13 +51,13 @@ func (s *server) alertWebhooks() (hooks []alerts.Webhook) {
 
 // alertHosts returns the hosts that receivers in Git may use. Servers that enforce a minimum policy do not trust
 // commits with their network, so they allow only Services by default.
-func (c Config) alertHosts() (secretstore.Hosts, error) {
-	hosts, err := secretstore.ParseHosts(c.AlertHosts)
+func (c Config) alertHosts() (netguard.Hosts, error) {
+	hosts, err := netguard.ParseHosts(c.AlertHosts)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("--alert-hosts: %w", err)
-	case len(hosts) == 0 && (c.Minimum.PodSecurity != "" || c.Minimum.Policies != ""):
-		return secretstore.Services(), nil
+	case len(hosts) == 0 && c.Minimum.IsSet():
+		return netguard.Services(), nil
 	}
 	return hosts, nil
 }
@@ -65,9 +65,9 @@ func (c Config) alertHosts() (secretstore.Hosts, error) {
 func (s *server) dialReceiver(ctx context.Context, _, address string) (net.Conn, error) {
 	conn, err := externalsecret.Dial(ctx, s.store.View(), s.alertHosts, address)
 	switch {
-	case errors.Is(err, secretstore.ErrForbiddenAddress):
+	case errors.Is(err, netguard.ErrForbidden):
 		err = &receiver.Error{Reason: "receivers may not use link-local, unspecified, multicast or metadata addresses"}
-	case errors.Is(err, secretstore.ErrHostNotAllowed):
+	case errors.Is(err, netguard.ErrNotAllowed):
 		err = &receiver.Error{Reason: "the servers do not allow its host: add it to --alert-hosts"}
 	case errors.Is(err, externalsecret.ErrNoService):
 		err = &receiver.Error{Reason: "its host is not a Service with a cluster IP"}

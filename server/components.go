@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
@@ -41,7 +42,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/nodepools"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/server/peers"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 	"github.com/mainstay-cluster/mainstay/server/users"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -83,7 +83,7 @@ type server struct {
 	pollTrigger        chan struct{}     // capacity 1: triggers a poll of the repository
 	pullRequestTrigger chan struct{}     // capacity 1: triggers a poll of the pull requests
 	webhooks           []*notify.Webhook // webhooks read from the file cfg.Webhooks
-	alertHosts         secretstore.Hosts // the hosts that the receivers in Git may use
+	alertHosts         netguard.Hosts    // the hosts that the receivers in Git may use
 
 	listenIP     netip.Addr      // the address that the API listens on
 	localAddress string          // host:port at which this machine reaches the API
@@ -133,7 +133,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, err
 	}
-	storeHosts, err := secretstore.ParseHosts(cfg.SecretStoreHosts)
+	storeHosts, err := netguard.ParseHosts(cfg.SecretStoreHosts)
 	if err != nil {
 		return nil, fmt.Errorf("--secret-store-hosts: %w", err)
 	}
@@ -190,12 +190,13 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	s.registry = newRegistry(s.store)
 	s.addComponents(identity, advertise)
 	s.runner.Issuers = issuers
+	s.runner.CANetwork = cfg.minimum.CANetwork
 	s.runner.ClusterBackup = s.clusterBackupConfig()
 	s.runner.ExternalSecrets = externalsecret.Config{
 		Render:      gotemplate.InChild(cfg.Program),
 		AccountKeys: s.accountKeys,
 		Hosts:       storeHosts,
-		Restricted:  cfg.Minimum.PodSecurity != "" || cfg.Minimum.Policies != "",
+		Restricted:  cfg.Minimum.IsSet(),
 	}
 	return s, s.openLog(identity)
 }

@@ -30,7 +30,8 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	}
 	// Each request gets its own Loader. A shared Loader would cache the repository's files, so its timing would reveal
 	// a correct guess of a Secret's value.
-	tree := remote.WithFetcher(uploadedTree(req, dir), gitsync.ProposalInputs(s.store.View(), gitsync.Anyone))
+	inputs := gitsync.ProposalInputs(s.store.View(), gitsync.Anyone, s.cfg.minimum.Network())
+	tree := remote.WithFetcher(uploadedTree(req, dir), inputs)
 	view := s.store.View()
 	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader().Load, tree, view, req.AcceptUpgrade)
 	if err != nil {

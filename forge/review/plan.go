@@ -129,7 +129,8 @@ func (r *reviewer) plan(
 	if err != nil {
 		return plan.Report{}, err
 	}
-	withInputs := remote.WithFetcher(tree, gitsync.ProposalInputs(r.store.View(), audience))
+	inputs := gitsync.ProposalInputs(r.store.View(), audience, r.loader.Network())
+	withInputs := remote.WithFetcher(tree, inputs)
 	snap := r.store.View()
 	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader.Load, withInputs, snap, upgrade.Accepted(message))
 	if _, ok := gitsync.Unavailable(problems); ok {

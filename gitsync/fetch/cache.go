@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -20,6 +21,7 @@ type User struct {
 	Refresh  bool             // only write to the cache
 	Pins     remote.Pins      // the versions to use
 	Progress func(remote.Ref) // is called before each download; may be nil
+	Rule     netguard.Rule    // limits the addresses
 
 	once   sync.Once
 	client Client
@@ -29,7 +31,7 @@ type User struct {
 // Fetch implements remote.Fetcher. The cache answers for a version that is pinned or exact. It answers for a range or
 // a branch only if the host cannot be asked.
 func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Download, error) {
-	u.once.Do(func() { u.client.UserConfig = true })
+	u.once.Do(func() { u.client.UserConfig, u.client.Rule = true, u.Rule })
 	if request.Pin == nil {
 		request.Pin = u.Pins.Find(request)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/Masterminds/semver/v3"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -28,6 +29,8 @@ const maxTime = 5 * time.Minute
 type Client struct {
 	// UserConfig makes requests without credentials use those of the user's Helm, Docker and SSH configuration.
 	UserConfig bool
+	// Rule limits the addresses.
+	Rule netguard.Rule
 
 	mu      sync.Mutex
 	indexes map[string]*sharedIndex // by URL and Secrets; guarded by mu
@@ -46,7 +49,7 @@ func (c *Client) Fetch(ctx context.Context, request remote.Request) (remote.Down
 	if err == nil {
 		return download, nil
 	}
-	if failure, ok := remote.AsFailure(err); ok {
+	if failure, ok := remote.AsFailure(explainRefusal(request, err)); ok {
 		explained := *failure // several requests may share it
 		if failure.Code == object.CodeUnavailable || failure.Code == object.CodeUndeclaredReference {
 			explained.Message += missingSecretHint(ctx, request)

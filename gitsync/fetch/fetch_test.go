@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/cgi"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -267,7 +269,7 @@ func TestUserCacheOutlastsHost(t *testing.T) {
 // The test only compares addresses. It connects to none.
 func TestCheckHostRefusesOnlySpecialAddresses(t *testing.T) {
 	for host, want := range map[string]bool{"169.254.0.1": true, "fe80::1": true, "10.0.0.1": false} {
-		if got := checkHost(host) != nil; got != want {
+		if got := (netguard.Rule{}).CheckURL(&url.URL{Host: net.JoinHostPort(host, "80")}) != nil; got != want {
 			t.Errorf("%s: refused = %v", host, got)
 		}
 	}
@@ -299,6 +301,30 @@ func TestP16FailureWithMissingSecretNamesRemedies(t *testing.T) {
 				if !strings.Contains(fmt.Sprint(err), want) {
 					t.Errorf("%s, status %d: %s is missing in: %v", request.Ref, status, want, err)
 				}
+			}
+		}
+	}
+}
+
+func TestRuleAppliesToEveryInputAndRedirect(t *testing.T) {
+	internal := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("the internal host got a request") })
+	listed := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, internal+r.RequestURI, http.StatusFound)
+	})
+	hosts, _ := netguard.ParseHosts([]string{strings.TrimPrefix(listed, "http://")})
+	client := &Client{Rule: netguard.Rule{Scope: netguard.Public, Hosts: hosts}}
+	for _, address := range []string{internal, listed} {
+		artifact := chart(strings.Replace(address, "http", "oci", 1)+"/charts", "web", "1.0.0")
+		artifact.PlainHTTP = true
+		for _, request := range []remote.Request{
+			{Ref: remote.Ref{Type: remote.File, URL: address + "/a"}},
+			{Ref: remote.Ref{Type: remote.Git, URL: address + "/a.git"}},
+			chart(address, "web", "1.0.0"),
+			artifact,
+		} {
+			_, err := client.Fetch(t.Context(), request)
+			if !strings.Contains(fmt.Sprint(err), "--allowed-hosts") {
+				t.Errorf("%s: error is %v", request.Ref, err)
 			}
 		}
 	}

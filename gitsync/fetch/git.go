@@ -78,6 +78,7 @@ func withoutBody(s *session, err error) error {
 		if failed, ok := errors.AsType[*githttp.Err](unexpected.Err); ok {
 			return s.statusError(failed.StatusCode(), s.Ref.String())
 		}
+		err = unexpected.Err // it has no Unwrap method
 	}
 	if _, ok := errors.AsType[*packp.ErrUnexpectedData](err); ok {
 		return errors.New("the response is not Git's protocol")

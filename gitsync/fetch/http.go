@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
-	"syscall"
 	"time"
 
 	"oras.land/oras-go/v2/registry/remote/retry"
@@ -36,24 +33,18 @@ var retryPolicy = &retry.GenericPolicy{
 	MaxRetry: 3,
 }
 
-var errForbiddenAddress = remote.Failf(object.CodeInvalidValue,
-	"inputs may not come from link-local, unspecified, multicast or metadata addresses")
-
-// checkHost returns an error if host is a forbidden IP address.
-func checkHost(host string) error {
-	if ip, err := netip.ParseAddr(host); err == nil && netguard.IsForbidden(ip) {
-		return errForbiddenAddress
+// explainRefusal turns an error of the Rule into a Failure. That is not a policy violation, which would mean that all
+// objects of the commit are known.
+func explainRefusal(request remote.Request, err error) error {
+	switch {
+	case errors.Is(err, netguard.ErrForbidden):
+		const text = "inputs may not come from link-local, unspecified, multicast or metadata addresses"
+		return remote.Failf(object.CodeInvalidValue, text)
+	case errors.Is(err, netguard.ErrNotAllowed):
+		const text = "%s leads to an internal address: add that host to the servers' --allowed-hosts"
+		return remote.Failf(object.CodeInvalidValue, text, request.Ref)
 	}
-	return nil
-}
-
-// dial checks each IP address just before it connects, so DNS cannot change the address in between.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: connectTimeout, Control: func(_, resolved string, _ syscall.RawConn) error {
-		host, _, err := net.SplitHostPort(resolved)
-		return errors.Join(err, checkHost(host))
-	}}
-	return dialer.DialContext(ctx, network, address)
+	return err
 }
 
 // session is one request with its credentials.
@@ -62,7 +53,8 @@ type session struct {
 	url        *url.URL
 	secret     secretData
 	userConfig bool
-	transport  *http.Transport
+	rule       netguard.Rule
+	transport  *netguard.Transport
 	client     *http.Client
 	trusted    []*url.URL // the origins that get the credentials
 }
@@ -78,14 +70,14 @@ func (c *Client) newSession(ctx context.Context, request remote.Request) (*sessi
 		return nil, err
 	}
 	s.trusted = []*url.URL{s.url}
-	s.transport = &http.Transport{
+	s.rule = c.Rule
+	s.transport = c.Rule.Transport(&http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           dial,
 		TLSClientConfig:       config,
 		TLSHandshakeTimeout:   connectTimeout,
 		ResponseHeaderTimeout: responseTimeout,
 		ForceAttemptHTTP2:     true,
-	}
+	})
 	retrying := &retry.Transport{Base: s, Policy: func() retry.Policy { return retryPolicy }}
 	s.client = &http.Client{Transport: retrying, CheckRedirect: checkRedirect}
 	return s, nil
@@ -109,9 +101,6 @@ func checkRedirect(req *http.Request, via []*http.Request) error {
 
 // RoundTrip adds the credentials if a request goes to a trusted origin. Registries have a login of their own.
 func (s *session) RoundTrip(req *http.Request) (*http.Response, error) {
-	if err := checkHost(req.URL.Hostname()); err != nil { // dial sees only the proxy's address
-		return nil, err
-	}
 	req = req.Clone(req.Context())
 	req.Header.Set("User-Agent", "mainstay")
 	if s.Type == remote.Git { // some hosts respond to other clients with a web page

@@ -35,7 +35,7 @@ func (s *session) connectSSH(ctx context.Context, dir string) (uploadPack, error
 	if err != nil {
 		return nil, err
 	}
-	conn, err := dial(ctx, "tcp", address)
+	conn, err := s.rule.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

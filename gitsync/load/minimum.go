@@ -3,6 +3,7 @@ package load
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -20,12 +22,24 @@ type MinimumFlags struct {
 	PodSecurity string   // baseline, restricted or ""
 	Exempt      []string // the namespaces to which PodSecurity does not apply
 	Policies    string   // a directory of admission policies, or ""
+
+	AllowedHosts []string // see policy.Minimum.LimitHosts
 }
+
+// IsSet reports whether there is a minimum. Then commits are not trusted with the servers' network.
+func (f MinimumFlags) IsSet() bool { return f.PodSecurity != "" || f.Policies != "" }
 
 // Read returns the minimum policy, and notes about its files. If files are invalid, the error lists their problems with
 // file and line.
 func (f MinimumFlags) Read(ctx context.Context) (m *policy.Minimum, notes []object.Problem, err error) {
-	if m, err = policy.NewMinimum(f.PodSecurity, f.Exempt); err != nil || f.Policies == "" {
+	if len(f.AllowedHosts) > 0 && !f.IsSet() {
+		return nil, nil, errors.New("--allowed-hosts requires --pod-security or --policies")
+	}
+	m, err = policy.NewMinimum(f.PodSecurity, f.Exempt)
+	if err == nil && f.IsSet() {
+		err = m.LimitHosts(f.AllowedHosts)
+	}
+	if err != nil || f.Policies == "" {
 		return m, nil, err
 	}
 	tree, err := Dir(f.Policies, f.Policies)
@@ -75,4 +89,12 @@ func (l *Loader) Policies() policy.Checker {
 		Program:  cmp.Or(l.Program, child.Self),
 		CPUTime:  cmp.Or(l.ruleTime, celrules.MaxTime),
 	}
+}
+
+// Network returns the rule for the addresses of remote inputs. l may be nil.
+func (l *Loader) Network() netguard.Rule {
+	if l == nil {
+		return netguard.Rule{}
+	}
+	return l.Minimum.Network()
 }

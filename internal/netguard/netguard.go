@@ -1,9 +1,12 @@
-// Package netguard knows the addresses that a repository's content must never make a server connect to.
+// Package netguard has the rule and the dialer for every address that a commit names. Start at Rule.
 package netguard
 
 import (
+	"errors"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strings"
 )
 
 // metadataAddresses are the addresses of clouds' metadata services that are not link-local.
@@ -14,8 +17,52 @@ var metadataAddresses = []netip.Addr{
 	netip.MustParseAddr("fd20:ce::254"),
 }
 
-// IsForbidden reports whether an address is link-local, unspecified, multicast or that of a metadata service.
-func IsForbidden(ip netip.Addr) bool {
+// isForbidden reports whether an address is link-local, unspecified, multicast or that of a metadata service.
+func isForbidden(ip netip.Addr) bool {
 	ip = ip.Unmap().WithZone("")
 	return ip.IsUnspecified() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || slices.Contains(metadataAddresses, ip)
 }
+
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598; VPNs use them
+
+func isPublic(host string, ip netip.Addr) bool {
+	ip = ip.Unmap()
+	isService := strings.HasSuffix(canonicalName(host), ".svc")
+	return ip.IsGlobalUnicast() && !ip.IsPrivate() && !sharedAddresses.Contains(ip) && !isService
+}
+
+// The errors with which a Rule refuses an address.
+var (
+	ErrForbidden  = errors.New("link-local, unspecified, multicast and metadata addresses may not be used")
+	ErrNotAllowed = errors.New("the servers do not allow the host")
+)
+
+// Scope says which hosts a Rule allows without listing them.
+type Scope int
+
+const (
+	Anywhere Scope = iota // all
+	Public                // those with a public address
+	Listed                // none
+)
+
+// Rule decides where a commit may make a server connect. The zero value refuses only the addresses of ErrForbidden,
+// which no Rule allows.
+type Rule struct {
+	Scope Scope
+	Hosts Hosts
+}
+
+// Check returns an error unless the Rule allows an address, which was resolved from the name host.
+func (r Rule) Check(host string, address netip.AddrPort) error {
+	switch {
+	case isForbidden(address.Addr()):
+		return ErrForbidden
+	case r.Scope == Anywhere, r.Scope == Public && isPublic(host, address.Addr()), r.Hosts.has(host, address):
+		return nil
+	}
+	return ErrNotAllowed
+}
+
+// CheckURL is like Check, but resolves no name. So a name does not count as public.
+func (r Rule) CheckURL(u *url.URL) error { return r.Check(u.Hostname(), addressOf(u)) }

@@ -42,6 +42,15 @@ func ValidateTarget(location string) error {
 	return err
 }
 
+// TargetURL returns the address of a target. That of a directory has only a Path.
+func TargetURL(location string) (*url.URL, error) {
+	t, err := parseTarget(location)
+	if t.backend == backendSFTP {
+		t.url.Scheme = string(backendSFTP)
+	}
+	return &t.url, err
+}
+
 func parseTarget(location string) (target, error) {
 	if strings.ContainsFunc(location, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		return target{}, errors.New("must not contain control characters")

@@ -5,6 +5,8 @@ package acme
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -13,6 +15,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -34,6 +37,8 @@ type Config struct {
 	Log   *slog.Logger
 	// CA is the CA that signs certificates. If it is nil, ACME is used.
 	CA CA
+	// Network returns the rule for connections to the CAs. It must be set if CA is nil.
+	Network func(*object.CertificatesSpec) netguard.Rule
 	// Lookup resolves a host, like net.Resolver.LookupHost. If it is nil, this host's resolver is used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 	// Port is the port on which routers serve challenges. 0 means 80.
@@ -78,7 +83,7 @@ type manager struct {
 // Run gets certificates and renews them until ctx is done.
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.CA == nil {
-		cfg.CA = &ACME{Client: &http.Client{Timeout: requestTimeout}}
+		cfg.CA = &ACME{Client: &http.Client{Timeout: requestTimeout, Transport: guardedTransport(cfg)}}
 	}
 	m := &manager{Config: cfg, lastSynced: map[state.Key]time.Time{}}
 	for {
@@ -258,4 +263,20 @@ func (m *manager) reload(key state.Key) *task {
 		return nil
 	}
 	return m.taskOf(view, c)
+}
+
+// guardedTransport applies the rule for the active commit to each request.
+type guardedTransport Config
+
+func (g guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	var active *object.CertificatesSpec
+	if cluster := tables.Cluster(g.Store.View()); cluster != nil {
+		active = cluster.Spec.Certificates
+	}
+	base := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	response, err := g.Network(active).Transport(base).RoundTrip(req)
+	if errors.Is(err, netguard.ErrNotAllowed) {
+		err = fmt.Errorf("%w: add it to --allowed-hosts", err)
+	}
+	return response, err
 }

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -75,7 +76,7 @@ func (m *manager) newClient(t *task) (*secretstore.Client, error) {
 	}
 	hosts := m.Hosts
 	if len(hosts) == 0 && m.Restricted && t.store.Spec.Provider.Webhook != nil {
-		hosts = secretstore.Services()
+		hosts = netguard.Services()
 	}
 	return secretstore.NewClient(func(ctx context.Context, _, address string) (net.Conn, error) {
 		return Dial(ctx, m.store.View(), hosts, address)
@@ -86,12 +87,12 @@ func (m *manager) newClient(t *task) (*secretstore.Client, error) {
 var ErrNoService error = &secretstore.UnavailableError{Reason: "the store's host is not a Service with a cluster IP"}
 
 // Dial connects to a host:port that a commit has chosen, if hosts allows it. The host may be a Service.
-func Dial(ctx context.Context, r state.Reader, hosts secretstore.Hosts, address string) (net.Conn, error) {
+func Dial(ctx context.Context, r state.Reader, hosts netguard.Hosts, address string) (net.Conn, error) {
 	host, address, err := resolveHost(r, address)
 	if err != nil {
 		return nil, err
 	}
-	return hosts.Dial(ctx, host, address)
+	return hosts.Only().DialAs(ctx, host, "tcp", address)
 }
 
 // resolveHost returns the full name of an address's host, and the address to dial. For a Service, that is its cluster

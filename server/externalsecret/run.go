@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -40,7 +41,7 @@ type Config struct {
 	Render      gotemplate.Func
 	AccountKeys func() serviceaccount.Keys // signs the tokens for Vault's Kubernetes login
 	// Hosts limits all stores. If it is empty and Restricted is set, webhooks may use only the cluster's Services.
-	Hosts      secretstore.Hosts
+	Hosts      netguard.Hosts
 	Restricted bool
 
 	dial secretstore.DialFunc // replaces the network in tests

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/hosts"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -28,31 +28,34 @@ const (
 var (
 	errForbiddenAddress = errors.New("issuers may not use link-local, unspecified, multicast or metadata addresses")
 	errInternalAddress  = errors.New("the host has an internal address: add it to the servers' --issuer-hosts")
-
-	sharedAddresses = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598; VPNs use them
 )
 
 // Network decides where an issuer may connect. The zero value allows only public addresses.
 type Network struct {
-	View    state.Reader      // resolves the names of Services; may be nil
-	Hosts   secretstore.Hosts // the internal hosts that are allowed
-	Trusted bool              // all internal hosts are allowed
+	View    state.Reader   // resolves the names of Services; may be nil
+	Hosts   netguard.Hosts // the internal hosts that are allowed
+	Trusted bool           // all internal hosts are allowed
 }
 
 func (m *manager) network(s *signer) Network {
 	return Network{View: m.store.View(), Hosts: m.Hosts, Trusted: s.Namespace == "" && !m.Restricted}
 }
 
-func (n Network) check(host string, address netip.AddrPort) error {
-	ip := address.Addr()
-	isPublic := ip.IsGlobalUnicast() && !ip.IsPrivate() && !sharedAddresses.Contains(ip) && !isService(host)
-	switch err := n.Hosts.Check(host, address); {
-	case errors.Is(err, secretstore.ErrForbiddenAddress):
-		return errForbiddenAddress
-	case isPublic, n.Trusted, len(n.Hosts) > 0 && err == nil:
-		return nil
+func (n Network) rule() netguard.Rule {
+	if n.Trusted {
+		return netguard.Rule{}
 	}
-	return errInternalAddress
+	return netguard.Rule{Scope: netguard.Public, Hosts: n.Hosts}
+}
+
+func (n Network) check(host string, address netip.AddrPort) error {
+	switch err := n.rule().Check(host, address); {
+	case errors.Is(err, netguard.ErrForbidden):
+		return errForbiddenAddress
+	case err != nil:
+		return errInternalAddress
+	}
+	return nil
 }
 
 func isService(host string) bool {
@@ -91,9 +94,12 @@ func (n Network) Resolve(ctx context.Context, address string) (allowed []netip.A
 // Dial connects to an allowed address of a host:port.
 func (n Network) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	addresses, err := n.Resolve(ctx, address)
+	host, _, _ := net.SplitHostPort(address)
 	for _, candidate := range addresses {
-		dialer := net.Dialer{Timeout: requestTimeout / time.Duration(len(addresses))}
-		if conn, err = dialer.DialContext(ctx, network, candidate.String()); err == nil {
+		attempt, cancel := context.WithTimeout(ctx, requestTimeout/time.Duration(len(addresses)))
+		conn, err = n.rule().DialAs(attempt, host, network, candidate.String())
+		cancel()
+		if err == nil {
 			break
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -37,7 +37,7 @@ type Config struct {
 	Keys *clusterkey.Ring
 	DNS  DNS // nil if DNS-01 is not available
 	// Hosts lists the internal hosts that Issuers may use. If Restricted is set, it limits ClusterIssuers too.
-	Hosts      secretstore.Hosts
+	Hosts      netguard.Hosts
 	Restricted bool
 }
 

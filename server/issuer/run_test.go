@@ -19,8 +19,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -158,7 +158,7 @@ func TestSelfSignedCASurvivesARebuild(t *testing.T) {
 }
 
 func TestNetworkAllowsInternalAddressesOnlyIfListed(t *testing.T) {
-	listed := Network{Hosts: must(secretstore.ParseHosts([]string{"10.0.0.0/8"}))}
+	listed := Network{Hosts: must(netguard.ParseHosts([]string{"10.0.0.0/8"}))}
 	for _, tc := range []struct {
 		network Network
 		address string

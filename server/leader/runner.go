@@ -51,6 +51,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -150,6 +151,7 @@ type Runner struct {
 
 	ExternalSecrets externalsecret.Config
 	Issuers         issuer.Config
+	CANetwork       func(*object.CertificatesSpec) netguard.Rule
 	ClusterBackup   clusterbackup.Config
 	NodePools       nodepools.Config
 
@@ -236,7 +238,7 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHeartbeats *nodelifecycle.Heartbeats) {
 	g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
 	g.Go(func() error { return nodelifecycle.LogEvents(ctx, r.Store, r.Log, r.Metrics.nodes) })
-	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log}) })
+	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log, Network: r.CANetwork}) })
 	g.Go(func() error { return externalsecret.Run(ctx, r.Store, r.ExternalSecrets, r.Log) })
 	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
 	g.Go(func() error { return clusterbackup.Run(ctx, r.Store, r.ClusterBackup, r.Log) })

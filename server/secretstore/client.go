@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -138,6 +139,10 @@ func explain(err error) error {
 		errno       syscall.Errno
 	)
 	switch {
+	case errors.Is(err, netguard.ErrForbidden):
+		return unavailable("stores may not use link-local, unspecified, multicast or metadata addresses")
+	case errors.Is(err, netguard.ErrNotAllowed):
+		return unavailable("the servers do not allow the store's host: add it to --secret-store-hosts")
 	case errors.As(err, &lookup):
 		return unavailable("cannot resolve the store's host name")
 	case errors.Is(err, context.DeadlineExceeded), os.IsTimeout(err):

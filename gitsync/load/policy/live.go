@@ -26,6 +26,7 @@ func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *d
 	r := c.newRun(c.Recorded.mark(liveInputs(view, d.ID.Namespace)))
 	defer r.process.close()
 	r.add(d, r.security(d)...)
+	r.add(d, r.Minimum.unlistedHosts(d)...)
 	r.applyPolicies(ctx, []decode.Located{d})
 	return r.findings, r.err
 }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/pod-security-admission/api"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -22,6 +23,9 @@ type Minimum struct {
 	exempt   []string
 	objects  []decode.Located // the content of --policies
 	approved map[decode.Identity]object.Object
+
+	network     netguard.Rule
+	directories []string // those that may hold backups
 }
 
 // NewMinimum returns the Minimum for a Pod Security level, which may be "", and the namespaces that are exempt from it.

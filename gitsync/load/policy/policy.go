@@ -62,6 +62,7 @@ func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Finding, error) {
 	}
 	for _, d := range t.Objects {
 		r.add(d, r.security(d)...)
+		r.add(d, r.Minimum.unlistedHosts(d)...)
 	}
 	if usable && !t.Invalid {
 		r.applyPolicies(ctx, t.Objects)

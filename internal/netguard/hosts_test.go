@@ -1,7 +1,6 @@
-package secretstore
+package netguard
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -36,7 +35,7 @@ func TestHostsCheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := hosts.Check(tc.host, netip.MustParseAddrPort(tc.address)); (err == nil) != tc.allowed {
+		if err := hosts.Only().Check(tc.host, netip.MustParseAddrPort(tc.address)); (err == nil) != tc.allowed {
 			t.Errorf("%v: error is %v", tc, err)
 		}
 	}
@@ -48,16 +47,4 @@ func TestParseHostsRejectsOtherText(t *testing.T) {
 			t.Errorf("%q is accepted", entry)
 		}
 	}
-}
-
-func TestDialChecksTheHost(t *testing.T) {
-	address := strings.TrimPrefix(serve(t, respondWith(200, "")), "http://")
-	if _, err := Services().Dial(t.Context(), "localhost", address); !strings.Contains(fmt.Sprint(err), "not allow") {
-		t.Errorf("error is %v", err)
-	}
-	conn, err := Hosts{}.Dial(t.Context(), "localhost", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
 }

@@ -1,27 +1,19 @@
-package secretstore
+package netguard
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
-
-	"github.com/mainstay-cluster/mainstay/internal/netguard"
 )
 
-// Hosts lists the hosts that stores may use. An empty list allows all hosts.
+// Hosts is a list of hosts from a flag.
 type Hosts []hostRule
-
-// The errors with which Dial refuses to connect.
-var (
-	ErrForbiddenAddress = unavailable("stores may not use link-local, unspecified, multicast or metadata addresses")
-	ErrHostNotAllowed   = unavailable("the servers do not allow the store's host: add it to --secret-store-hosts")
-)
 
 // hostRule matches by name or by address.
 type hostRule struct {
@@ -62,34 +54,30 @@ func canonicalName(host string) string {
 	return host
 }
 
-// Check returns an error unless a store may connect to an address, which it has resolved from the name host.
-func (h Hosts) Check(host string, address netip.AddrPort) error {
+// has reports whether a host is listed by its name or by its address. The IP address may be invalid, if it is unknown.
+func (h Hosts) has(host string, address netip.AddrPort) bool {
 	ip, name := address.Addr().Unmap().WithZone(""), canonicalName(host)
-	if netguard.IsForbidden(ip) {
-		return ErrForbiddenAddress
-	}
-	matches := func(rule hostRule) bool {
+	return slices.ContainsFunc(h, func(rule hostRule) bool {
 		domain, isWildcard := strings.CutPrefix(rule.name, "*")
 		byName := rule.name != "" && (name == rule.name || isWildcard && strings.HasSuffix(name, domain))
 		return (byName || rule.network.Contains(ip)) && (rule.port == "" || rule.port == fmt.Sprint(address.Port()))
-	}
-	if len(h) > 0 && !slices.ContainsFunc(h, matches) {
-		return ErrHostNotAllowed
-	}
-	return nil
+	})
 }
 
-// Dial connects to address on behalf of the name host. It checks each IP address just before it connects, so DNS
-// cannot change the address in between.
-func (h Hosts) Dial(ctx context.Context, host, address string) (net.Conn, error) {
-	dialer := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error {
-		parsed, err := netip.ParseAddrPort(resolved)
-		if err != nil {
-			return err
-		}
-		return h.Check(host, parsed)
-	}}
-	return dialer.DialContext(ctx, "tcp", address)
+// addressOf returns the port of a URL, and its IP address unless the host is a name.
+func addressOf(u *url.URL) netip.AddrPort {
+	defaults := map[string]string{"http": "80", "https": "443", "sftp": "22"}
+	port, _ := strconv.ParseUint(cmp.Or(u.Port(), defaults[u.Scheme]), 10, 16)
+	ip, _ := netip.ParseAddr(u.Hostname())
+	return netip.AddrPortFrom(ip, uint16(port))
+}
+
+// Only returns the Rule that allows only these hosts, or all hosts if there are none.
+func (h Hosts) Only() Rule {
+	if len(h) == 0 {
+		return Rule{}
+	}
+	return Rule{Scope: Listed, Hosts: h}
 }
 
 // Services allows the cluster's Services only.
