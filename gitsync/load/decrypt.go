@@ -239,11 +239,6 @@ func (l *Loader) finishDecrypted(
 		}
 		result.HideValues(public)
 	}
-	if i := slices.IndexFunc(result.Objects, hasPlaceholders); i >= 0 && len(result.Problems) == 0 {
-		d := result.Objects[i]
-		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
-			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
-	}
 	result.UseComposeTerms()
 	return setOf(decrypted, result), result.Problems, nil
 }

@@ -1,6 +1,7 @@
 package load_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
@@ -56,5 +57,17 @@ func TestP17LenientTreeIgnoresPoliciesButNotMistakes(t *testing.T) {
 		if err != nil || len(problems) != want {
 			t.Errorf("%s: problems %v, error %v", field, problems, err)
 		}
+	}
+}
+
+func TestWaiverActivatesNoPlaceholder(t *testing.T) {
+	ciphertext := "AQAA" + strings.Repeat("AAAA", 100) // it begins with the length of an RSA block
+	withoutKey := loadtest.ManifestOf("bitnami.com/v1alpha1", "SealedSecret", "name: db",
+		"spec: {encryptedData: {password: "+ciphertext+"}}")
+	tree := load.AsActivated(treeOf(map[string]string{"a.yaml": withoutKey}), upgrade.Record{Level: object.Level},
+		func(object.Problem) bool { return true })
+	_, problems, err := new(load.Loader).LoadDecrypted(t.Context(), tree)
+	if err != nil || len(problems) != 1 || problems[0].Code != object.CodeDecryptionFailed {
+		t.Errorf("problems %v, error %v", problems, err)
 	}
 }

@@ -187,13 +187,23 @@ func (l *Loader) finish(ctx context.Context, t check.Tree) (Set, []object.Proble
 	return setOf(t, result), result.Problems, nil
 }
 
-// check checks the manifests of a tree against each other.
+// check checks the manifests of a tree against each other. A decrypted tree must have no placeholder left.
 func (l *Loader) check(ctx context.Context, t check.Tree) (check.Result, error) {
 	t.Partial, t.Survey = l.Part, l.Survey
 	t.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
 	t.Policies = l.Policies()
 	t.UIHost = cmp.Or(l.Server, &Server{}).UIHost
-	return check.Run(ctx, t)
+	result, err := check.Run(ctx, t)
+	isDecrypted := t.Unseal != nil
+	if err != nil || !isDecrypted || len(result.Problems) > 0 {
+		return result, err
+	}
+	if i := slices.IndexFunc(result.Objects, hasPlaceholders); i >= 0 {
+		d := result.Objects[i]
+		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
+			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
+	}
+	return result, nil
 }
 
 // setOf returns the Set of a checked tree. It sorts result.Objects in place.

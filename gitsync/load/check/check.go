@@ -156,11 +156,13 @@ type content struct {
 	rejected       []rejectedObject
 }
 
-// collectDeployed is like collect, but omits copies and skipped objects.
+// collectDeployed is like collect, but omits copies, skipped objects and waived problems.
 func (t Tree) collectDeployed() (*content, *skipper) {
 	in := t.collect()
 	in.objects = withoutCopies(withDeclaredNamespaces(in.objects))
-	return in, t.skipObjects(in)
+	skipper := t.skipObjects(in)
+	in.problems = t.withoutWaived(in.problems)
+	return in, skipper
 }
 
 func (t Tree) collect() *content {

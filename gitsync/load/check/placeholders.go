@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -112,6 +113,9 @@ func publicNamesOf(public Result) publicNames {
 	names := publicNames{"": true}
 	for _, d := range public.Objects {
 		names[d.Title()] = true
+		if d.ID.Kind == "Secret" {
+			names[sealed.Kind+" "+d.ID.String()] = true // it may come from one
+		}
 	}
 	for _, p := range slices.Concat(public.Problems, public.Doubtful) {
 		names[p.Object] = true

@@ -27,7 +27,7 @@ func (t Tree) HasProblems() bool {
 		return false
 	}
 	in, _ := t.collectDeployed()
-	return len(t.withoutWaived(in.problems)) > 0
+	return len(in.problems) > 0
 }
 
 // isUnreadable reports whether a problem has kept a file or a unit from being decoded.
