@@ -44,6 +44,8 @@ type Transport struct {
 // which no commit can choose.
 func (r Rule) Transport(base *http.Transport) *Transport {
 	t := &Transport{rule: r, direct: base.Clone(), proxied: base.Clone()}
+	// A clone may offer HTTP/2 in its TLS settings, but with a custom dialer it would not speak it.
+	t.direct.ForceAttemptHTTP2, t.proxied.ForceAttemptHTTP2 = true, true
 	t.direct.Proxy, t.direct.DialContext = nil, r.Dial
 	t.proxied.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	return t
