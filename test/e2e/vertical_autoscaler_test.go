@@ -69,7 +69,16 @@ func TestPodKilledForMemoryGetsMoreAndStaysUp(t *testing.T) {
 	if out := c.mainstay(t, "top", "--recommend"); strings.Count(out, "requests: {") != 2 {
 		t.Errorf("the rebuilt cluster has not learned both sizes from its Pods:\n%s", out)
 	}
-	if diff := cmp.Diff(running, c.containers(t)); diff != "" {
+	if diff := cmp.Diff(withoutNames(running), withoutNames(c.containers(t))); diff != "" {
 		t.Errorf("P4: containers were restarted:\n%s", diff)
 	}
+}
+
+// withoutNames returns containers by ID. A resize renames a container, and may come after it is Ready.
+func withoutNames(containers map[string]container) map[string]container {
+	byID := map[string]container{}
+	for _, c := range containers {
+		byID[c.ID] = c
+	}
+	return byID
 }
