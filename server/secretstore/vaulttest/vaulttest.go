@@ -115,7 +115,7 @@ func inEnvelope(body fields) fields {
 	return all
 }
 
-// invalidPath begins the warning of KV version 2 for a path that is none of its endpoints. See pathInvalid in
+// invalidPath is the start of the warning that KV version 2 returns for an unknown path. See pathInvalid in
 // hashicorp/vault-plugin-secrets-kv.
 const invalidPath = "Invalid path for a versioned K/V secrets engine. "
 
