@@ -122,7 +122,7 @@ func commitOf(r *object.Revision, active string) Commit {
 		ProblemCount: problemCount(r),
 		Notes:        r.Notes(),
 		Violations:   r.Violations(),
-		Deferred:     upgrade.Describe(upgrade.DeferralsOf(r)),
+		Deferred:     upgrade.Describe(r),
 		RolledBack:   s.RolledBack,
 		Fallback:     s.Fallback,
 		Requested:    r.RequestedDeletions(),

@@ -32,6 +32,8 @@ const (
 	// maxPacks is how many packs a cache may hold before it is replaced. Each fetch adds a pack, and the cache is never
 	// repacked.
 	maxPacks = 50
+	// recentCommits is how far the branch may move during an upgrade. A store keeps as many revisions.
+	recentCommits = 100
 	// maxCacheBytes is far more than 32 MiB of manifests need when compressed. A larger cache must contain more than
 	// manifests.
 	maxCacheBytes = 1 << 30
@@ -148,7 +150,7 @@ func (s *remoteRepository) listAllRefs(ctx context.Context) (*refList, error) {
 }
 
 func (s *remoteRepository) objects(ctx context.Context, tip head, mode cacheMode) (storer.EncodedObjectStorer, error) {
-	if mode == rebuildCache || s.cacheLacksHistory() {
+	if mode == rebuildCache || mode == rebuildWithHistory || s.cacheLacksHistory() {
 		if err := s.deleteCache(); err != nil {
 			return nil, err
 		}
@@ -189,7 +191,11 @@ func (s *remoteRepository) fetch(ctx context.Context, tip head, mode cacheMode) 
 		return &unreachableError{err}
 	}
 	defer conn.close()
-	err = s.fetchFrom(ctx, conn, tip)
+	depth := s.fetchDepth()
+	if mode == rebuildWithHistory && depth != 0 {
+		depth = recentCommits
+	}
+	err = s.fetchFrom(ctx, conn, tip, depth)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		s.timeouts++
 	} else {
@@ -199,9 +205,9 @@ func (s *remoteRepository) fetch(ctx context.Context, tip head, mode cacheMode) 
 }
 
 // fetchFrom fetches the branch into the cache. It returns an unreachableError if the branch no longer points to tip.
-func (s *remoteRepository) fetchFrom(ctx context.Context, conn connection, tip head) error {
+func (s *remoteRepository) fetchFrom(ctx context.Context, conn connection, tip head, depth int) error {
 	ref := branchRef(tip.branch)
-	if err := s.fetchRefs(ctx, conn, s.fetchDepth(), ref); err != nil {
+	if err := s.fetchRefs(ctx, conn, depth, ref); err != nil {
 		return err
 	}
 	// Mainstay does not need HEAD, but it lets users inspect the cache with git.

@@ -31,9 +31,10 @@ type repository interface {
 type cacheMode int
 
 const (
-	useCache     cacheMode = iota // use the cache, and fetch what it lacks
-	rebuildCache                  // start over: the cache is corrupt or out of date
-	cacheOnly                     // use the cache, and return an error if it lacks the commit
+	useCache           cacheMode = iota // use the cache, and fetch what it lacks
+	rebuildCache                        // start over: the cache is corrupt or out of date
+	rebuildWithHistory                  // like rebuildCache, but also fetch the recent commits of the branch
+	cacheOnly                           // use the cache, and return an error if it lacks the commit
 )
 
 // head is a branch and the commit it points to.

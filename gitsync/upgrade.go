@@ -18,31 +18,25 @@ import (
 )
 
 // checkUpgrade records what this version would do differently to the active commit, if another one has activated it.
-// The notes say why that is unknown. The error is that of the store.
+// The notes say why that cannot be deferred. The error is that of the store.
 func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, err error) {
 	view := f.store.View()
 	active, ok := state.Get[*object.Revision](view, state.Key{Name: tables.LastGoodRevision(view)})
 	previous := upgrade.Current(view)
-	isChecked := previous.Level >= object.Level && previous.Version == f.Version
+	isChecked := previous.Level >= object.Level && previous.Version == f.Version && !previous.Incomplete
 	if !ok || isChecked || tables.Cluster(view).Status.Path != f.Path {
 		return nil, nil
 	}
-	set, problems, err := f.loadActivated(ctx, active, previous)
-	if err != nil {
-		return f.uncheckedNotes(active, err), context.Cause(ctx)
-	}
-	record := upgrade.Record{Level: object.Level, Deferrals: set.Deferrals}
-	if len(problems) == 0 {
-		record.Version = f.Version
-		record.Deferrals = plan.DeferChanges(record.Deferrals, Desired(set), PlanRules, view)
-	} else {
-		notes = f.uncheckedNotes(active, errors.New(problems[0].Text()))
-		if len(previous.Deferrals) > 0 { // they are more complete
-			return notes, nil
-		}
-	}
-	record.Deferrals = withoutViolations(record.Deferrals, active.Violations())
-	if len(record.Deferrals) > 0 {
+	record := upgrade.Record{Level: object.Level, Version: f.Version}
+	record.Deferrals, err = f.findDeferrals(ctx, view, active, previous)
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil:
+		notes = f.reportIncomplete(active, err)
+		record = previous
+		record.Incomplete = true
+	case len(record.Deferrals) > 0:
 		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
@@ -57,21 +51,33 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 	return notes, err
 }
 
-// loadActivated loads the commit of a revision, and waives the problems of its objects.
-func (f *follower) loadActivated(
-	ctx context.Context, rev *object.Revision, record upgrade.Record,
-) (load.Set, []object.Problem, error) {
+// findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.
+func (f *follower) findDeferrals(
+	ctx context.Context, view *state.Snapshot, rev *object.Revision, record upgrade.Record,
+) ([]upgrade.Deferral, error) {
 	commit := head{branch: rev.Spec.Branch, hash: plumbing.NewHash(rev.Spec.Commit)}
 	objects, err := f.repository.objects(ctx, commit, useCache)
 	if err != nil {
-		return load.Set{}, nil, err
+		objects, err = f.repository.objects(ctx, commit, rebuildWithHistory) // the branch may have moved on
+	}
+	if err != nil {
+		return nil, err
 	}
 	tree, err := load.Git(objects, commit.hash, f.Path)
 	if err != nil {
-		return load.Set{}, nil, err
+		return nil, err
 	}
-	tree = remote.WithFetcher(tree, storedInputs{view: f.store.View()})
-	return f.loader.LoadDecrypted(ctx, load.AsActivated(tree, record, func(object.Problem) bool { return true }))
+	tree = remote.WithFetcher(tree, storedInputs{view: view})
+	waiveAll := func(object.Problem) bool { return true }
+	set, problems, err := f.loader.LoadDecrypted(ctx, load.AsActivated(tree, record, waiveAll))
+	if err != nil {
+		return nil, err
+	}
+	if len(problems) > 0 {
+		return nil, errors.New(problems[0].Text())
+	}
+	deferrals, err := plan.DeferChanges(set.Deferrals, Desired(set), PlanRules, view)
+	return withoutViolations(deferrals, rev.Violations()), err
 }
 
 // withoutViolations removes the waivers for what the older version has rejected too, and then all empty deferrals.
@@ -89,11 +95,11 @@ func withoutViolations(deferrals []upgrade.Deferral, violations []object.Problem
 	return kept
 }
 
-func (f *follower) uncheckedNotes(active *object.Revision, err error) []object.Problem {
+func (f *follower) reportIncomplete(active *object.Revision, err error) []object.Problem {
 	reason := sanitizeText(redact(err.Error()))
-	f.log.Warn("cannot tell what the upgrade changes; run `mainstay plan` before the next commit",
+	f.log.Warn("cannot defer the changes of the upgrade; the next commit must accept them",
 		"commit", active.Name, "err", reason)
-	const text = "what the upgrade changes is not deferred, because this version cannot load commit %s: %s"
+	const text = "this version cannot defer its changes to commit %s: %s"
 	return []object.Problem{{Code: object.CodeSkipped, Message: fmt.Sprintf(text, active.Name, reason)}}
 }
 

@@ -8,12 +8,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
+	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/writes"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/server/dryrun"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -203,4 +206,82 @@ func TestP17UpgradeDoesNotWaiveKnownViolations(t *testing.T) {
 	})
 	c.stop()
 	followAs(t, "new", c.store, r).awaitRejected(r.put("unrelated", "1"))
+}
+
+func TestP17BranchMayMoveDuringUpgrade(t *testing.T) {
+	bare, work := newBareAndClone(t)
+	work.write("all.yaml", annotatedDeployment("db", "v1", skipHook))
+	store := activateWithOldVersion(t, work, nil)
+	work.put("unrelated", "1")
+	head := work.put("unrelated", "2")
+	work.push("main")
+	config := remoteConfig(t, serveHTTP(t, bare).url(bare, ""))
+	config.Version = "new"
+	c := follow(t, store, config)
+	expectDeferred(t, c.awaitActive(head), "Deployment default/db")
+	head = work.put("unrelated", "3")
+	work.push("main")
+	expectDeferred(t, c.awaitActive(head), "Deployment default/db")
+}
+
+func expectHeldUntilAccepted(t *testing.T, store *state.Store, r repo) {
+	t.Helper()
+	head := r.put("unrelated", "1")
+	c := followAs(t, "new", store, r)
+	view := c.await("the commit is read", func(r state.Reader) bool { return revision(r, head) != nil })
+	got := revision(view, head).Status
+	if got.Phase != object.RevisionHeld || !strings.HasSuffix(got.Confirm, upgrade.AcceptAll) {
+		t.Fatalf("phase %s and trailer %q, want it held for the upgrade", got.Phase, got.Confirm)
+	}
+	c.awaitActive(r.commit("accept\n\n" + got.Confirm))
+	c.awaitActive(r.put("unrelated", "2"))
+}
+
+func TestP17CommitIsHeldIfActiveCommitIsGone(t *testing.T) {
+	r := newRepo(t)
+	r.write("all.yaml", annotatedDeployment("db", "v1", skipHook))
+	r.commit("first")
+	store := activateWithOldVersion(t, r, nil)
+	r.git("reset", "--hard", "HEAD^")
+	r.git("update-ref", "-d", "ORIG_HEAD")
+	r.git("reflog", "expire", "--expire=now", "--all")
+	r.git("gc", "--prune=now")
+	expectHeldUntilAccepted(t, store, r)
+}
+
+func TestP17CommitIsHeldIfUpgradeChangesPlainSecret(t *testing.T) {
+	r := newRepo(t)
+	r.write("all.yaml", "{apiVersion: v1, kind: Secret, metadata: {name: db}, data: {password: bmV3}}")
+	store := activateWithOldVersion(t, r, func(desired []plan.Desired) ([]plan.Desired, error) {
+		desired[0].Declared = []byte(strings.Replace(string(desired[0].Declared), "bmV3", "b2xk", 1))
+		return desired, nil
+	})
+	expectHeldUntilAccepted(t, store, r)
+}
+
+func TestP17DryRunWaivesOnlyUnchangedManifest(t *testing.T) {
+	r := newRepo(t)
+	r.write("all.yaml", restrictedNamespace+annotatedDeployment("web", "v1", ""))
+	view := followAs(t, "new", activateWithOldVersion(t, r, nil), r).awaitActive(r.put("unrelated", "1"))
+	diff := func(image string) writes.DryRunResult {
+		manifest, err := yaml.YAMLToJSON([]byte(annotatedDeployment("web", image, "")))
+		must(t, err)
+		result, err := dryrun.Runner{}.Run(t.Context(), writes.DryRunRequest{
+			View:       view,
+			Kind:       object.KindFor[*appsv1.Deployment](),
+			Key:        state.Key{Namespace: "default", Name: "web"},
+			Manifest:   manifest,
+			MayReadAll: true,
+			MayList:    func(object.Kind, string) bool { return true },
+		})
+		must(t, err)
+		return result
+	}
+	unchanged := diff("v1")
+	if len(unchanged.Problems) > 0 || len(unchanged.Warnings) != 1 {
+		t.Errorf("problems %v and warnings %q, want only one warning", unchanged.Problems, unchanged.Warnings)
+	}
+	if len(diff("v2").Problems) == 0 {
+		t.Error("a changed manifest may violate the policy")
+	}
 }

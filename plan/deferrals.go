@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -19,8 +20,11 @@ import (
 var passiveKinds = []string{"Namespace", "ConfigMap", "Secret", "ServiceAccount", "CustomResourceDefinition"}
 
 // DeferChanges compares the active commit, as this version loads it, with what an older one has recorded. It adds each
-// difference to the deferral of its manifest. deferrals must have an entry for every manifest.
-func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, r state.Reader) []upgrade.Deferral {
+// difference to the deferral of its manifest. deferrals must have an entry for every manifest. The error names a
+// difference that cannot be deferred.
+func DeferChanges(
+	deferrals []upgrade.Deferral, desired []Desired, rules Rules, r state.Reader,
+) ([]upgrade.Deferral, error) {
 	known := map[string]*upgrade.Deferral{} // by object, and by place
 	placeOf := func(path string, line int) string { return fmt.Sprint(path, ":", line) }
 	for i := range deferrals {
@@ -53,6 +57,8 @@ func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, 
 			if fields, differs := compareWithRecord(d, source, rules); differs {
 				add(Update, d, fields...)
 			}
+		case source != nil && changesSecretData(d, source, rules):
+			return nil, fmt.Errorf("%s:%d: it would change a Secret that has unencrypted values", d.Path, d.Line)
 		}
 	}
 	isDeclared := sourceKeys(desired)
@@ -64,7 +70,13 @@ func DeferChanges(deferrals []upgrade.Deferral, desired []Desired, rules Rules, 
 			add(Delete, &recorded)
 		}
 	}
-	return append(deferrals, withoutManifest...)
+	return append(deferrals, withoutManifest...), nil
+}
+
+func changesSecretData(d *Desired, source *object.Source, rules Rules) bool {
+	recorded, _ := recordedDesired(source, rules)
+	old, ok := recorded.Object.(*corev1.Secret)
+	return ok && !maps.EqualFunc(old.Data, d.Object.(*corev1.Secret).Data, bytes.Equal)
 }
 
 // compareWithRecord names no fields of an object with encrypted values, because a path may contain one.

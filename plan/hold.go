@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -40,6 +41,7 @@ type Hold struct {
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
 	Passwords  []string `json:"passwords,omitempty"`  // Secrets in which generated values would change
 	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which a directory's content would be hidden
+	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
 	// Requested is set only in the JSON of `mainstay plan`, if the commit's message requests deletions. CI pipelines
 	// stop if a plan has a Hold, and they must also stop for requested deletions. If Confirm is "", the cluster would
@@ -60,6 +62,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Protected:  p.protectedDeletions(r),
 		Passwords:  p.changedGeneratedValues(),
 		Mounts:     p.replacedMounts(),
+		Upgrade:    upgrade.Current(r).Incomplete,
 	}
 	for _, name := range h.Namespaces {
 		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
@@ -87,7 +90,11 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	if len(h.Mounts) > 0 {
 		trailers = append(trailers, ReplaceMounts+": "+strings.Join(h.Mounts, ", "))
 	}
-	if h.Confirm = strings.Join(trailers, "\n"); h.Confirm == "" {
+	if h.Upgrade {
+		trailers = append(trailers, upgrade.AcceptAll)
+	}
+	h.Confirm = strings.Join(trailers, "\n")
+	if h.Confirm == "" {
 		return nil
 	}
 	return h
@@ -96,7 +103,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 // Trailers returns each trailer of Confirm.
 func (h *Hold) Trailers() []string {
 	trailers, rest := []string{}, h.Confirm
-	for _, key := range []string{ChangePassword, ReplaceMounts} {
+	for _, key := range []string{ChangePassword, ReplaceMounts, upgrade.Trailer} {
 		if first, values, ok := strings.Cut(rest, "\n"+key); ok {
 			trailers, rest = append(trailers, first), key+values
 		}
@@ -106,7 +113,8 @@ func (h *Hold) Trailers() []string {
 
 // allowsDeletions reports whether the commit's deletions need no confirmation.
 func (h *Hold) allowsDeletions() bool {
-	return strings.HasPrefix(h.Confirm, ChangePassword) || strings.HasPrefix(h.Confirm, ReplaceMounts)
+	firstKey, _, _ := strings.Cut(h.Confirm, ":")
+	return firstKey == ChangePassword || firstKey == ReplaceMounts || firstKey == upgrade.Trailer
 }
 
 // ExceedsDeleteLimit reports whether the number of deleted objects, out of total, requires confirmation.
@@ -219,6 +227,9 @@ func (h *Hold) Reason() string {
 		reasons = append(reasons, "it would switch a directory of the service "+object.FirstFew(h.Mounts)+
 			" between files of Git and data on the node, which hides what the service has there now")
 	}
+	if h.Upgrade {
+		reasons = append(reasons, "it would also apply the changes of an upgrade, which could not be deferred")
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -248,6 +259,9 @@ func (h *Hold) deletionReason() string {
 // plan has, but not fewer. A lower number means that the author does not know about some of the deletions.
 func (h *Hold) ConfirmedBy(message string) bool {
 	if !namesAll(ChangePassword, message, h.Passwords) || !namesAll(ReplaceMounts, message, h.Mounts) {
+		return false
+	}
+	if h.Upgrade && !upgrade.AcceptsAll(message) {
 		return false
 	}
 	if h.allowsDeletions() {

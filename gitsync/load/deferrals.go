@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -98,6 +99,12 @@ func (f *deferrer) deferralOf(manifests ...decode.Located) *upgrade.Deferral {
 	place := first.Place()
 	d.Path, d.Line = place.Path, place.Line
 	return &d
+}
+
+// DeferralOf returns the deferral that applies to a manifest. It is empty if there is none.
+func DeferralOf(deferrals []upgrade.Deferral, o Object) upgrade.Deferral {
+	d := newDeferrer(WithDeferrals(nil, deferrals)).deferralOf(decode.Located{Declaration: o.Declaration})
+	return *cmp.Or(d, &upgrade.Deferral{})
 }
 
 // isUnexpanded reports whether the application of an object is deferred.

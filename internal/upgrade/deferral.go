@@ -61,8 +61,16 @@ type Change struct {
 // IsEmpty reports whether nothing is deferred.
 func (d *Deferral) IsEmpty() bool { return len(d.Waivers)+len(d.Changes)+len(d.Rules) == 0 }
 
+// WaivesCode reports whether a problem with the same code is waived.
+func (d *Deferral) WaivesCode(p object.Problem) bool {
+	return slices.ContainsFunc(d.Waivers, func(w Waiver) bool { return w.Code == p.Code })
+}
+
 // Accepted returns the values of a commit message's Trailer lines.
 func Accepted(message string) []string { return trailer.Values(Trailer, message) }
+
+// AcceptsAll reports whether a commit message has the trailer AcceptAll.
+func AcceptsAll(message string) bool { return slices.Contains(Accepted(message), all) }
 
 // Accept returns the deferrals that are not accepted, and a note for each value that names none.
 func Accept(deferrals []Deferral, accepted []string) (rest []Deferral, notes []object.Problem) {
@@ -86,8 +94,17 @@ func Accept(deferrals []Deferral, accepted []string) (rest []Deferral, notes []o
 	return rest, notes
 }
 
-// Describe returns a note for each deferral.
-func Describe(deferrals []Deferral) (notes []object.Problem) {
+// Describe returns a note for each deferral of a Revision, and one if the list is incomplete.
+func Describe(rev *object.Revision) []object.Problem {
+	notes := describe(DeferralsOf(rev))
+	if IsIncomplete(rev) {
+		const text = "any object may be affected, so the next commit needs that line: the leader's log says why"
+		notes = slices.Insert(notes, 0, object.Problem{Code: object.CodeDeferred, Message: text})
+	}
+	return notes
+}
+
+func describe(deferrals []Deferral) (notes []object.Problem) {
 	for _, d := range deferrals {
 		notes = append(notes, object.Problem{
 			Path:    d.Path,
@@ -100,17 +117,17 @@ func Describe(deferrals []Deferral) (notes []object.Problem) {
 	return notes
 }
 
-// Notes is like Describe, but begins with a note that says how to accept the changes.
+// Notes returns a note that says how to accept the changes, and one for each deferral.
 func Notes(deferrals []Deferral) []object.Problem {
 	if len(deferrals) == 0 {
 		return nil
 	}
-	return append([]object.Problem{{Code: object.CodeDeferred, Message: Advice}}, Describe(deferrals)...)
+	return append([]object.Problem{{Code: object.CodeDeferred, Message: Advice}}, describe(deferrals)...)
 }
 
 // Advice introduces a list of deferrals.
 const Advice = `these objects keep their behavior from before the upgrade until you change them, ` +
-	`or commit the line "` + AcceptAll + `"`
+	`rebuild the cluster, or commit the line "` + AcceptAll + `"`
 
 func (d *Deferral) effects() (effects []string) {
 	if len(d.Waivers) > 0 {

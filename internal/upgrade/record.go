@@ -19,15 +19,18 @@ import (
 
 // A Revision holds its Record in annotations, so that it can be written while older servers run.
 const (
-	checkedAnnotation  = "mainstay.dev/checked-by" // the level, a space, and the version
-	deferredAnnotation = "mainstay.dev/deferred"   // JSON, compressed to about 30 bytes an entry
+	checkedAnnotation    = "mainstay.dev/checked-by" // the level, a space, and the version
+	deferredAnnotation   = "mainstay.dev/deferred"   // JSON, compressed to about 30 bytes an entry
+	incompleteAnnotation = "mainstay.dev/check-incomplete"
 )
 
 // Record says which version has last checked a commit, and what it has deferred.
 type Record struct {
 	Level     int    // the highest storage format level of that version
-	Version   string // "" if the version is unknown, or could not load the commit
+	Version   string // "" if the version is unknown
 	Deferrals []Deferral
+	// Incomplete means that a newer version could not defer all its changes. The next commit must accept them.
+	Incomplete bool
 }
 
 // Current returns the Record of the revision that the declared objects come from.
@@ -41,8 +44,11 @@ func Current(r state.Reader) Record {
 	if err != nil {
 		level = tables.Level(r) // see RecordLevel
 	}
-	return Record{Level: level, Version: version, Deferrals: DeferralsOf(rev)}
+	return Record{Level: level, Version: version, Deferrals: DeferralsOf(rev), Incomplete: IsIncomplete(rev)}
 }
+
+// IsIncomplete returns Record.Incomplete of a Revision.
+func IsIncomplete(rev *object.Revision) bool { return rev.Annotations[incompleteAnnotation] != "" }
 
 // RecordLevel marks the revisions of versions that write no Record. Call it before the cluster's level is raised.
 func RecordLevel(tx *state.Txn) {
@@ -72,6 +78,10 @@ func DeferralsOf(rev *object.Revision) (deferrals []Deferral) {
 func (r Record) StoreIn(rev *object.Revision) {
 	metav1.SetMetaDataAnnotation(&rev.ObjectMeta, checkedAnnotation, fmt.Sprint(r.Level, " ", r.Version))
 	delete(rev.Annotations, deferredAnnotation)
+	delete(rev.Annotations, incompleteAnnotation)
+	if r.Incomplete {
+		rev.Annotations[incompleteAnnotation] = "true"
+	}
 	if len(r.Deferrals) == 0 {
 		return
 	}

@@ -20,12 +20,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const placeholderWarning = "encrypted values are not decrypted: " +
 	"one that is shown as modified may be the same as before"
+
+const deferredWarning = "the changes of an upgrade to this object are deferred: " +
+	"the result applies once a commit changes it or accepts them"
 
 // Runner serves dry runs.
 type Runner struct {
@@ -77,7 +81,8 @@ func Recorded(view *state.Snapshot) policy.RecordedFunc {
 // checkInIsolation validates the manifest and merges it into the live object.
 func (r Runner) checkInIsolation(ctx context.Context, req writes.DryRunRequest) (writes.DryRunResult, error) {
 	loader := r.newLoader(req.View)
-	set, problems, err := loader.Load(ctx, isolatedTree(req))
+	deferrals := upgrade.Current(req.View).Deferrals
+	set, problems, err := loader.Load(ctx, load.WithDeferrals(isolatedTree(req), deferrals))
 	if err != nil || len(problems) > 0 {
 		return writes.DryRunResult{Problems: problems}, err
 	}
@@ -90,9 +95,15 @@ func (r Runner) checkInIsolation(ctx context.Context, req writes.DryRunRequest) 
 		mismatch := object.Problem{Message: text}
 		return writes.DryRunResult{Problems: []object.Problem{mismatch}}, nil
 	}
-	result, err := checkPolicies(ctx, loader.Policies(), req, set.Objects[len(set.Objects)-1])
+	manifest := set.Objects[len(set.Objects)-1]
+	deferral := load.DeferralOf(deferrals, manifest)
+	result, err := checkPolicies(ctx, loader.Policies(), req, manifest)
+	result.Problems = slices.DeleteFunc(result.Problems, deferral.WaivesCode)
 	if err != nil || len(result.Problems) > 0 {
 		return result, err
+	}
+	if !deferral.IsEmpty() {
+		result.Warnings = append(result.Warnings, deferredWarning)
 	}
 	merged := mergeIntoLive(req, desired)
 	merged.Warnings = append(result.Warnings, merged.Warnings...)
@@ -212,11 +223,13 @@ func (r Runner) checkWithCluster(
 ) (problems []object.Problem, warnings []string, err error) {
 	files, custom, withheld := filesAfter(req)
 	loader := r.newLoader(req.View)
-	if _, problems, err = loader.Load(ctx, load.Files(files, "")); err != nil || len(problems) > 0 {
+	deferrals := upgrade.Current(req.View).Deferrals
+	_, problems, err = loader.Load(ctx, load.WithDeferrals(load.Files(files, ""), deferrals))
+	if err != nil || len(problems) > 0 {
 		return problems, nil, err
 	}
 	maps.Copy(files, custom) // added late: a commit that changes a definition can also change its objects
-	desired, fixable, err := loadWhole(ctx, loader, load.Files(files, ""), withheld)
+	desired, fixable, err := loadWhole(ctx, loader, load.WithDeferrals(load.Files(files, ""), deferrals), withheld)
 	if err != nil {
 		return nil, nil, err
 	}
