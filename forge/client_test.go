@@ -173,6 +173,17 @@ func TestRateLimitsAreRespected(t *testing.T) {
 	}
 }
 
+func TestSecondaryRateLimitIsNotARejection(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		site.QueueFaults(forgetest.SecondaryRateLimit)
+		err := f.SetStatus(t.Context(), "abc", forge.Status{State: forge.Success, Context: "mainstay/a"})
+		var limited *rest.RateLimitError
+		if !errors.As(err, &limited) {
+			t.Errorf("error %v, want a pause", err)
+		}
+	})
+}
+
 func TestTokenRotationAppliesImmediately(t *testing.T) {
 	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
 		postComment(t, f, "plan")

@@ -44,6 +44,12 @@ func RateLimitExhausted(until time.Time) Fault {
 	}
 }
 
+// SecondaryRateLimit rejects a call as GitHub does after a burst. No header has to announce the pause.
+func SecondaryRateLimit(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+	w.Header().Set("X-RateLimit-Remaining", "4000")
+	http.Error(w, `{"message":"You have exceeded a secondary rate limit."}`, http.StatusForbidden)
+}
+
 // Throttled handles the request but also asks for a pause, as Azure DevOps does.
 func Throttled(seconds int) Fault {
 	return func(w http.ResponseWriter, r *http.Request, serve http.Handler) {

@@ -116,7 +116,7 @@ func (r Request) encode(ctx context.Context) (*http.Request, error) {
 
 // handleResponse records any pause that the service asks for, and decodes the response or turns it into an error.
 func (c *Client) handleResponse(resp *http.Response, content []byte, r Request) error {
-	until := nextAllowedCall(resp, time.Now())
+	until := nextAllowedCall(resp, content, time.Now())
 	if !until.IsZero() {
 		c.mu.Lock()
 		c.limitedUntil = until

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"bytes"
 	"cmp"
 	"net/http"
 	"strconv"
@@ -17,12 +18,12 @@ const (
 
 // nextAllowedCall returns the earliest time at which the service may be called again, or zero if there is no limit.
 // Azure DevOps asks for pauses even in successful responses.
-func nextAllowedCall(resp *http.Response, now time.Time) time.Time {
+func nextAllowedCall(resp *http.Response, content []byte, now time.Time) time.Time {
 	until := parseRetryAfter(resp.Header.Get("Retry-After"), now)
 	if until.IsZero() && rateLimitRemaining(resp.Header) == "0" {
 		until = rateLimitReset(resp.Header)
 	}
-	if until.IsZero() && resp.StatusCode == http.StatusTooManyRequests {
+	if until.IsZero() && isRateLimited(resp.StatusCode, content) {
 		until = now.Add(defaultRetryAfter)
 	}
 	if !until.After(now) {
@@ -32,6 +33,13 @@ func nextAllowedCall(resp *http.Response, now time.Time) time.Time {
 		return latest
 	}
 	return until
+}
+
+// isRateLimited reports whether a call was refused because of a rate limit. Only the message tells GitHub's secondary
+// limits from a missing permission.
+func isRateLimited(status int, content []byte) bool {
+	isSecondary := status == http.StatusForbidden && bytes.Contains(content, []byte("secondary rate limit"))
+	return isSecondary || status == http.StatusTooManyRequests
 }
 
 // parseRetryAfter parses a Retry-After header, which holds seconds or a date.
