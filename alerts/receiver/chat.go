@@ -2,6 +2,8 @@ package receiver
 
 import (
 	"encoding/json"
+	"io"
+	"net/http"
 	"net/url"
 	"path"
 	"regexp"
@@ -74,6 +76,16 @@ func ntfyBody(m Message, topic string) fields {
 		body["click"] = links[0].url
 	}
 	return body
+}
+
+// isTeamsFailure reports whether a response is the error of a Teams connector, which has the status 200.
+func isTeamsFailure(resp *http.Response) bool {
+	const maxBytes = 1024 // the error is in the first sentence
+	if resp.StatusCode != http.StatusOK {
+		return false
+	}
+	start, _ := io.ReadAll(io.LimitReader(resp.Body, maxBytes)) // without a body, the status counts
+	return strings.Contains(string(start), "Microsoft Teams endpoint returned HTTP error")
 }
 
 // teamsBody returns an Adaptive Card for a Teams workflow.

@@ -120,7 +120,7 @@ func (t Target) post(ctx context.Context, u *url.URL, body any) error {
 	return t.request(ctx, http.MethodPost, u, content.Bytes())
 }
 
-// request follows no redirect, and ignores the body of the response.
+// request follows no redirect, and never repeats the body of the response.
 func (t Target) request(ctx context.Context, method string, u *url.URL, body []byte) error {
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
@@ -135,7 +135,10 @@ func (t Target) request(ctx context.Context, method string, u *url.URL, body []b
 	if err != nil {
 		return explain(err)
 	}
-	resp.Body.Close()
+	defer resp.Body.Close()
+	if t.Type == object.ReceiverTeams && isTeamsFailure(resp) {
+		return errorf("it accepted the message, but could not deliver it to Teams")
+	}
 	return errorOf(resp)
 }
 

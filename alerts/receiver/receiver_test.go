@@ -193,6 +193,8 @@ func TestP11ErrorsRepeatNeitherAddressNorResponse(t *testing.T) {
 		{"ntfy", "https://s3cret/", "", "no topic"},
 		{"slack", address, "HTTP/1.1 403 s3cret\r\n\r\ns3cret", "403 Forbidden"},
 		{"slack", address, "HTTP/1.1 307 OK\r\nLocation: /s3cret\r\n\r\n", "redirects to"},
+		{"teams", address, "HTTP/1.1 200 OK\r\nContent-Length: 55\r\n\r\n" +
+			"Microsoft Teams endpoint returned HTTP error 429 s3cret", "could not deliver"},
 		{"heartbeat", address, "s3cret\r\n\r\n", "the connection failed"},
 		{"json", address, "", "did not respond within 10s"},
 		{"email", address, "", "not of the form"},
