@@ -101,7 +101,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+AccessKeyID+"/"):
 		refuse(w, http.StatusForbidden, "InvalidAccessKeyId", "The access key does not exist.")
 	case full && r.Method == http.MethodPut:
-		refuse(w, http.StatusInsufficientStorage, "StorageFull", "The storage is full.")
+		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull", "The storage is full.")
 	case isProtected && r.Method == http.MethodDelete:
 		refuse(w, http.StatusForbidden, "AccessDenied", "Access Denied")
 	default:

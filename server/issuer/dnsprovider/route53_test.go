@@ -24,6 +24,8 @@ type fakeAWS struct {
 	failures []string // error codes for the next requests
 	requests []string // method, URL, and the key, region and service of the signature
 	changes  []string // action and values
+
+	refusesChanges bool
 }
 
 var (
@@ -38,6 +40,9 @@ func (f *fakeAWS) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.requests = append(f.requests, strings.Join([]string{r.Method, r.URL.String(), key, scope[2]}, " "))
 	w := httptest.NewRecorder()
 	switch {
+	case f.refusesChanges && r.Method == http.MethodPost:
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, "<InvalidChangeBatch><Messages><Message>conflict</Message></Messages></InvalidChangeBatch>")
 	case len(f.failures) > 0:
 		w.WriteHeader(http.StatusBadRequest)
 		const refusal = "<ErrorResponse><Error><Code>%s</Code><Message>no</Message></Error></ErrorResponse>"
@@ -161,4 +166,13 @@ func TestRoute53RetriesOnlyTemporaryErrors(t *testing.T) {
 			t.Errorf("error %v after %q", err, api.requests)
 		}
 	})
+}
+
+func TestRoute53ExplainsRefusedChange(t *testing.T) {
+	newZone(t)
+	api := &fakeAWS{refusesChanges: true}
+	err := api.provider(t, "hostedZoneID: z").Present("example.com", "", "proof")
+	if err == nil || !strings.Contains(err.Error(), "conflict") {
+		t.Errorf("error %v", err)
+	}
 }
