@@ -15,7 +15,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 const (
@@ -154,10 +153,7 @@ func containerFieldPath(pod *corev1.Pod, container string) string {
 // budget of key.Object.
 func (r *eventRecorder) record(ref corev1.ObjectReference, key eventKey) {
 	key.Field = ref.FieldPath
-	hasOutput := object.EventWithoutOutput(key.Reason, key.Message) != key.Message
-	if !hasOutput {
-		key.Message = r.secrets.redact(key.Object, key.Message)
-	}
+	key.Message = r.secrets.redact(key.Object, key.Message)
 	now := metav1.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

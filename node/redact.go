@@ -28,7 +28,7 @@ const (
 var mountData = regexp.MustCompile(`(?s), data: (addr=[\w.:-]+,)?.*: `)
 
 // redactor removes a Pod's secret values from the texts about that Pod, because the engine's errors repeat its input.
-// It is applied where texts leave the agent: in Events, in the status and in the log. What a container wrote is left
+// It is applied where texts leave the agent: in Events, in the status and in the log. A termination message is left
 // alone, since it needs the permission for logs. The zero value is ready to use. Safe for concurrent use.
 type redactor struct {
 	mu    sync.Mutex
@@ -42,7 +42,8 @@ func (r *redactor) addSecret(pod *corev1.Pod, secret *corev1.Secret) {
 	}
 }
 
-// addEnv remembers those variables of a container that may come from a Secret.
+// addEnv remembers those variables of a container that may come from a Secret. Any other may be encrypted in Git, so
+// it is hidden where the engine repeats it with its name.
 func (r *redactor) addEnv(pod *corev1.Pod, c *corev1.Container, env []string) {
 	importsSecret := slices.ContainsFunc(c.EnvFrom, func(e corev1.EnvFromSource) bool { return e.SecretRef != nil })
 	for _, pair := range env {
@@ -51,6 +52,8 @@ func (r *redactor) addEnv(pod *corev1.Pod, c *corev1.Container, env []string) {
 		hasKeyRef := i >= 0 && c.Env[i].ValueFrom != nil && c.Env[i].ValueFrom.SecretKeyRef != nil
 		if hasKeyRef || i < 0 && importsSecret {
 			r.add(pod, value)
+		} else if i >= 0 || strings.ContainsRune(value, 0) { // not the many variables of Services
+			r.add(pod, pair)
 		}
 	}
 }

@@ -58,3 +58,15 @@ func TestP11NoErrorOfTheEngineRepeatsASecret(t *testing.T) {
 		wantRedacted(t, c)
 	})
 }
+
+func TestP11ProbeEventRepeatsNoSecret(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.config = secretWith("canary")
+		c.engine.OnExec(func(runtime.Container, []string) (int, []byte, error) {
+			return 1, []byte("cannot use canary"), nil
+		})
+		c.server.bind(aPod("web", secretEnv, withReadinessProbe))
+		c.advance(time.Minute)
+		wantRedacted(t, c)
+	})
+}
