@@ -79,6 +79,25 @@ func (r *Result) setAside(certain []object.Problem) {
 	}
 	r.Problems = slices.DeleteFunc(r.Problems, isDoubtful)
 	r.Notes = slices.DeleteFunc(r.Notes, isDoubtful)
+	r.Notes = append(r.Notes, containerNameNotes(r.Objects)...)
+}
+
+// containerNameNotes warns of encrypted names of containers. They cannot be hidden, because logs, exec and metrics
+// identify a container by its name.
+func containerNameNotes(all []decode.Located) []object.Problem {
+	const text = "is encrypted, but the name of a container is shown to everyone who may read its Pod"
+	var found noteGroups
+	for _, d := range all {
+		for _, f := range d.Encrypted {
+			n := len(f.Path)
+			isInContainer := n > 3 && (f.Path[n-3] == "containers" || f.Path[n-3] == "initContainers")
+			if isInContainer && f.Path[n-1] == "name" {
+				field := strings.Join(f.Path[:n-2], ".") + "[" + f.Path[n-2] + "].name"
+				found.addField(object.CodeSuspiciousValue, d, field, text)
+			}
+		}
+	}
+	return found.notes()
 }
 
 // HideValues redacts the messages that may contain a decrypted value from the result for a decrypted tree. public is
