@@ -196,6 +196,21 @@ func TestP11TaskReportsAreRedactedAndBounded(t *testing.T) {
 	}
 }
 
+func TestP11TaskErrorOmitsEncryptedValues(t *testing.T) {
+	s := serveTasks(t)
+	db := pod("a", "db-0", "n1")
+	db.Spec.Hostname = canary
+	db.Annotations = map[string]string{object.EncryptedAnnotation: `{"spec": {"hostname": "digest"}}`}
+	db.Spec.Volumes = []corev1.Volume{{Name: "v"}}
+	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
+	statetest.Put(t, s.store, db)
+	ref := s.putTask(object.VolumeTaskSpec{Type: object.TaskBackup, Step: object.StepCopy})
+	err := s.report("n1", ref, object.VolumeTaskStatus{Error: "cannot use " + canary})
+	if err != nil || s.taskStatus().Error != "cannot use redacted" {
+		t.Errorf("%v, status has %q", err, s.taskStatus().Error)
+	}
+}
+
 func TestBackupHooksComeFromGit(t *testing.T) {
 	s := serveTasks(t)
 	db := pod("a", "db-0", "n1")

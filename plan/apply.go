@@ -32,6 +32,7 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	retained := retentionCache{}
 	for i := range p.Changes {
 		change := &p.Changes[i]
+		change.keepCopiesHidden(tx)
 		change.write(tx, retained, now)
 		change.writeSource(tx, commit)
 		change.recordTemplateOrigin(tx, commit, now)

@@ -1,11 +1,11 @@
 package plan
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 // encryptedAnnotation holds a declaration's encrypted fields, as the JSON of a fieldTree. It is set on Sources. It is
@@ -105,37 +105,13 @@ func EncryptedFields(source *object.Source) []object.EncryptedField {
 	if source == nil {
 		return nil
 	}
-	return decodeEncrypted(source.Annotations[encryptedAnnotation])
+	return conceal.Fields(source.Annotations[encryptedAnnotation])
 }
 
 // HasOtherCiphertext reports whether any of the fields is missing from recorded, or has a different ciphertext there.
 func HasOtherCiphertext(fields, recorded []object.EncryptedField) bool {
 	old := treeOf(recorded)
 	return slices.ContainsFunc(fields, func(f object.EncryptedField) bool { return !old.has(f) })
-}
-
-// decodeEncrypted returns the encrypted fields in a value of encryptedAnnotation.
-func decodeEncrypted(annotation string) []object.EncryptedField {
-	return slices.DeleteFunc(decodeAnnotation(annotation), isRecord)
-}
-
-func decodeAnnotation(annotation string) []object.EncryptedField {
-	var nested any
-	if annotation == "" || json.Unmarshal([]byte(annotation), &nested) != nil {
-		return nil
-	}
-	return appendLeaves(nil, nil, nested)
-}
-
-func appendLeaves(fields []object.EncryptedField, path []string, nested any) []object.EncryptedField {
-	if digest, ok := nested.(string); ok {
-		return append(fields, object.EncryptedField{Path: slices.Clone(path), Digest: digest})
-	}
-	children, _ := nested.(map[string]any)
-	for _, step := range slices.Sorted(maps.Keys(children)) {
-		fields = appendLeaves(fields, append(path, step), children[step])
-	}
-	return fields
 }
 
 // setEncrypted sets or removes encryptedAnnotation. It replaces the object's annotations, which may be shared.
@@ -161,7 +137,7 @@ func (c *Change) encryption() (before, after *fieldTree) {
 		after = before
 	}
 	if c.Before != nil && awaitsReplacement(c.Before) && c.Before.GetAnnotations()[encryptedAnnotation] != "" {
-		before = treeOf(decodeEncrypted(c.Before.GetAnnotations()[encryptedAnnotation]))
+		before = treeOf(conceal.Fields(c.Before.GetAnnotations()[encryptedAnnotation]))
 	}
 	return before, after
 }

@@ -5,11 +5,14 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -50,5 +53,40 @@ func TestP11PodHidesEncryptedImageThatItWaitsFor(t *testing.T) {
 	activateDecrypted(t, s, podWith("ENC a hunter2", "nodeName: n1"))
 	if got := toJSON(planKeyless(t, s, podWith("job:2", "nodeName: n1"))); strings.Contains(got, "hunter2") {
 		t.Errorf("plan: %s", got)
+	}
+}
+
+// An earlier release created ReplicaSets and Pods without a record of their encrypted fields.
+func TestP11CopiesStayHiddenAfterTheirFieldIsGone(t *testing.T) {
+	ownedBy := func(owner object.Object) metav1.ObjectMeta {
+		ref := metav1.NewControllerRef(owner, object.KindOf(owner).GroupVersionKind)
+		return metav1.ObjectMeta{
+			Namespace:       "shop",
+			Name:            "web",
+			UID:             owner.GetUID() + "-child",
+			OwnerReferences: []metav1.OwnerReference{*ref},
+		}
+	}
+	for name, next := range map[string]tree{
+		"moved":   withContainer("args: [x, ENC b hunter3]"),
+		"removed": withContainer("tty: true"),
+		"deleted": {{"ns.yaml", namespaceShop}},
+	} {
+		s, key := currentStore(t), state.Key{Namespace: "shop", Name: "web"}
+		activateDecrypted(t, s, withContainer("args: [ENC a hunter2]"))
+		web, _ := state.Get[*appsv1.Deployment](s.View(), key)
+		set := &appsv1.ReplicaSet{ObjectMeta: ownedBy(web)}
+		set.Spec.Template, set.Spec.Selector = web.Spec.Template, web.Spec.Selector
+		pod := &corev1.Pod{ObjectMeta: ownedBy(set), Spec: web.Spec.Template.Spec}
+		statetest.Put(t, s, set, pod)
+		activateDecrypted(t, s, next)
+		sources := conceal.Sources{View: s.View()}
+		for _, kind := range []object.Kind{object.KindOf(set), object.KindOf(pod)} {
+			stored, _ := state.GetKind(s.View(), kind, key)
+			shown := toJSON(sources.Hide(kind, stored))
+			if strings.Contains(shown, "hunter2") {
+				t.Errorf("%s: %s", name, shown)
+			}
+		}
 	}
 }

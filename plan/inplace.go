@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -54,7 +55,7 @@ func (c *planner) canUpdateImages(pod *corev1.Pod) bool {
 // only a replacement records which of its old values plans must hide until the new images are pulled.
 func (c *planner) hasEncryptedImage(pod *corev1.Pod) bool {
 	source, _ := state.Get[*object.Source](c.reader, sourceKey(object.KindOf(pod), state.KeyOf(pod)))
-	fields := slices.Concat(EncryptedFields(source), decodeEncrypted(pod.Annotations[encryptedAnnotation]))
+	fields := slices.Concat(EncryptedFields(source), conceal.Fields(pod.Annotations[encryptedAnnotation]))
 	spec := treeOf(fields).at("spec")
 	return spec.at("containers").hasInItems("image") || spec.at("initContainers").hasInItems("image")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 const (
@@ -69,7 +70,7 @@ func hasFormerSecrets(d *Desired, recorded []object.EncryptedField, r state.Read
 	}
 	live, exists := state.Get[*corev1.Pod](r, state.KeyOf(d.Object))
 	return exists && awaitsReplacement(live) &&
-		HasOtherCiphertext(decodeEncrypted(live.Annotations[encryptedAnnotation]), recorded)
+		HasOtherCiphertext(conceal.Fields(live.Annotations[encryptedAnnotation]), recorded)
 }
 
 // replaceWithoutComparing plans the replacement of a Pod, even if the declaration matches it.
@@ -92,7 +93,7 @@ func recordedDeclaration(d *Desired, source *object.Source, r state.Reader) ([]b
 	}
 	var fields []object.EncryptedField
 	if object.IsRetained(live) && !object.IsFetched(live) && !object.IsIssued(live) {
-		fields = decodeEncrypted(live.GetAnnotations()[encryptedAnnotation])
+		fields = conceal.Fields(live.GetAnnotations()[encryptedAnnotation])
 	} else if secret, ok := live.(*corev1.Secret); ok { // its values come from elsewhere, such as a secret store
 		for key := range secret.Data {
 			fields = append(fields, object.EncryptedField{Path: []string{"data", key}, Digest: unknownDigest})

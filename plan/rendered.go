@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 // A chart's real output depends on secrets that a plan does not have. So Sources record what it was rendered from.
@@ -43,17 +44,13 @@ func (d *Desired) annotation() string {
 	return encodeEncrypted(fields)
 }
 
-func isRecord(f object.EncryptedField) bool {
-	return f.Path[0] == generatedRecord || f.Path[0] == hiddenRecord
-}
-
 // recordOf returns the entries of one of a Source's records. source may be nil.
 func recordOf(source *object.Source, name string) map[string]string {
 	if source == nil || !strings.Contains(source.Annotations[encryptedAnnotation], name) {
 		return nil
 	}
 	entries := map[string]string{}
-	for _, f := range decodeAnnotation(source.Annotations[encryptedAnnotation]) {
+	for _, f := range conceal.Entries(source.Annotations[encryptedAnnotation]) {
 		if len(f.Path) == 2 && f.Path[0] == name {
 			entries[f.Path[1]] = f.Digest
 		}

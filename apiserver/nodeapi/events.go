@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 const (
@@ -95,6 +96,10 @@ func isEventAboutNode(tx *state.Txn, node string, e *corev1.Event) bool {
 
 func writeEvent(tx *state.Txn, e *corev1.Event) {
 	e = e.DeepCopy()
+	pod, exists := state.Get[*corev1.Pod](tx, state.Key{Namespace: e.Namespace, Name: e.InvolvedObject.Name})
+	if exists {
+		e.Message = conceal.Message(tx, e.Message, pod)
+	}
 	if len(e.Message) > maxEventMessageBytes {
 		e.Message = strings.ToValidUTF8(e.Message[:maxEventMessageBytes-len("…")], "") + "…"
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -20,6 +21,24 @@ const (
 // logTailOmitted replaces a log tail that may contain values which the server no longer knows.
 const logTailOmitted = "(not shown, because the Pod's Secrets may have changed since it started: see the Pod's log)"
 
+// redactStatus removes secret values from a status that a node has reported. The node cannot do it all, because it does
+// not know which fields are encrypted in Git.
+func redactStatus(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
+	*status = *status.DeepCopy() // The transaction may be retried with the same report.
+	redactLogTail(r, pod, status)
+	status.Message = conceal.Message(r, status.Message, pod)
+	for _, c := range slices.Concat(status.InitContainerStatuses, status.ContainerStatuses) {
+		for _, s := range []corev1.ContainerState{c.State, c.LastTerminationState} {
+			if s.Waiting != nil {
+				s.Waiting.Message = conceal.Message(r, s.Waiting.Message, pod)
+			}
+			if s.Terminated != nil {
+				s.Terminated.Message = conceal.Message(r, s.Terminated.Message, pod)
+			}
+		}
+	}
+}
+
 // redactLogTail redacts the values of Secrets in the termination messages of a declared Job's Pod. These messages hold
 // the Pod's log tail, and are repeated in an Event, where Secret values must never appear.
 func redactLogTail(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
@@ -28,7 +47,6 @@ func redactLogTail(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 		return
 	}
 	values, versions := tables.SecretsOf(r, pod)
-	*status = *status.DeepCopy() // The transaction may be retried with the same report.
 	for _, c := range slices.Concat(status.InitContainerStatuses, status.ContainerStatuses) {
 		for _, term := range []*corev1.ContainerStateTerminated{c.State.Terminated, c.LastTerminationState.Terminated} {
 			switch {

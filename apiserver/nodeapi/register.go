@@ -293,7 +293,7 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 		}
 		pod.Spec.NodeName = req.Node.Name // the node may have had another name when the Pod was created
 		dropForeignAddresses(&pod.Status, pod, node)
-		redactLogTail(tx, pod, &pod.Status)
+		redactStatus(tx, pod, &pod.Status)
 		pod.OwnerReferences = nil
 		pod.ResourceVersion = ""
 		pod.ManagedFields = nil

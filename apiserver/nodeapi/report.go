@@ -95,7 +95,7 @@ func reportPod(tx *state.Txn, node *corev1.Node, s nodeproto.PodStatus) {
 	changed := *pod
 	changed.Status = s.Status
 	dropForeignAddresses(&changed.Status, pod, node)
-	redactLogTail(tx, pod, &changed.Status)
+	redactStatus(tx, pod, &changed.Status)
 	keepServerConditions(&changed.Status, &pod.Status)
 	tx.SetStatus(&changed)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
@@ -45,7 +47,9 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 			return nil
 		}
 		reported := *task
-		reported.Status = cleanStatus(req.Status, h.secretsOfTask(tx, task), time.Now())
+		status := req.Status
+		status.Error = conceal.Message(tx, status.Error, subjectsOfTask(tx, task)...)
+		reported.Status = cleanStatus(status, h.secretsOfTask(tx, task), time.Now())
 		if tables.Level(tx) < object.RecoveryLevel {
 			dropRecoveryFields(&reported.Status)
 		}
@@ -93,6 +97,23 @@ func (h *Handler) secretsOfTask(view state.Reader, task *object.VolumeTask) (val
 		}
 	}
 	return values
+}
+
+// subjectsOfTask returns the objects whose fields a task's error may repeat: the claim, its volume and its Pods.
+func subjectsOfTask(view state.Reader, task *object.VolumeTask) (subjects []object.Object) {
+	key := volumes.ClaimOfTask(task)
+	for _, pod := range volumes.PodsUsing(view, key) {
+		subjects = append(subjects, pod)
+	}
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](view, key)
+	if !ok {
+		return subjects
+	}
+	volume, ok := state.Get[*corev1.PersistentVolume](view, state.Key{Name: claim.Spec.VolumeName})
+	if ok {
+		subjects = append(subjects, volume)
+	}
+	return append(subjects, claim)
 }
 
 // cleanStatus returns a reported status that is bounded in size, printable, and free of secret values.

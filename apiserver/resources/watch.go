@@ -15,11 +15,11 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
-	"github.com/mainstay-cluster/mainstay/apiserver/conceal"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 const (

@@ -1,8 +1,10 @@
 package podcontrol
 
 import (
+	"cmp"
 	"maps"
 
+	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -13,7 +15,7 @@ import (
 // InheritEncrypted records in a new object which fields of its controller are encrypted in Git. The API hides the
 // copies of these fields, also after the controller has changed or is gone.
 func InheritEncrypted(r state.Reader, child object.Object) {
-	record := encryptedInController(r, child)
+	record := cmp.Or(encryptedInRevision(r, child), encryptedInController(r, child))
 	if record == "" {
 		return
 	}
@@ -21,6 +23,16 @@ func InheritEncrypted(r state.Reader, child object.Object) {
 	maps.Copy(annotations, child.GetAnnotations())
 	annotations[object.EncryptedAnnotation] = record
 	child.SetAnnotations(annotations)
+}
+
+// encryptedInRevision returns the record for a StatefulSet's Pod, which may be created from an older template.
+func encryptedInRevision(r state.Reader, child object.Object) string {
+	key := state.Key{Namespace: child.GetNamespace(), Name: child.GetLabels()[appsv1.ControllerRevisionHashLabelKey]}
+	revision, ok := state.Get[*appsv1.ControllerRevision](r, key)
+	if !ok {
+		return ""
+	}
+	return revision.Annotations[object.EncryptedAnnotation]
 }
 
 func encryptedInController(r state.Reader, child object.Object) string {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 // maxName leaves room for a hash suffix within Kubernetes' name limit of 253 characters. maxMessage is Kubernetes'
@@ -34,6 +35,7 @@ type Event struct {
 // Emit writes e. If the same Event about the same object exists, Emit increments that Event's count instead. Emit at
 // most one Event per reconcile: an Event costs as much as any other object.
 func Emit(tx *state.Txn, e Event, now time.Time) {
+	e.Message = conceal.Message(tx, e.Message, e.About)
 	if len(e.Message) > maxMessage {
 		e.Message = strings.ToValidUTF8(e.Message[:maxMessage-len("…")], "") + "…"
 	}

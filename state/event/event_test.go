@@ -89,3 +89,13 @@ func TestEventsAboutNodesAreInTheDefaultNamespace(t *testing.T) {
 		t.Errorf("Event in %q about an object in %q, want default and none", e.Namespace, e.InvolvedObject.Namespace)
 	}
 }
+
+func TestP11EventIsStoredWithoutEncryptedValues(t *testing.T) {
+	web := pod("web")
+	web.Spec.Hostname = "canary"
+	web.Annotations = map[string]string{object.EncryptedAnnotation: `{"spec": {"hostname": "digest"}}`}
+	got := emit(t, about(web, "cannot use canary"))[0].Message
+	if got != "cannot use redacted" {
+		t.Errorf("message: %q", got)
+	}
+}

@@ -105,17 +105,25 @@ func textsAt(obj object.Object, paths [][]string) (texts []string) {
 	return texts
 }
 
-// hideCopies removes values from all texts below the paths. It keeps a value that is part of the object's name,
-// because the gap would give it away.
-func hideCopies(obj object.Object, paths [][]string, values []string) object.Object {
+// withoutNameParts drops the values that are part of an object's name, because a gap there would give them away.
+func withoutNameParts(obj object.Object, values []string) []string {
+	return slices.DeleteFunc(values, func(value string) bool { return strings.Contains(obj.GetName(), value) })
+}
+
+// replacerOf hides values, also where they are quoted.
+func replacerOf(values []string) *strings.Replacer {
 	slices.SortFunc(values, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest match first
 	var pairs []string
 	for _, value := range values {
-		if !strings.Contains(obj.GetName(), value) {
-			pairs = append(pairs, value, hiddenValue)
-		}
+		quoted := strconv.Quote(value)
+		pairs = append(pairs, quoted[1:len(quoted)-1], hiddenValue, value, hiddenValue)
 	}
-	replacer := strings.NewReplacer(pairs...)
+	return strings.NewReplacer(pairs...)
+}
+
+// hideCopies removes values from all texts below the paths.
+func hideCopies(obj object.Object, paths [][]string, values []string) object.Object {
+	replacer := replacerOf(withoutNameParts(obj, values))
 	return rewrite(obj, paths, func(value any) any {
 		if text, ok := value.(string); ok {
 			return replacer.Replace(text)

@@ -5,13 +5,12 @@ import (
 	"strconv"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // Sources knows which fields are encrypted in the objects of a snapshot. It is not safe for concurrent use.
 type Sources struct {
-	View *state.Snapshot
+	View state.Reader
 
 	former  map[state.Key][]state.Change[object.Object] // changes of Sources that had encrypted fields
 	covered state.Version                               // former is complete up to this version
@@ -70,10 +69,5 @@ func (s *Sources) fieldsOf(kind object.Kind, obj object.Object) []object.Encrypt
 }
 
 func recordedIn(obj object.Object) []object.EncryptedField {
-	if obj.GetAnnotations()[object.EncryptedAnnotation] == "" {
-		return nil
-	}
-	var record object.Source
-	record.Annotations = obj.GetAnnotations()
-	return plan.EncryptedFields(&record)
+	return Fields(obj.GetAnnotations()[object.EncryptedAnnotation])
 }

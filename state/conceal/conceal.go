@@ -1,5 +1,5 @@
 // Package conceal hides the values that are encrypted in Git, in objects of every kind and in the copies that
-// controllers make of them. Package auth decides from whom. Start at Sources.Hide.
+// controllers make of them. Package auth decides from whom. Start at Sources.Hide, or at Message.
 package conceal
 
 import (
@@ -23,10 +23,7 @@ const maxOwners = 2
 func (s *Sources) Hide(kind object.Kind, obj object.Object) object.Object {
 	paths := s.pathsOf(kind, obj)
 	origin, copies := s.originOf(obj)
-	var values []string
-	if origin != nil {
-		values = textsAt(origin, s.pathsOf(object.KindOf(origin), origin))
-	}
+	values := s.valuesOf(origin)
 	if len(paths) == 0 && len(values) == 0 {
 		return obj
 	}
