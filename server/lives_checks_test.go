@@ -112,11 +112,11 @@ func (l *life) headIn(r state.Reader) *object.Revision {
 // changedSecrets returns what `mainstay plan` would find by comparing next with the active commit. The server
 // compares encrypted Secrets itself.
 func (l *life) changedSecrets(next variables) map[string][]string {
-	changed, plain := map[string][]string{}, []state.Key{{Namespace: "blog", Name: "notes.env"}}
-	if l.key == nil {
-		plain = append(plain, state.Key{Namespace: "shop", Name: "db"})
+	changed := map[string][]string{}
+	if l.key != nil {
+		return changed
 	}
-	for _, key := range plain {
+	for _, key := range []state.Key{{Namespace: "blog", Name: "notes.env"}, {Namespace: "shop", Name: "db"}} {
 		secret, ok := state.Get[*corev1.Secret](l.view(), key)
 		if ok && string(secret.Data["PASSWORD"]) != "hunter2-"+next["password"] {
 			changed[key.String()] = []string{"PASSWORD"}

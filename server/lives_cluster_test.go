@@ -90,12 +90,16 @@ func newLifeCluster(t *testing.T, repo string, key *lifeKey) *lifeCluster {
 
 // connectError is what a careless program prints.
 func connectError(env []string) string {
+	text := "cannot connect"
 	for _, variable := range env {
-		if password, ok := strings.CutPrefix(variable, "PASSWORD="); ok {
-			return "cannot connect to postgres://app:" + password + "@db\n"
+		password, isPassword := strings.CutPrefix(variable, "PASSWORD=")
+		if isPassword {
+			text += " to postgres://app:" + password + "@db"
+		} else if strings.Contains(variable, "hunter2") {
+			text += " with " + variable
 		}
 	}
-	return "cannot connect\n"
+	return text + "\n"
 }
 
 func probeResult(c runtime.Container, _ []string) (exitCode int, output []byte, err error) {
@@ -155,6 +159,7 @@ func (c *lifeCluster) startServer() {
 		s.runner.Webhooks = append(s.runner.Webhooks, hook)
 	}
 	s.runner.ClusterBackup.Simulator = &restictest.Simulator{}
+	s.runner.ExternalSecrets.Dial = dialVault
 	alertsConfig := s.alertsConfig()
 	alertsConfig.Dial = c.dialAlertReceiver
 	s.runner.Alerts = alerts.New(alertsConfig)

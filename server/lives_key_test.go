@@ -1,22 +1,26 @@
 package server
 
 import (
+	"maps"
 	"strconv"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/server/secretstore/vaulttest"
 )
 
 // lifeEncrypted has the files that a life with a key encrypts, and the keys whose values it encrypts in them.
 var lifeEncrypted = map[string]string{
-	"shop/secret.yaml":    "^stringData$",
-	"shop/variables.yaml": "^stringData$",
-	"shop/widget.yaml":    "^text$",
-	"logs.yaml":           "^value$",
-	"tool.yaml":           "^value$",
-	"backup.yaml":         "^value$",
+	"shop/secret.yaml":      "^stringData$",
+	"shop/variables.yaml":   "^stringData$",
+	"shop/widget.yaml":      "^text$",
+	"shop/sealing-key.yaml": "^stringData$",
+	"blog/.env":             ".",
+	"logs.yaml":             "^value$",
+	"tool.yaml":             "^value$",
+	"backup.yaml":           "^value$",
 }
 
 // lifeKey is the key of a life whose Secret and data directory are encrypted. It is nil in other lives.
@@ -25,6 +29,7 @@ type lifeKey struct {
 	recipient  string
 	identity   string
 	clusterKey []byte            // the file
+	sealed     map[string][]byte // files by path
 	encrypted  map[string][]byte // by plaintext, so that a revert restores the same file
 }
 
@@ -34,6 +39,7 @@ func newLifeKey(t *testing.T) *lifeKey {
 	k := &lifeKey{t: t, recipient: key.Recipients()[0], identity: identity, encrypted: map[string][]byte{}}
 	k.clusterKey, err = clusterkey.Generate(key.Recipients())
 	must(t, err)
+	k.sealed = sealedFiles(t)
 	return k
 }
 
@@ -52,23 +58,26 @@ func (k *lifeKey) forServer() *agekey.Key {
 // files returns the repository's files by path. A life with a key has a cluster key, and encrypts files. Only there is
 // ${encrypted} the planted password.
 func (l *life) files(v variables) map[string][]byte {
-	v = v.with("key", strconv.FormatBool(l.key != nil)).with("dollar", "$")
+	v = v.with("key", strconv.FormatBool(l.key != nil)).with("dollar", "$").with("vault.token", vaulttest.Token)
 	if l.key == nil {
 		return v.with("encrypted", "public").files(l.t)
 	}
 	files := v.with("encrypted", "hunter2").files(l.t)
 	files[clusterkey.Path] = l.key.clusterKey
+	if v.has("shop") {
+		maps.Copy(files, l.key.sealed)
+	}
 	for name, regex := range lifeEncrypted {
 		if files[name] != nil {
-			files[name] = l.key.encrypt(files[name], regex)
+			files[name] = l.key.encrypt(sops.FormatOf(name), files[name], regex)
 		}
 	}
 	return files
 }
 
-func (k *lifeKey) encrypt(plain []byte, regex string) []byte {
+func (k *lifeKey) encrypt(format sops.Format, plain []byte, regex string) []byte {
 	if k.encrypted[string(plain)] == nil {
-		text, err := sops.Encrypt(sops.YAML, plain, []string{k.recipient}, sops.Rules{EncryptedRegex: regex})
+		text, err := sops.Encrypt(format, plain, []string{k.recipient}, sops.Rules{EncryptedRegex: regex})
 		must(k.t, err)
 		k.encrypted[string(plain)] = text
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path"
 	"regexp"
@@ -12,13 +13,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/sops"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // plantedSecret matches the password as it is and in base64, with some of the text before it.
 var plantedSecret = regexp.MustCompile(`.{0,200}(hunter2|aHVudGVyM)`)
 
-// checkNoLeak looks for the password in logs, plans, webhooks and checks, and in all that an auditor may list (P11).
+// checkNoLeak looks for the password in logs, plans, webhooks and checks, and in all that an auditor gets from the
+// API, the CLI and the web UI (P11).
 func (l *life) checkNoLeak() {
 	outputs := map[string]string{
 		"the output": l.cluster.output.drain(),
@@ -27,6 +30,10 @@ func (l *life) checkNoLeak() {
 	l.output.WriteString(outputs["the output"])
 	for _, kind := range l.kindsInUse() {
 		outputs["the list of "+kind.GroupResource().String()] = l.listAsAuditor(kind, "")
+	}
+	if l.isBuilt() { // before that, the auditor has no role
+		maps.Copy(outputs, l.commandOutputs())
+		maps.Copy(outputs, l.pageOutputs())
 	}
 	for where, text := range outputs {
 		if strings.Contains(text, "hunter2") || strings.Contains(text, "aHVudGVyM") {
@@ -95,6 +102,27 @@ func TestP11PasswordStaysHiddenThroughFailuresAndRemovals(t *testing.T) {
 	})
 }
 
+func TestP11PasswordOfEachSourceReachesOnlyItsContainer(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		l := newLife(t, 0)
+		next := l.current.with("rollback", "false").with("tool.image", tagRefused)
+		l.commit(next.with("logs.image", tagUnready).with("notes.image", tagCrash), "break")
+		l.healthy = false
+		l.settle()
+		l.check()
+		outputs := l.commandOutputs()
+		maps.Copy(outputs, l.pageOutputs())
+		for _, where := range []string{"mainstay describe pod tool -n shop", "the page events"} {
+			for _, want := range []string{"SEALED=(hidden)", "EXTERNAL=(hidden)"} {
+				if !strings.Contains(outputs[where], want) {
+					t.Errorf("%s lacks %s: %s", where, want, outputs[where])
+				}
+			}
+		}
+	})
+}
+
 func TestP11RejectionNamesNoObjectAfterASecret(t *testing.T) {
 	t.Parallel()
 	l := &life{t: t, key: newLifeKey(t)}
@@ -111,5 +139,16 @@ immutable: 5
 	text := fmt.Sprintf("%#v", problems)
 	if plantedSecret.MatchString(text) || !strings.Contains(text, "rejected after decryption") {
 		t.Errorf("problems: %s", text)
+	}
+}
+
+func TestP11LintWarnsOfEncryptedContainerName(t *testing.T) {
+	t.Parallel()
+	const pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: app, image: app}]}\n"
+	files := map[string][]byte{"pod.yaml": newLifeKey(t).encrypt(sops.YAML, []byte(pod), "^containers$")}
+	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
+	must(t, err)
+	if !strings.Contains(fmt.Sprint(set.Notes), "the name of a container is shown") {
+		t.Errorf("notes: %v, problems: %v", set.Notes, problems)
 	}
 }

@@ -182,7 +182,7 @@ func (l *life) mistake() func() {
 		return nil
 	}
 	next := l.current
-	others := []string{"shop", "backup", "blog", "substituted", "report"}
+	others := []string{"shop", "backup", "blog", "substituted", "report", "sources"}
 	for _, app := range slices.AppendSeq(others, maps.Keys(restartsFor)) {
 		next = next.with(app+".removed", "yes")
 	}

@@ -57,6 +57,8 @@ type life struct {
 	linter   load.Loader
 	key      *lifeKey
 
+	kubeconfig string // the auditor's
+
 	current  variables   // variables of the last accepted commit
 	history  []variables // variables of the earlier commits
 	lastGood variables   // variables of the last commit with which everything ran
@@ -76,6 +78,7 @@ func newLife(t *testing.T, seed uint64) *life {
 	l.repo.commit(l.files(l.current), "begin")
 	l.cluster = newLifeCluster(t, l.repo.dir, l.key)
 	l.observer = newObserver(t, l.cluster)
+	l.kubeconfig = l.writeKubeconfig()
 	l.cluster.start()
 	l.note("begin with rollback: %s, with a key: %t", l.current["rollback"], l.key != nil)
 	l.settle()

@@ -71,8 +71,8 @@ func (m *manager) newClient(t *task) (*secretstore.Client, error) {
 		provided := valueOf(t.referenced[t.resolve(ref.Type, ref.Namespace, ref.Name)], ref.Key)
 		ca = slices.Concat(ca, []byte("\n"), provided)
 	}
-	if m.dial != nil {
-		return secretstore.NewClient(m.dial, ca)
+	if m.Dial != nil {
+		return secretstore.NewClient(m.Dial, ca)
 	}
 	hosts := m.Hosts
 	if len(hosts) == 0 && m.Restricted && t.store.Spec.Provider.Webhook != nil {

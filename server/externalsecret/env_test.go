@@ -126,7 +126,7 @@ func (e *env) lead() {
 	ctx, cancel := context.WithCancel(e.Context())
 	var wg sync.WaitGroup
 	log := slog.New(slog.NewTextHandler(&e.log, nil))
-	wg.Go(func() { _ = Run(ctx, e.store, Config{Render: substitute, dial: e.dial}, log) })
+	wg.Go(func() { _ = Run(ctx, e.store, Config{Render: substitute, Dial: e.dial}, log) })
 	e.stop = func() { cancel(); wg.Wait() }
 }
 

@@ -44,7 +44,7 @@ type Config struct {
 	Hosts      netguard.Hosts
 	Restricted bool
 
-	dial secretstore.DialFunc // replaces the network in tests
+	Dial secretstore.DialFunc // replaces the network in tests
 }
 
 type manager struct {

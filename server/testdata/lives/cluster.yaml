@@ -16,7 +16,11 @@ spec: {${n2}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: auditor}
-rules: [{apiGroups: ["*"], resources: ["*"], verbs: [list, watch]}]
+rules:
+- {apiGroups: ["*"], resources: ["*"], verbs: [list, watch]}
+- {apiGroups: [""], resources: [pods, configmaps, secrets, services, nodes, namespaces], verbs: [get]}
+- {apiGroups: [apps, batch, mainstay.dev, external-secrets.io, helm.toolkit.fluxcd.io], resources: ["*"], verbs: [get]}
+- {nonResourceURLs: ["*"], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -7,3 +7,4 @@ spec:
     image: "app:${tool.image}"
     readinessProbe: {exec: {command: [check]}, periodSeconds: 20}
     env: [{name: INLINE, value: "${encrypted}-inline"}]
+    envFrom: [{secretRef: {name: external}}, {secretRef: {name: sealed, optional: true}}]
