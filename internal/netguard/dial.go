@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -32,6 +33,21 @@ func (r Rule) DialAs(ctx context.Context, host, network, address string) (net.Co
 		return r.Check(host, parsed)
 	}}
 	return dialer.DialContext(ctx, network, address)
+}
+
+// lookupTimeout is short, because a machine behind a proxy may have no name server.
+const lookupTimeout = 5 * time.Second
+
+// CheckHost applies the zero Rule to all addresses of a host, for a program that cannot use Dial. An unknown name
+// passes: the program may have a proxy or another resolver.
+func CheckHost(ctx context.Context, host string) error {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if slices.ContainsFunc(ips, isForbidden) {
+		return ErrForbidden
+	}
+	return nil
 }
 
 // Transport applies a Rule to each request, and so to each redirect.

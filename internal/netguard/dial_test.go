@@ -1,6 +1,7 @@
 package netguard
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,6 +46,32 @@ func TestRuleAppliesToTheTargetAndNotToTheProxy(t *testing.T) {
 		}
 		if !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+// This test connects to nothing.
+func TestCheckHost(t *testing.T) {
+	for host, want := range map[string]error{"127.0.0.1": nil, "fe80::1": ErrForbidden} {
+		got := CheckHost(t.Context(), host)
+		if got != want {
+			t.Errorf("%s: got %v, want %v", host, got, want)
+		}
+	}
+}
+
+func TestTransportSpeaksTheHTTP2ThatItOffers(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	transport := Rule{}.Transport(&http.Transport{}) // cloning adds TLS settings that offer HTTP/2
+	for _, half := range []*http.Transport{transport.direct, transport.proxied} {
+		half.TLSClientConfig.RootCAs = x509.NewCertPool()
+		half.TLSClientConfig.RootCAs.AddCert(server.Certificate())
+		response, err := (&http.Client{Transport: half}).Head(server.URL)
+		if err != nil || response.ProtoMajor != 2 {
+			t.Errorf("got %v, %v; want HTTP/2", response, err)
 		}
 	}
 }

@@ -72,6 +72,11 @@ func addressOf(u *url.URL) netip.AddrPort {
 	return netip.AddrPortFrom(ip, uint16(port))
 }
 
+// HostOf lists only the host and port of a URL.
+func HostOf(u *url.URL) Hosts {
+	return Hosts{{name: canonicalName(u.Hostname()), port: fmt.Sprint(addressOf(u).Port())}}
+}
+
 // Only returns the Rule that allows only these hosts, or all hosts if there are none.
 func (h Hosts) Only() Rule {
 	if len(h) == 0 {

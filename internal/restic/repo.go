@@ -47,6 +47,7 @@ type Repo struct {
 	location    string
 	localTarget string // the target's directory, if it is on this machine
 	storage     storage
+	rest        *restServer // nil for other backends
 	cache       cache
 	env         []string
 	flags       []string
@@ -123,8 +124,8 @@ func (r *Repo) configure() (err error) {
 		if user := r.cfg.credential(keyRESTUser); user != "" { // restic 0.14 takes them only from the URL
 			own.url.User = url.UserPassword(user, r.cfg.credential(keyRESTPassword))
 		}
-		location = "rest:" + own.url.String() + "/"
 		r.storage, err = r.configureREST(own.url)
+		return err // each run has a relay with its own location
 	}
 	r.env = append(r.env, "RESTIC_REPOSITORY="+location)
 	return err

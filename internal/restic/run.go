@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 )
 
 const (
@@ -26,6 +28,7 @@ const (
 // command is one run of restic.
 type command struct {
 	args   []string
+	env    []string // in addition to that of the Repo
 	dir    string
 	stdout io.Writer
 	// input produces restic's standard input. If it fails, restic never sees the end of its input.
@@ -79,6 +82,30 @@ func (r *Repo) run(ctx context.Context, c command) error {
 	}
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
+	if r.rest != nil {
+		return r.runRelayed(abort, func(location string) error {
+			c.env = []string{"RESTIC_REPOSITORY=" + location}
+			return r.execute(ctx, abort, c)
+		})
+	}
+	err := r.checkHost(ctx)
+	if err != nil {
+		return r.targetError(err)
+	}
+	return r.execute(ctx, abort, c)
+}
+
+// checkHost checks the target's addresses before restic or ssh connects by itself.
+func (r *Repo) checkHost(ctx context.Context) error {
+	address, err := TargetURL(r.cfg.Target)
+	if err != nil || address.Host == "" {
+		return err
+	}
+	return netguard.CheckHost(ctx, address.Hostname())
+}
+
+// execute starts restic and waits for it. abort must cancel ctx.
+func (r *Repo) execute(ctx context.Context, abort func(error), c command) error {
 	output := errorOutput{abort: abort, inspect: c.onError}
 	cmd := r.newCmd(ctx, c)
 	cmd.Stderr = &lineWriter{line: output.add}
@@ -128,7 +155,7 @@ func (r *Repo) newCmd(ctx context.Context, c command) *exec.Cmd {
 		cache = ""
 	}
 	cmd := exec.CommandContext(ctx, "restic", slices.Concat(c.args, r.flags, []string{cache.flag()})...)
-	cmd.Env, cmd.Dir = r.env, c.dir
+	cmd.Env, cmd.Dir = slices.Concat(r.env, c.env), c.dir
 	cmd.Stdout = c.stdout
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = killAfter

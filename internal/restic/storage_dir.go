@@ -112,6 +112,10 @@ func (r *Repo) configureSFTP(target, own url.URL) (storage, error) {
 	args = append(args, "-l", own.User.Username(), "-p", cmp.Or(own.Port(), "22"), "-s", "--", own.Hostname(), "sftp")
 	r.flags = append(r.flags, "--option=sftp.command=ssh "+strings.Join(args, " "))
 	return func(ctx context.Context) (files, error) {
+		err := r.checkHost(ctx)
+		if err != nil {
+			return nil, err
+		}
 		client, disconnect, err := dialSFTP(ctx, args)
 		if err != nil {
 			return nil, err

@@ -10,14 +10,19 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 )
 
 // maxResponse bounds a listing. It is enough for 300 000 files.
 const maxResponse = 32 << 20
 
+// idleConnections is more than restic uses at a time.
+const idleConnections = 8
+
 // configureHTTP returns a client that trusts the same certificates as restic.
-func (r *Repo) configureHTTP() (*http.Client, error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+func (r *Repo) configureHTTP(rule netguard.Rule) (*http.Client, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: idleConnections}
 	if ca := r.cfg.credential(keyCA); ca != "" {
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM([]byte(ca)) {
@@ -32,7 +37,7 @@ func (r *Repo) configureHTTP() (*http.Client, error) {
 	}
 	// The "not found" of a server that a redirect leads to proves nothing.
 	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{Transport: transport, CheckRedirect: noRedirects}, nil
+	return &http.Client{Transport: rule.Transport(transport), CheckRedirect: noRedirects}, nil
 }
 
 // send returns a response whose body has been read.
@@ -52,18 +57,19 @@ func send(client *http.Client, request *http.Request) (*http.Response, []byte, e
 // restServer is a repository on a server with restic's REST protocol.
 type restServer struct {
 	client *http.Client
-	url    string
+	url    url.URL
 }
 
 func (r *Repo) configureREST(own url.URL) (storage, error) {
-	client, err := r.configureHTTP()
-	return func(context.Context) (files, error) { return &restServer{client, own.String() + "/"}, nil }, err
+	client, err := r.configureHTTP(netguard.Rule{Scope: netguard.Public, Hosts: netguard.HostOf(&own)})
+	r.rest = &restServer{client, own}
+	return func(context.Context) (files, error) { return r.rest, nil }, err
 }
 
 var errRESTNotFound = errors.New("the server responds with 404 Not Found: check that the URL is that of a REST server")
 
 func (s *restServer) do(ctx context.Context, method, path string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, s.url+path, nil)
+	request, err := http.NewRequestWithContext(ctx, method, s.url.String()+"/"+path, nil)
 	if err != nil {
 		return nil, err
 	}

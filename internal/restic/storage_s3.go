@@ -16,6 +16,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 )
 
 // emptySHA256 is the hash of a request without a body.
@@ -32,7 +34,7 @@ type bucket struct {
 }
 
 func (r *Repo) configureS3(own url.URL) (storage, error) {
-	client, err := r.configureHTTP()
+	client, err := r.configureHTTP(netguard.Rule{}) // only the target and its regions are contacted
 	b := bucket{
 		client: client,
 		credentials: aws.Credentials{

@@ -117,6 +117,10 @@ func TestP11SecretsAreOnlyInResticsEnvironment(t *testing.T) {
 	credentials := map[string][]byte{keyRESTUser: {'u'}, keyRESTPassword: []byte("p/w d")}
 	repo := openRepo(t, "rest:http://127.0.0.1", credentials)
 	cmd := repo.newCmd(t.Context(), command{args: []string{"init"}})
+	must(t, repo.runRelayed(nil, func(location string) error {
+		cmd.Env = append(cmd.Env, location)
+		return nil
+	}))
 	var output errorOutput
 	output.add([]byte("Fatal: " + strings.Join(cmd.Env[len(cmd.Env)-3:], " ") + " p/w d"))
 	visible := fmt.Sprint(cmd.Args, repo.explain("init", io.EOF, &output))
