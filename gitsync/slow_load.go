@@ -26,22 +26,32 @@ var errSuperseded = errors.New("the branch has a newer head")
 
 // loadHead is loadManifests for the head. It returns errSuperseded if the branch moves during a slow load.
 func (f *follower) loadHead(ctx context.Context, c *loadedCommit) error {
-	loading, cancel := context.WithCancelCause(ctx)
-	tip, patience := c.head, loadPatience.Delay(f.cancelledLoads+1)
-	var observers sync.WaitGroup
-	observers.Go(func() {
+	loading, cancel := context.WithCancel(ctx)
+	tip := c.head
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
 		if backoff.Sleep(loading, slowLoad) {
 			f.recordRendering(ctx, tip)
 		}
 	})
-	observers.Go(func() {
+	defer reporter.Wait()
+	defer cancel()
+	return f.loadUnlessSuperseded(ctx, c)
+}
+
+// loadUnlessSuperseded is like loadHead, but does not report a slow load.
+func (f *follower) loadUnlessSuperseded(ctx context.Context, c *loadedCommit) error {
+	loading, cancel := context.WithCancelCause(ctx)
+	tip, patience := c.head, loadPatience.Delay(f.cancelledLoads+1)
+	var observer sync.WaitGroup
+	observer.Go(func() {
 		if backoff.Sleep(loading, patience) && f.awaitOtherHead(loading, tip) {
 			cancel(errSuperseded)
 		}
 	})
 	err := f.loadManifests(loading, c)
 	cancel(nil)
-	observers.Wait()
+	observer.Wait()
 	if errors.Is(context.Cause(loading), errSuperseded) {
 		f.cancelledLoads++
 		f.log.Info("load cancelled for a newer head", "commit", shortHash(tip.hash))

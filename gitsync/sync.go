@@ -92,8 +92,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 	}
 	if f.isActive(tip) {
 		f.rejectedBy = nil
-		f.warmLoader(ctx, tip)
-		return "", nil
+		return "load", f.warmLoader(ctx, tip)
 	}
 	var loaded loadedCommit
 	if err := f.withCommit(ctx, tip, func(c commit) error {
@@ -118,18 +117,26 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 }
 
 // warmLoader loads the active commit into the loader's cache, so that only changed files are decoded for the next
-// commit. It also records whether the commit violates new policies. It never fetches, and ignores errors.
-func (f *follower) warmLoader(ctx context.Context, tip head) {
+// commit. It also records whether the commit violates new policies. It never fetches, and its only error is
+// errSuperseded.
+func (f *follower) warmLoader(ctx context.Context, tip head) error {
 	objects, err := f.repository.objects(ctx, tip, cacheOnly)
 	if err != nil {
-		return
+		return nil
 	}
-	if c, err := readCommit(objects, tip); err == nil {
-		loaded := loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}
-		if f.loadManifests(ctx, &loaded) == nil {
-			f.checkActive(ctx, loaded)
-		}
+	c, err := readCommit(objects, tip)
+	if err != nil {
+		return nil
 	}
+	loaded := loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}
+	err = f.loadUnlessSuperseded(ctx, &loaded)
+	if errors.Is(err, errSuperseded) {
+		return err
+	}
+	if err == nil {
+		f.checkActive(ctx, loaded)
+	}
+	return nil
 }
 
 // loadManifests verifies a commit, loads its manifests, and finds out who last changed the files of new and changed
