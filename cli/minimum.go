@@ -17,6 +17,8 @@ func AddMinimumFlags(f *pflag.FlagSet, flags *load.MinimumFlags) {
 		"`DIRECTORY` with ValidatingAdmissionPolicies that every commit must pass; read at startup")
 	f.StringSliceVar(&flags.AllowedHosts, "allowed-hosts", nil,
 		"`HOSTS` and backup directories that remote inputs and mainstay.yaml may use under a minimum policy")
+	f.StringSliceVar(&flags.SecretStoreHosts, "secret-store-hosts", nil,
+		"`HOSTS` from which ExternalSecrets may fetch: names, *.DOMAIN, addresses or CIDRs, each with an optional port")
 }
 
 // noteRows returns a heading and the first few notes, or nothing if there are no notes.

@@ -133,7 +133,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, err
 	}
-	storeHosts, err := netguard.ParseHosts(cfg.SecretStoreHosts)
+	storeHosts, err := netguard.ParseHosts(cfg.Minimum.SecretStoreHosts)
 	if err != nil {
 		return nil, fmt.Errorf("--secret-store-hosts: %w", err)
 	}

@@ -70,22 +70,21 @@ func checkDrill(ctx context.Context, cfg Config) (*object.Cluster, error) {
 // forDrill returns only the settings that a drill needs. So it is safe to start a drill with the real cluster's.
 func (cfg Config) forDrill() Config {
 	return Config{
-		Git:              cfg.Git,
-		DataDir:          cfg.DataDir,
-		Listen:           "127.0.0.1:0", // no other host may join
-		Version:          cfg.Version,
-		Program:          cfg.Program,
-		Log:              cfg.Log,
-		Key:              cfg.Key,
-		Minimum:          cfg.Minimum,
-		SecretStoreHosts: cfg.SecretStoreHosts,
-		DockerHost:       cfg.DockerHost,
-		NodeName:         cfg.NodeName,
-		RegistryConfig:   cfg.RegistryConfig,
-		Eviction:         cfg.Eviction,
-		Limits:           cfg.Limits,
-		isDrill:          true,
-		hooks:            cfg.hooks,
+		Git:            cfg.Git,
+		DataDir:        cfg.DataDir,
+		Listen:         "127.0.0.1:0", // no other host may join
+		Version:        cfg.Version,
+		Program:        cfg.Program,
+		Log:            cfg.Log,
+		Key:            cfg.Key,
+		Minimum:        cfg.Minimum,
+		DockerHost:     cfg.DockerHost,
+		NodeName:       cfg.NodeName,
+		RegistryConfig: cfg.RegistryConfig,
+		Eviction:       cfg.Eviction,
+		Limits:         cfg.Limits,
+		isDrill:        true,
+		hooks:          cfg.hooks,
 	}
 }
 

@@ -61,8 +61,6 @@ type Config struct {
 	Webhooks        string // file of webhooks to call when a commit's rollout ends; see notify.ReadWebhooks
 	ForgeURL        string // see forge.Access.Trusted
 
-	SecretStoreHosts []string // the hosts that secret stores may use; see netguard.ParseHosts
-
 	IssuerHosts      []string                              // the internal hosts that Issuers may use
 	DNS01Nameservers []string                              // where DNS providers look up zones
 	NewDNSProviders  func(nameservers []string) issuer.DNS // nil disables DNS-01

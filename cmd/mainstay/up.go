@@ -143,8 +143,6 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"`HOSTS` that the receivers in mainstay.yaml may use, in the format of --secret-store-hosts")
 	f.String("key-file", "",
 		"`FILE` with the age key that decrypts Secrets in Git and encrypts the data directory")
-	f.StringSliceVar(&cfg.SecretStoreHosts, "secret-store-hosts", nil,
-		"`HOSTS` from which ExternalSecrets may fetch: names, *.DOMAIN, addresses or CIDRs, each with an optional port")
 	f.StringSliceVar(&cfg.IssuerHosts, "issuer-hosts", nil,
 		"internal `HOSTS` that Issuers may use, in the format of --secret-store-hosts")
 	f.StringSliceVar(&cfg.DNS01Nameservers, "dns01-nameservers", nil,

@@ -23,7 +23,7 @@ type MinimumFlags struct {
 	Exempt      []string // the namespaces to which PodSecurity does not apply
 	Policies    string   // a directory of admission policies, or ""
 
-	AllowedHosts []string // see policy.Minimum.LimitHosts
+	AllowedHosts, SecretStoreHosts []string // see policy.Minimum.LimitHosts
 }
 
 // IsSet reports whether there is a minimum. Then commits are not trusted with the servers' network.
@@ -37,7 +37,7 @@ func (f MinimumFlags) Read(ctx context.Context) (m *policy.Minimum, notes []obje
 	}
 	m, err = policy.NewMinimum(f.PodSecurity, f.Exempt)
 	if err == nil && f.IsSet() {
-		err = m.LimitHosts(f.AllowedHosts)
+		err = m.LimitHosts(f.AllowedHosts, f.SecretStoreHosts)
 	}
 	if err != nil || f.Policies == "" {
 		return m, nil, err

@@ -17,8 +17,10 @@ import (
 const letsEncrypt = "*.api.letsencrypt.org:443"
 
 // LimitHosts limits the addresses that commits may name. allowed has the exceptions: hosts in the format of
-// netguard.ParseHosts, and the absolute paths of directories for backups. Call it before the Minimum is used.
-func (m *Minimum) LimitHosts(allowed []string) error {
+// netguard.ParseHosts, and the absolute paths of directories for backups. stores has those for secret stores. Call it
+// before the Minimum is used.
+func (m *Minimum) LimitHosts(allowed, stores []string) error {
+	m.listsStores = len(stores) > 0
 	names := []string{letsEncrypt}
 	for _, entry := range allowed {
 		if path.IsAbs(entry) {
@@ -54,28 +56,51 @@ func (m *Minimum) CANetwork(active *object.CertificatesSpec) netguard.Rule {
 	return m.network
 }
 
-// unlistedHosts reports the addresses in the cluster's settings that are not listed. Public ones must be listed too:
-// a verdict must not depend on DNS, and restic resolves names and follows redirects by itself.
-func (m *Minimum) unlistedHosts(d decode.Located) (remarks []Remark) {
-	_, isCluster := d.Object.(*object.Cluster)
-	if !isCluster || m.Network().Scope == netguard.Anywhere {
+// unlistedHosts reports the addresses in an object that are not listed. Public ones must be listed too, because a
+// verdict must not depend on DNS.
+func (m *Minimum) unlistedHosts(d decode.Located) []Remark {
+	if m.Network().Scope == netguard.Anywhere {
 		return nil
 	}
-	require := func(field string, isListed bool) {
-		isEncrypted := false
-		for _, encrypted := range d.Encrypted {
-			isEncrypted = isEncrypted || fieldPath(encrypted.Path) == field
-		}
-		if isEncrypted || !isListed {
-			remarks = append(remarks, Remark{
-				Code:    object.CodePolicyViolation,
-				Subject: "--allowed-hosts",
-				Field:   field,
-				Message: "must be listed in the servers' --allowed-hosts: they enforce a minimum policy",
-			})
+	switch obj := d.Object.(type) {
+	case *object.Cluster:
+		return m.unlistedSettings(d, obj.Spec)
+	case *object.SecretStore, *object.ClusterSecretStore:
+		// The URL of a webhook is a template, so only its connections are checked.
+		vault, name := object.AsSecretStore(obj).Spec.Provider.KV()
+		field := "spec.provider." + name + ".server"
+		needsService := vault != nil && !m.listsStores
+		if needsService && (hasEncrypted(d, field) || !isService(vault.Server)) {
+			return []Remark{mustBeListed(field, "--secret-store-hosts")}
 		}
 	}
-	spec := d.Object.(*object.Cluster).Spec
+	return nil
+}
+
+func hasEncrypted(d decode.Located, field string) bool {
+	for _, encrypted := range d.Encrypted {
+		if fieldPath(encrypted.Path) == field {
+			return true
+		}
+	}
+	return false
+}
+
+func mustBeListed(field, flag string) Remark {
+	return Remark{
+		Code:    object.CodePolicyViolation,
+		Subject: flag,
+		Field:   field,
+		Message: "must be listed in the servers' " + flag + ": they enforce a minimum policy",
+	}
+}
+
+func (m *Minimum) unlistedSettings(d decode.Located, spec object.ClusterSpec) (remarks []Remark) {
+	require := func(field string, isListed bool) {
+		if hasEncrypted(d, field) || !isListed {
+			remarks = append(remarks, mustBeListed(field, "--allowed-hosts"))
+		}
+	}
 	if backups := spec.Backups; backups != nil {
 		require("spec.backups.repository", m.listsTarget(backups.Repository))
 	}

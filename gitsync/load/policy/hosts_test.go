@@ -44,6 +44,20 @@ func TestMinimumRequiresThatTheClustersHostsAreListed(t *testing.T) {
 	}
 }
 
+func TestMinimumRequiresThatVaultIsAServiceOrListed(t *testing.T) {
+	vaultAt := func(server string) load.Tree {
+		const auth = "{kubernetes: {role: r, mountPath: k, serviceAccountRef: {name: default}}}"
+		spec := "spec: {provider: {vault: {server: '" + server + "', path: kv, auth: " + auth + "}}}"
+		return treeOf(manifest("external-secrets.io/v1", "SecretStore", "name: s", spec))
+	}
+	local, flags := vaultAt("http://127.0.0.1:8200"), load.MinimumFlags{PodSecurity: "baseline"}
+	expect(t, subjects(t, load.MinimumFlags{}, local))
+	expect(t, subjects(t, flags, local), "--secret-store-hosts")
+	expect(t, subjects(t, flags, vaultAt("https://vault.vault.svc:8200")))
+	flags.SecretStoreHosts = []string{"127.0.0.1:8200"}
+	expect(t, subjects(t, flags, local))
+}
+
 func TestP17CAThatIsOlderThanTheMinimumStaysReachable(t *testing.T) {
 	m := loaderWith(t, load.MinimumFlags{PodSecurity: "baseline", AllowedHosts: []string{"new.example"}}).Minimum
 	for host, want := range map[string]netguard.Scope{

@@ -26,6 +26,7 @@ type Minimum struct {
 
 	network     netguard.Rule
 	directories []string // those that may hold backups
+	listsStores bool     // --secret-store-hosts is set, and is checked for each connection
 }
 
 // NewMinimum returns the Minimum for a Pod Security level, which may be "", and the namespaces that are exempt from it.

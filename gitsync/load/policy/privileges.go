@@ -113,8 +113,8 @@ func judgeDockerVolume(m *Minimum, d decode.Located, g privilege.Grant) *violati
 	if m.approves(d, g) {
 		return nil
 	}
-	const text = "must not use existing Docker volumes, " +
-		"unless a Namespace %s in the servers' --policies directory approves them"
+	const text = "must not use an existing Docker volume, " +
+		"unless the servers' --policies directory approves it for the namespace %s"
 	return &violation{fieldOf(g.Field), fmt.Sprintf(text, d.ID.Name)}
 }
 

@@ -3,6 +3,7 @@ package policy_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
@@ -86,6 +87,14 @@ func TestMinimumApprovesDockerVolumesByName(t *testing.T) {
 	expect(t, subjects(t, flags, other), "--pod-security baseline")
 	flags.Exempt = []string{"shop"}
 	expect(t, subjects(t, flags, other))
+}
+
+func TestRefusalOfADockerVolumeNamesTheNamespace(t *testing.T) {
+	loader := loaderWith(t, load.MinimumFlags{PodSecurity: "baseline"})
+	_, problems, err := loader.Load(t.Context(), composeTree("external: true", ""))
+	if !strings.Contains(fmt.Sprint(problems), "approves it for the namespace shop") {
+		t.Errorf("got %v, %v", problems, err)
+	}
 }
 
 func TestSubjectOfALabelIsItsLevel(t *testing.T) {
