@@ -18,6 +18,14 @@ import (
 // referenceBytes is charged for each use of a unit and of its objects. Many applications may share one rendering.
 const referenceBytes = 256
 
+// aliasOverhead lets the aliases of a tree stand for as much as its files may hold.
+const aliasOverhead = limits.BudgetBytes / limits.TreeBytes
+
+// chargeAliases pays for decoding what aliases stand for. They are the only way for a plain file to multiply its text.
+func chargeAliases(ctx context.Context, bytes int64) error {
+	return limits.Charge(ctx, aliasOverhead*bytes)
+}
+
 // withinBudget runs a load. If it exceeds the budget, that is the tree's only problem.
 func (l *Loader) withinBudget(
 	ctx context.Context, tree Tree, load func(context.Context, Tree) (Set, []object.Problem, error),
@@ -67,7 +75,7 @@ func renderCharged(
 		}
 	})
 	out.Size = max(out.Size, int(charged))
-	return out, cmp.Or(limits.Charge(ctx, int64(out.Size)-charged), err)
+	return out, cmp.Or(limits.Charge(ctx, int64(out.Size)-charged), chargeAliases(ctx, p.AliasBytes), err)
 }
 
 // refuseRecursion ends the load if an application is nested in too many releases of one of its charts.

@@ -10,6 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/source/plain"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 )
 
 // multipliers returns a tree for each package below source. Each turns 50 kB into 2 MB.
@@ -38,6 +40,7 @@ func multipliers() map[string]map[string]string {
 		substituted += "---\n" + fmt.Sprintf(object, name, "${a}")
 	}
 	return map[string]map[string]string{
+		"plain":     {"a.yaml": aliased("a", large, 15), "b.yaml": aliased("b", large, 15)},
 		"kustomize": kustomize,
 		"compose":   compose,
 		"argo": {
@@ -71,7 +74,7 @@ func TestEverySourceIsChargedToTheBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range sources {
-		if !dir.IsDir() || dir.Name() == "plain" || dir.Name() == "testdata" { // plain files are the input
+		if !dir.IsDir() || dir.Name() == "testdata" {
 			continue
 		}
 		t.Run(dir.Name(), func(t *testing.T) {
@@ -85,6 +88,54 @@ func TestEverySourceIsChargedToTheBudget(t *testing.T) {
 			expectRefusal(t, files, limits.Budget{Bytes: 1 << 20, Time: time.Hour}, "budget of 1 MiB")
 		})
 	}
+}
+
+// aliased returns a ConfigMap in which aliases repeat a value.
+func aliased(name, value string, copies int) string {
+	text := "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: " + name + "}\ndata:\n  a: &a " + value + "\n"
+	for i := range copies {
+		text += fmt.Sprintf("  a%d: *a\n", i)
+	}
+	return text
+}
+
+func TestAliasesCostTheSameWhenCached(t *testing.T) {
+	for name, padding := range map[string]int{"small files": 0, "large files": plain.LargeFile} {
+		t.Run(name, func(t *testing.T) {
+			l := load.WithBudget(limits.Budget{Bytes: 1 << 20, Time: time.Hour})
+			a := aliased("a", strings.Repeat("x", 1000), 100) + "#" + strings.Repeat("x", padding) + "\n"
+			b := strings.Replace(a, "name: a", "name: b", 1)
+			for i, step := range []struct {
+				a, b     string
+				problems int
+			}{{a, b, 1}, {a, "", 0}, {"", b, 0}, {a, b, 1}, {a + b, "", 1}} {
+				tree := load.Files(map[string][]byte{"a.yaml": []byte(step.a), "b.yaml": []byte(step.b)}, "")
+				_, problems, err := l.Load(t.Context(), tree)
+				if err != nil || len(problems) != step.problems {
+					t.Errorf("step %d: got %v, %v; want %d problems", i, problems, err, step.problems)
+				}
+			}
+		})
+	}
+}
+
+func TestAliasesOfAllDocumentsInAFileAreLimited(t *testing.T) {
+	var p yamltree.Problems
+	documents := yamltree.ParseYAML([]byte(strings.Repeat(aliased("a", strings.Repeat("x", 10_000), 100), 20)), &p)
+	if len(documents) != 8 || len(p.List) != 1 || !p.Opaque {
+		t.Errorf("got %d documents and %+v, want 8 and one problem", len(documents), p)
+	}
+}
+
+func TestAliasesOfAllFilesInAKustomizationAreLimited(t *testing.T) {
+	files, resources := map[string][]byte{}, "resources:\n"
+	for i := range 10 {
+		name := fmt.Sprint(i, ".yaml")
+		files[name] = []byte(aliased(name, strings.Repeat("x", 10_000), 100))
+		resources += "- " + name + "\n"
+	}
+	files["kustomization.yaml"] = []byte(resources)
+	expectRefusal(t, files, limits.Budget{}, "when their aliases are expanded")
 }
 
 // expectRefusal loads files several times, since a filled cache must not change the verdict.

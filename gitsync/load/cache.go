@@ -47,7 +47,7 @@ func (c *manifestCache) put(id string, m *decode.Manifest) {
 func (c *manifestCache) add(id string, m *decode.Manifest) {
 	cost := entryBytes + len(m.Parts)*partBytes
 	if m.Parts == nil { // otherwise the text is counted in the cache entries of the parts
-		cost += m.Size
+		cost += m.Size + int(m.AliasBytes)
 	}
 	if c.bytes += cost; c.bytes > maxCacheBytes || c.young == nil {
 		c.old = c.young

@@ -1,14 +1,17 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path"
 	"runtime"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
@@ -28,7 +31,10 @@ func (l *Loader) decodeFiles(ctx context.Context, tree Tree, files []Entry, used
 	group.SetLimit(runtime.GOMAXPROCS(0))
 	parse := func(i int, id string, data []byte) {
 		group.Go(func() error {
-			manifests[i] = l.decodeContent(files[i].Path, data)
+			manifests[i] = l.decodeContent(chargedAtFile(ctx, tree, files[i]), files[i].Path, data)
+			if ctx.Err() != nil { // the manifest is incomplete
+				return context.Cause(ctx)
+			}
 			l.cache.put(id, manifests[i])
 			l.parsed.Add(1)
 			return nil
@@ -36,7 +42,11 @@ func (l *Loader) decodeFiles(ctx context.Context, tree Tree, files []Entry, used
 	}
 	r := fileReader{Loader: l, tree: tree, total: used, parse: parse}
 	err := r.readAll(ctx, files, manifests)
-	return manifests, errors.Join(err, group.Wait())
+	return manifests, cmp.Or(err, group.Wait())
+}
+
+func chargedAtFile(ctx context.Context, tree Tree, file Entry) context.Context {
+	return chargedAt(ctx, source.Place{Path: path.Join(tree.Prefix(), file.Path), Position: yamltree.Start()})
 }
 
 // fileReader reads the manifests of one tree, up to limits.TreeBytes.
@@ -63,6 +73,9 @@ func (r *fileReader) readAll(ctx context.Context, files []Entry, manifests []*de
 			return nil
 		case m != nil:
 			manifests[i] = m
+			if m.AliasBytes > 0 && chargeAliases(chargedAtFile(ctx, r.tree, file), m.AliasBytes) != nil {
+				return context.Cause(ctx)
+			}
 		default:
 			r.parse(i, id, data)
 		}
@@ -108,7 +121,9 @@ func unreadableManifest(format string, args ...any) *decode.Manifest {
 }
 
 // decodeFile decodes the content of one file. It never panics: unreadable content is reported as a problem.
-func decodeFile(name string, data []byte) (m *decode.Manifest) {
+// The manifest is incomplete if ctx is done.
+func decodeFile(ctx context.Context, name string, data []byte) (m *decode.Manifest) {
+	defer child.MeterCaller(ctx)()
 	var d decode.Decoder
 	var file *encrypted.File
 	defer func() {
@@ -117,6 +132,14 @@ func decodeFile(name string, data []byte) (m *decode.Manifest) {
 		}
 		m = d.FileManifest(data, file)
 	}()
-	file = plain.Parse(name, data, &d.Problems, d.Decode)
+	// All documents are parsed before the first is emitted. If none is, parsing has cost something too.
+	charge := sync.OnceFunc(func() { _ = chargeAliases(ctx, d.Problems.AliasBytes) })
+	defer charge()
+	file = plain.Parse(name, data, &d.Problems, func(doc source.Document) {
+		charge()
+		if ctx.Err() == nil {
+			d.Decode(doc)
+		}
+	})
 	return nil
 }

@@ -2,55 +2,65 @@ package load
 
 import (
 	"bytes"
+	"context"
 	"runtime"
-
-	"golang.org/x/sync/errgroup"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/plain"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 )
 
-// decodeContent decodes a file. In a large file, it decodes only the documents that are not cached.
-func (l *Loader) decodeContent(name string, data []byte) *decode.Manifest {
-	if m := l.decodeParts(name, data); m != nil {
-		return m
+// decodeContent decodes a file. In a large file, it decodes only the documents that are not cached. The result must not
+// be used if ctx is done.
+func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *decode.Manifest {
+	documents, isLarge := plain.SplitLarge(name, data)
+	if !isLarge {
+		return decodeFile(ctx, name, data)
 	}
-	return decodeFile(name, data)
-}
-
-// decodeParts decodes a large file document by document. It returns nil if the file is small or has a problem. A file
-// with a problem must be parsed as a whole, since messages may depend on other documents.
-func (l *Loader) decodeParts(name string, data []byte) *decode.Manifest {
-	documents, ok := plain.SplitLarge(name, data)
-	if !ok {
+	parts, err := l.decodeParts(ctx, name, documents)
+	if err != nil {
 		return nil
 	}
-	parts := make([]decode.Part, len(documents))
-	var group errgroup.Group
-	group.SetLimit(runtime.GOMAXPROCS(0))
-	for i, d := range documents {
-		group.Go(func() error {
-			parts[i] = decode.Part{Manifest: l.decodePart(name, d.Text), LinesBefore: d.LinesBefore}
-			return nil
-		})
+	m := &decode.Manifest{Parts: parts, Size: len(data)}
+	if slices.ContainsFunc(parts, needsWholeFile) {
+		m = decodeFile(ctx, name, data)
 	}
-	_ = group.Wait() // the goroutines never fail
 	for _, p := range parts {
-		if len(p.Problems) > 0 || !p.Unparsed.IsEmpty() || len(p.Encrypted) > 0 {
-			return nil
-		}
+		m.AliasBytes += p.AliasBytes
 	}
-	return &decode.Manifest{Parts: parts, Size: len(data)}
+	return m
+}
+
+// needsWholeFile reports whether a part has a problem, whose message may depend on other documents, or is encrypted.
+func needsWholeFile(p decode.Part) bool {
+	return len(p.Problems) > 0 || !p.Unparsed.IsEmpty() || len(p.Encrypted) > 0
+}
+
+// decodeParts decodes a large file document by document. It fails only if ctx is done.
+func (l *Loader) decodeParts(ctx context.Context, name string, documents []yamltree.Section) ([]decode.Part, error) {
+	parts := make([]decode.Part, len(documents))
+	inParallel(len(documents), runtime.GOMAXPROCS(0), func(i int) {
+		if ctx.Err() == nil {
+			d := documents[i]
+			parts[i] = decode.Part{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
+		}
+	})
+	return parts, context.Cause(ctx)
 }
 
 // decodePart returns the manifest of a part of a large file. It decodes the part only on a cache miss.
-func (l *Loader) decodePart(name string, text []byte) *decode.Manifest {
+func (l *Loader) decodePart(ctx context.Context, name string, text []byte) *decode.Manifest {
 	// The prefix distinguishes a part from a file with the same text: a large file's manifest consists of parts.
 	id := plain.CacheKey(name, "part "+filetree.ContentID(text))
 	m := l.cache.get(id)
-	if m == nil {
-		m = decodeFile(name, bytes.Clone(text)) // cloned so that the cache does not keep the whole file in memory
+	if m != nil {
+		_ = chargeAliases(ctx, m.AliasBytes) // the caller checks ctx
+		return m
+	}
+	m = decodeFile(ctx, name, bytes.Clone(text)) // cloned so that the cache does not keep the whole file in memory
+	if ctx.Err() == nil {
 		l.cache.put(id, m)
 	}
 	return m

@@ -56,8 +56,8 @@ func (p *pass) manifestOf(ctx context.Context, unit source.Unit) (*decode.Manife
 			p.cache.put(key, m)
 		}
 		m = withoutDoubtfulProblems(m)
-	} else if limits.Charge(ctx, int64(m.Size)) != nil { // the verdict must not depend on the cache
-		return nil, context.Cause(ctx)
+	} else if limits.Charge(ctx, int64(m.Size)) != nil || chargeAliases(ctx, m.AliasBytes) != nil {
+		return nil, context.Cause(ctx) // the verdict must not depend on the cache
 	}
 	if key == "" {
 		return m, nil

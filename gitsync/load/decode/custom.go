@@ -54,7 +54,11 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 	}
 	defined.decodeMetadata(obj, v)
 	defined.checkNumbers(v)
-	obj.Fields = v.Without(map[string]bool{"apiVersion": true, "kind": true, "metadata": true}, "").AppendJSON(nil)
+	fields := yamltree.CloneOf(v) // Without would copy what each alias stands for
+	for _, name := range []string{"apiVersion", "kind", "metadata"} {
+		fields.Set(name, &yamltree.Value{Type: yamltree.Null})
+	}
+	obj.Fields = fields.AppendJSON(nil)
 	declared := v.AppendJSON(nil)
 	defined.checkSize(object.KindOf(obj), v, len(declared))
 	_, namespace, _ := v.Lookup("metadata.namespace")

@@ -107,6 +107,7 @@ func (d *Decoder) manifest() *Manifest {
 		Rejected:     d.rejected,
 		Problems:     d.Problems.Finish(),
 		Unparsed:     d.unparsed,
+		AliasBytes:   d.Problems.AliasBytes,
 	}
 }
 

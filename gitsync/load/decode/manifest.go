@@ -14,7 +14,8 @@ type Manifest struct {
 	Problems     []object.Problem // the problems found; for a plain file, their Path is not set
 	Rejected     []Rejected       // the objects that Problems are about
 	Unparsed     Unparsed
-	Size         int // bytes of text
+	Size         int   // bytes of text
+	AliasBytes   int64 // see yamltree.Problems
 
 	Encrypted []source.EncryptedFile // the files that hold the real values of the placeholders
 

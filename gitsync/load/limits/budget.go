@@ -87,7 +87,7 @@ func Afford(ctx context.Context, bytes int64) error {
 	a := accountOf(ctx)
 	if a != nil && a.bytes.Load()+bytes > a.budget.Bytes {
 		const text = "with this, the commit exceeds its budget of %d MiB for rendering: " +
-			"generate fewer or smaller applications and objects"
+			"generate fewer or smaller applications and objects, or use fewer YAML aliases"
 		Refuse(ctx, text, a.budget.Bytes>>20)
 	}
 	return context.Cause(ctx)

@@ -24,6 +24,10 @@ const (
 	AliasGrowth = 1 << 20
 	// ValueCost is added to the size of each value's text, so that aliases of tiny values are limited too.
 	ValueCost = 2
+	// FileAliasBytes limits what the aliases of all documents in a file, or in a kustomization, stand for.
+	FileAliasBytes = FileBytes
+	// AliasValueCost is what each value adds to that: a typical line, which takes as much memory to decode.
+	AliasValueCost = 32
 )
 
 // FileBytes is the maximum size of a file. Loading takes 0.4 s and 45 MiB of memory for each MiB of

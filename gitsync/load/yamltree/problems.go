@@ -17,6 +17,8 @@ type Problems struct {
 
 	// Opaque is set if the file cannot be read, so it might declare anything.
 	Opaque bool
+	// AliasBytes is the size of what the aliases so far stand for. See limits.FileAliasBytes.
+	AliasBytes int64
 }
 
 // Add adds a problem, or only counts it if the list is full.

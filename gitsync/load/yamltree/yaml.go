@@ -129,7 +129,21 @@ func (b *treeBuilder) resolveAlias(n *yaml.Node, depth int) *Value {
 		b.fail(object.CodeSyntaxError, pos, "is an alias inside its own anchor: replace the alias with the value")
 		return &Value{Position: pos}
 	}
+	b.countAlias(v, pos)
 	return b.checkLimits(v, pos, depth)
+}
+
+// countAlias adds a value to Problems.AliasBytes. Merge keys copy while they are parsed, so the limit cannot wait.
+func (b *treeBuilder) countAlias(v *Value, pos Position) {
+	if b.problems.AliasBytes > limits.FileAliasBytes { // an earlier document has the problem
+		b.broken, b.problems.Opaque = true, true
+		return
+	}
+	b.problems.AliasBytes += v.Weight(limits.AliasValueCost)
+	if b.problems.AliasBytes > limits.FileAliasBytes {
+		b.fail(object.CodeLimitExceeded, pos,
+			"the file grows by more than %d bytes when its aliases are expanded", limits.FileAliasBytes)
+	}
 }
 
 // maxSize returns the largest size that a value may have. Without aliases, no value is larger than twice its text.
@@ -258,6 +272,7 @@ func (b *treeBuilder) keyName(n *yaml.Node) (string, bool) {
 	pos := b.positionOf(n)
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
+		b.countAlias(&Value{Text: n.Value}, pos)
 	}
 	if n.Kind != yaml.ScalarNode {
 		keyType := Object

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/convert"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
@@ -98,6 +99,10 @@ func (r *rendering) convert(ctx context.Context, p *project.Project, cluster obj
 		document.MadeOf, document.Placeholders = r.madeOf, p.Placeholders
 		r.documents = append(r.documents, document)
 		r.output.Size += len(document.File.Text)
+		err = limits.Afford(ctx, int64(r.output.Size))
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

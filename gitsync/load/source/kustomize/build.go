@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
@@ -84,6 +85,7 @@ func (b *build) missesDeadline(extra time.Duration) bool {
 // parseInputs parses all files that the build uses, and reports their parse errors. The parsed documents stay in
 // memory for as long as the caller holds the result.
 func (b *build) parseInputs() (kept []*parsedInput) {
+	var aliasBytes int64
 	for i, use := range b.files {
 		s := b.inputs[use.file.Path]
 		if s == nil {
@@ -94,6 +96,14 @@ func (b *build) parseInputs() (kept []*parsedInput) {
 		for _, p := range parsed.problems {
 			p.Path = b.displayPaths[i]
 			b.problems = append(b.problems, p)
+		}
+		aliasBytes += parsed.aliasBytes
+		if aliasBytes > limits.FileAliasBytes { // kustomize expands them all before anything is charged
+			const text = "its files grow by more than %d bytes when their aliases are expanded"
+			if len(parsed.problems) == 0 {
+				b.reject(object.CodeLimitExceeded, text, limits.FileAliasBytes)
+			}
+			return kept
 		}
 		b.usePlaceholders(i, parsed)
 		if use.As == library.Resource && use.Field != "" {

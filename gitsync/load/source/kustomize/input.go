@@ -44,6 +44,8 @@ type parsedInput struct {
 	problems  []object.Problem // the problems found; their Path is not set
 	encrypted *encrypted.File  // nil unless the file is a SOPS file
 	text      []byte           // what kustomize gets: the file's text, with placeholders if it is a SOPS file
+
+	aliasBytes int64 // see yamltree.Problems
 }
 
 func (s *inputFile) parse() *parsedInput {
@@ -73,7 +75,7 @@ func (s *inputFile) parse() *parsedInput {
 			break
 		}
 	}
-	parsed.problems = p.Finish()
+	parsed.problems, parsed.aliasBytes = p.Finish(), p.AliasBytes
 	s.parsed = weak.Make(parsed)
 	return parsed
 }

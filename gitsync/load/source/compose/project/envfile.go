@@ -58,6 +58,7 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 		r.addProblem(at.Problem(object.CodeInvalidCharacter, "is not UTF-8 text: save it as UTF-8"))
 		return nil
 	}
+	r.spend(at, len(text)/bytesPerValue)
 	for text != "" && r.spend(at, 1) {
 		text = strings.TrimLeft(text, " \t\r")
 		size := f.define(r, text, at)

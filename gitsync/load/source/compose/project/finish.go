@@ -27,6 +27,7 @@ func (r *reader) finish(ctx context.Context) {
 	for _, name := range r.root.get("services").names() {
 		r.addEnvFiles(ctx, name, r.root.get("services", name))
 	}
+	r.spendOnText()
 	if len(r.problems) > 0 || r.err != nil {
 		return
 	}
@@ -36,6 +37,18 @@ func (r *reader) finish(ctx context.Context) {
 	r.Profiles, r.DisabledServices, r.Tree = profiles, disabled, r.root.tree()
 	r.setTexts()
 	r.checkConsistency()
+}
+
+// spendOnText counts the text of the merged document. Services share what they inherit, but their objects will not.
+func (r *reader) spendOnText() {
+	r.root.walk(nil, func(_ Key, n *node) {
+		text, _ := n.scalar.(string) // n.text would copy it
+		size := len(text)
+		for name := range n.fields {
+			size += len(name)
+		}
+		r.spend(n.place, size/bytesPerValue)
+	})
 }
 
 // profiles returns the profiles that are enabled.

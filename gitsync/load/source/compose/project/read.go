@@ -229,6 +229,7 @@ func (r *reader) parse(ctx context.Context, file reference) []*yamltree.Value {
 			"move its secrets to .env, and run `mainstay secret encrypt` on that")
 	} else if text, ok := yamltree.CheckText(text, &problems); ok {
 		r.documents[file.name] = yamltree.ParseCompose(text, &problems)
+		r.spend(file.at.place, int(problems.AliasBytes/bytesPerValue)) // even unused ones stay in memory
 	}
 	for _, problem := range problems.Finish() {
 		problem.Path = r.Repository.DisplayPath(file.name)

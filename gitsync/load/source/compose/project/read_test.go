@@ -306,6 +306,20 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 }
 
+func TestSharedTextCountsForEachService(t *testing.T) {
+	large := strings.Repeat("x", 200_000)
+	for _, use := range []string{"extends: base", "environment: [A]", "env_file: [{path: .env, format: raw}]"} {
+		text := "services:\n  base: {image: a, command: [" + large + "]}\n"
+		for i := range 100 {
+			text += fmt.Sprintf("  s%d: {image: a, %s}\n", i, use)
+		}
+		got := problemsOf(t, files{"compose.yaml": text, ".env": "A=" + large})
+		if len(got) != 1 || !strings.Contains(got[0], "more than 250000 values") {
+			t.Errorf("%s: problems = %q, want the limit", use, got)
+		}
+	}
+}
+
 func TestReadIgnoresTheHost(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
