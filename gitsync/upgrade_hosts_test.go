@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -39,24 +39,26 @@ func TestP17UnlistedHostsStayInUseUntilARebuild(t *testing.T) {
 		"Vault": {"vault.yaml", vaultStore, "--secret-store-hosts"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRepo(t)
-			r.write(tc.file, tc.text)
+			r := newKeyedRepo(t)
+			r.write("prod/"+tc.file, tc.text)
 			// verdict lets a version follow the repository for one more commit, and returns that commit's problems.
-			verdict := func(store *state.Store, version string, loader *load.Loader) []object.Problem {
-				commit := r.put("unrelated", version)
-				c := follow(t, store, gitsync.Config{Repo: r.dir, Version: version, Loader: loader})
+			verdict := func(store *state.Store, version string, minimum *policy.Minimum) []object.Problem {
+				r.write("prod/a.yaml", configMap("a", version))
+				commit, config := r.commit("change something else"), r.config(r.key)
+				config.Version, config.Loader.Minimum = version, minimum
+				c := follow(t, store, config)
 				defer c.stop()
 				snap := c.await("a verdict", func(r state.Reader) bool { return status(r).Head == commit })
 				return revision(snap, commit).Status.Problems
 			}
 			store := statetest.New(t, empty.DeepCopy())
-			problems := verdict(store, "old", &load.Loader{})
+			problems := verdict(store, "old", nil)
 			before := tables.Cluster(store.View()).Spec
-			problems = append(problems, verdict(store, "new", &load.Loader{Minimum: minimum})...)
+			problems = append(problems, verdict(store, "new", minimum)...)
 			if len(problems) > 0 || !reflect.DeepEqual(before, tables.Cluster(store.View()).Spec) {
 				t.Errorf("the upgrade has changed the settings, or has problems: %v", problems)
 			}
-			problems = verdict(statetest.New(t, empty.DeepCopy()), "rebuilt", &load.Loader{Minimum: minimum})
+			problems = verdict(statetest.New(t, empty.DeepCopy()), "rebuilt", minimum)
 			if !strings.Contains(fmt.Sprint(problems), tc.flag) {
 				t.Errorf("a rebuild has the problems %v, want one that names %s", problems, tc.flag)
 			}

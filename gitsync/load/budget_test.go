@@ -138,6 +138,18 @@ func TestAliasesOfAllFilesInAKustomizationAreLimited(t *testing.T) {
 	expectRefusal(t, files, limits.Budget{}, "when their aliases are expanded")
 }
 
+func TestFileCountsForEachGeneratorThatReadsIt(t *testing.T) {
+	for _, use := range []string{"files: [data]", "files: [key=data]", "envs: [data]"} {
+		text := "configMapGenerator:\n"
+		for i := range 600 {
+			text += fmt.Sprintf("- {name: n%d, %s}\n", i, use)
+		}
+		data := "A=" + strings.Repeat("x", 60_000)
+		files := map[string][]byte{"kustomization.yaml": []byte(text), "data": []byte(data)}
+		expectRefusal(t, files, limits.Budget{}, "builds more than")
+	}
+}
+
 // expectRefusal loads files several times, since a filled cache must not change the verdict.
 func expectRefusal(t *testing.T, files map[string][]byte, budget limits.Budget, want string) {
 	l := load.WithBudget(budget)

@@ -1,16 +1,24 @@
 package load
 
 import (
+	"context"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
 	"github.com/mainstay-cluster/mainstay/gitsync/load/limits"
 )
 
-var (
-	DecodeFile    = decodeFile
-	DecodeContent = (*Loader).decodeContent
-	Finish        = (*Loader).finish
-)
+var Finish = (*Loader).finish
+
+// DecodeFile decodes a file as a whole, without a budget.
+func DecodeFile(name string, data []byte) *decode.Manifest {
+	return decodeFile(context.Background(), name, data)
+}
+
+// DecodeContent is like DecodeFile, but splits a large file.
+func DecodeContent(l *Loader, name string, data []byte) *decode.Manifest {
+	return l.decodeContent(context.Background(), name, data)
+}
 
 // WithRuleTime returns a Loader with another limit on the CPU time of CEL rules.
 func WithRuleTime(limit time.Duration) *Loader { return &Loader{ruleTime: limit} }

@@ -74,6 +74,20 @@ func (b *build) locateKeys(positions map[string]yamltree.Position, l *layer, ent
 	}
 }
 
+// dataBytes returns the size of the files that one generator reads. Many generators may read the same file.
+func (b *build) dataBytes(l *layer, entry *yamltree.Value) (size int) {
+	for _, env := range append([]*yamltree.Value{entry.Get("env")}, yamltree.ListField(entry, "envs")...) {
+		text, _ := b.dataFile(l, yamltree.StringOf(env))
+		size += len(text)
+	}
+	for _, item := range yamltree.ListField(entry, "files") {
+		afterKey := strings.Index(item.Text, "=") + 1
+		text, _ := b.dataFile(l, item.Text[afterKey:])
+		size += len(text)
+	}
+	return size
+}
+
 // dataFile returns the text of a file that a layer refers to, or nil if there is no such file. The returned variant
 // converts positions in that file.
 func (b *build) dataFile(l *layer, name string) ([]byte, variant) {

@@ -115,6 +115,7 @@ func (o *origins) addGenerators(l *layer, changedBy []*layer) {
 				name:      yamltree.StringOf(entry.Get("name")),
 				changedBy: changedBy,
 				generated: true,
+				size:      o.build.dataBytes(l, entry),
 			}, entry)
 		}
 	}
@@ -141,7 +142,7 @@ func (o *origins) addOrigin(from *origin, v *yamltree.Value) {
 		o.byName[[2]string{from.kind, from.name}] = append(o.byName[[2]string{from.kind, from.name}], from)
 	}
 	o.visits++
-	from.size = v.Size
+	from.size += v.Size
 	for _, p := range o.patchesOf(from) {
 		from.size += p.size
 	}
