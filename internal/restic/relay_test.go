@@ -23,7 +23,7 @@ func TestRelayFollowsNoRedirectToAnotherInternalHost(t *testing.T) {
 	routes := http.NewServeMux()
 	routes.Handle("/prod_shop_data/away", http.RedirectHandler(offLimits(t), http.StatusTemporaryRedirect))
 	routes.Handle("/prod_shop_data/moved", http.RedirectHandler("/here", http.StatusTemporaryRedirect))
-	routes.HandleFunc("/prod_shop_data/broken", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	routes.HandleFunc("/prod_shop_data/down", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	routes.HandleFunc("/here", func(http.ResponseWriter, *http.Request) {})
 	target := httptest.NewServer(routes)
 	defer target.Close()
@@ -32,7 +32,7 @@ func TestRelayFollowsNoRedirectToAnotherInternalHost(t *testing.T) {
 		{"moved", "", ""},
 		{"away", "", errRedirect.Error()},
 		{"away", "an upload", errRedirect.Error()},
-		{"broken", "", io.EOF.Error()},
+		{"down", "", io.EOF.Error()},
 	} {
 		ctx, abort := context.WithCancelCause(t.Context())
 		err := repo.runRelayed(abort, func(location string) error {

@@ -246,6 +246,9 @@ func (r *reader) expandPorts(key Key, list *node) {
 			items = append(items, item)
 			continue
 		}
+		if !r.spend(item.place, 1) { // parsing a wide range is slow
+			break
+		}
 		ports, err := types.ParsePortConfig(item.text())
 		if err != nil {
 			r.refuseValue(key.Child(i), item, err)

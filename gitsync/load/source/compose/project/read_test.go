@@ -320,6 +320,18 @@ func TestSharedTextCountsForEachService(t *testing.T) {
 	}
 }
 
+func TestPortRangesAreNotParsedBeyondTheLimit(t *testing.T) {
+	const services = 20
+	text := "services:\n"
+	for i := range services {
+		text += fmt.Sprintf("  s%d: {image: a, ports: [1-65000]}\n", i)
+	}
+	got := problemsOf(t, files{"compose.yaml": text})
+	if len(got) == 0 || len(got) >= services {
+		t.Errorf("got %d problems, want them for the first few services", len(got))
+	}
+}
+
 func TestReadIgnoresTheHost(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
