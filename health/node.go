@@ -33,7 +33,7 @@ var pressures = []nodeProblem{
 
 var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{corev1.NodeNetworkUnavailable, corev1.ConditionTrue, "has no working Pod network", false},
-	{object.PortsInUse, corev1.ConditionTrue, "cannot serve some ports", false},
+	{object.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
 	{"EngineResponsive", corev1.ConditionFalse, "has a slow container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 })

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -75,10 +76,8 @@ type Config struct {
 	Shutdown *Shutdown
 	Routers  []routing.Router // apply the cluster's network on this node
 	Ping     routing.Ping     // see routing.Config
-	// PortUsers reports which of the given ports, such as 80/TCP, are in use at an address of this host. The result
-	// maps each used port to the name of the program that uses it. If nil, no conflicts with LoadBalancers and HTTP
-	// routers are reported.
-	PortUsers func(at netip.Addr, ports map[string]bool) (map[string]string, error)
+	// PortUsers returns who uses the ports of this host. If nil, no port conflicts are reported.
+	PortUsers func(context.Context) (hostport.Users, error)
 	// Networks returns the local networks in which this host can announce addresses of LoadBalancers. If nil, the host
 	// announces no addresses.
 	Networks func() []string

@@ -175,7 +175,7 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 
 // recordWait records why a sandbox or a container waits. Only a new reason that needs a user gets an Event.
 func (w *podWorker) recordWait(o *observedState, pod *corev1.Pod, current *syncFailure, wait *runtime.WaitError) {
-	if wait.Reason == object.WaitingForTakeover && current.Message != wait.Message {
+	if needsOperator(wait.Reason) && current.Message != wait.Message {
 		w.recorder.warning(pod, "", wait.Reason, wait.Message)
 	}
 	recordFailure(o, current, syncFailure{Reason: wait.Reason, Message: wait.Message}, waitBackoff)

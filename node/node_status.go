@@ -43,7 +43,7 @@ type nodeState struct {
 	NetworkError    string              // why the Pod range cannot be applied; "" if there is no error
 	RoutingError    string              // what is wrong with the cluster's network here; "" if nothing is
 	PrePull         prePullStatus
-	PortsInUse      map[string]string // see agent.portsInUse
+	Ports           portState
 }
 
 // newNode returns the Node that the agent registers.
@@ -190,13 +190,16 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 	}
 	all := []corev1.NodeCondition{ready, engine, liveRestore, pulled, routed}
 	all = append(all, state.Pressure.conditions(state.Info.Available, now.Time)...)
-	if len(state.PortsInUse) > 0 {
+	if len(state.Ports.conflicts) > 0 {
 		all = append(all, corev1.NodeCondition{
 			Type:    object.PortsInUse,
 			Status:  corev1.ConditionTrue,
 			Reason:  "WantedByLoadBalancer",
-			Message: object.PortsInUseMessage(state.PortsInUse),
+			Message: object.PortsInUseMessage(state.Ports.conflicts),
 		})
+	}
+	if len(state.Ports.lasting) > 0 {
+		all = append(all, state.Ports.lasting.Condition())
 	}
 	for i := range all {
 		all[i].LastHeartbeatTime = now

@@ -41,14 +41,15 @@ func (a *agent) syncNodeStatus(ctx context.Context, u urgency) {
 		a.reportNodeStatus(urgent)
 	})
 	info, err := a.engineInfo(ctx)
+	if err == nil {
+		a.observePorts(ctx)
+	}
 	stopWatching()
 	if ctx.Err() != nil {
 		return
 	}
 	a.recordEngineHealth(err)
-	used := a.portsInUse()
 	a.mu.Lock()
-	a.state.PortsInUse = used
 	if err == nil {
 		a.state.Info = info
 		a.observePressure(info.Available, time.Now())

@@ -11,6 +11,7 @@ import (
 	"k8s.io/kubectl/pkg/util/qos"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -225,11 +226,16 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 		return waitingStateForFailure(state.Failure, c.Image, o.Now)
 	case o.stoppedForCopy(last):
 		return &corev1.ContainerStateWaiting{Reason: object.StoppedForCopy}
-	case !o.Sandbox.Running && o.SandboxFailure.Reason == object.WaitingForTakeover:
+	case !o.Sandbox.Running && needsOperator(o.SandboxFailure.Reason):
 		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
 	default:
 		return &corev1.ContainerStateWaiting{Reason: defaultWaitingReason(d.Pod), Message: sandboxMessage(o)}
 	}
+}
+
+// needsOperator reports whether a waiting reason means that a person must move something out of the Pod's way.
+func needsOperator(reason string) bool {
+	return reason == object.WaitingForTakeover || reason == hostport.InUse
 }
 
 // defaultWaitingReason returns the waiting reason for containers that have not started and have had no error.

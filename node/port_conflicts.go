@@ -2,59 +2,92 @@ package node
 
 import (
 	"cmp"
-	"maps"
+	"context"
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// portsInUse returns the port conflicts on this node. LoadBalancers and HTTP routers claim ports on all nodes, and Pods
-// on their own. The result maps each conflicting port to its other user: a local program, or a Pod with a hostPort. It
-// returns nil if the users cannot be determined.
-func (a *agent) portsInUse() map[string]string {
-	if a.cfg.PortUsers == nil || len(a.deps.hostIPs) == 0 {
-		return nil
-	}
-	nodeIP, err := netip.ParseAddr(a.deps.hostIPs[0])
-	if err != nil {
-		return nil
-	}
-	lbPorts := a.deps.routes.LoadBalancerPorts()
-	wanted := a.deps.routes.HTTPRouterPorts()
-	maps.Copy(wanted, lbPorts)
-	takenByPods := map[string]string{}
-	for port, pod := range a.podsByHostPort(nodeIP) {
-		if wanted[port] {
-			takenByPods[port] = "Pod " + pod.Namespace + "/" + pod.Name
-		} else if pod.Status.Phase == corev1.PodRunning { // a Pod that waits for its port says so itself
-			wanted[port] = true
-		}
-	}
-	if len(wanted) == 0 {
-		return nil
-	}
-	used, err := a.cfg.PortUsers(nodeIP, wanted)
-	if err != nil {
-		a.cfg.Log.Debug("cannot list the ports in use", "err", err)
-		return nil
-	}
-	maps.Copy(used, takenByPods)
-	maps.DeleteFunc(used, func(port, user string) bool { return !lbPorts[port] && !object.IsPortConflict(user) })
-	return used
+// portState is what the agent knows about the ports of its host.
+type portState struct {
+	users     hostport.Users
+	lasting   hostport.Users    // without new users, so that the sockets of UDP clients do not keep changing the Node
+	conflicts map[string]string // the other user of each port that the cluster wants
 }
 
-func (a *agent) podsByHostPort(nodeIP netip.Addr) map[string]*corev1.Pod {
-	pods := map[string]*corev1.Pod{}
+// observePorts refreshes the node's portState. After an error, the last one stays.
+func (a *agent) observePorts(ctx context.Context) {
+	if a.cfg.PortUsers == nil || len(a.deps.hostIPs) == 0 {
+		return
+	}
+	users, err := a.cfg.PortUsers(ctx)
+	if err != nil {
+		a.cfg.Log.Debug("cannot list the ports in use", "err", err)
+		return
+	}
+	conflicts := a.wantedPorts().conflicts(users)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.state.Ports = portState{users: users, lasting: lastingUsers(a.state.Ports.users, users), conflicts: conflicts}
+}
+
+// lastingUsers returns the users that are in both lists, or all current ones if there is no earlier list.
+func lastingUsers(earlier, current hostport.Users) hostport.Users {
+	if earlier == nil {
+		return current
+	}
+	seen := sets.New(earlier...)
+	return slices.DeleteFunc(slices.Clone(current), func(u hostport.User) bool { return !seen.Has(u) })
+}
+
+// wantedPorts holds everything that the cluster publishes on a node.
+type wantedPorts struct {
+	nodeIP   netip.Addr
+	services map[string]bool
+	router   map[string]bool
+	pods     []*corev1.Pod
+}
+
+func (a *agent) wantedPorts() wantedPorts {
+	wanted := wantedPorts{services: a.deps.routes.ServicePorts(), router: a.deps.routes.HTTPRouterPorts()}
+	wanted.nodeIP, _ = netip.ParseAddr(a.deps.hostIPs[0]) // hostIPs has formatted it
 	for _, w := range a.allWorkers() {
-		if pod := w.snapshot(); pod != nil && !object.PodFinished(pod) {
-			for _, port := range hostPortsAt(pod, nodeIP) {
-				pods[port] = pod
-			}
+		pod := w.snapshot()
+		if pod != nil && !object.PodFinished(pod) {
+			wanted.pods = append(wanted.pods, pod)
 		}
 	}
-	return pods
+	return wanted
+}
+
+// conflicts maps each wanted port to its other user, if it has one. That may also be a Pod with a hostPort.
+func (w wantedPorts) conflicts(users hostport.Users) map[string]string {
+	conflicts := map[string]string{}
+	for port := range sets.KeySet(w.services).Union(sets.KeySet(w.router)) {
+		name := users.At(w.nodeIP, port)
+		if object.IsPortConflict(name) || name != "" && w.services[port] {
+			conflicts[port] = name
+		}
+	}
+	for _, pod := range w.pods {
+		for _, port := range hostPortsAt(pod, w.nodeIP) {
+			if w.services[port] || w.router[port] {
+				conflicts[port] = "Pod " + pod.Namespace + "/" + pod.Name
+			}
+		}
+		if pod.Status.Phase != corev1.PodRunning {
+			continue // a Pod that waits for its port says so itself
+		}
+		for _, u := range users.Blocking(pod) {
+			conflicts[u.Port] = u.Name
+		}
+	}
+	return conflicts
 }
 
 // hostPortsAt returns the host ports that a Pod binds at nodeIP.

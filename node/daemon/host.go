@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
@@ -23,7 +24,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
-	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 	"github.com/mainstay-cluster/mainstay/node/router/feed"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -39,7 +39,7 @@ type Host struct {
 	Metrics prometheus.Gatherer // metrics of the background tasks; may be nil
 	Close   func()
 	// PortUsers is passed to node.Config.
-	PortUsers func(at netip.Addr, ports map[string]bool) (map[string]string, error)
+	PortUsers func(context.Context) (hostport.Users, error)
 	Networks  func() []string                       // as in node.Config
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
 	HasRestic func() bool                           // as in volumetask.Config
@@ -78,7 +78,7 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 	host.Ping = pingFunc
 	host.Runtime = rt
 	host.HasRestic = restic.Available
-	host.PortUsers = sockets.PortOwners
+	host.PortUsers = rt.PortUsers
 	host.Networks = announce.Networks
 	host.Close = func() { closePing(); rt.Close(); unlock() }
 	return host, nil

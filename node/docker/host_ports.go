@@ -1,53 +1,60 @@
 package docker
 
 import (
+	"context"
 	"fmt"
-	"net/netip"
 	"strings"
 
+	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/node/network/sockets"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-const dnsPort = 53
+// PortUsers returns who uses the ports of this host, apart from the host ports of Pods. Containers come first: their
+// sockets belong to the engine, and without its userland proxy there may be none.
+func (sm *sandboxManager) PortUsers(ctx context.Context) (hostport.Users, error) {
+	foreign, err := sm.engine.listForeign(ctx, container.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	programs, err := sm.owners.List()
+	if err != nil {
+		return nil, err
+	}
+	return append(publishedPorts(foreign), programs...), nil
+}
 
-// checkHostPortsFree returns an error if forwarding a Pod's host ports would take them from a program on this node.
-func checkHostPortsFree(p *corev1.Pod) error {
-	wanted := hostPorts(p)
-	if len(wanted) == 0 {
+func publishedPorts(containers []container.Summary) (users hostport.Users) {
+	for _, c := range containers {
+		for _, p := range c.Ports {
+			address := parseAddr(p.IP)
+			if p.PublicPort == 0 || !address.Is4() {
+				continue
+			}
+			port := fmt.Sprintf("%d/%s", p.PublicPort, strings.ToUpper(p.Type))
+			users = append(users, hostport.User{Address: address, Port: port, Name: "container " + foreignName(c)})
+		}
+	}
+	return users
+}
+
+// checkHostPortsFree returns a *runtime.WaitError if forwarding a Pod's host ports would take one from another user.
+func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod) error {
+	if len(hostPorts(p)) == 0 {
 		return nil
 	}
-	listening, err := sockets.Listening()
+	users, err := sm.PortUsers(ctx)
 	if err != nil {
 		return err
 	}
-	for _, hostPort := range wanted {
-		port := object.FormatPort(&corev1.ServicePort{Port: int32(hostPort.HostPort), Protocol: hostPort.Protocol})
-		for _, s := range listening {
-			if s.PortProtocol() != port || !overlaps(hostPort.HostIP, s.Address) {
-				continue
-			}
-			owners, err := sockets.PortOwners(s.Address, map[string]bool{port: true})
-			if err != nil {
-				return err
-			}
-			isClusterDNS := s.Port == dnsPort && strings.HasPrefix(owners[port], "mainstay ") // it keeps its queries
-			if object.IsPortConflict(owners[port]) && !isClusterDNS {
-				const text = "host port %s is already in use by %s: use another port, or stop that program"
-				return fmt.Errorf(text, port, object.Printable(owners[port]))
-			}
-		}
+	blocking := users.Blocking(p)
+	if len(blocking) == 0 {
+		return nil
 	}
-	return nil
-}
-
-// overlaps reports whether a host port conflicts with a socket. Local stub resolvers, as at 127.0.0.53, do not count:
-// most hosts have one, and could then run no DNS server.
-func overlaps(hostIP, socket netip.Addr) bool {
-	if hostIP.IsValid() && !hostIP.IsUnspecified() {
-		return socket == hostIP || socket.IsUnspecified()
-	}
-	return !socket.IsLoopback() || socket == netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	const text = "host port %s is already in use by %s: use another port, or free this one"
+	message := fmt.Sprintf(text, blocking[0].Port, object.Printable(blocking[0].Name))
+	return &runtime.WaitError{Reason: hostport.InUse, Message: message}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
+	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -39,6 +40,7 @@ type sandboxManager struct {
 	volumes  *volume.Manager
 	rescuer  *rescuer
 	nodeIP   netip.Addr
+	owners   sockets.Owners
 	locks    keyedmutex.Map // by uid: only one call at a time changes a Pod's sandbox
 }
 
@@ -69,7 +71,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		if err := sm.engine.checkComposeStopped(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
-		if err := checkHostPortsFree(p); err != nil {
+		if err := sm.checkHostPortsFree(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
 		if c, err = sm.replaceSandbox(ctx, p, c); err != nil {

@@ -34,7 +34,7 @@ var ErrVolumeInUse = errors.New("the volume is still in use by a container")
 
 // WaitError is wrapped in an error of EnsureSandbox or StartContainer if the Pod must wait for somebody else.
 type WaitError struct {
-	Reason  string // object.WaitingForTakeover or object.RequestingVolume
+	Reason  string // object.WaitingForTakeover, object.RequestingVolume or hostport.InUse
 	Message string
 }
 

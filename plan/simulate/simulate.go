@@ -186,6 +186,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Oversized = oversizedClaims(before, after)
 	report.UnpulledImages = plan.WithoutEncryptedImages(unpulledImages(before, after), desired)
 	report.BlockedBudgets = blockedBudgets(before, after)
+	report.Notes = append(report.Notes, portNotes(before, after)...)
 	return nil
 }
 

@@ -31,14 +31,45 @@ func TestP12PublishedPortLeavesHostsOwnPortAlone(t *testing.T) {
 	if running := c.containers(t); len(running) > 0 {
 		t.Errorf("the service has started: %v", running)
 	}
-	out, _ := c.try("status")
-	t.Log(out)
+	c.awaitReport(t, []string{"status"}, "2222/TCP is already in use by busybox")
+	c.awaitReport(t, []string{"wait", "--timeout=2s"}, "2222/TCP is already in use by busybox")
 	stop()
 	c.converge(t, c.head(t))
 
 	listen()
-	c.eventually(t, "health names the program", func() error {
-		out, _ := c.try("health")
-		return findLine(out, "2222/TCP", "busybox")
-	})
+	c.awaitReport(t, []string{"health"}, "2222/TCP (busybox)")
+}
+
+// awaitReport is like awaitOutput, for a mainstay command that may fail, or print the text to stderr.
+func (c *cluster) awaitReport(t *testing.T, args []string, parts ...string) {
+	t.Helper()
+	c.awaitOutput(t, append([]string{"sh", "-c", `"$0" "$@" 2>&1 || true`, c.bin}, args...), parts...)
+}
+
+func TestP12ForeignContainerKeepsPortsWithoutUserlandProxy(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, defaultSettings())
+	c.host.StopEngine(t)
+	c.host.StartEngine(t, "--userland-proxy=false")
+	c.host.Run(t, "docker", "-H", c.host.DockerHost(), "run", "-d", "--name", "theirs",
+		"-p", "5353:5353/udp", "-p", "30080:8080", "-p", "80:8080", "hello:1.0")
+	c.up(t)
+	c.converge(t, c.head(t))
+	files := map[string]string{
+		"dns/compose.yaml": `services: {dns: {image: "hello:1.0", ports: ["5353:53/udp"]}}`,
+		"web.yaml":         service("web", "LoadBalancer", "nodePort: 30080", ""),
+	}
+	c.write(t, files)
+	for _, port := range []string{"5353/UDP", "30080/TCP", "80/TCP"} {
+		c.awaitReport(t, []string{"plan", c.repo}, "port "+port+" is in use by container theirs")
+	}
+	c.commit(t, "publish", files)
+	c.awaitReport(t, []string{"status"}, "5353/UDP is already in use by container theirs")
+	c.awaitReport(t, []string{"health"}, "30080/TCP (container theirs), 80/TCP (container theirs)")
+	for _, port := range []string{":30080", ":80"} { // the Service has no Pods, so only the container can respond
+		err := requestOnce(clientOf(c.host.IP.String()+port, false), "GET", "http://theirs/")
+		if err != nil {
+			t.Errorf("the container has lost port %s: %v", port, err)
+		}
+	}
 }

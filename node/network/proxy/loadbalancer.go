@@ -21,7 +21,7 @@ func loadBalancerRoute(svc *corev1.Service, port *corev1.ServicePort, outside ro
 	r.port = uint16(port.Port)
 	r.address, _ = netip.ParseAddr(assigned.Address)
 	r.sourceRanges = sourceRanges(svc)
-	r.yields = !r.address.IsValid()
+	r.balancerPort = !r.address.IsValid()
 	return r, r.address.Is4() || slices.Contains(assigned.Ports, object.FormatPort(port))
 }
 
@@ -69,8 +69,8 @@ func (t *tableContent) addSourceRangeChain(r *route, next string) string {
 	return name
 }
 
-// The chain "yield" forwards connections to the ports that LoadBalancers have on all nodes. It runs after everything
-// else that may translate a packet: host ports of Pods, node ports, and the NAT rules of other software.
+// The chain "yield" forwards connections to node ports, and to the ports that LoadBalancers have on all nodes. It runs
+// after everything else that may translate a packet: host ports of Pods, and the NAT rules of other software.
 const (
 	chainYield = "yield"
 	// matchLocalSocket matches packets for which a process on this node has a socket. A process therefore gets its
@@ -79,11 +79,16 @@ const (
 	matchLocalSocket = "socket wildcard <= 1 "
 	// matchPortInUse matches packets to an address and port in setInUse, where a process is known to listen.
 	matchPortInUse = "ip daddr . " + byFrontend + "@" + setInUse + " "
+	matchPortFree  = "ip daddr . " + byFrontend + "!= @" + setInUse + " "
 	byFrontend     = "meta l4proto . th dport "
 )
 
 var (
-	yieldRules = []string{toServiceAddress + "return", toNode + byNodePort + mapYielding}
+	yieldRules = []string{
+		toServiceAddress + "return",
+		toNode + byNodePort + mapNodePorts,
+		toNode + byNodePort + mapYielding,
+	}
 	// yieldPreroutingRules are the rules for incoming packets. Most packets return at the first rule.
 	yieldPreroutingRules = []string{
 		byFrontend + "!= @" + setYielding + " return",
@@ -93,7 +98,7 @@ var (
 	yieldOutputRules = []string{matchPortInUse + "return", "jump " + chainYield}
 )
 
-// updateInUse refreshes setInUse, the addresses and LoadBalancer ports on which processes on this node listen. The set
+// updateInUse refreshes setInUse, the addresses and yielding ports on which processes on this node listen. The set
 // is needed for connections that the node itself opens, and for kernels that cannot match sockets.
 func (p *Proxy) updateInUse() error {
 	state := p.applied
@@ -123,7 +128,7 @@ func (p *Proxy) updateInUse() error {
 func inUseElements(listening []sockets.Socket, yielding map[frontend]bool, nodeAddrs []netip.Addr) (inUse []element) {
 	seen := map[element]bool{}
 	for _, s := range listening {
-		if !yielding[frontend{protocol: s.Protocol, port: s.Port}] {
+		if s.Address.IsLoopback() || !yielding[frontend{protocol: s.Protocol, port: s.Port}] {
 			continue
 		}
 		addresses := []netip.Addr{s.Address}
@@ -150,7 +155,7 @@ func (p *Proxy) lacksSocketMatch(ctx context.Context) bool {
 	err := p.nft.Check(ctx, tx)
 	if err != nil && ctx.Err() == nil {
 		p.config.Log.Warn("the kernel lacks the nft_socket module: a process that starts to listen "+
-			"on a LoadBalancer's port receives connections only after a few seconds", "err", err)
+			"on a Service's port receives connections only after a few seconds", "err", err)
 	}
 	return err != nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vishvananda/netns"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
@@ -150,5 +151,33 @@ func TestLoadBalancerYieldsPortsInUse(t *testing.T) {
 	})
 	if got := w.request(w.client, "tcp", nodeIP+":80"); !strings.HasPrefix(got, "one") {
 		t.Errorf("a port that is forwarded to a Pod is answered by %q", got)
+	}
+}
+
+func TestP12ServicesYieldTCPAndUDPPorts(t *testing.T) {
+	for _, protocol := range []string{"tcp", "udp"} {
+		ofNodePort := service(corev1.Protocol(strings.ToUpper(protocol)), nodePort)
+		ofBalancer := ofNodePort.DeepCopy()
+		ofNodePort.Spec.Ports[0].NodePort = 8080
+		ofBalancer.Spec.Type = corev1.ServiceTypeLoadBalancer
+		ofBalancer.Spec.Ports[0].Port = 8080
+		object.SetBalancer(ofBalancer, object.Balancer{Ports: []string{"8080/" + strings.ToUpper(protocol)}})
+		for _, svc := range []*corev1.Service{ofNodePort, ofBalancer} {
+			w := newLabWithServers(t)
+			wants := func(when string, from netns.NsHandle, want string) {
+				got := w.request(from, protocol, nodeIP+":8080")
+				if !strings.HasPrefix(got, want) {
+					t.Errorf("%s, %s, %s: got %q, want %s", svc.Spec.Type, protocol, when, got, want)
+				}
+			}
+			w.apply(svc, ep(twoIP))
+			wants("at first", w.client, "two")
+			w.serve(w.node, "program")
+			wants("a program listens", w.client, "program")
+			w.applyChange(nodeproto.NetworkChange{})
+			wants("from the node", w.node, "program")
+			w.apply(svc)
+			wants("without endpoints", w.client, "program")
+		}
 	}
 }

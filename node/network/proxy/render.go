@@ -46,7 +46,7 @@ func (t *tableContent) addRoute(r *route) {
 	if r.noEndpointAction != "" {
 		t.addVerdict(r.byFrontendType(mapRefused, mapRefusedNodePorts), r, verdictOf(r.noEndpointAction))
 	}
-	if r.yields {
+	if r.yields() {
 		t.addSetElement(setYielding, r.raw())
 	}
 	t.addForwarding(r)
@@ -64,8 +64,8 @@ func (t *tableContent) addRoute(r *route) {
 // addInvalidPacketElements adds the elements by which invalidRules recognizes the frontend's packets. ClusterIPs and
 // Pods have their own sets.
 func (t *tableContent) addInvalidPacketElements(r *route) {
-	if r.outside && !r.yields {
-		t.addSetElement(r.byFrontendType(setOutside, setNodePorts), r.raw())
+	if r.outside && !r.yields() {
+		t.addSetElement(setOutside, r.raw())
 	}
 	for _, e := range r.allEndpoints {
 		if e.external {
@@ -114,7 +114,7 @@ func (t *tableContent) addForwarding(r *route) {
 
 // entryMap returns the map that packets to the frontend are looked up in first.
 func (r *route) entryMap() string {
-	if r.yields {
+	if r.balancerPort {
 		return mapYielding
 	}
 	return r.byFrontendType(mapServices, mapNodePorts)

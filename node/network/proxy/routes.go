@@ -19,6 +19,9 @@ type frontend struct {
 	port     uint16
 }
 
+// yields reports whether the frontend is a port of the node itself. Any other user of that port takes precedence.
+func (f frontend) yields() bool { return !f.address.IsValid() }
+
 // sourcePolicy says which clients keep their address on the way to an endpoint. All other clients are masqueraded, so
 // that replies from other nodes come back through this node.
 type sourcePolicy string
@@ -49,9 +52,8 @@ type route struct {
 	name         string     // identifies the Service's port; all its frontends share one affinity state
 	outside      bool       // the frontend is a port of the node or an external address
 	allEndpoints []endpoint // all endpoints, usable or not
-	// yields marks a port that a LoadBalancer has on all nodes. Any other user of the port on this node takes
-	// precedence.
-	yields bool
+	// balancerPort marks a port that a LoadBalancer has on all nodes.
+	balancerPort bool
 	// sourceRanges lists the source ranges that may connect; nil allows all clients.
 	sourceRanges []netip.Prefix
 }
@@ -134,7 +136,7 @@ func portRoutes(
 // Kubernetes.
 func (r route) withNoEndpointAction(clusterWide []netip.AddrPort) route {
 	switch {
-	case r.yields: // the node itself refuses what is not translated
+	case r.balancerPort: // the node itself refuses what is not translated
 	case r.sourceRanges != nil && len(clusterWide) > 0:
 		r.noEndpointAction = actionDrop // for clients outside the allowed ranges
 	case len(r.endpoints) > 0:

@@ -26,15 +26,14 @@ const (
 	mapInsideNodePorts  = "inside-node-ports"
 	mapRefused          = "refused"
 	mapRefusedNodePorts = "refused-node-ports"
-	mapYielding         = "yielding-node-ports" // see chainYield
+	mapYielding         = "yielding-node-ports" // the ports of LoadBalancers; see chainYield
 	setYielding         = "yielding-node-frontends"
 	setInUse            = "in-use"    // addresses and yielding ports on which local processes listen
 	setAddresses        = "addresses" // ClusterIPs and the dedicated addresses of LoadBalancers
 	setHairpin          = "hairpins"  // address . address of each endpoint on this node: a Pod that reaches itself
 	setPods             = "pods"
-	// The next four recognize packets of a Service's connection that conntrack marks invalid; see invalidRules.
+	// The next three recognize packets of a Service's connection that conntrack marks invalid; see invalidRules.
 	setOutside     = "outside-frontends"
-	setNodePorts   = "node-port-frontends"
 	setExternal    = "strangers" // endpoints that are not Pods
 	setMisdirected = "misdirected"
 	chainReject    = "rejected"
@@ -82,7 +81,6 @@ func tableSets() []*knftables.Set {
 		{Name: setAddresses, Type: "ipv4_addr"},
 		{Name: setHairpin, Type: "ipv4_addr . ipv4_addr"},
 		{Name: setOutside, Type: "ipv4_addr . inet_proto . inet_service"},
-		{Name: setNodePorts, Type: "inet_proto . inet_service"},
 		{Name: setYielding, Type: "inet_proto . inet_service"},
 		{Name: setInUse, Type: "ipv4_addr . inet_proto . inet_service"},
 		{Name: setExternal, Type: "ipv4_addr . inet_service"},
@@ -102,7 +100,7 @@ const misdirectedTimeout = 10 * time.Second
 // checkedSets returns the maps and sets whose elements all belong to Services. They do not include setPods or the
 // affinity sets.
 func checkedSets() []string {
-	names := []string{setAddresses, setHairpin, setOutside, setNodePorts, setExternal, setYielding, setInUse}
+	names := []string{setAddresses, setHairpin, setOutside, setExternal, setYielding, setInUse}
 	for _, m := range tableMaps() {
 		names = append(names, m.Name)
 	}
@@ -180,7 +178,6 @@ func invalidRules() []string {
 	return []string{
 		"ip daddr @" + setAddresses + " drop",
 		"ip daddr . meta l4proto . th dport @" + setOutside + " drop",
-		toNode + "meta l4proto . th dport @" + setNodePorts + " drop",
 		reset + "ip saddr . tcp sport . ip daddr . tcp dport @" + setMisdirected + " drop",
 		noReset + "ip saddr @" + setPods + " " + remember,
 		noReset + "ip saddr . tcp sport @" + setExternal + " " + remember,
@@ -197,16 +194,12 @@ func entryChains(services netip.Prefix) map[string]chain {
 		unknown = "ip daddr " + services.Masked().String()
 	}
 	return map[string]chain{
-		"translate": {rules: []string{
-			byService + mapServices,
-			toServiceAddress + "return",
-			toNode + byNodePort + mapNodePorts,
-		}},
+		"translate": {rules: []string{byService + mapServices}},
 		"refuse": {rules: []string{
 			"ct state established,related return",
 			"ct state invalid meta l4proto tcp jump " + chainInvalid,
 			byService + mapRefused,
-			toNode + byNodePort + mapRefusedNodePorts,
+			toNode + matchPortFree + byNodePort + mapRefusedNodePorts,
 			unknown + " goto " + chainReject,
 			// Without this rule, the node that holds a LoadBalancer's address would expose its own processes at that
 			// address.

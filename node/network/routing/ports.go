@@ -3,16 +3,17 @@ package routing
 import (
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// LoadBalancerPorts returns the ports that Services of type LoadBalancer have on all nodes, such as 80/TCP.
-func (f *Follower) LoadBalancerPorts() map[string]bool {
+// ServicePorts returns the ports that Services have on all nodes, such as 80/TCP.
+func (f *Follower) ServicePorts() map[string]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ports := map[string]bool{}
 	for _, svc := range f.received.Services {
-		for _, port := range object.BalancerOf(svc).Ports {
+		for _, port := range hostport.OfService(svc) {
 			ports[port] = true
 		}
 	}

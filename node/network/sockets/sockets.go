@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,53 +105,4 @@ func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 		ip = netip.IPv4Unspecified()
 	}
 	return netip.AddrPortFrom(ip, uint16(number)), ip.Is4()
-}
-
-// PortOwners returns the name of the process that listens on each of the given ports, such as 80/TCP, at an address of
-// this host. Unused ports are omitted.
-func PortOwners(address netip.Addr, ports map[string]bool) (map[string]string, error) {
-	all, err := Listening()
-	if err != nil {
-		return nil, err
-	}
-	owners := map[string]string{}
-	byInode := map[string]string{}
-	for _, s := range all {
-		if ports[s.PortProtocol()] && (s.Address.IsUnspecified() || s.Address == address) {
-			owners[s.PortProtocol()] = "the kernel"
-			if s.inode != "0" {
-				owners[s.PortProtocol()] = "a program"
-				byInode["socket:["+s.inode+"]"] = s.PortProtocol()
-			}
-		}
-	}
-	if len(byInode) > 0 {
-		resolveProcessNames(owners, byInode)
-	}
-	return owners, nil
-}
-
-// resolveProcessNames sets each entry of owners to the name of the process that owns the socket. Processes that exit in
-// the meantime, or that this process may not inspect, stay unnamed.
-func resolveProcessNames(owners, byInode map[string]string) {
-	files, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
-	for _, file := range files {
-		target, err := os.Readlink(file)
-		port, known := byInode[target]
-		if err != nil || !known {
-			continue
-		}
-		process := filepath.Dir(filepath.Dir(file))
-		comm, err := os.ReadFile(filepath.Join(process, "comm"))
-		if err != nil {
-			continue
-		}
-		owners[port] = strings.TrimSpace(string(comm))
-		if owners[port] == "mainstay" { // add the subcommand
-			line, _ := os.ReadFile(filepath.Join(process, "cmdline"))
-			if args := strings.Split(string(line), "\x00"); len(args) > 1 {
-				owners[port] = strings.TrimSpace(owners[port] + " " + args[1])
-			}
-		}
-	}
 }

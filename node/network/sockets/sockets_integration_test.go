@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
-func TestPortOwnersNamesProcesses(t *testing.T) {
+func TestOwnersNamesProcesses(t *testing.T) {
 	comm, err := os.ReadFile("/proc/self/comm")
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestPortOwnersNamesProcesses(t *testing.T) {
 		listen("tcp", "[::]:81")
 		listen("udp4", "0.0.0.0:53")
 		wanted := map[string]bool{"80/TCP": true, "81/TCP": true, "53/UDP": true, "53/TCP": true, "82/TCP": true}
-		users, err := PortOwners(netip.MustParseAddr("192.0.2.1"), wanted)
+		users, err := new(Owners).List()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,8 +49,9 @@ func TestPortOwnersNamesProcesses(t *testing.T) {
 			if port == "53/TCP" || port == "82/TCP" {
 				want = ""
 			}
-			if users[port] != want {
-				t.Errorf("%s is used by %q, want %q", port, users[port], want)
+			got := users.At(netip.MustParseAddr("192.0.2.1"), port)
+			if got != want {
+				t.Errorf("%s is used by %q, want %q", port, got, want)
 			}
 		}
 	})

@@ -1,0 +1,56 @@
+package hostport
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const (
+	// conditionListening carries a node's Users to the servers. Its message is a list in a fixed format, such as
+	// "0.0.0.0:22/TCP (sshd), 127.0.0.1:25/TCP (exim4)".
+	conditionListening = "PortsListening"
+	// maxReported keeps a Node small on a host that listens on a whole range of ports.
+	maxReported = 100
+)
+
+// Condition returns the Node condition that Reported reads. If there are many users, it prefers the lowest ports.
+func (users Users) Condition() corev1.NodeCondition {
+	names := map[string]string{}
+	for _, u := range slices.SortedStableFunc(slices.Values(users), comparePorts) {
+		key := u.Address.String() + ":" + u.Port
+		if names[key] == "" && len(names) < maxReported {
+			names[key] = u.Name
+		}
+	}
+	return corev1.NodeCondition{
+		Type:    conditionListening,
+		Status:  corev1.ConditionTrue,
+		Reason:  "PortsListed",
+		Message: object.PortsInUseMessage(names),
+	}
+}
+
+func comparePorts(a, b User) int {
+	if len(a.Port) != len(b.Port) {
+		return len(a.Port) - len(b.Port)
+	}
+	return strings.Compare(a.Port, b.Port)
+}
+
+// Reported returns the users that a node's agent has reported. Older agents report none.
+func Reported(node *corev1.Node) (users Users) {
+	for entry := range strings.SplitSeq(object.NodeCondition(node, conditionListening).Message, ", ") {
+		key, name, _ := strings.Cut(strings.TrimSuffix(entry, ")"), " (")
+		host, port, _ := strings.Cut(key, ":")
+		address, err := netip.ParseAddr(host)
+		if err == nil {
+			users = append(users, User{Address: address, Port: port, Name: name})
+		}
+	}
+	return users
+}

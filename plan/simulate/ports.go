@@ -1,0 +1,100 @@
+package simulate
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// portConflict is a port that a Pod or Service would not get on some nodes.
+type portConflict struct {
+	port, user string
+	effect     string
+}
+
+// portNotes warns about new Pods and new ports of Services that need a port that is in use on a node.
+func portNotes(before, after state.Reader) (notes []object.Problem) {
+	var conflicts []portConflict
+	nodes := map[portConflict][]string{}
+	services := newServicePorts(before, after)
+	for node := range state.List[*corev1.Node](before, "") {
+		users := hostport.Reported(node)
+		found := slices.Concat(podConflicts(before, after, node, users), serviceConflicts(services, node, users))
+		for _, c := range found {
+			if nodes[c] == nil {
+				conflicts = append(conflicts, c)
+			}
+			nodes[c] = append(nodes[c], node.Name)
+		}
+	}
+	for _, c := range conflicts {
+		notes = append(notes, c.note(slices.Compact(nodes[c])))
+	}
+	return notes
+}
+
+func (c portConflict) note(nodes []string) object.Problem {
+	where := nodes[0]
+	if len(nodes) > 1 {
+		where += fmt.Sprintf(" and %d more", len(nodes)-1)
+	}
+	message := fmt.Sprintf("port %s is in use by %s on node %s: %s", c.port, object.Printable(c.user), where, c.effect)
+	return object.Problem{Code: object.CodeConflict, Message: message}
+}
+
+func podConflicts(before, after state.Reader, node *corev1.Node, users hostport.Users) (conflicts []portConflict) {
+	for pod := range state.ListBy(after, tables.PodsByNode, node.Name) {
+		for _, u := range users.Blocking(pod) {
+			previous, existed := state.Get[*corev1.Pod](before, state.KeyOf(pod))
+			if !existed || previous.UID != pod.UID || previous.Spec.NodeName == "" {
+				o := ownerOf(after, pod)
+				effect := o.namespace + "/" + o.name + " cannot start there until the port is free"
+				conflicts = append(conflicts, portConflict{port: u.Port, user: u.Name, effect: effect})
+			}
+		}
+	}
+	return conflicts
+}
+
+// newServicePorts maps each port that a Service would newly get on all nodes to that Service.
+func newServicePorts(before, after state.Reader) map[string]state.Key {
+	ports := map[string]state.Key{}
+	for svc := range state.List[*corev1.Service](after, "") {
+		previous, existed := state.Get[*corev1.Service](before, state.KeyOf(svc))
+		for _, port := range hostport.OfService(svc) {
+			if !existed || !slices.Contains(hostport.OfService(previous), port) {
+				ports[port] = state.KeyOf(svc)
+			}
+		}
+	}
+	return ports
+}
+
+func serviceConflicts(ports map[string]state.Key, node *corev1.Node, users hostport.Users) (conflicts []portConflict) {
+	for _, u := range users {
+		service, isWanted := ports[u.Port]
+		if isWanted && users.At(internalIP(node), u.Port) == u.Name {
+			effect := "Service " + service.String() + " does not get it there"
+			conflicts = append(conflicts, portConflict{port: u.Port, user: u.Name, effect: effect})
+		}
+	}
+	return conflicts
+}
+
+// internalIP returns a node's address, or zero if it has none.
+func internalIP(node *corev1.Node) netip.Addr {
+	for _, a := range node.Status.Addresses {
+		address, err := netip.ParseAddr(a.Address)
+		if a.Type == corev1.NodeInternalIP && err == nil {
+			return address
+		}
+	}
+	return netip.Addr{}
+}

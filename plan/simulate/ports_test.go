@@ -1,0 +1,44 @@
+package simulate_test
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
+)
+
+func TestP12PlanWarnsAboutPortsInUse(t *testing.T) {
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: dns, namespace: default}, " +
+		"spec: {type: NodePort, ports: [{port: 53, nodePort: 30053, protocol: UDP}]}}"
+	git := strings.Replace(deploy("git", "git:1", 2), "main,", "main, ports: [{containerPort: 22, hostPort: 22}],", 1)
+	users := hostport.Users{
+		{Address: netip.IPv4Unspecified(), Port: "22/TCP", Name: "sshd"},
+		{Address: netip.IPv4Unspecified(), Port: "30053/UDP", Name: "container dns"},
+	}
+	objects := nodes("n1", "n2")
+	for _, obj := range objects[:2] {
+		node := obj.(*corev1.Node)
+		node.Status.Conditions = append(node.Status.Conditions, users.Condition())
+	}
+	s := clusterWith(t, objects, settings("a"))
+	var got []string
+	for _, note := range runPlan(t, s, git, service).Notes {
+		got = append(got, note.Message)
+	}
+	want := []string{
+		"port 22/TCP is in use by sshd on node n1 and 1 more: default/git cannot start there until the port is free",
+		"port 30053/UDP is in use by container dns on node n1 and 1 more: Service default/dns does not get it there",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("notes (-want +got):\n%s", diff)
+	}
+	applyAndConverge(t, s, git, service)
+	notes := runPlan(t, s, git, service, settings("b")).Notes
+	if len(notes) > 0 {
+		t.Errorf("an unrelated commit has the notes %v", notes)
+	}
+}
