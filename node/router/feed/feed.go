@@ -163,7 +163,9 @@ func (f *Feed) Secrets(changed map[ingress.Secret]map[string][]byte) {
 		f.desired.secrets[secret] = data
 		f.unsentSecrets = append(f.unsentSecrets, router.Secret{Secret: secret, Data: data})
 	}
-	notify(f.updateNow)
+	if f.applied { // until then, a router would get an empty configuration, and close its ports
+		notify(f.updateNow)
+	}
 }
 
 // notify signals a channel of capacity 1 without blocking.

@@ -325,6 +325,14 @@ func TestRouterIsKeptUntilFirstApply(t *testing.T) {
 	}
 }
 
+func TestSecretsTriggerNoUpdateUntilFirstApply(t *testing.T) {
+	f := New(Config{})
+	f.Secrets(map[ingress.Secret]map[string][]byte{{Name: "tls"}: nil})
+	if len(f.updateNow) > 0 {
+		t.Error("a running router would be told that there are no hosts")
+	}
+}
+
 func TestRouterCatchesUpAfterMissedUpdate(t *testing.T) {
 	m := newFakeProcesses(t)
 	f, stop := startFeed(t, m)
