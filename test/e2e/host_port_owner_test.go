@@ -32,7 +32,8 @@ func TestP12PublishedPortLeavesHostsOwnPortAlone(t *testing.T) {
 		t.Errorf("the service has started: %v", running)
 	}
 	c.awaitReport(t, []string{"status"}, "2222/TCP is already in use by busybox")
-	c.awaitReport(t, []string{"wait", "--timeout=2s"}, "2222/TCP is already in use by busybox")
+	wait := []string{"wait", "--timeout=2s", "--commit", c.head(t)}
+	c.awaitReport(t, wait, "2222/TCP is already in use by busybox")
 	stop()
 	c.converge(t, c.head(t))
 
