@@ -35,6 +35,10 @@ spec: {parentRefs: [{name: %[1]s}], hostnames: [admin.example.com]}
 		{"web", "", "envoy, infrastructure: {labels: {team: a}}", true},
 		{"web", "", ownAddress, false},
 		{"web", "", "tailscale", false},
+		{"web", "", "gke-l7-rilb", false},
+		{"web", "networking.istio.io/service-type: ClusterIP", "istio", false},
+		{"web", "cloud.google.com/load-balancer-type: Internal", "istio", false},
+		{"web", "example.com/mail-address: ops", "istio", true},
 		{"internal", "", "mainstay", false},
 		{"internal", gateway.PublicAnnotation + `: "true"`, ownAddress, true},
 	} {

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/writes"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/gitsync/load/policy"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -283,5 +284,19 @@ func TestP17DryRunWaivesOnlyUnchangedManifest(t *testing.T) {
 	}
 	if len(diff("v2").Problems) == 0 {
 		t.Error("a changed manifest may violate the policy")
+	}
+}
+
+func TestP17InputThatRebuildCannotFetchIsReported(t *testing.T) {
+	r := newRepo(t)
+	r.use(newFileHost(t), "v1")
+	store := activateWithOldVersion(t, r, nil)
+	minimum := &policy.Minimum{}
+	must(t, minimum.LimitHosts(nil, nil))
+	c := follow(t, store, gitsync.Config{Repo: r.dir, Version: "new", Loader: &load.Loader{Minimum: minimum}})
+	head := r.put("unrelated", "1")
+	notes := revision(c.awaitActive(head), head).Notes()
+	if !slices.ContainsFunc(notes, policy.IsViolation) {
+		t.Errorf("no note on the input: %v", notes)
 	}
 }

@@ -72,7 +72,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if !t.usesProxy(req) {
 		return t.direct.RoundTrip(req)
 	}
-	if err := t.rule.checkProxied(req.Context(), req.URL); err != nil {
+	if err := t.rule.CheckResolved(req.Context(), req.URL); err != nil {
 		if req.Body != nil {
 			req.Body.Close()
 		}
@@ -95,8 +95,8 @@ func (t *Transport) CloseIdleConnections() {
 	t.proxied.CloseIdleConnections()
 }
 
-// checkProxied requires that all addresses of a host are allowed, because a proxy may choose any of them.
-func (r Rule) checkProxied(ctx context.Context, u *url.URL) error {
+// CheckResolved requires that all addresses of a host are allowed. A proxy, for example, may choose any of them.
+func (r Rule) CheckResolved(ctx context.Context, u *url.URL) error {
 	err := r.CheckURL(u)
 	if !errors.Is(err, ErrNotAllowed) {
 		return err

@@ -66,7 +66,7 @@ func (h Hosts) has(host string, address netip.AddrPort) bool {
 
 // addressOf returns the port of a URL, and its IP address unless the host is a name.
 func addressOf(u *url.URL) netip.AddrPort {
-	defaults := map[string]string{"http": "80", "https": "443", "sftp": "22"}
+	defaults := map[string]string{"http": "80", "https": "443", "oci": "443", "sftp": "22", "ssh": "22"}
 	port, _ := strconv.ParseUint(cmp.Or(u.Port(), defaults[u.Scheme]), 10, 16)
 	ip, _ := netip.ParseAddr(u.Hostname())
 	return netip.AddrPortFrom(ip, uint16(port))

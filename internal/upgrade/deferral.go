@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -135,9 +136,12 @@ func (d *Deferral) effects() (effects []string) {
 	}
 	var own []string
 	for _, c := range d.Changes {
-		if c.Object == d.Object {
+		switch {
+		case strings.Contains(c.Fields, gateway.PublicAnnotation):
+			own = append(own, "stop serving its sites, which are public now")
+		case c.Object == d.Object:
 			own = append(own, c.Action+" "+cmp.Or(c.Fields, "it"))
-		} else {
+		default:
 			effects = append(effects, c.Action+" "+c.Object)
 		}
 	}

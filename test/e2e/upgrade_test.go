@@ -179,7 +179,7 @@ func TestP17InternalGatewayOfLevel6IsServedUntilAccepted(t *testing.T) {
 	f.deploy(t, map[string]string{"gateway.yaml": internalGateway})
 	f.upgradeServer(t)
 	f.converge(t, f.commit(t, "nothing", nil))
-	f.awaitOutput(t, []string{f.bin, "status"}, "Gateway default/internal", "gateway.mainstay.dev/public")
+	f.awaitOutput(t, []string{f.bin, "status"}, "Gateway default/internal", "stop serving")
 	f.awaitOutput(t, []string{f.bin, "get", "gateways"}, "internal", "True")
 	connect := func() error {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(m.host.IP.String(), "80"), time.Second)

@@ -2,6 +2,7 @@ package decode
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
@@ -11,6 +12,13 @@ import (
 // addressKey matches the labels and annotations by which load balancers choose an address or a network.
 var addressKey = regexp.MustCompile(`(?i)ips$|[-/]ip(v4|v6)?$|ipam|address|pool|subnet|scheme|internal|private|` +
 	`balancer-type`)
+
+// balancerKey matches the labels and annotations of load balancers. Some controllers copy those of a Gateway itself
+// to its Service.
+var balancerKey = regexp.MustCompile(`(?i)load-?balancer|ipam|metallb|kube-vip`)
+
+// internalClass matches the classes of clouds' internal load balancers.
+var internalClass = regexp.MustCompile(`(^|-)r?ilb(-|$)|vpc-lattice|waypoint|east-?west`)
 
 // markPrivateGateway returns v with gateway.PublicAnnotation set to "false", if it is a Gateway that seems to be meant
 // for other addresses than those of the nodes.
@@ -57,18 +65,32 @@ func whyPrivate(v *yamltree.Value) (field, why string) {
 			return field, "the name suggests an internal Gateway"
 		}
 	}
+	if internalClass.MatchString(yamltree.StringOf(v.Get("spec").Get("gatewayClassName"))) {
+		return "spec.gatewayClassName", "this class is for internal Gateways"
+	}
 	for _, section := range []string{"annotations", "labels"} {
-		entries := v.Get("spec").Get("infrastructure").Get(section)
-		if entries == nil {
-			continue
+		if choosesAddress(v.Get("spec").Get("infrastructure").Get(section), addressKey) {
+			return "spec.infrastructure." + section, "this Gateway asks for an address of its own"
 		}
-		for _, key := range entries.Keys {
-			if addressKey.MatchString(key.Name) {
-				return "spec.infrastructure." + section, "this Gateway asks for an address of its own"
-			}
+		if choosesAddress(v.Get("metadata").Get(section), balancerKey) {
+			return "metadata." + section, "this Gateway asks for an address of its own"
 		}
 	}
 	return "", ""
+}
+
+// choosesAddress reports whether labels or annotations ask for a ClusterIP, or have an addressKey among keys.
+func choosesAddress(entries *yamltree.Value, keys *regexp.Regexp) bool {
+	if entries == nil {
+		return false
+	}
+	for i, key := range entries.Keys {
+		isClusterIP := strings.HasSuffix(key.Name, "/service-type") && entries.Items[i].Text == "ClusterIP"
+		if isClusterIP || keys.MatchString(key.Name) && addressKey.MatchString(key.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 func (d *Decoder) remarkAt(v *yamltree.Value, field, message string) {
