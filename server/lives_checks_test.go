@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -246,6 +247,14 @@ func (l *life) checkConfigExists() {
 		if pod.DeletionTimestamp == nil && waitingReason(pod) == "CreateContainerConfigError" {
 			l.t.Errorf("Pod %s: %s", pod.Name, pod.Status.ContainerStatuses[0].State.Waiting.Message)
 		}
+	}
+}
+
+// checkNothingIsDeferred checks that an upgrade to the same rules finds no difference (P17).
+func (l *life) checkNothingIsDeferred() {
+	record := upgrade.Current(l.view())
+	if record.Incomplete || len(record.Deferrals) > 0 {
+		l.t.Errorf("the upgrade has found differences: %+v", record)
 	}
 }
 

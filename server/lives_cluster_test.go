@@ -143,7 +143,7 @@ func (c *lifeCluster) startServer() {
 	cfg := Config{
 		Git:     gitsync.Config{Repo: c.repo},
 		DataDir: c.dataDir,
-		Version: "test",
+		Version: time.Now().Format(time.RFC3339Nano), // each start is an upgrade
 		Log:     c.log("server"),
 
 		NodeProvider: c.provider,

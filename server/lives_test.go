@@ -172,6 +172,7 @@ func (l *life) check() {
 	synctest.Wait()
 	l.checkLastGoodIsAccepted()
 	l.checkConfigExists()
+	l.checkNothingIsDeferred()
 	l.checkNoLeak()
 	l.checkHealth()
 	l.observer.checkDataIsKept()
