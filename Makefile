@@ -70,10 +70,10 @@ RACE_TEST = $(GOTESTSUM) --format standard-quiet --raw-command -- env CGO_ENABLE
 	$(GO) test -json -vet=off -race -gcflags=all=-dwarf=false -p $(PACKAGES) -parallel 4
 RACE_TAGS := kustomize_disable_go_plugin_support
 # These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
-# concurrently, in the tests of server and gitsync/load.
-PURE := ./controllers/... ./plan/... ./sched ./gitsync/load/policy ./gitsync/load/source/... ./internal/object/... \
+# concurrently, in the tests of server and manifest/load.
+PURE := ./controllers/... ./plan/... ./sched ./manifest/policy ./manifest/source/... ./internal/object/... \
 	./internal/ingress/...
-NOT_PURE := ./controllers/engine ./controllers/autoscaler ./gitsync/load/source/helm
+NOT_PURE := ./controllers/engine ./controllers/autoscaler ./manifest/source/helm
 # These packages, or their tests, start goroutines. The loader's own tests take minutes under the detector, so the gate
 # sees its workers only in the tests of gitsync and server. Those of server take longest, so they start first.
 STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
@@ -81,7 +81,7 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack))))
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
 	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m ./server \
-		$(filter-out $(PURE:/...=%) ./gitsync/load ./gitsync/load/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
+		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
 
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
 # These mostly wait, so they start first.
@@ -123,7 +123,7 @@ lint-staticcheck:
 	$(STATIC) $(TOOL) staticcheck -tags $(TAGS) ./...
 
 # These packages have files for other systems. Their tests need Linux, so only the other files are checked there.
-PORTABLE := ./cmd/mainstay ./cli ./gitsync/load/child
+PORTABLE := ./cmd/mainstay ./cli ./manifest/child
 vet-systems: ## vet for arm64; type-check the binary's packages for macOS and Windows, and vet those that differ
 	$(STATIC) $(GO) -C hack/tools test -vet=off ./crossvet
 	$(STATIC) $(GO) -C hack/tools build -o $(BIN)/crossvet ./crossvet
@@ -215,7 +215,7 @@ docs: ## write the pages of docs/ that are generated from the code, and the list
 	$(STATIC) $(GO) test ./internal/object/kube -run TestKindsDoc -update
 	$(STATIC) $(GO) test ./cmd/mainstay -run TestCLIReference -update
 	$(STATIC) $(GO) test ./server -run 'TestMetricsReference|TestBinaryLinksListedModules' -update
-	$(STATIC) $(GO) test ./gitsync/load/source/compose/convert -run TestComposeReference -update
+	$(STATIC) $(GO) test ./manifest/source/compose/convert -run TestComposeReference -update
 
 clean: ## stop the demo, if it runs, and remove what was built
 	@if [ -e .demo ] && [ -x bin/mainstay ]; then hack/demo.sh stop; fi

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 func TestP11DryRunOfAPolicyDoesNotConfirmAGuess(t *testing.T) {

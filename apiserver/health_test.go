@@ -18,9 +18,9 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 

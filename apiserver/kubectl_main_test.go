@@ -15,7 +15,7 @@ import (
 	kubectl "k8s.io/kubectl/pkg/cmd"
 	"sigs.k8s.io/yaml"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // asKubectl is the environment variable that turns the test binary into kubectl, at the version in go.mod, so that

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 func TestMain(m *testing.M) {

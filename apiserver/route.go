@@ -13,9 +13,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/resources"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/apiserver/uiapi"
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
-	"github.com/mainstay-cluster/mainstay/state/hosts"
 )
 
 // mainstayEndpoints are all endpoints below request.MainstayPrefix, except the servers' own.

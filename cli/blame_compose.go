@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // composeFields returns the position of every key at or below field that is written for an object of a Compose project.

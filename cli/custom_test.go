@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 const (

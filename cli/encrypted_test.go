@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 // P11

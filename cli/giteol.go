@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // lineEndings converts CRLF to LF where `git add` would: according to core.autocrlf and the text and eol attributes.

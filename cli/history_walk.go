@@ -11,7 +11,7 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // objectWalk walks back through the history and collects the commits that changed one object. If the object is

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/setup"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/check"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // LintApplication is an application in a LintReport.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-git/go-git/v5"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
 func TestMain(m *testing.M) {

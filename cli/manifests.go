@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // treeOutsideRepository returns the tree of a directory outside any repository. Kustomizations in that tree treat the

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/hosts"
 )
 
 func TestInternalGatewayIsNotServed(t *testing.T) {

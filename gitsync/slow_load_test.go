@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 func TestSlowLoadIsReportedAndCancelledByNewerHead(t *testing.T) {

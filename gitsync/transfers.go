@@ -6,11 +6,11 @@ import (
 
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
-	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // requestTransfers adds the restores and renames of a commit message to the commit's plan. It returns the problems of

@@ -3,9 +3,9 @@ package plan
 import (
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // preserveClaimBinding keeps the volume and the class of a bound claim if the repository stops setting them. Both

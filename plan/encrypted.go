@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/conceal"
 )
 
 // encryptedAnnotation holds a declaration's encrypted fields, as the JSON of a fieldTree. It is set on Sources. It is

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

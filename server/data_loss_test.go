@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/state/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 )
 
 func (l *dataLife) expectFinding(app string, parts ...string) {

@@ -49,7 +49,7 @@ var foreign = map[string]string{
 	"github.com/coreos/go-oidc":                "server/oidc",
 	"golang.org/x/oauth2":                      "server/oidc",
 	"github.com/google/cel-go":                 "internal/object/kube",
-	"k8s.io/pod-security-admission/":           "gitsync/load/policy",
+	"k8s.io/pod-security-admission/":           "manifest/policy",
 	"github.com/hiddeco/sshsig":                "gitsync/verify gitsync/verify/verifytest",
 	"github.com/ProtonMail/go-crypto":          "gitsync/verify",
 	"github.com/miekg/dns":                     "node/network/dns server/issuer/dnsprovider test/e2e/witness",
@@ -58,10 +58,10 @@ var foreign = map[string]string{
 	"github.com/pkg/sftp":                      "internal/restic",
 	"golang.org/x/crypto/acme":                 "server/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
-	"github.com/Masterminds/sprig":             "gitsync/load/gotemplate/render gitsync/load/source/helm/engine",
-	"github.com/sirupsen/logrus":               "gitsync/load/source/compose/project",
-	"helm.sh/helm/":                            "gitsync/load/source/helm/engine",
-	"sigs.k8s.io/kustomize/":                   "gitsync/load/source/kustomize/library",
+	"github.com/Masterminds/sprig":             "manifest/gotemplate/render manifest/source/helm/engine",
+	"github.com/sirupsen/logrus":               "manifest/source/compose/project",
+	"helm.sh/helm/":                            "manifest/source/helm/engine",
+	"sigs.k8s.io/kustomize/":                   "manifest/source/kustomize/library",
 }
 
 // usersOf returns the packages that may import a library. The longest entry that matches counts.

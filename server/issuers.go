@@ -3,8 +3,8 @@ package server
 import (
 	"fmt"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/server/issuer"
 )
 

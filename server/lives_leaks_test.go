@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 func TestPlanUploadIncludesKustomizeBases(t *testing.T) {

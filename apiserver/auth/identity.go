@@ -19,8 +19,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
 	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/roles"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/roles"
 )
 
 // These groups have fixed permissions. All other callers have the permissions that roles give them. The name in a

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/state/roles"
+	"github.com/mainstay-cluster/mainstay/cluster/roles"
 )
 
 // ReviewHandler serves the groups authentication.k8s.io and authorization.k8s.io. Safe for concurrent use.

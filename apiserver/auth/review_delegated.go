@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
-	"github.com/mainstay-cluster/mainstay/state/roles"
+	"github.com/mainstay-cluster/mainstay/cluster/roles"
 )
 
 // delegatedReview returns the handler for a review of another user, or nil for any other request. Applications use

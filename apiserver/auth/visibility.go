@@ -12,8 +12,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/conceal"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

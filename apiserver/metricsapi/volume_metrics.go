@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
-	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 // volumeMetricsTimeout keeps a leader that hangs from failing the scrape of an agent.

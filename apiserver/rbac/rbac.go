@@ -13,8 +13,8 @@ import (
 	"k8s.io/kubernetes/pkg/registry/rbac/validation"
 	kuberbac "k8s.io/kubernetes/plugin/pkg/auth/authorizer/rbac"
 
+	"github.com/mainstay-cluster/mainstay/cluster/roles"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/roles"
 )
 
 // User is an authenticated caller. Every User is also in the group system:authenticated.

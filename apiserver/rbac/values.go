@@ -9,7 +9,7 @@ import (
 	"k8s.io/kubernetes/pkg/registry/rbac/validation"
 	kuberbac "k8s.io/kubernetes/plugin/pkg/auth/authorizer/rbac"
 
-	"github.com/mainstay-cluster/mainstay/state/roles"
+	"github.com/mainstay-cluster/mainstay/cluster/roles"
 )
 
 // AllowsValues reports whether a rule grants an access to Secrets explicitly enough to cover their values. The

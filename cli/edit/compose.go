@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // Objects returns the declared objects.

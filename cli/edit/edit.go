@@ -16,9 +16,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // Editor collects edits of a working tree in memory. Its paths are slash-separated, and relative to the repository's

@@ -10,9 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 func TestMain(m *testing.M) {

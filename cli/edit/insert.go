@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // add adds a field at the end of an object, in the object's style. If the key is there without a value, it gets one.

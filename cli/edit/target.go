@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // Target names an object as the cluster does: after Kustomize has added its prefixes and its namespace.

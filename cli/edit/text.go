@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/yamltree"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // file is the text of a YAML or JSON file. Its edits return a copy in which all other bytes are the same, or false if

@@ -4,7 +4,7 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 func TestBackupPasswordNeedsOnlyTheCloneAndTheKey(t *testing.T) {

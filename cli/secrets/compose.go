@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
 // warnAboutVariables points out the encrypted values of a Compose project's env file that activation would refuse.

@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 func TestP11CreateEncryptsValuesWithThePublicKeyAlone(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 // newEditFixture returns a user with the key, and a Secret with the keys password and user.

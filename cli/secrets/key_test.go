@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 func TestCreateKeyPrintsAKeyFileAndPreparesTheRepository(t *testing.T) {

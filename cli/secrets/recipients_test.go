@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 func clusterWith(id identity) string {

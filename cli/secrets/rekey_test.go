@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 func (f *fixture) rekey(paths ...string) error { return f.workspace().Rekey(f.t.Context(), paths) }

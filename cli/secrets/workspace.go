@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 )
 
 // clusterFile holds a cluster's settings, at the root of the servers' --path.

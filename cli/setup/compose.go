@@ -5,9 +5,9 @@ import (
 	"path"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/encrypted"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // EnvFiles are the files with variables beside Compose files.

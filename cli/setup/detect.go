@@ -14,9 +14,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/filetree"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/compose"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 )
 
 // Sort is a type of repository. Its text fits after "is".

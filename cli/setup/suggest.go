@@ -13,11 +13,11 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/check"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/decode"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/skip"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/skip"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // Suggestions are what would make a tree acceptable.

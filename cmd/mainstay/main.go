@@ -9,12 +9,12 @@ import (
 	"syscall"
 
 	"github.com/mainstay-cluster/mainstay/cli"
-	"github.com/mainstay-cluster/mainstay/gitsync/load"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate/render"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/engine"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/source/helm/job"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
+	"github.com/mainstay-cluster/mainstay/manifest/gotemplate/render"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
 func main() {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/child"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 

@@ -1,6 +1,6 @@
 // Package gateway writes the statuses of Gateway API objects and maintains the built-in GatewayClass. Package
 // internal/ingress/gateway interprets the objects. The statuses are only for API clients: nodes receive Hosts, which
-// package state/hosts builds. Start at reconcile.
+// package cluster/hosts builds. Start at reconcile.
 package gateway
 
 import (
@@ -10,11 +10,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/hosts"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

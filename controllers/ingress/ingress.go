@@ -1,5 +1,5 @@
 // Package ingress writes the addresses of the router nodes into the status of each Ingress, and maintains the built-in
-// IngressClass. Both are only for API clients: nodes receive Hosts, which package state/hosts builds. Start at
+// IngressClass. Both are only for API clients: nodes receive Hosts, which package cluster/hosts builds. Start at
 // reconcile.
 package ingress
 
@@ -10,11 +10,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/hosts"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

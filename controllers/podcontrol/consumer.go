@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
+	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/admission"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

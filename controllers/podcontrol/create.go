@@ -3,8 +3,8 @@ package podcontrol
 import (
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/admission"
 )
 
 // Create runs admission on a new Pod and stores the Pod. Admission applies the Pod's classes, the namespace's

@@ -1,6 +1,6 @@
 // Package volume binds claims that need not wait for a Pod, retains the data of released volumes, and instructs nodes
 // to delete that data when its retention period ends. No other package requests that deletion. The scheduler binds all
-// other claims, with the same functions of state/volumes. Start at Controllers.
+// other claims, with the same functions of cluster/volumes. Start at Controllers.
 package volume
 
 import (
@@ -11,11 +11,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
-	"github.com/mainstay-cluster/mainstay/state/volumes"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 func TestP11CommentsNeitherShowNorConfirmEncryptedValues(t *testing.T) {

@@ -2,7 +2,7 @@ package object
 
 import admissionv1 "k8s.io/api/admissionregistration/v1"
 
-// Admission policies are evaluated when a commit is loaded. See gitsync/load/policy.
+// Admission policies are evaluated when a commit is loaded. See manifest/policy.
 var (
 	admissionPolicyKind = Kind{
 		GroupVersionKind: admissionv1.SchemeGroupVersion.WithKind("ValidatingAdmissionPolicy"),

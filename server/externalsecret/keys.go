@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
 // maxKey limits a key before and after each rewrite, in bytes.

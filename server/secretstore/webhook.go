@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/gotemplate"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
 // Webhook is the Provider that fetches each value with one request.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 const chartReleases = 50

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/load/loadtest"
-	"github.com/mainstay-cluster/mainstay/gitsync/load/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 const postgresRelease = `apiVersion: source.toolkit.fluxcd.io/v1

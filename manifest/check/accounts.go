@@ -1,0 +1,36 @@
+package check
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// checkAccount reports a Pod spec whose ServiceAccount is not declared. It also reports a Pod spec that requests a
+// token of the default account if that account disables tokens.
+func (c *checker) checkAccount(d decode.Located, unparsed *decode.Unparsed) {
+	f := d.Admission.Account
+	if f == nil {
+		return
+	}
+	id := decode.Identity{Kind: decode.AccountKind, Namespace: d.ID.Namespace, Name: f.Name}
+	target, declared := c.byIdentity[id]
+	if f.Name != object.DefaultAccount {
+		if !declared && !unparsed.MayDeclare(decode.AccountKind, f.Name) {
+			const text = "ServiceAccount %s is not declared in the repository: add it, or remove this field"
+			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id.String()))
+		}
+		return
+	}
+	if !declared {
+		return
+	}
+	account, ok := target.Object.(*corev1.ServiceAccount)
+	if ok && !ptr.Deref(account.AutomountServiceAccountToken, true) {
+		const text = "ServiceAccount %s (%s) disables tokens, and Pods cannot override that " +
+			"for the default account: give this Pod a ServiceAccount of its own"
+		c.add(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id.String(), target.Location()))
+	}
+}

@@ -1,0 +1,222 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// apiClient is a service account that declared Pods use, with the roles that are bound to it.
+type apiClient struct {
+	workload     decode.Located // the first workload that uses the account
+	grants       []grant
+	hasWriteNote bool // a note on a custom object already says that the client cannot write
+}
+
+// grant is a declared role, or the binding of a built-in role that can write in Kubernetes.
+type grant struct {
+	decode.Located
+	rules []rbacv1.PolicyRule // nil for a binding
+}
+
+// apiClients returns the service accounts whose tokens are mounted in declared Pods, in order of first use.
+func (c *checker) apiClients(all []decode.Located) (clients []*apiClient) {
+	bySubject := map[string][]*apiClient{} // keyed by "kind name" of each subject that matches the account
+	for _, d := range all {
+		spec, _ := object.PodSpec(d.Object)
+		if spec == nil || !c.getsToken(d.ID.Namespace, spec) {
+			continue
+		}
+		user := "User " + accountUser(d.ID.Namespace, object.AccountOf(spec))
+		if bySubject[user] != nil {
+			continue
+		}
+		client := &apiClient{workload: d}
+		clients = append(clients, client)
+		const group = "Group system:serviceaccounts"
+		for _, subject := range []string{user, group, group + ":" + d.ID.Namespace} {
+			bySubject[subject] = append(bySubject[subject], client)
+		}
+	}
+	roles := roleIndex{checker: c, all: all, grants: map[decode.Identity][]grant{}}
+	for _, d := range all {
+		ref, subjects := bindingOf(d.Object)
+		for _, s := range subjects {
+			for _, client := range bySubject[subjectName(s, d.ID.Namespace)] {
+				if len(client.grants) < maxGrants {
+					client.grants = append(client.grants, roles.grantsOf(d, ref)...)
+				}
+			}
+		}
+	}
+	return clients
+}
+
+// maxGrants limits the roles that are examined for one account. An operator has a handful.
+const maxGrants = 100
+
+func accountUser(namespace, name string) string {
+	return "system:serviceaccount:" + namespace + ":" + name
+}
+
+// subjectName returns a subject of a binding in a namespace as "kind name". Service accounts become users.
+func subjectName(s rbacv1.Subject, namespace string) string {
+	if s.Kind != rbacv1.ServiceAccountKind {
+		return s.Kind + " " + s.Name
+	}
+	if s.Namespace != "" {
+		namespace = s.Namespace
+	}
+	return "User " + accountUser(namespace, s.Name)
+}
+
+// bindingOf returns the role and the subjects of a binding, or zero values for other kinds.
+func bindingOf(obj object.Object) (rbacv1.RoleRef, []rbacv1.Subject) {
+	switch b := obj.(type) {
+	case *rbacv1.RoleBinding:
+		return b.RoleRef, b.Subjects
+	case *rbacv1.ClusterRoleBinding:
+		return b.RoleRef, b.Subjects
+	}
+	return rbacv1.RoleRef{}, nil
+}
+
+// getsToken reports whether Pods with this spec get a token of their account.
+func (c *checker) getsToken(namespace string, spec *corev1.PodSpec) bool {
+	isToken := func(s corev1.VolumeProjection) bool { return s.ServiceAccountToken != nil }
+	for i := range spec.Volumes {
+		if p := spec.Volumes[i].Projected; p != nil && slices.ContainsFunc(p.Sources, isToken) {
+			return true
+		}
+	}
+	automount := spec.AutomountServiceAccountToken
+	id := decode.Identity{Kind: decode.AccountKind, Namespace: namespace, Name: object.AccountOf(spec)}
+	declared, ok := c.byIdentity[id]
+	if ok && automount == nil {
+		automount = declared.Object.(*corev1.ServiceAccount).AutomountServiceAccountToken
+	}
+	return automount == nil || *automount
+}
+
+// roleIndex finds the declared roles that a binding grants.
+type roleIndex struct {
+	*checker
+	all    []decode.Located
+	grants map[decode.Identity][]grant // for each role, the role itself and the roles that it aggregates
+}
+
+// grantsOf returns what a binding grants.
+func (r roleIndex) grantsOf(binding decode.Located, ref rbacv1.RoleRef) []grant {
+	id := roleIdentity(binding, ref)
+	role, declared := r.byIdentity[id]
+	switch {
+	case ref.Kind == "ClusterRole" && slices.Contains([]string{"edit", "admin", "cluster-admin"}, ref.Name):
+		return []grant{{Located: binding}}
+	case !declared:
+		return nil
+	case r.grants[id] == nil:
+		r.grants[id] = append([]grant{{role, rulesOf(role.Object)}}, r.aggregatedGrants(role)...)
+	}
+	return r.grants[id]
+}
+
+// aggregatedGrants returns the declared roles that a ClusterRole's aggregationRule selects.
+func (r roleIndex) aggregatedGrants(d decode.Located) (parts []grant) {
+	role, ok := d.Object.(*rbacv1.ClusterRole)
+	if !ok || role.AggregationRule == nil {
+		return nil
+	}
+	for i := range role.AggregationRule.ClusterRoleSelectors {
+		selector, err := metav1.LabelSelectorAsSelector(&role.AggregationRule.ClusterRoleSelectors[i])
+		if err != nil {
+			continue // validation reports this
+		}
+		for _, other := range r.all {
+			part, ok := other.Object.(*rbacv1.ClusterRole)
+			if ok && len(parts) < maxGrants && selector.Matches(labels.Set(part.Labels)) {
+				parts = append(parts, grant{other, part.Rules})
+			}
+		}
+	}
+	return parts
+}
+
+// writes reports whether the grant is meant to let a program change objects.
+func (g grant) writes() bool {
+	_, subjects := bindingOf(g.Object)
+	return subjects != nil || slices.ContainsFunc(g.rules, isWrite)
+}
+
+// isWrite reports whether a rule allows requests that the API rejects.
+func isWrite(rule rbacv1.PolicyRule) bool {
+	isWriteVerb := func(verb string) bool {
+		return slices.Contains([]string{"*", "create", "update", "patch", "delete", "deletecollection"}, verb)
+	}
+	return slices.ContainsFunc(rule.Verbs, isWriteVerb) && slices.ContainsFunc(rule.Resources, isPersistentResource)
+}
+
+// isPersistentResource reports whether a write to a resource changes something that programs rely on. Reviews and
+// sessions such as exec also use the verb create, but the API allows them. Events do not count, because programs keep
+// running if their Events are rejected.
+func isPersistentResource(resource string) bool {
+	_, sub, _ := strings.Cut(resource, "/")
+	isSession := slices.Contains([]string{"exec", "attach", "portforward", "proxy", "log", "metrics", "stats"}, sub)
+	return !isSession && resource != "events" && !strings.HasSuffix(resource, "reviews")
+}
+
+func (a *apiClient) writes() bool { return slices.ContainsFunc(a.grants, grant.writes) }
+
+// groups returns the API groups that the client's roles name.
+func (a *apiClient) groups() (groups []string) {
+	for _, g := range a.grants {
+		for _, rule := range g.rules {
+			groups = append(groups, rule.APIGroups...)
+		}
+	}
+	return groups
+}
+
+// writeNotes returns a note for each program whose roles show that it expects to write to the API. Programs with the
+// same role share one note.
+func writeNotes(clients []*apiClient) []object.Problem {
+	var found noteGroups
+	for _, client := range clients {
+		i := slices.IndexFunc(client.grants, grant.writes)
+		if i < 0 || client.hasWriteNote {
+			continue
+		}
+		g := client.grants[i]
+		found.add(g.Title(), func() object.Problem { return g.writeNote(client.workload) })
+	}
+	return found.notes()
+}
+
+func (g grant) writeNote(workload decode.Located) object.Problem {
+	const text = "%s cannot write%s: the API rejects every change with 405, whatever the role says; " +
+		"turn off what needs to write, such as leader election, or commit the objects yourself"
+	i := slices.IndexFunc(g.rules, isWrite)
+	if i < 0 {
+		return g.FieldProblem(object.CodeReadOnlyAPI, "roleRef.name", text, workload.Title(), "")
+	}
+	resources := slices.DeleteFunc(slices.Clone(g.rules[i].Resources), func(r string) bool {
+		return !isPersistentResource(r)
+	})
+	const maxListed = 3
+	resourceList := " " + object.Shorten(strings.Join(resources[:min(len(resources), maxListed)], ", "))
+	if len(resources) > maxListed {
+		resourceList += " and more"
+	}
+	if slices.Contains(resources, rbacv1.ResourceAll) {
+		resourceList = ""
+	}
+	return g.FieldProblem(object.CodeReadOnlyAPI, fmt.Sprintf("rules[%d].verbs", i), text,
+		workload.Title(), resourceList)
+}

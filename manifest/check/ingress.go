@@ -1,0 +1,189 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// hostPath is a host and a path. Each pair can belong to only one Ingress.
+type hostPath struct {
+	host string
+	path ingress.Path
+	// escaped is the path as written, if it is percent-encoded. Two encodings of the same path do not conflict; the
+	// first wins.
+	escaped string
+	// plain is set for the claim to plain HTTP alone. An Ingress that is limited to that may have a twin for HTTPS.
+	plain    bool
+	priority int64
+}
+
+// routeOwner is the Ingress or route that serves a host and path.
+type routeOwner struct {
+	decode.Located
+	route rules.Route
+}
+
+// checkIngresses reports Ingresses that routers cannot serve: unknown annotations, missing Services, and two
+// Ingresses that route the same requests to different backends.
+func (c *checker) checkIngresses(all []decode.Located, unparsed *decode.Unparsed) {
+	classes := c.ingressClasses(all)
+	owners := make(map[hostPath]routeOwner)
+	for _, d := range all {
+		ing, ok := d.Object.(*networkingv1.Ingress)
+		if !ok {
+			continue
+		}
+		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
+			continue // another controller's rules are unknown here
+		}
+		for _, p := range rules.Problems(ing) {
+			c.add(d.FieldProblem(object.CodeUnsupportedValue, p.Field, "%s", p.Message))
+		}
+		c.checkAuthSecret(d, ing, unparsed)
+		for _, host := range rules.Hosts(ing) {
+			servesPlain := rules.ServesPlain(ing, host)
+			for _, route := range rules.Routes(ing, host) {
+				c.checkBackends(d, &route, unparsed)
+				key := hostPath{host: host, path: route.Rule.Match.Path, priority: route.Rule.Priority}
+				if strings.Contains(route.Path, "%") {
+					key.escaped = route.Path
+				}
+				isPlainOnly := route.Rule.Match.Condition != nil
+				route.Rule.Match.Condition = nil
+				if !isPlainOnly && !c.claimPath(owners, key, routeOwner{d, route}) {
+					continue
+				}
+				if key.plain = true; servesPlain {
+					c.claimPath(owners, key, routeOwner{d, route})
+				}
+			}
+		}
+	}
+}
+
+// ingressClasses returns the declared classes. It reports a problem if more than one is marked as the default.
+func (c *checker) ingressClasses(all []decode.Located) (classes []*networkingv1.IngressClass) {
+	var first *decode.Located
+	for i := range all {
+		d := &all[i]
+		class, ok := d.Object.(*networkingv1.IngressClass)
+		if !ok {
+			continue
+		}
+		classes = append(classes, class)
+		switch {
+		case !object.IsDefaultIngressClass(class):
+		case first == nil:
+			first = d
+		default:
+			const text = "is a second default class; the first is declared at %s"
+			field := "metadata.annotations[" + networkingv1.AnnotationIsDefaultIngressClass + "]"
+			c.add(d.FieldProblem(object.CodeConflict, field, text, first.Location()))
+		}
+	}
+	return classes
+}
+
+// claimPath records the owner of a host and path. If there is already an owner that routes the requests differently, it
+// reports a conflict and returns false.
+func (c *checker) claimPath(owners map[hostPath]routeOwner, key hostPath, owner routeOwner) bool {
+	first, taken := owners[key]
+	if !taken {
+		owners[key] = owner
+		return true
+	}
+	if first.route.ConflictsWith(&owner.route) {
+		requests := object.Shorten(cmp.Or(key.path.Value, "any path")) + " on " + object.Shorten(key.host)
+		if key.host == ingress.AnyHost {
+			requests += " (any host without its own rule)"
+		}
+		const text = "requests for %s are already routed elsewhere by %s at %s"
+		c.add(owner.FieldProblem(object.CodeConflict, owner.route.Field, text,
+			requests, first.Title(), first.Location()))
+		return false
+	}
+	return true
+}
+
+// checkAuthSecret reports a problem if the Secret that lists an Ingress's authorized users is not declared.
+func (c *checker) checkAuthSecret(d decode.Located, ing *networkingv1.Ingress, unparsed *decode.Unparsed) {
+	name, field := rules.BasicAuthSecret(ing)
+	id := decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: name}
+	_, declared := c.byIdentity[id]
+	if name != "" && !declared && !c.isFetched(id) && !unparsed.MayDeclare(id.Kind, name) {
+		c.addUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field,
+			"Secret %s is not declared in the repository: create it with %s",
+			id.String(), createCommand(id, authFlags)))
+	}
+}
+
+// checkBackends reports a route's references to Services or ports that do not exist.
+func (c *checker) checkBackends(d decode.Located, route *rules.Route, unparsed *decode.Unparsed) {
+	for i := range route.Rule.Backends {
+		field := route.Field + ".backend.service"
+		if route.Field == "spec.defaultBackend" {
+			field = route.Field + ".service"
+		}
+		c.checkBackend(d, field, &route.Rule.Backends[i], unparsed)
+	}
+}
+
+// checkBackend reports a Service or a port that does not exist. field is the path of the backend reference.
+func (c *checker) checkBackend(d decode.Located, field string, b *ingress.Backend, unparsed *decode.Unparsed) {
+	id := decode.Identity{Kind: "Service", Namespace: b.Namespace, Name: b.Service}
+	target, declared := c.byIdentity[id]
+	switch {
+	case !declared &&
+		(unparsed.MayDeclare(id.Kind, b.Service) || kube.ReservedServiceReason(b.Namespace, b.Service) != ""):
+	case !declared:
+		const text = "Service %s is not declared in the repository: add it"
+		c.addUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field+".name", text, id.String()))
+	default:
+		if problem := backendProblem(target.Object.(*corev1.Service), b); problem != "" {
+			c.add(d.FieldProblem(object.CodeInvalidReference, field+".port",
+				"Service %s (%s) %s", id.String(), target.Location(), problem))
+		}
+	}
+}
+
+// backendProblem returns why a Service cannot serve as the given backend, or "" if it can.
+func backendProblem(svc *corev1.Service, b *ingress.Backend) string {
+	if svc.Spec.Type == corev1.ServiceTypeExternalName {
+		return "is of type ExternalName, which routers do not support: run a proxy in a Pod and use the proxy's Service"
+	}
+	requested := b.PortName
+	if b.Port != 0 {
+		requested = fmt.Sprint(b.Port)
+	}
+	var available []string
+	var suggestedPort int32
+	for _, port := range svc.Spec.Ports {
+		name := fmt.Sprint(port.Port)
+		switch {
+		case cmp.Or(port.Protocol, corev1.ProtocolTCP) != corev1.ProtocolTCP:
+			name = object.FormatPort(&port)
+		case port.Port == b.Port, b.Port == 0 && port.Name == b.PortName:
+			return ""
+		case b.Port != 0 && port.TargetPort.IntVal == b.Port:
+			suggestedPort = cmp.Or(suggestedPort, port.Port)
+		}
+		if port.Name != "" {
+			name += " (" + object.Shorten(port.Name) + ")"
+		}
+		available = append(available, name)
+	}
+	if suggestedPort != 0 {
+		return fmt.Sprintf("has no port %s (that is a targetPort): use Service port %d", requested, suggestedPort)
+	}
+	return fmt.Sprintf("has no port %s: it has %s", object.Shorten(requested), strings.Join(available, ", "))
+}

@@ -1,0 +1,139 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// ingressNotes returns notes on Ingresses that will not be served as their manifests suggest, and on certificates that
+// clients will reject.
+func (c *checker) ingressNotes(all []decode.Located) (notes []object.Problem) {
+	classes := (&checker{}).ingressClasses(all)
+	hasCA := hasIssuer(all)
+	count := make(map[string]int)
+	var first []decode.Located
+	for _, d := range all {
+		ing, ok := d.Object.(*networkingv1.Ingress)
+		if !ok {
+			continue
+		}
+		class, _ := object.IngressClass(ing)
+		if count[class]++; count[class] == 1 {
+			first = append(first, d)
+		}
+		if object.IngressController(class, classes) == object.IngressRouter {
+			notes = append(notes, c.certificateNotes(d, ing, hasCA)...)
+			for _, n := range rules.Notes(ing) {
+				notes = append(notes, d.FieldProblem(object.CodeSuspiciousValue, n.Field, "%s", n.Message))
+			}
+		}
+	}
+	for _, d := range first {
+		class, field := object.IngressClass(d.Object.(*networkingv1.Ingress))
+		if text := classNote(class, classes); text != "" {
+			if more := count[class] - 1; more > 0 {
+				text += fmt.Sprintf(" (and %d more)", more)
+			}
+			notes = append(notes, d.FieldProblem(object.CodeSubstituted, field, "%s", text))
+		}
+	}
+	return notes
+}
+
+// classNote returns a note on an Ingress's class, or "" if none is needed.
+func classNote(class string, classes []*networkingv1.IngressClass) string {
+	declared := slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool { return c.Name == class })
+	controller := object.IngressController(class, classes)
+	switch {
+	case controller == object.IngressRouter && !declared && class != "" && class != object.DefaultIngressClass:
+		return "no IngressClass " + object.Shorten(class) + " is declared, so Mainstay's own routers serve this Ingress"
+	case controller == "":
+		return "this Ingress is not served: the class name " + object.Shorten(class) +
+			" suggests an internal Ingress, but routers " +
+			"listen on all addresses of the nodes. To serve it, declare the class with the controller " +
+			object.IngressRouter
+	case controller != object.IngressRouter:
+		return "this Ingress is left to " + object.Shorten(controller) + ", the controller of its class; " +
+			"Mainstay's own routers serve the class " + object.DefaultIngressClass
+	}
+	return ""
+}
+
+// certificateNotes returns notes on an Ingress's certificates that are missing or do not match its hosts. hasCA
+// indicates whether the cluster has a CA configured to issue certificates.
+func (c *checker) certificateNotes(d decode.Located, ing *networkingv1.Ingress, hasCA bool) (notes []object.Problem) {
+	for i, tls := range ing.Spec.TLS {
+		for j, host := range tls.Hosts {
+			if !servesHost(ing, host) {
+				const text = "no rule in this Ingress matches host %s, so the certificate is not used for that host"
+				field := fmt.Sprintf("spec.tls[%d].hosts[%d]", i, j)
+				notes = append(notes, d.FieldProblem(object.CodeNoEffect, field, text, object.Shorten(host)))
+			}
+		}
+		if tls.SecretName == "" {
+			continue
+		}
+		field := fmt.Sprintf("spec.tls[%d].secretName", i)
+		id := decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: tls.SecretName}
+		secret, declared := c.byIdentity[id]
+		if !declared {
+			if text := whyNotIssued(id, tls.Hosts, hasCA); text != "" && !c.isFetched(id) && !c.isIssued(id) {
+				notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, field,
+					"Secret %s is not declared, "+text, id.String()))
+			}
+			continue
+		}
+		if hasHiddenCertificate(secret) {
+			continue
+		}
+		certificate, err := ingress.ReadCertificate(secret.Object.(*corev1.Secret).Data)
+		for j := 0; err == nil && j < len(tls.Hosts); j++ {
+			err = ingress.CheckCertificate(certificate, tls.Hosts[j], time.Time{})
+		}
+		if err != nil {
+			const text = "browsers will warn about the certificate in Secret %s (%s): %s"
+			notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, field, text,
+				id.String(), secret.Location(), certificateDetail(secret, err.Error())))
+		}
+	}
+	return notes
+}
+
+// servesHost reports whether name is one of the Ingress's hosts, or overlaps with one through a wildcard.
+func servesHost(ing *networkingv1.Ingress, name string) bool {
+	return slices.ContainsFunc(rules.Hosts(ing), func(host string) bool {
+		return rules.Covers(host, name) || rules.Covers(name, host)
+	})
+}
+
+// hasIssuer reports whether the Cluster configures a CA to issue certificates.
+func hasIssuer(all []decode.Located) bool {
+	return slices.ContainsFunc(all, func(d decode.Located) bool {
+		cluster, ok := d.Object.(*object.Cluster)
+		return ok && cluster.Spec.Certificates != nil
+	})
+}
+
+// whyNotIssued returns why no CA will issue a certificate for hosts whose TLS Secret is not declared. It returns "" if
+// a CA will issue one.
+func whyNotIssued(secret decode.Identity, hosts []string, hasCA bool) string {
+	switch {
+	case !hasCA:
+		return "so browsers will warn about the certificate: create it with " + createCommand(secret, tlsFlags) +
+			", or configure a CA in the Cluster's spec.certificates"
+	case slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(host, "*") }):
+		return "and wildcard certificates require DNS-01: create it with " + createCommand(secret, tlsFlags) +
+			", or declare an issuer with a dns01 solver"
+	}
+	return ""
+}

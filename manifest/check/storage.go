@@ -1,0 +1,156 @@
+package check
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// checkStorage reports undeclared claims, classes and volumes that d refers to. If d is a StorageClass, it also checks
+// that this cluster can provision its volumes.
+func (c *checker) checkStorage(d decode.Located, unparsed *decode.Unparsed) {
+	for _, ref := range d.Facts.Volumes {
+		namespace := ""
+		if ref.Kind == "PersistentVolumeClaim" {
+			namespace = d.ID.Namespace
+		}
+		id := decode.Identity{Kind: ref.Kind, Namespace: namespace, Name: ref.Name}
+		if _, declared := c.byIdentity[id]; declared || unparsed.MayDeclare(ref.Kind, ref.Name) {
+			continue
+		}
+		switch {
+		case ref.Kind == "StorageClass":
+			if !c.hasClass(ref.Name) && !c.hasVolumeOf(ref.Name) {
+				const text = "StorageClass %s is not declared in the repository: %s"
+				c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
+					object.Shorten(ref.Name), classMappingAdvice(ref.Name)))
+			}
+		case ref.Kind == "PersistentVolumeClaim" && c.isStatefulSetClaim(id, unparsed):
+		default:
+			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field,
+				"%s %s is not declared in the repository: add it", ref.Kind, id.String()))
+		}
+	}
+	if class, ok := d.Object.(*storagev1.StorageClass); ok && !c.hasClass(class.Name) {
+		const text = "%s provisions volumes only in other clusters: %s"
+		c.add(d.ProblemAt(object.CodeUnsupportedValue, d.Pos, "provisioner", text,
+			object.Shorten(class.Provisioner), classMappingAdvice(class.Name)))
+	}
+}
+
+// classMappingAdvice returns the advice for a class that this cluster does not have.
+func classMappingAdvice(name string) string {
+	const text = "map it to another class in %s, such as spec.storageClasses: {%s: %s}"
+	return fmt.Sprintf(text, source.ClusterFile, object.Shorten(name), object.DefaultStorageClass)
+}
+
+// hasClass reports whether the cluster can provision volumes of a class, or maps the class to another one.
+func (c *checker) hasClass(name string) bool {
+	if c.cluster != nil {
+		if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[name]; to != "" {
+			return true // checkClassMappings checks the target of the mapping
+		}
+	}
+	return c.canProvision(name)
+}
+
+// hasVolumeOf reports whether the repository declares a PersistentVolume of a class. As in Kubernetes, such a class
+// needs no StorageClass object, because the class name only matches volumes with claims.
+func (c *checker) hasVolumeOf(class string) bool {
+	for _, d := range c.byIdentity {
+		if volume, ok := d.Object.(*corev1.PersistentVolume); ok && object.VolumeClass(volume) == class {
+			return true
+		}
+	}
+	return false
+}
+
+// canProvision reports whether the cluster can provision volumes of a class without mapping it to another one.
+func (c *checker) canProvision(name string) bool {
+	d, declared := c.byIdentity[decode.Identity{Kind: "StorageClass", Name: name}]
+	if !declared {
+		return name == object.DefaultStorageClass
+	}
+	return object.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner) != ""
+}
+
+// checkClassMappings reports entries in the Cluster's spec.storageClasses that map to a class the cluster cannot
+// provision.
+func (c *checker) checkClassMappings(unparsed *decode.Unparsed) {
+	if c.cluster == nil {
+		return
+	}
+	classes := c.cluster.Object.(*object.Cluster).Spec.StorageClasses
+	for _, from := range slices.Sorted(maps.Keys(classes)) {
+		to := classes[from]
+		if c.canProvision(to) || unparsed.MayDeclare("StorageClass", to) {
+			continue
+		}
+		const text = "%s cannot replace %s: " +
+			"use %s, or a declared StorageClass that this cluster supports"
+		c.add(c.cluster.ProblemAt(object.CodeInvalidReference, c.cluster.Pos, "spec.storageClasses", text,
+			object.Shorten(to), object.Shorten(from), object.DefaultStorageClass))
+	}
+}
+
+var ordinalSuffix = regexp.MustCompile(`^(.+)-\d+$`)
+
+// isStatefulSetClaim reports whether a StatefulSet creates a claim with this name: <template>-<StatefulSet>-<ordinal>.
+// Both names may contain hyphens, so each hyphen is tried as the separator.
+func (c *checker) isStatefulSetClaim(id decode.Identity, unparsed *decode.Unparsed) bool {
+	match := ordinalSuffix.FindStringSubmatch(id.Name)
+	if match == nil {
+		return false
+	}
+	names := match[1]
+	for i := range names {
+		if names[i] != '-' {
+			continue
+		}
+		template, name := names[:i], names[i+1:]
+		if unparsed.MayDeclare("StatefulSet", name) {
+			return true
+		}
+		d, ok := c.byIdentity[decode.Identity{Kind: "StatefulSet", Namespace: id.Namespace, Name: name}]
+		if ok && slices.ContainsFunc(d.Object.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates,
+			func(claim corev1.PersistentVolumeClaim) bool { return claim.Name == template }) {
+			return true
+		}
+	}
+	return false
+}
+
+// storageNotes returns notes on classes whose parameters are ignored because this cluster replaces their provisioner.
+func (c *checker) storageNotes(all []decode.Located) (notes []object.Problem) {
+	for _, d := range all {
+		class, ok := d.Object.(*storagev1.StorageClass)
+		if !ok || len(class.Parameters)+len(class.MountOptions) == 0 {
+			continue
+		}
+		provisioner := class.Provisioner
+		if provisioner == object.LocalVolumes || provisioner == object.DockerVolumes ||
+			provisioner == object.NoProvisioner {
+			continue
+		}
+		substitute := object.DefaultStorageClass
+		if c.cluster != nil {
+			if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[class.Name]; to != "" {
+				substitute = to
+			}
+		}
+		const text = "parameters and mountOptions of %s have no effect here: " +
+			"its volumes are provisioned like those of class %s"
+		notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Pos, "", text,
+			object.Shorten(provisioner), object.Shorten(substitute)))
+	}
+	return notes
+}

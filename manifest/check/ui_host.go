@@ -1,0 +1,60 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// checkUIHost reports objects that name the web UI's host. Routers would ignore their rules. host may be "".
+func (c *checker) checkUIHost(all []decode.Located, host string) {
+	if host == "" {
+		return
+	}
+	for _, d := range all {
+		for _, field := range fieldsNamingHost(d.Object, host) {
+			c.add(d.FieldProblem(object.CodeUnsupportedValue, field,
+				"the servers reserve %s for the web UI: use another host, or change --ui-url", host))
+		}
+	}
+}
+
+// fieldsNamingHost returns the fields of an Ingress, a Gateway or a route that ask routers to serve host.
+func fieldsNamingHost(obj object.Object, host string) (fields []string) {
+	add := func(name, field string, i int) {
+		if name == host {
+			fields = append(fields, fmt.Sprintf(field, i))
+		}
+	}
+	var names []gatewayv1.Hostname
+	switch o := obj.(type) {
+	case *networkingv1.Ingress:
+		for i, rule := range o.Spec.Rules {
+			add(rule.Host, "spec.rules[%d].host", i)
+		}
+	case *object.IngressRoute:
+		if slices.Contains(rules.RouteHosts(o), host) {
+			fields = append(fields, "spec.routes")
+		}
+	case *gatewayv1.Gateway:
+		for i, listener := range o.Spec.Listeners {
+			if listener.Hostname != nil {
+				add(string(*listener.Hostname), "spec.listeners[%d].hostname", i)
+			}
+		}
+	case *gatewayv1.HTTPRoute:
+		names = o.Spec.Hostnames
+	case *gatewayv1.GRPCRoute:
+		names = o.Spec.Hostnames
+	}
+	for i, name := range names {
+		add(string(name), "spec.hostnames[%d]", i)
+	}
+	return fields
+}

@@ -1,0 +1,165 @@
+package decode
+
+import (
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// Comparison finds the secret fields of a unit's real output. They are those that differ from its public output, which
+// was rendered with placeholders and without the cluster key.
+type Comparison struct {
+	public map[source.ID]*Declaration
+	hidden string // see source.Output
+}
+
+// Compare returns a Comparison with a unit's public output.
+func Compare(public *Manifest) Comparison {
+	c := Comparison{public: map[source.ID]*Declaration{}, hidden: public.Hidden}
+	for _, d := range public.deployable() {
+		c.public[d.SourceID()] = d
+	}
+	return c
+}
+
+// deployable returns the objects of a rendered manifest, and the skipped hooks that are deployed if others need them.
+func (m *Manifest) deployable() (all []*Declaration) {
+	for _, d := range m.Hooks {
+		if d.Hook.Usable != nil {
+			all = append(all, d.Hook.Usable)
+		}
+	}
+	for i := range m.Declarations {
+		all = append(all, &m.Declarations[i])
+	}
+	return all
+}
+
+// checksum matches the digests that charts put into annotations, so that Pods restart when a Secret changes.
+var checksum = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[0-9a-f]{32,128}$`)
+})
+
+// checksumKey matches the names of these annotations.
+var checksumKey = regexp.MustCompile(`(?i)checksum|hash|sha\d`)
+
+// HideChecksums returns a real document with public checksums. A real one would let its readers test guesses of a
+// password. A public one changes with the ciphertext.
+func (c Comparison) HideChecksums(doc source.Document) *yamltree.Value {
+	v := withNamespace(doc.Value, doc.Namespace)
+	id := source.ID{Kind: yamltree.StringOf(v.Get("kind")), Namespace: "default"}
+	if group, _, ok := strings.Cut(yamltree.StringOf(v.Get("apiVersion")), "/"); ok {
+		id.Group = group
+	}
+	id.Name = yamltree.StringOf(v.Get("metadata").Get("name"))
+	if namespace := yamltree.StringOf(v.Get("metadata").Get("namespace")); namespace != "" {
+		id.Namespace = namespace
+	}
+	var public any
+	if d := c.public[id]; d != nil {
+		public = parseDeclared(d.Declared)
+	}
+	return c.hideChecksums(v, public, false)
+}
+
+func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations bool) *yamltree.Value {
+	if text, _ := public.(string); inAnnotations && checksum().MatchString(v.Text) && v.Text != text {
+		switch {
+		case c.hidden != "":
+			return yamltree.NewString(encrypted.Digest(text+c.hidden), v.Position)
+		case checksum().MatchString(text):
+			return yamltree.NewString(text, v.Position)
+		}
+	}
+	if v.Type != yamltree.Object {
+		return v
+	}
+	fields, _ := public.(map[string]any)
+	v = yamltree.CloneOf(v)
+	for i, key := range v.Keys {
+		text, _ := fields[key.Name].(string)
+		if inAnnotations && !checksum().MatchString(text) && !checksumKey.MatchString(key.Name) {
+			continue // a hidden value, such as the ID of an account, may look like a checksum
+		}
+		v.Items[i] = c.hideChecksums(v.Items[i], fields[key.Name], inAnnotations || key.Name == "annotations")
+	}
+	return v
+}
+
+// Mark sets the Encrypted fields of all objects in a real manifest. If an object is not in the public output although
+// it must be, Mark returns its place and false.
+func (c Comparison) Mark(real *Manifest) (source.Place, bool) {
+	for _, d := range real.deployable() {
+		public := c.public[d.SourceID()]
+		if public == nil && c.hidden == "" {
+			path, pos := Located{Declaration: d}.Locate(d.Pos)
+			return source.Place{Path: path, Position: pos}, false
+		}
+		if public == nil {
+			public = identityOnly(d)
+		}
+		m := marker{known: public.Encrypted}
+		m.compare(nil, parseDeclared(d.Declared), parseDeclared(public.Declared))
+		d.Encrypted = m.fields
+		slices.SortFunc(d.Encrypted, func(a, b object.EncryptedField) int { return slices.Compare(a.Path, b.Path) })
+		d.Remarks, d.Facts.PlainValue = public.Remarks, public.Facts.PlainValue
+	}
+	return source.Place{}, true
+}
+
+// identityOnly returns a declaration that has only the kind and name of d.
+func identityOnly(d *Declaration) *Declaration {
+	version, kind := d.Object.GetObjectKind().GroupVersionKind().ToAPIVersionAndKind()
+	meta := map[string]string{"name": d.Object.GetName(), "namespace": d.Object.GetNamespace()}
+	declared, _ := json.Marshal(map[string]any{"apiVersion": version, "kind": kind, "metadata": meta}) // cannot fail
+	return &Declaration{Declared: declared}
+}
+
+func parseDeclared(declared []byte) (v any) {
+	decoder := json.NewDecoder(strings.NewReader(string(declared)))
+	decoder.UseNumber()
+	_ = decoder.Decode(&v) // a declaration is valid JSON
+	return v
+}
+
+// marker collects the fields in which two declarations differ.
+type marker struct {
+	known  []object.EncryptedField // the fields of the public declaration that have placeholders
+	fields []object.EncryptedField
+}
+
+func (m *marker) compare(path []string, real, public any) {
+	switch real := real.(type) {
+	case map[string]any:
+		others, _ := public.(map[string]any)
+		for key, item := range real {
+			m.compare(append(path, key), item, others[key])
+		}
+	case []any:
+		others, _ := public.([]any)
+		for i, item := range real {
+			var other any
+			if i < len(others) {
+				other = others[i]
+			}
+			m.compare(append(path, strconv.Itoa(i)), item, other)
+		}
+	default:
+		i := slices.IndexFunc(m.known, func(f object.EncryptedField) bool { return slices.Equal(f.Path, path) })
+		if i >= 0 {
+			m.fields = append(m.fields, m.known[i])
+		} else if !reflect.DeepEqual(real, public) {
+			digest := object.RenderedDigest(public)
+			m.fields = append(m.fields, object.EncryptedField{Path: slices.Clone(path), Digest: digest})
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package decode
+
+import (
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// Declaration is one object of a file, with what is needed to check it against other objects.
+type Declaration struct {
+	Object object.Object // the decoded object, with TypeMeta, namespace and all defaults
+	Kind   object.Kind
+	// Declared is the object as the manifest declares it, in JSON with sorted keys, so equal content has equal bytes.
+	// It has no defaults except for the namespace. Anchors and merge keys are resolved, and a Secret's stringData is in
+	// data.
+	Declared []byte
+	// MadeOf lists the files from which the object was rendered, relative to the repository's root. It is nil for a
+	// plain manifest.
+	MadeOf []string
+	// Encrypted lists the fields whose values are encrypted in Git, sorted by path. Unless the tree was decrypted,
+	// Object and Declared have placeholders there.
+	Encrypted []object.EncryptedField
+	// Unverified is set if a placeholder stands for a value that Mainstay interprets, such as a port. The object has
+	// then not been validated.
+	Unverified bool
+
+	Release   string            // see source.Document
+	Generated map[string]string // see source.Document
+
+	Pos   yamltree.Position
+	File  *source.File // shared by all objects of the file
+	ID    Identity
+	Rank  int // the index of its kind in object.Kinds
+	Facts Facts
+
+	Remarks   []Remark
+	Admission AdmissionFacts
+
+	valid     bool           // the object has passed decoding and validation
+	candidate *candidate     // set while the object's kind is unknown
+	asCustom  *Declaration   // set for an object of Traefik, which may turn out to be a custom resource
+	stored    *storedForm    // set for a custom object
+	rules     *compiledRules // set for a CustomResourceDefinition
+	Hook      *UnusedHook    // set for a skipped hook; only Pos and File are set along with it
+	Sealed    *Sealed        // set for a SealedSecret
+
+	value       *yamltree.Value // see Value
+	undecrypted *undecrypted    // set if the object has placeholders
+}
+
+// IsCandidate reports whether the object's kind is unknown, but a CustomResourceDefinition may define it.
+func (d *Declaration) IsCandidate() bool { return d.candidate != nil }
+
+// Object is one declared object and its location.
+type Object struct {
+	*Declaration
+	Path string // the file's path, relative to the repository's root
+	Line int    // the line on which the object begins, counted from 1
+
+	Application *source.Application // the application that declares it, or nil
+}
+
+// Position returns the location of a field, such as spec.selector, in the manifest. If the manifest does not set the
+// field, it returns the location of the innermost enclosing object. Line and column count from 1. path may differ from
+// o.Path, because a patch may set the field.
+func (o *Object) Position(field string) (path string, line, column int) {
+	pos := o.positionOf(field)
+	if o.File.Renderer != nil {
+		path, pos = o.File.Renderer.Locate(pos)
+		return path, pos.Line, pos.Column
+	}
+	// in a large file, o.Pos counts from the beginning of a part
+	return o.Path, pos.Line + o.Line - o.Pos.Line, pos.Column
+}
+
+// positionOf returns the position of a field in the declaration's own text, which it may parse again.
+func (d *Declaration) positionOf(field string) yamltree.Position {
+	for _, v := range d.File.Documents() {
+		if v.Position != d.Pos {
+			v = itemAt(v, d.Pos)
+		}
+		if v != nil {
+			_, pos, _ := v.Lookup(field)
+			return pos
+		}
+	}
+	return d.Pos
+}
+
+// itemAt returns the list item that begins at pos, or nil if there is none.
+func itemAt(v *yamltree.Value, pos yamltree.Position) *yamltree.Value {
+	items := v.Get("items")
+	if _, ok := ListKind(v); !ok || items == nil {
+		return nil
+	}
+	i := slices.IndexFunc(items.Items, func(item *yamltree.Value) bool { return item.Position == pos })
+	if i < 0 {
+		return nil
+	}
+	return items.Items[i]
+}
+
+// Remark is a note that the decoder has found in one declaration.
+type Remark struct {
+	Pos            yamltree.Position
+	Field, Message string
+}

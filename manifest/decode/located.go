@@ -1,0 +1,84 @@
+package decode
+
+import (
+	"fmt"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// Located is a declaration together with its file in this tree. Other trees may have the same declaration in another
+// file.
+type Located struct {
+	*Declaration
+	Path        string // the file's path, relative to the repository's root
+	TreePath    string // the file's path, relative to the tree's root
+	LinesBefore int    // in a large file: the number of lines before the part that holds the declaration
+
+	Application *source.Application // the application that declares it, or nil
+}
+
+// Locate returns the file and position of a value in the declaration. If the object was rendered, the value may come
+// from any file of its unit.
+func (d Located) Locate(pos yamltree.Position) (path string, filePos yamltree.Position) {
+	if from := d.File; from != nil && from.Renderer != nil {
+		return from.Renderer.Locate(pos)
+	}
+	return d.Path, yamltree.Position{Line: pos.Line + d.LinesBefore, Column: pos.Column}
+}
+
+// ProblemAt returns a problem at a position that was recorded while decoding.
+func (d Located) ProblemAt(
+	code object.ProblemCode, pos yamltree.Position, field, format string, args ...any,
+) object.Problem {
+	return d.Relocate(object.Problem{
+		Code:    code,
+		Line:    pos.Line,
+		Column:  pos.Column,
+		Object:  d.Title(),
+		Field:   field,
+		Message: fmt.Sprintf(format, args...),
+	})
+}
+
+// Relocate moves a problem from a position in the declaration to the line that a user edits. If a chart has rendered
+// the declaration, the message names the template.
+func (d Located) Relocate(p object.Problem) object.Problem {
+	at := yamltree.Position{Line: p.Line, Column: p.Column}
+	if d.File != nil {
+		p.Message += source.RenderedBy(d.File.Renderer, at)
+	}
+	p.Path, at = d.Locate(at)
+	p.Line, p.Column = at.Line, at.Column
+	return p
+}
+
+// Title returns the kind and name, as in "Pod default/web".
+func (d Located) Title() string { return d.Kind.Kind + " " + d.ID.String() }
+
+// Location returns where the object begins, as path:line.
+func (d Located) Location() string {
+	path, pos := d.Locate(d.Pos)
+	return fmt.Sprintf("%s:%d", path, pos.Line)
+}
+
+// FieldProblem returns a problem at a field whose position was not recorded. It may parse the manifest again to find
+// the position. Parts of the field's path that may be secret are redacted.
+func (d Located) FieldProblem(code object.ProblemCode, field, format string, args ...any) object.Problem {
+	p := d.RawFieldProblem(code, field, format, args...)
+	p.Field = apifield.Redact(d.Kind.Kind, field)
+	return p
+}
+
+// RawFieldProblem is like FieldProblem, but redacts nothing.
+func (d Located) RawFieldProblem(code object.ProblemCode, field, format string, args ...any) object.Problem {
+	return d.ProblemAt(code, d.positionOf(field), field, format, args...)
+}
+
+// AsObject returns the declaration with its file and starting line.
+func (d Located) AsObject() Object {
+	path, pos := d.Locate(d.Pos)
+	return Object{Declaration: d.Declaration, Path: path, Line: pos.Line, Application: d.Application}
+}

@@ -1,0 +1,69 @@
+package decode
+
+import (
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// Manifest is one decoded file or rendered unit. All loads of the same content share it, so it must not be
+// modified.
+type Manifest struct {
+	Declarations []Declaration
+	Hooks        []Declaration    // the objects that are skipped
+	Parts        []Part           // set instead of Declarations for a large file
+	Problems     []object.Problem // the problems found; for a plain file, their Path is not set
+	Rejected     []Rejected       // the objects that Problems are about
+	Unparsed     Unparsed
+	Size         int   // bytes of text
+	AliasBytes   int64 // see yamltree.Problems
+
+	Encrypted []source.EncryptedFile // the files that hold the real values of the placeholders
+
+	// Only for a rendered unit:
+	Findings []source.Finding
+	Inputs   map[string]int // the sizes of its files, by path
+	// See source.Output for the remaining fields.
+	Releases       []source.Release
+	NeedsKey       *source.Place
+	NeedsPlaintext bool
+	Hidden         string
+}
+
+// Part is a document of a large file, which is parsed like a file of its own.
+type Part struct {
+	*Manifest
+	LinesBefore int // the number of lines in the file before this part
+}
+
+// HasFailed reports whether a problem has kept some objects from being read at all.
+func (m *Manifest) HasFailed() bool { return m.Unparsed.All && len(m.Problems) > 0 }
+
+// Count returns how many objects the file declares.
+func (m *Manifest) Count() int {
+	n := len(m.Declarations)
+	for _, p := range m.Parts {
+		n += len(p.Declarations)
+	}
+	return n
+}
+
+// Locate appends the file's declarations to all. They get the paths and the application of at.
+func (m *Manifest) Locate(all []Located, at Located) []Located {
+	return m.locateEach(all, at, func(m *Manifest) []Declaration { return m.Declarations })
+}
+
+// LocateHooks is like Locate for the objects that are skipped.
+func (m *Manifest) LocateHooks(all []Located, at Located) []Located {
+	return m.locateEach(all, at, func(m *Manifest) []Declaration { return m.Hooks })
+}
+
+func (m *Manifest) locateEach(all []Located, at Located, declarationsOf func(*Manifest) []Declaration) []Located {
+	for _, p := range append([]Part{{Manifest: m}}, m.Parts...) {
+		declarations := declarationsOf(p.Manifest)
+		for i := range declarations {
+			at.Declaration, at.LinesBefore = &declarations[i], p.LinesBefore
+			all = append(all, at)
+		}
+	}
+	return all
+}

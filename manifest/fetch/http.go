@@ -1,0 +1,175 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"oras.land/oras-go/v2/registry/remote/retry"
+
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+)
+
+const (
+	connectTimeout  = 10 * time.Second
+	responseTimeout = time.Minute // a Git host may compress a pack first
+	maxRedirects    = 10
+)
+
+// retryPolicy repeats a request that a busy host has refused. It honours Retry-After up to MaxWait.
+var retryPolicy = &retry.GenericPolicy{
+	Retryable: func(resp *http.Response, err error) (bool, error) {
+		return err == nil && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= 500), nil
+	},
+	Backoff:  retry.DefaultBackoff,
+	MinWait:  200 * time.Millisecond,
+	MaxWait:  time.Minute,
+	MaxRetry: 3,
+}
+
+// explainRefusal turns an error of the Rule into a Failure. That is not a policy violation, which would mean that all
+// objects of the commit are known.
+func explainRefusal(request remote.Request, err error) error {
+	switch {
+	case errors.Is(err, netguard.ErrForbidden):
+		const text = "inputs may not come from link-local, unspecified, multicast or metadata addresses"
+		return remote.Failf(object.CodeInvalidValue, text)
+	case errors.Is(err, netguard.ErrNotAllowed):
+		const text = "%s leads to an internal address: add that host to the servers' --allowed-hosts"
+		return remote.Failf(object.CodeInvalidValue, text, request.Ref)
+	}
+	return err
+}
+
+// session is one request with its credentials.
+type session struct {
+	remote.Request
+	url        *url.URL
+	secret     secretData
+	userConfig bool
+	rule       netguard.Rule
+	transport  *netguard.Transport
+	client     *http.Client
+	trusted    []*url.URL // the origins that get the credentials
+}
+
+func (c *Client) newSession(ctx context.Context, request remote.Request) (*session, error) {
+	s := &session{Request: request, url: remote.ParseURL(request.URL), userConfig: c.UserConfig}
+	if s.url == nil {
+		return nil, remote.Failf(object.CodeInvalidValue, "the address has no host")
+	}
+	s.readSecrets(ctx)
+	config, err := s.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	s.trusted = []*url.URL{s.url}
+	s.rule = c.Rule
+	s.transport = c.Rule.Transport(&http.Transport{
+		Proxy:                 http.ProxyFromEnvironment,
+		TLSClientConfig:       config,
+		TLSHandshakeTimeout:   connectTimeout,
+		ResponseHeaderTimeout: responseTimeout,
+		ForceAttemptHTTP2:     true,
+	})
+	retrying := &retry.Transport{Base: s, Policy: func() retry.Policy { return retryPolicy }}
+	s.client = &http.Client{Transport: retrying, CheckRedirect: checkRedirect}
+	return s, nil
+}
+
+func sameOrigin(a, b *url.URL) bool {
+	return a.Scheme == b.Scheme && remote.HostOf(a.String()) == remote.HostOf(b.String())
+}
+
+// checkRedirect keeps a registry's token from other hosts. Go would send it to other ports and to subdomains.
+func checkRedirect(req *http.Request, via []*http.Request) error {
+	if len(via) > maxRedirects {
+		return errors.New("too many redirects")
+	}
+	if !sameOrigin(req.URL, via[0].URL) {
+		req.Header.Del("Authorization")
+	}
+	req.Header.Del("Referer")
+	return nil
+}
+
+// RoundTrip adds the credentials if a request goes to a trusted origin. Registries have a login of their own.
+func (s *session) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	req.Header.Set("User-Agent", "mainstay")
+	if s.Type == remote.Git { // some hosts respond to other clients with a web page
+		req.Header.Set("User-Agent", "git/2.0 (mainstay)")
+	}
+	for _, origin := range s.trusted {
+		if sameOrigin(origin, req.URL) {
+			s.authorize(req)
+		}
+	}
+	return s.transport.RoundTrip(req)
+}
+
+// get returns the body of a successful response.
+func (s *session) get(ctx context.Context, address *url.URL) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
+	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
+		return nil, remote.Failf(object.CodeInvalidValue, "%s: the address of the download is not HTTP", s.Ref)
+	}
+	resp, err := s.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		resp.Body.Close()
+		return nil, s.statusError(resp.StatusCode, remote.PublicURL(address.String()))
+	}
+	return resp.Body, nil
+}
+
+// statusError returns the error for a response. It never repeats the body, which may be that of an internal service.
+func (s *session) statusError(status int, what string) error {
+	switch status {
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return s.denied()
+	case http.StatusNotFound, http.StatusGone:
+		return remote.Failf(object.CodeUndeclaredReference, "%s does not exist", object.Printable(what))
+	}
+	return fmt.Errorf("status %d %s", status, http.StatusText(status))
+}
+
+func (s *session) download(ctx context.Context, address *url.URL) ([]byte, error) {
+	body, err := s.get(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(s.limit(body, remote.MaxBytes))
+}
+
+func (s *session) tooLarge(limit int64) error {
+	return remote.Failf(object.CodeLimitExceeded, "%s: the download has more than %d MiB", s.Ref, limit>>20)
+}
+
+// limit returns a reader that fails after the given number of bytes.
+func (s *session) limit(r io.Reader, bytes int64) io.Reader {
+	return &limitedReader{r: r, left: bytes, err: s.tooLarge(bytes)}
+}
+
+type limitedReader struct {
+	r    io.Reader
+	left int64
+	err  error
+}
+
+func (l *limitedReader) Read(p []byte) (int, error) {
+	n, err := l.r.Read(p)
+	if l.left -= int64(n); l.left < 0 {
+		return 0, l.err
+	}
+	return n, err
+}

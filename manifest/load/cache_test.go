@@ -1,0 +1,44 @@
+package load
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+)
+
+func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
+	var c manifestCache
+	const size = limits.TreeBytes / 10
+	c.put("hot", &decode.Manifest{Size: size})
+	for i := range 100 {
+		c.put(fmt.Sprint(i), &decode.Manifest{Size: size})
+		if c.get("hot") == nil {
+			t.Fatalf("a manifest that is used all the time was forgotten after %d others", i)
+		}
+	}
+	if n := len(c.young) + len(c.old); n > 20 {
+		t.Errorf("%d manifests are kept, each a tenth of the limit", n)
+	}
+	if c.get("0") != nil {
+		t.Error("the first of a hundred manifests is still there")
+	}
+	if c.put("", &decode.Manifest{}); c.get("") != nil {
+		t.Error("unknown content was remembered")
+	}
+}
+
+// Versions of a large file share nearly all parts, but each version has a list of them, which costs memory.
+func TestCacheEvictsVersionsOfLargeFile(t *testing.T) {
+	var c manifestCache
+	parts := make([]decode.Part, limits.Objects)
+	for i := range 1000 {
+		c.put(fmt.Sprint(i), &decode.Manifest{Parts: parts})
+	}
+	listed := uintptr(len(c.young)+len(c.old)) * uintptr(len(parts)) * reflect.TypeFor[decode.Part]().Size()
+	if listed > 2*maxCacheBytes {
+		t.Errorf("%d versions are kept, whose lists take %d MiB", len(c.young)+len(c.old), listed>>20)
+	}
+}

@@ -1,0 +1,252 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
+	"github.com/mainstay-cluster/mainstay/manifest/sealed"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// LoadDecrypted is like Load, but its objects have the real values of encrypted fields. Only activation may use it: the
+// author of a pull request or a plan could otherwise have any ciphertext decrypted.
+func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
+	return l.withinBudget(ctx, tree, l.loadDecrypted)
+}
+
+func (l *Loader) loadDecrypted(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
+	defer l.kustomize.Helm.Close()
+	d := l.newDecryption()
+	first, err := l.read(ctx, tree, d)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	defer func() { set.Inputs, set.Deferrals = first.scope.Remotes.Inputs(), first.deferrer.deferrals() }()
+	t := first.tree()
+	first.deferrer.match(t)
+	if err := first.checkKeyExists(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	if err := l.checkBackupKey(ctx, first, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
+	if t.HasProblems() {
+		return l.finish(ctx, t)
+	}
+	if !hasSecrets(t) {
+		t.Unseal = l.unseal
+		return l.finish(ctx, t)
+	}
+	if t.Listing.Problems, err = d.open(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	if len(t.Listing.Problems) > 0 {
+		return l.finish(ctx, t)
+	}
+	second, err := d.secondPass(ctx, first)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	decrypted := withPublicApplications(second.tree(), t)
+	decrypted.Unseal = l.unseal
+	l.plaintexts.Store(d.current)
+	return l.finishDecrypted(ctx, decrypted, t)
+}
+
+// hasSecrets reports whether the real objects of a tree may differ from those with placeholders. SealedSecrets count
+// only if an application may use them; otherwise package check opens them.
+func hasSecrets(t check.Tree) bool {
+	return slices.ContainsFunc(t.Manifests(), func(m *decode.Manifest) bool {
+		return involvesSecrets(m) || len(t.Applications) > 0 && hasSealed(m)
+	})
+}
+
+func involvesSecrets(m *decode.Manifest) bool { return len(m.Encrypted) > 0 || isRenderedAgain(m) }
+
+// isRenderedAgain reports whether filling in the placeholders of a manifest does not yield its real objects.
+func isRenderedAgain(m *decode.Manifest) bool {
+	return m.NeedsKey != nil || m.NeedsPlaintext || m.Hidden != ""
+}
+
+func hasSealed(m *decode.Manifest) bool {
+	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), func(d decode.Located) bool { return d.Sealed != nil })
+}
+
+// checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key. Otherwise
+// the key becomes an input of t.
+func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
+	var needy []check.Rendered
+	for _, m := range t.Rendered {
+		if m.NeedsKey != nil {
+			needy = append(needy, m)
+		}
+	}
+	if len(needy) == 0 {
+		return nil
+	}
+	return p.requireKey(ctx, tree, t, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+}
+
+// requireKey makes the cluster key an input of t, so that a plan sends it along. Without a key, it adds a problem.
+func (p *pass) requireKey(ctx context.Context, tree Tree, t check.Tree, ifMissing object.Problem) error {
+	file, err := clusterkey.Read(ctx, tree)
+	if err != nil {
+		return err
+	}
+	if file.Fingerprint == "" {
+		t.Listing.Problems = append(t.Listing.Problems, ifMissing)
+		return nil
+	}
+	entry, err := p.scope.Repository.Find(ctx, path.Join(p.scope.Repository.Subdir(), clusterkey.Path))
+	t.Listing.Inputs = append(t.Listing.Inputs, entry)
+	return err
+}
+
+func noClusterKey(at source.Place, more int) object.Problem {
+	problem := at.Problem(object.CodeMissingKey, "the chart generates passwords or keys, which derive from the "+
+		"cluster key, but the repository has none: run `mainstay key create`, and commit %s", clusterkey.Path)
+	if more > 0 {
+		problem.Message += fmt.Sprintf(" (and %d more)", more)
+	}
+	return problem
+}
+
+// unseal is a check.Unseal.
+func (l *Loader) unseal(
+	ctx context.Context, secrets []*sealed.Secret, keys [][]byte,
+) (encrypted.Plaintexts, []sealed.Failure, error) {
+	return l.opener.Open(ctx, secrets, keys, gotemplate.InChild(cmp.Or(l.Program, child.Self)))
+}
+
+// encryptedFiles returns the SOPS files of a tree, with their paths. A file that several units use is listed for each.
+func encryptedFiles(t check.Tree) (all []source.EncryptedFile) {
+	for i, m := range t.Files {
+		if m != nil && len(m.Encrypted) > 0 {
+			name := path.Join(t.Prefix, t.Listing.Files[i].Path)
+			all = append(all, source.EncryptedFile{File: m.Encrypted[0].File, Path: name})
+		}
+	}
+	for _, m := range t.Rendered {
+		all = append(all, m.Encrypted...)
+	}
+	return all
+}
+
+// foreignFiles returns a problem for each file that is not encrypted for an age key.
+func foreignFiles(files []source.EncryptedFile) (problems []object.Problem) {
+	for _, f := range files {
+		if pos, message := f.Foreign(); message != "" {
+			problems = append(problems, source.NewProblem(object.CodeInvalidFile, f.Path, pos, message))
+		}
+	}
+	return problems
+}
+
+// missingKeys returns a problem for each set of recipients that key does not match. It decrypts nothing.
+func missingKeys(files []source.EncryptedFile, key *agekey.Key) (problems []object.Problem) {
+	problems = foreignFiles(files)
+	var first []source.EncryptedFile
+	paths := map[string]map[string]bool{} // by recipients
+	cause := func(f source.EncryptedFile) string { return fmt.Sprint(slices.Sorted(slices.Values(f.Recipients()))) }
+	for _, f := range files {
+		if len(f.Recipients()) == 0 || slices.ContainsFunc(f.Recipients(), key.Has) {
+			continue
+		}
+		if paths[cause(f)] == nil {
+			paths[cause(f)] = map[string]bool{}
+			first = append(first, f)
+		}
+		paths[cause(f)][f.Path] = true
+	}
+	for _, f := range first {
+		message := "is encrypted for " + listRecipients(f.Recipients())
+		if key == nil {
+			message += ", but the server has no key: restart every server with --key-file"
+		} else {
+			message += ", but the server's key is for " + listRecipients(key.Recipients()) +
+				": add the missing key to every server's --key-file, " +
+				"or run `mainstay secret rekey` for the server's key"
+		}
+		if more := len(paths[cause(f)]) - 1; more > 0 {
+			message += fmt.Sprintf(" (and %d more)", more)
+		}
+		problem := source.NewProblem(object.CodeMissingKey, f.Path, f.Pos, message)
+		problem.Subject = showRecipient(f.Recipients()[0])
+		problems = append(problems, problem)
+	}
+	return problems
+}
+
+func listRecipients(recipients []string) string {
+	const maxShown = 3
+	var shown []string
+	for _, recipient := range recipients[:min(len(recipients), maxShown)] {
+		shown = append(shown, showRecipient(recipient))
+	}
+	if len(recipients) > maxShown {
+		shown = append(shown, "others")
+	}
+	return strings.Join(shown, " and ")
+}
+
+func showRecipient(recipient string) string {
+	return object.Printable(agekey.ShortRecipient(recipient))
+}
+
+// inParallel calls work for 0 to n-1, at most limit at once.
+func inParallel(n, limit int, work func(i int)) {
+	var group errgroup.Group
+	group.SetLimit(limit)
+	for i := range n {
+		group.Go(func() error {
+			work(i)
+			return nil
+		})
+	}
+	_ = group.Wait() // the goroutines never fail
+}
+
+// finishDecrypted is like finish for a decrypted tree. Messages about Secrets never contain their values, but other
+// messages may. So it shows only the messages that also occur with placeholders.
+func (l *Loader) finishDecrypted(
+	ctx context.Context, decrypted, withPlaceholders check.Tree,
+) (Set, []object.Problem, error) {
+	result, err := l.check(ctx, decrypted)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	if len(result.Problems) > 0 || len(decrypted.Applications) > 0 ||
+		slices.ContainsFunc(result.Objects, isEncryptedOutsideSecretData) {
+		public, err := l.check(ctx, withPlaceholders)
+		if err != nil {
+			return Set{}, nil, err
+		}
+		result.HideValues(public)
+	}
+	result.UseComposeTerms()
+	return setOf(decrypted, result), result.Problems, nil
+}
+
+func hasPlaceholders(d decode.Located) bool { return d.HasPlaceholders() }
+
+func isEncryptedOutsideSecretData(d decode.Located) bool {
+	return slices.ContainsFunc(d.Encrypted, func(f object.EncryptedField) bool {
+		return d.ID.Kind != "Secret" || f.Path[0] != "data"
+	})
+}

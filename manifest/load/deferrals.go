@@ -1,0 +1,195 @@
+package load
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/policy"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// WithDeferrals returns a tree in which deferrals apply to the manifests that have not changed. Set.Deferrals lists
+// them. The tree must not be wrapped again.
+func WithDeferrals(tree Tree, deferrals []upgrade.Deferral) Tree {
+	return deferringTree{Tree: tree, record: upgrade.Record{Deferrals: deferrals}}
+}
+
+// AsActivated returns a tree that the version of a record has accepted. The problems of its objects are waived if
+// mayWaive agrees, and newer rules are deferred. Set.Deferrals has an entry for every manifest, even an empty one.
+// The tree must not be wrapped again.
+func AsActivated(tree Tree, record upgrade.Record, mayWaive func(object.Problem) bool) Tree {
+	return deferringTree{Tree: tree, record: record, mayWaive: mayWaive}
+}
+
+// Lenient returns a tree that some earlier version may have accepted, with fewer checks. Its objects must be readable,
+// but may violate policies and the rules of their definitions.
+func Lenient(tree Tree) Tree {
+	return AsActivated(tree, upgrade.Record{Level: object.Level}, func(p object.Problem) bool {
+		kind, _, _ := strings.Cut(p.Object, " ")
+		isBuiltIn := slices.ContainsFunc(object.Kinds(), func(k object.Kind) bool { return k.Kind == kind })
+		return policy.IsViolation(p) || !isBuiltIn && p.Code == object.CodeInvalidValue
+	})
+}
+
+type deferringTree struct {
+	Tree
+	record   upgrade.Record
+	mayWaive func(object.Problem) bool // only set by AsActivated
+}
+
+// deferrer applies the deferrals of one load. It decides in the first pass, so that plans and activations agree.
+type deferrer struct {
+	deferringTree
+	previous   map[string]upgrade.Deferral  // by object
+	current    map[string]*upgrade.Deferral // by each title that problems use for the object
+	list       []*upgrade.Deferral
+	used       map[usedWaiver]bool
+	unexpanded map[source.ID]bool // the objects of Flux and Argo CD that are only stored
+}
+
+type usedWaiver struct {
+	object string
+	upgrade.Waiver
+}
+
+// newDeferrer unwraps a tree.
+func newDeferrer(tree Tree) *deferrer {
+	wrapped, ok := tree.(deferringTree)
+	if !ok {
+		wrapped.Tree = tree
+	}
+	f := &deferrer{
+		deferringTree: wrapped,
+		previous:      map[string]upgrade.Deferral{},
+		current:       map[string]*upgrade.Deferral{},
+		used:          map[usedWaiver]bool{},
+		unexpanded:    map[source.ID]bool{},
+	}
+	for _, d := range wrapped.record.Deferrals {
+		f.previous[d.Object] = d
+	}
+	return f
+}
+
+func (f *deferrer) isActivated() bool { return f.mayWaive != nil }
+
+// deferralOf returns the deferral of an object, or nil. A tree may have several manifests of one name.
+func (f *deferrer) deferralOf(manifests ...decode.Located) *upgrade.Deferral {
+	first := manifests[0]
+	title := first.Titles()[0]
+	d, isKnown := f.previous[title]
+	switch {
+	case f.isActivated():
+		rules := append(upgrade.RulesAfter(f.record.Level, first.Object), d.Rules...)
+		d = upgrade.Deferral{Object: title, Digest: digestOf(manifests), Rules: rules}
+	case !isKnown || d.Digest != digestOf(manifests):
+		return nil
+	}
+	place := first.Place()
+	d.Path, d.Line = place.Path, place.Line
+	return &d
+}
+
+// DeferralOf returns the deferral that applies to a manifest. It is empty if there is none.
+func DeferralOf(deferrals []upgrade.Deferral, o Object) upgrade.Deferral {
+	d := newDeferrer(WithDeferrals(nil, deferrals)).deferralOf(decode.Located{Declaration: o.Declaration})
+	return *cmp.Or(d, &upgrade.Deferral{})
+}
+
+// isUnexpanded reports whether the application of an object is deferred.
+func (p *pass) isUnexpanded(id source.ID, manifest decode.Located) bool {
+	if p.decryption == nil {
+		d := p.deferrer.deferralOf(manifest)
+		p.deferrer.unexpanded[id] = d != nil && slices.Contains(d.Rules, upgrade.Applications)
+	}
+	return p.deferrer.unexpanded[id]
+}
+
+// match finds the deferrals that apply to a tree with placeholders.
+func (f *deferrer) match(t check.Tree) {
+	if len(f.previous) == 0 && !f.isActivated() {
+		return
+	}
+	byTitle := map[string][]decode.Located{}
+	for _, manifest := range t.Declarations() {
+		title := manifest.Titles()[0]
+		byTitle[title] = append(byTitle[title], manifest)
+	}
+	for _, title := range slices.Sorted(maps.Keys(byTitle)) {
+		d := f.deferralOf(byTitle[title]...)
+		if d == nil {
+			continue
+		}
+		f.list = append(f.list, d)
+		for _, alias := range byTitle[title][0].Titles() {
+			f.current[alias] = d
+		}
+	}
+	for _, d := range f.record.Deferrals {
+		if d.Digest == "" && byTitle[d.Object] == nil && !f.isActivated() {
+			f.list = append(f.list, &d)
+		}
+	}
+}
+
+// waive implements check.Tree.Waive.
+func (f *deferrer) waive(p object.Problem) bool {
+	d, waiver := f.current[p.Object], upgrade.WaiverFor(p)
+	if d == nil {
+		return false
+	}
+	if !slices.Contains(d.Waivers, waiver) {
+		if !f.isActivated() || p.Code == object.CodeDecryptionFailed || !f.mayWaive(p) {
+			return false
+		}
+		d.Waivers = append(d.Waivers, waiver)
+	}
+	f.used[usedWaiver{d.Object, waiver}] = true
+	return true
+}
+
+// deferrals returns Set.Deferrals. A waiver ends with its problem.
+func (f *deferrer) deferrals() (all []upgrade.Deferral) {
+	for _, d := range f.list {
+		isUnused := func(w upgrade.Waiver) bool { return !f.used[usedWaiver{d.Object, w}] }
+		d.Waivers = slices.DeleteFunc(slices.Clone(d.Waivers), isUnused)
+		if !d.IsEmpty() || f.isActivated() {
+			all = append(all, *d)
+		}
+	}
+	return all
+}
+
+// digestOf changes whenever a commit changes one of the manifests. It does not cover the plain values of a Secret,
+// which its readers could otherwise guess.
+func digestOf(manifests []decode.Located) string {
+	var texts []string
+	for _, m := range manifests {
+		content := []any{m.Declared, m.Encrypted, m.Generated}
+		if secret, ok := m.Object.(*corev1.Secret); ok {
+			content[0] = []any{secret.Labels, secret.Type, slices.Sorted(maps.Keys(secret.Data))}
+		}
+		if m.Application != nil && m.Application.Digest != "" {
+			content = append(content, m.Application.Digest)
+		}
+		text, _ := json.Marshal(content) // it holds only text and numbers
+		texts = append(texts, string(text))
+	}
+	slices.Sort(texts)
+	hash := sha256.New()
+	for _, text := range slices.Compact(texts) {
+		hash.Write([]byte(text))
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:16])
+}

@@ -1,0 +1,73 @@
+package load_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+)
+
+func deferralsAfterLevel5(t *testing.T, files map[string]string) []upgrade.Deferral {
+	t.Helper()
+	tree := load.AsActivated(treeOf(files), upgrade.Record{Level: 5}, func(object.Problem) bool { return true })
+	set, problems, err := new(load.Loader).Load(t.Context(), tree)
+	if err != nil || len(problems) > 0 {
+		t.Fatal(problems, err)
+	}
+	return set.Deferrals
+}
+
+func TestP17StoredReleaseIsRenderedOnlyOnceItChanges(t *testing.T) {
+	release := func(chart string) map[string]string {
+		spec := "spec: {chart: {spec: {chart: " + chart + ", sourceRef: {kind: HelmRepository, name: missing}}}}"
+		manifest := loadtest.ManifestOf("helm.toolkit.fluxcd.io/v2", "HelmRelease", "name: a", spec)
+		return map[string]string{"a.yaml": manifest}
+	}
+	deferrals := deferralsAfterLevel5(t, release("old"))
+	for chart, isRendered := range map[string]bool{"old": false, "new": true} {
+		_, problems, err := new(load.Loader).Load(t.Context(), load.WithDeferrals(treeOf(release(chart)), deferrals))
+		if lacksSource := len(problems) > 0; err != nil || lacksSource != isRendered {
+			t.Errorf("chart %s: problems %v, error %v", chart, problems, err)
+		}
+	}
+}
+
+func TestP11DeferralDoesNotDependOnPlainSecretValue(t *testing.T) {
+	digest := func(value string) string {
+		secret := loadtest.ManifestOf("v1", "Secret", "name: db", "stringData: {password: "+value+"}")
+		return deferralsAfterLevel5(t, map[string]string{"a.yaml": secret})[0].Digest
+	}
+	if digest("one") != digest("two") {
+		t.Error("the digest confirms a guess")
+	}
+}
+
+func TestP17LenientTreeIgnoresPoliciesButNotMistakes(t *testing.T) {
+	const metadata = "name: default, labels: {pod-security.kubernetes.io/enforce: baseline}"
+	for field, want := range map[string]int{"hostPID: true": 0, "unknown: true": 1} {
+		spec := "spec: {containers: [{name: a, image: a}], " + field + "}"
+		tree := treeOf(map[string]string{
+			"a.yaml": loadtest.ManifestOf("v1", "Namespace", metadata, ""),
+			"b.yaml": loadtest.ManifestOf("v1", "Pod", "name: a", spec),
+		})
+		_, problems, err := new(load.Loader).Load(t.Context(), load.Lenient(tree))
+		if err != nil || len(problems) != want {
+			t.Errorf("%s: problems %v, error %v", field, problems, err)
+		}
+	}
+}
+
+func TestWaiverActivatesNoPlaceholder(t *testing.T) {
+	ciphertext := "AQAA" + strings.Repeat("AAAA", 100) // it begins with the length of an RSA block
+	withoutKey := loadtest.ManifestOf("bitnami.com/v1alpha1", "SealedSecret", "name: db",
+		"spec: {encryptedData: {password: "+ciphertext+"}}")
+	tree := load.AsActivated(treeOf(map[string]string{"a.yaml": withoutKey}), upgrade.Record{Level: object.Level},
+		func(object.Problem) bool { return true })
+	_, problems, err := new(load.Loader).LoadDecrypted(t.Context(), tree)
+	if err != nil || len(problems) != 1 || problems[0].Code != object.CodeDecryptionFailed {
+		t.Errorf("problems %v, error %v", problems, err)
+	}
+}

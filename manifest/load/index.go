@@ -1,0 +1,162 @@
+package load
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// index holds the objects that sources may look up in one round. It is not modified during that round.
+type index struct {
+	objects     map[source.ID]indexed
+	kinds       map[kindKey][]source.ID // sorted
+	crds        []decode.Located        // the CustomResourceDefinitions
+	definitions definitions
+	// unseal returns the Secret of a SealedSecret.
+	unseal func(decode.Located) *decode.Declaration
+}
+
+// kindKey selects the objects of a kind. If label is not "", they must have a label with that key.
+type kindKey struct{ group, kind, label string }
+
+// indexed is an object and the manifest that declares it.
+type indexed struct {
+	decode.Located
+	manifest *decode.Manifest
+}
+
+// isSame reports whether both are the same declaration. Zero values stand for a missing object.
+func (a indexed) isSame(b indexed) bool {
+	if a.Declaration == nil || b.Declaration == nil {
+		return a.Declaration == b.Declaration
+	}
+	return a.Value() == b.Value() && a.Path == b.Path && a.LinesBefore == b.LinesBefore
+}
+
+// add adds the objects of a manifest. Of two with the same ID, the first stays.
+func (x *index) add(m *decode.Manifest, at decode.Located) {
+	for _, d := range m.Locate(nil, at) {
+		if d.SealedSecret() != nil {
+			d.Declaration = x.unseal(d)
+		}
+		if _, ok := d.Object.(*object.Definition); ok {
+			x.crds = append(x.crds, d)
+		}
+		if d.Value() == nil {
+			continue
+		}
+		if id := d.SourceID(); x.objects[id].Declaration == nil {
+			x.objects[id] = indexed{d, m}
+			x.list(id, d.Object.GetLabels())
+		}
+	}
+}
+
+func (x *index) list(id source.ID, labels map[string]string) {
+	key := kindKey{group: id.Group, kind: id.Kind}
+	x.kinds[key] = append(x.kinds[key], id)
+	for label := range labels {
+		if key.label = label; label != "" {
+			x.kinds[key] = append(x.kinds[key], id)
+		}
+	}
+}
+
+func (x *index) sort() {
+	for _, ids := range x.kinds {
+		slices.SortFunc(ids, source.ID.Compare)
+	}
+}
+
+// lookups implements source.Index for one object's expansion. It records what the expansion depends on.
+type lookups struct {
+	index       *index
+	credentials func(context.Context, indexed) map[string][]byte
+
+	mu       sync.Mutex
+	found    map[source.ID]indexed   // guarded by mu, like lists
+	lists    map[kindKey][]source.ID // the results of Labeled
+	versions map[string][]string     // the results of apiVersions
+}
+
+func newLookups(x *index, credentials func(context.Context, indexed) map[string][]byte) *lookups {
+	return &lookups{
+		index:       x,
+		credentials: credentials,
+		found:       map[source.ID]indexed{},
+		lists:       map[kindKey][]source.ID{},
+		versions:    map[string][]string{},
+	}
+}
+
+func (l *lookups) get(id source.ID) indexed {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.found[id] = l.index.objects[id]
+	return l.found[id]
+}
+
+func (l *lookups) Find(id source.ID) *source.Object {
+	if d := l.get(id); d.Declaration != nil {
+		return d.SourceObject()
+	}
+	return nil
+}
+
+func (l *lookups) All(group, kind string) []*source.Object { return l.Labeled(group, kind, "") }
+
+func (l *lookups) Labeled(group, kind, label string) (all []*source.Object) {
+	key := kindKey{group, kind, label}
+	ids := l.index.kinds[key]
+	for _, id := range ids {
+		all = append(all, l.Find(id))
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lists[key] = ids
+	return all
+}
+
+func (l *lookups) Credentials(namespace, name string) *remote.Secret {
+	d := l.get(source.ID{Kind: "Secret", Namespace: namespace, Name: name})
+	data := func(ctx context.Context) map[string][]byte {
+		if d.Declaration == nil {
+			return nil
+		}
+		return l.credentials(ctx, d)
+	}
+	return &remote.Secret{Namespace: namespace, Name: name, Data: data}
+}
+
+// apiVersions implements source.Scope.APIVersions.
+func (l *lookups) apiVersions(release string) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.versions[release] = l.index.definitions.visibleTo(release)
+	return l.versions[release]
+}
+
+// holdIn reports whether all lookups have the same results in another index.
+func (l *lookups) holdIn(x *index) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, d := range l.found {
+		if !d.isSame(x.objects[id]) {
+			return false
+		}
+	}
+	for release, versions := range l.versions {
+		if !slices.Equal(versions, x.definitions.visibleTo(release)) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(slices.Collect(maps.Keys(l.lists)), func(kind kindKey) bool {
+		return !slices.Equal(l.lists[kind], x.kinds[kind])
+	})
+}

@@ -1,0 +1,250 @@
+// Package load turns a tree of manifests into validated objects, or into a list of all problems. It reads a commit from
+// the object database without checking it out, a directory, or an upload. It never follows links. Invalid content
+// always yields problems, never an error; an error means that the tree could not be read. Start at Loader.Load.
+// DESIGN.md describes the packages below this one.
+package load
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/celrules"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/policy"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/sealed"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/argo"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
+	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize"
+	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
+)
+
+// Set is what one tree declares. Everything in it is shared with later loads and must not be modified.
+type Set struct {
+	Objects []Object        // all objects, sorted by kind (built-in, then custom), namespace and name
+	Cluster *object.Cluster // the Cluster in mainstay.yaml, with defaults; nil if the tree has none
+	// Inventories are stored together with Objects. There is one for each application.
+	Inventories []check.Inventory
+	Files       int // how many manifests were read
+	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that
+	// have no effect. They are set even if there are problems.
+	Notes []object.Problem
+	// Sources are the files that kustomizations and Compose projects use, in the repository that Tree.Whole returns.
+	// Like Notes, they are set even if there are problems.
+	Sources []Entry
+	// Inputs are the remote inputs. They are also set if there are problems.
+	Inputs []remote.Input
+	// Deferrals are those that still apply: see WithDeferrals. They are also set if there are problems.
+	Deferrals []upgrade.Deferral
+	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
+	Survey *check.Survey
+}
+
+// Loader loads trees and caches the manifests that it has decoded, so that only changed files are decoded for the next
+// commit. The zero value is ready to use. It is safe for concurrent use.
+type Loader struct {
+	// Program is the executable for child processes; see ServeChild. If Program is "", large kustomizations are built
+	// in this process and cannot be interrupted. CEL rules and kustomizations with deprecated fields always get a child
+	// process. If Program is "", that child runs the current executable.
+	Program string
+	// Part indicates that the loaded trees contain only some of the repository's files. References to undeclared
+	// objects are then not reported, because the missing files may declare them.
+	Part bool
+	// Survey asks for Set.Survey.
+	Survey bool
+	// Server holds the settings of the server that loads the trees. It is nil in a client, which does not know them.
+	Server *Server
+	// OwnURLs are the addresses that a client takes for Server.Repository.
+	OwnURLs []string
+	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
+	Minimum *policy.Minimum
+	// Fetcher gets the remote inputs that are not locked. If it is nil, they are problems.
+	Fetcher remote.Fetcher
+	// Recorded must be set if the trees are made of recorded declarations, which hold decrypted values.
+	Recorded policy.RecordedFunc
+
+	budget                    limits.Budget // overrides the default in tests
+	ruleTime                  time.Duration // overrides celrules.MaxTime in tests
+	cache                     manifestCache
+	policyResults             policy.Cache
+	dirs                      filetree.DirCache
+	kustomize                 kustomize.Source
+	compose                   compose.Source
+	remotes                   remote.Cache
+	templates                 argo.Templates
+	plaintexts                atomic.Pointer[plaintextCache]
+	opener                    sealed.Opener
+	parsed, reused, decrypted atomic.Int64
+}
+
+// Server holds the settings of a server that a commit cannot change.
+type Server struct {
+	Key *agekey.Key // nil if the server has no key
+	// Repository is the address of the repository that the server follows. It counts like spec.repositoryURLs.
+	Repository string
+	UIHost     string // the host name under which routers serve the web UI, or ""
+}
+
+// Stats counts what a Loader has done since it was created.
+type Stats struct {
+	Parsed    int64 // files decoded
+	Reused    int64 // files found in the cache
+	Decrypted int64 // SOPS files decrypted
+	Unsealed  int64 // attempts to open a value of a SealedSecret with a key
+}
+
+// Stats returns the counts so far.
+func (l *Loader) Stats() Stats {
+	return Stats{
+		Parsed:    l.parsed.Load(),
+		Reused:    l.reused.Load(),
+		Decrypted: l.decrypted.Load(),
+		Unsealed:  l.opener.Attempts(),
+	}
+}
+
+// HasManifests reports whether Load would find any manifest in tree, or a problem with a file name. It does not read
+// the manifests.
+func HasManifests(ctx context.Context, tree Tree) (bool, error) {
+	listing, err := source.Walk(ctx, tree, new(filetree.DirCache))
+	if err != nil {
+		return false, err
+	}
+	return len(listing.Files)+len(listing.Kustomizations)+len(listing.Problems) > 0, nil
+}
+
+// Inputs returns the files of tree that Load depends on, apart from Set.Sources: plain manifests, Compose files,
+// kustomizations and ignore files. A tree of these files and the Sources loads with the same result as the whole tree.
+func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
+	var l Loader
+	listing, err := source.Walk(ctx, tree, &l.dirs)
+	if err != nil {
+		return nil, err
+	}
+	repository := source.NewRepository(tree, &l.dirs)
+	if err := listing.TakeCharts(ctx, repository); err != nil {
+		return nil, err
+	}
+	if err := l.kustomize.DropKustomized(ctx, repository, listing); err != nil {
+		return nil, err
+	}
+	return slices.Concat(listing.Files, listing.Kustomizations, listing.Charts, listing.IgnoreFiles), nil
+}
+
+// Load reads all of tree. An error means that the tree could not be read, so nothing is known about its content.
+// Problems mean that the tree was read and must be rejected. The list of problems is complete, and sorted by path, line
+// and column. After an error or problems, only the Notes and Sources of Set are valid. A tree without any object is a
+// problem, too; a repository that is meant to be empty has to declare a Cluster in mainstay.yaml.
+//
+// Load never decrypts. Objects have placeholders instead of encrypted values.
+func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
+	return l.withinBudget(ctx, tree, l.load)
+}
+
+func (l *Loader) load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
+	defer l.kustomize.Helm.Close()
+	p, err := l.read(ctx, tree, nil)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	defer func() { set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals() }()
+	t := p.tree()
+	p.deferrer.match(t)
+	if err := p.checkKeyExists(ctx, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	if err := l.checkBackupKey(ctx, p, tree, t); err != nil {
+		return Set{}, nil, err
+	}
+	if l.Server != nil {
+		t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), l.Server.Key)...)
+	} else {
+		t.Listing.Problems = append(t.Listing.Problems, foreignFiles(encryptedFiles(t))...)
+	}
+	return l.finish(ctx, t)
+}
+
+// finish checks a tree, and returns the results of Load.
+func (l *Loader) finish(ctx context.Context, t check.Tree) (Set, []object.Problem, error) {
+	result, err := l.check(ctx, t)
+	if err != nil {
+		return Set{}, nil, err
+	}
+	result.UseComposeTerms()
+	return setOf(t, result), result.Problems, nil
+}
+
+// check checks the manifests of a tree against each other. A decrypted tree must have no placeholder left.
+func (l *Loader) check(ctx context.Context, t check.Tree) (check.Result, error) {
+	t.Partial, t.Survey = l.Part, l.Survey
+	t.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
+	t.Policies = l.Policies()
+	t.UIHost = cmp.Or(l.Server, &Server{}).UIHost
+	result, err := check.Run(ctx, t)
+	isDecrypted := t.Unseal != nil
+	if err != nil || !isDecrypted || len(result.Problems) > 0 {
+		return result, err
+	}
+	if i := slices.IndexFunc(result.Objects, hasPlaceholders); i >= 0 {
+		d := result.Objects[i]
+		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
+			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
+	}
+	return result, nil
+}
+
+// setOf returns the Set of a checked tree. It sorts result.Objects in place.
+func setOf(t check.Tree, result check.Result) Set {
+	set := Set{Notes: append(t.Listing.Notes(t.Prefix), result.Notes...), Sources: t.Listing.Inputs}
+	set.Survey = result.Survey
+	if len(result.Problems) > 0 {
+		return set
+	}
+	all := result.Objects
+	set.Inventories = result.Inventories
+	set.Files = len(t.Listing.Files) + len(t.Listing.Inputs)
+	set.Objects = make([]Object, len(all))
+	slices.SortFunc(all, func(a, b decode.Located) int {
+		if a.Rank != b.Rank {
+			return cmp.Compare(a.Rank, b.Rank)
+		}
+		if a.ID.Kind != b.ID.Kind { // all custom kinds have the same rank
+			return strings.Compare(a.ID.Kind, b.ID.Kind)
+		}
+		if a.ID.Namespace != b.ID.Namespace {
+			return strings.Compare(a.ID.Namespace, b.ID.Namespace)
+		}
+		return strings.Compare(a.ID.Name, b.ID.Name)
+	})
+	for i, d := range all {
+		set.Objects[i] = d.AsObject()
+		if c, ok := d.Object.(*object.Cluster); ok {
+			set.Cluster = c
+		}
+	}
+	return set
+}
+
+// ServeChild runs the requested job and exits if this process is a Loader's child process. Otherwise it returns
+// immediately. A binary that loads manifests must call it first in main, and so must tests that load CEL expressions
+// or kustomizations with deprecated fields.
+func ServeChild() {
+	child.Serve(map[string]child.Job{
+		library.Job:  library.Serve,
+		celrules.Job: celrules.Serve,
+		policy.Job:   policy.Serve,
+	})
+}

@@ -1,0 +1,67 @@
+package load
+
+import (
+	"bytes"
+	"context"
+	"runtime"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source/plain"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// decodeContent decodes a file. In a large file, it decodes only the documents that are not cached. The result must not
+// be used if ctx is done.
+func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *decode.Manifest {
+	documents, isLarge := plain.SplitLarge(name, data)
+	if !isLarge {
+		return decodeFile(ctx, name, data)
+	}
+	parts, err := l.decodeParts(ctx, name, documents)
+	if err != nil {
+		return nil
+	}
+	m := &decode.Manifest{Parts: parts, Size: len(data)}
+	if slices.ContainsFunc(parts, needsWholeFile) {
+		m = decodeFile(ctx, name, data)
+	}
+	for _, p := range parts {
+		m.AliasBytes += p.AliasBytes
+	}
+	return m
+}
+
+// needsWholeFile reports whether a part has a problem, whose message may depend on other documents, or is encrypted.
+func needsWholeFile(p decode.Part) bool {
+	return len(p.Problems) > 0 || !p.Unparsed.IsEmpty() || len(p.Encrypted) > 0
+}
+
+// decodeParts decodes a large file document by document. It fails only if ctx is done.
+func (l *Loader) decodeParts(ctx context.Context, name string, documents []yamltree.Section) ([]decode.Part, error) {
+	parts := make([]decode.Part, len(documents))
+	inParallel(len(documents), runtime.GOMAXPROCS(0), func(i int) {
+		if ctx.Err() == nil {
+			d := documents[i]
+			parts[i] = decode.Part{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
+		}
+	})
+	return parts, context.Cause(ctx)
+}
+
+// decodePart returns the manifest of a part of a large file. It decodes the part only on a cache miss.
+func (l *Loader) decodePart(ctx context.Context, name string, text []byte) *decode.Manifest {
+	// The prefix distinguishes a part from a file with the same text: a large file's manifest consists of parts.
+	id := plain.CacheKey(name, "part "+filetree.ContentID(text))
+	m := l.cache.get(id)
+	if m != nil {
+		_ = chargeAliases(ctx, m.AliasBytes) // the caller checks ctx
+		return m
+	}
+	m = decodeFile(ctx, name, bytes.Clone(text)) // cloned so that the cache does not keep the whole file in memory
+	if ctx.Err() == nil {
+		l.cache.put(id, m)
+	}
+	return m
+}

@@ -1,0 +1,248 @@
+package load
+
+import (
+	"context"
+	"maps"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/argo"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
+	"github.com/mainstay-cluster/mainstay/manifest/source/flux"
+	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize"
+)
+
+// pass renders and decodes one tree. Load takes one pass, with placeholders. LoadDecrypted may add a second one.
+type pass struct {
+	*Loader
+	prefix    string
+	scope     source.Scope // each expansion gets a copy, with its own Index and Repository
+	expanders []source.Expander
+	deferrer  *deferrer
+	// credentials returns the data of a Secret for signing in to a remote host.
+	credentials func(context.Context, indexed) map[string][]byte
+	slots       chan struct{} // holds a value for each unit that is being rendered
+	rendered    sync.Map      // this pass's manifests by cache key, including those with problems
+
+	listing     *source.Listing
+	files       []*decode.Manifest // for each of listing.Files
+	rootUnits   []source.Unit      // the kustomizations below --path
+	roots       []renderedUnit
+	rootLookups *lookups           // what rootUnits depend on
+	definitions definitions        // those of the current round
+	charts      []*decode.Manifest // see implicitCharts
+	expansions  map[source.ID]*expansion
+	projects    projects
+	problems    []object.Problem
+
+	// Only in the second pass:
+	decryption *decryption
+	reusable   map[source.ID]*expansion // the expansions of the first pass that involve no secret
+}
+
+func (l *Loader) newPass(prefix string, scope source.Scope) *pass {
+	return &pass{
+		Loader: l,
+		prefix: prefix,
+		scope:  scope,
+		expanders: []source.Expander{
+			flux.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
+			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm, Templates: &l.templates},
+		},
+		credentials: plainCredentials,
+		slots:       make(chan struct{}, runtime.GOMAXPROCS(0)),
+	}
+}
+
+// plainCredentials returns the data of a Secret, unless it is encrypted.
+func plainCredentials(_ context.Context, d indexed) map[string][]byte {
+	if secret, ok := d.Object.(*corev1.Secret); ok && !d.HasPlaceholders() {
+		return secret.Data
+	}
+	return nil
+}
+
+// read renders and decodes a tree with placeholders. It may decrypt credentials if d is not nil.
+func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, error) {
+	deferrer := newDeferrer(tree)
+	own, tree := deferrer.Tree, filetree.Locked(deferrer.Tree)
+	repository := source.NewRepository(tree, &l.dirs)
+	p := l.newPass(tree.Prefix(), source.Scope{Repository: repository, Dirs: &l.dirs, Program: l.Program})
+	p.deferrer = deferrer
+	if d != nil {
+		p.credentials = d.credentials
+	}
+	var err error
+	if p.listing, err = source.Walk(ctx, tree, &l.dirs); err != nil {
+		return nil, err
+	}
+	if err := p.listing.TakeCharts(ctx, repository); err != nil {
+		return nil, err
+	}
+	if p.scope.Cluster, err = l.readSettings(ctx, tree, p.listing); err != nil {
+		return nil, err
+	}
+	p.scope.OwnURLs = slices.Concat(p.scope.Cluster.RepositoryURLs, l.OwnURLs)
+	if l.Server != nil && l.Server.Repository != "" {
+		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
+	}
+	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
+	p.resetRootLookups()
+	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
+		return nil, err
+	}
+	projectFiles, err := compose.Find(ctx, repository, p.listing)
+	if err != nil {
+		return nil, err
+	}
+	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
+		return nil, err
+	}
+	inputBytes := countInputs(tree, p.listing, p.roots)
+	if p.files, err = l.decodeFiles(ctx, tree, p.listing.Files, inputBytes); err != nil {
+		return nil, err
+	}
+	if p.charts, err = p.implicitCharts(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.expandAll(ctx); err != nil {
+		return nil, err
+	}
+	return p, p.readProjects(ctx, projectFiles)
+}
+
+// resetRootLookups lets the kustomizations below --path see the current definitions, and no other objects.
+func (p *pass) resetRootLookups() {
+	p.rootLookups = newLookups(&index{definitions: p.definitions}, p.credentials)
+	p.scope.Index, p.scope.APIVersions = p.rootLookups, p.rootLookups.apiVersions
+}
+
+// renderRootsAgain renders the kustomizations below --path with the current scope and definitions.
+func (p *pass) renderRootsAgain(ctx context.Context) (err error) {
+	p.resetRootLookups()
+	listing := *p.listing
+	listing.Files, listing.Skipped = nil, nil
+	if p.rootUnits, err = p.kustomize.Units(ctx, &p.scope, &listing); err == nil {
+		p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits)
+	}
+	return err
+}
+
+// readSettings returns the settings in mainstay.yaml. Its problems are reported later, with those of other files.
+func (l *Loader) readSettings(ctx context.Context, tree Tree, listing *source.Listing) (object.ClusterSpec, error) {
+	i := slices.IndexFunc(listing.Files, func(e Entry) bool { return e.Path == source.ClusterFile })
+	if i < 0 {
+		return object.ClusterSpec{}, nil
+	}
+	manifests, err := new(Loader).decodeFiles(ctx, tree, listing.Files[i:i+1], 0)
+	if err != nil {
+		return object.ClusterSpec{}, err
+	}
+	for _, d := range manifests[0].Locate(nil, decode.Located{}) {
+		if cluster, ok := d.Object.(*object.Cluster); ok {
+			return cluster.Spec, nil
+		}
+	}
+	return object.ClusterSpec{}, nil
+}
+
+// tree returns the result of the pass.
+func (p *pass) tree() check.Tree {
+	listing := *p.listing
+	listing.Problems = slices.Concat(listing.Problems, p.problems)
+	listing.Incomplete = listing.Incomplete || len(p.problems) > 0
+	t := check.Tree{Prefix: p.prefix, Listing: &listing, Waive: p.deferrer.waive}
+	claimed := p.claimed()
+	listing.Files = nil
+	for i, file := range p.listing.Files {
+		if !claimed[path.Join(p.prefix, file.Path)] {
+			listing.Files, t.Files = append(listing.Files, file), append(t.Files, p.files[i])
+		}
+	}
+	for i, unit := range p.roots {
+		if !claimed[unit.root] {
+			charts := kustomize.Charts(p.rootUnits[i])
+			t.Rendered = append(t.Rendered, check.Rendered{Manifest: unit.Manifest, Charts: charts})
+		}
+	}
+	for _, e := range p.sortedExpansions() {
+		e.addTo(&t)
+	}
+	p.projects.addTo(&t)
+	slices.SortFunc(t.Applications, func(a, b *source.Application) int { return a.ID.Compare(b.ID) })
+	p.listInputs(&listing)
+	return t
+}
+
+// addTo adds the applications of an expansion to a tree.
+func (e *expansion) addTo(t *check.Tree) {
+	add := func(app *source.Application, m *decode.Manifest) {
+		t.Rendered = append(t.Rendered, check.Rendered{Manifest: m, Application: app})
+	}
+	if len(e.problems) > 0 { // it counts as an application that cannot run
+		app := &source.Application{ID: e.object.ID, Object: e.object}
+		t.Applications = append(t.Applications, app)
+		add(app, failedManifest(e.problems))
+	}
+	for _, app := range e.applications {
+		t.Applications = append(t.Applications, app.Application)
+		switch {
+		case app.Skipped != nil:
+			note := source.Finding{Note: *app.Skipped, Cause: app.Skipped.Message}
+			add(app.Application, &decode.Manifest{Findings: []source.Finding{note}})
+		case len(app.problems) > 0:
+			add(app.Application, failedManifest(app.problems))
+		}
+		if app.Skipped == nil && len(app.Notes) > 0 {
+			add(app.Application, &decode.Manifest{Findings: app.Notes})
+		}
+		if app.Digest != "" {
+			const text = "has values that are encrypted as a whole, so `lint` and `plan` render the chart without " +
+				"them: for exact plans, give each encrypted value its own key and a targetPath"
+			note := source.Finding{Note: app.Object.Problem(object.CodeSkipped, "", text), Cause: text}
+			add(app.Application, &decode.Manifest{Findings: []source.Finding{note}})
+		}
+		for _, unit := range app.units {
+			add(app.Application, unit.Manifest)
+		}
+	}
+}
+
+// failedManifest returns the manifest of a unit whose objects are unknown.
+func failedManifest(problems []object.Problem) *decode.Manifest {
+	return &decode.Manifest{Problems: problems, Unparsed: decode.Unparsed{All: true}}
+}
+
+// listInputs sets the Inputs and UnusedCharts of a listing.
+func (p *pass) listInputs(listing *source.Listing) {
+	inputs := map[string]Entry{}
+	add := func(files []Entry) {
+		for _, file := range files {
+			inputs[file.Path] = file
+		}
+	}
+	add(listing.Inputs)
+	add(p.projects.used)
+	add(p.scope.Repository.Used())
+	for _, e := range p.expansions {
+		add(e.used)
+	}
+	listing.Inputs = slices.SortedFunc(maps.Values(inputs), func(a, b Entry) int {
+		return strings.Compare(a.Path, b.Path)
+	})
+	listing.UnusedCharts = slices.DeleteFunc(slices.Clone(listing.Charts), func(chart Entry) bool {
+		_, isUsed := inputs[path.Join(p.scope.Repository.Subdir(), chart.Path)]
+		return isUsed
+	})
+}

@@ -1,0 +1,85 @@
+package load
+
+import (
+	"path"
+
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/go-git/go-git/v5/plumbing/filemode"
+	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// Aliases for the subpackage types that callers of Load need.
+type (
+	Tree   = filetree.Tree
+	Entry  = filetree.Entry
+	Mode   = filetree.Mode
+	Modes  = filetree.Modes
+	Object = decode.Object
+)
+
+// The modes of an Entry.
+const (
+	ModeOther     = filetree.ModeOther
+	ModeFile      = filetree.ModeFile
+	ModeDir       = filetree.ModeDir
+	ModeSymlink   = filetree.ModeSymlink
+	ModeSubmodule = filetree.ModeSubmodule
+	ModeIgnored   = filetree.ModeIgnored
+)
+
+// MaxFileBytes is the maximum size of a file.
+const MaxFileBytes = limits.FileBytes
+
+var (
+	// ErrNoPath means that a commit lacks the directory that --path names.
+	ErrNoPath = filetree.ErrNoPath
+	// ErrSlow means that rendering was not started or not finished because of the context's deadline.
+	ErrSlow = source.ErrSlow
+)
+
+// Git returns the part of a commit below dir; see filetree.Git.
+func Git(store storer.EncodedObjectStorer, commit plumbing.Hash, dir string) (Tree, error) {
+	return filetree.Git(store, commit, dir)
+}
+
+// GitObjects returns a Tree without a root; see filetree.GitObjects.
+func GitObjects(store storer.EncodedObjectStorer) Tree { return filetree.GitObjects(store) }
+
+// ModeOf returns the Mode of an entry in a Git tree or index.
+func ModeOf(m filemode.FileMode) Mode { return filetree.ModeOf(m) }
+
+// Dir returns a directory on disk; see filetree.Dir.
+func Dir(root, prefix string) (Tree, error) { return filetree.Dir(root, prefix) }
+
+// Files returns uploaded files; see filetree.Files.
+func Files(files map[string][]byte, prefix string) Tree { return filetree.Files(files, prefix) }
+
+// FilesBelow returns a part of an uploaded repository; see filetree.FilesBelow.
+func FilesBelow(files map[string][]byte, subdir, prefix string) Tree {
+	return filetree.FilesBelow(files, subdir, prefix)
+}
+
+// ModesOf returns the modes of files for an upload.
+func ModesOf(entries []Entry) Modes { return filetree.ModesOf(entries) }
+
+// WithModes returns a part of an uploaded repository; see filetree.WithModes.
+func WithModes(files map[string][]byte, modes Modes, subdir, prefix string) Tree {
+	return filetree.WithModes(files, modes, subdir, prefix)
+}
+
+// withRemoteFailure turns an error into a problem if the files of a remote input have caused it.
+func withRemoteFailure(tree Tree, problems []object.Problem, err error) ([]object.Problem, error) {
+	failure, ok := remote.AsFailure(err)
+	if !ok {
+		return problems, err
+	}
+	name := path.Join(tree.Prefix(), remote.LockFile)
+	return []object.Problem{{Path: name, Code: failure.Code, Subject: failure.Subject, Message: failure.Message}}, nil
+}

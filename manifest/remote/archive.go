@@ -1,0 +1,174 @@
+package remote
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+)
+
+// The limits of an unpacked archive, which a load keeps in memory.
+const (
+	MaxUnpackedBytes = 256 << 20
+	MaxMembers       = 100_000
+	maxPathBytes     = 1024
+)
+
+// The PAX records of members without content.
+const (
+	paxOmitted   = "MAINSTAY.omitted"
+	paxSize      = "MAINSTAY.size"
+	paxSubmodule = "MAINSTAY.submodule"
+)
+
+// Member is a file, a link, a submodule or a directory in an archive.
+type Member struct {
+	Mode filetree.Mode
+	Data []byte // the content of a file, or the target of a link
+	// TooLarge is the size of a file that exceeds limits.FileBytes. It has no Data, since no load reads it.
+	TooLarge int64
+	omitted  bool // the lock has only its name
+}
+
+// Pack returns a tar.gz archive of files. The same files yield the same bytes.
+func Pack(files map[string][]byte) []byte {
+	members := make(map[string]Member, len(files))
+	for name, data := range files {
+		members[name] = Member{Mode: filetree.ModeFile, Data: data}
+	}
+	data, _ := PackMembers(members) // only links and names with NUL can fail
+	return data
+}
+
+// PackMembers is like Pack for members of any mode, by path.
+func PackMembers(members map[string]Member) ([]byte, error) {
+	var packed bytes.Buffer
+	compressor := gzip.NewWriter(&packed)
+	w := tar.NewWriter(compressor)
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		header := members[name].header(name)
+		if err := w.WriteHeader(header); err != nil {
+			return nil, Failf(object.CodeInvalidFile, "%s cannot be archived", object.Printable(name))
+		}
+		_, _ = w.Write(members[name].Data[:header.Size]) // a buffer does not fail
+	}
+	err := errors.Join(w.Close(), compressor.Close())
+	return packed.Bytes(), err
+}
+
+func (m Member) header(name string) *tar.Header {
+	h := &tar.Header{Name: name, Mode: 0o644, Typeflag: tar.TypeReg, PAXRecords: map[string]string{}}
+	switch m.Mode {
+	case filetree.ModeDir:
+		h.Typeflag, h.Mode = tar.TypeDir, 0o755
+	case filetree.ModeSymlink:
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(m.Data)
+	case filetree.ModeSubmodule:
+		h.PAXRecords[paxSubmodule] = "1"
+	default:
+		h.Size = int64(len(m.Data))
+	}
+	if m.omitted {
+		h.PAXRecords[paxOmitted] = "1"
+	}
+	if m.TooLarge > 0 {
+		h.PAXRecords[paxSize] = strconv.FormatInt(m.TooLarge, 10)
+	}
+	return h
+}
+
+var (
+	errNotArchive   = Failf(object.CodeInvalidFile, "is not a valid tar.gz archive")
+	errUnsafeMember = Failf(object.CodeInvalidFile, "has a file whose path leaves the archive, or is too long")
+	// ErrTooLarge is the Failure for a tree of files that exceeds the limits.
+	ErrTooLarge = Failf(object.CodeLimitExceeded, "has more than %d files, or more than %d MiB unpacked",
+		MaxMembers, MaxUnpackedBytes>>20)
+)
+
+// unpack returns the members of an archive by path, with all their parent directories. The root is "".
+func unpack(ctx context.Context, data []byte) (map[string]Member, error) {
+	decompressor, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, errNotArchive
+	}
+	limited := &io.LimitedReader{R: decompressor, N: MaxUnpackedBytes}
+	r := tar.NewReader(limited)
+	members := map[string]Member{"": {Mode: filetree.ModeDir}}
+	for count := 0; ctx.Err() == nil; count++ {
+		h, err := r.Next()
+		var m Member
+		if err == nil {
+			m, err = readMember(r, h)
+		}
+		switch {
+		case limited.N == 0 || max(count, len(members)) > MaxMembers:
+			return nil, ErrTooLarge
+		case errors.Is(err, io.EOF):
+			return members, nil
+		case err != nil:
+			return nil, errNotArchive
+		}
+		if err := addMember(members, h.Name, m); err != nil {
+			return nil, err
+		}
+	}
+	return nil, context.Cause(ctx)
+}
+
+func readMember(r io.Reader, h *tar.Header) (m Member, err error) {
+	m.omitted = h.PAXRecords[paxOmitted] != ""
+	m.TooLarge, _ = strconv.ParseInt(h.PAXRecords[paxSize], 10, 64)
+	for key := range h.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") { // its holes would not count toward the limit
+			return m, errNotArchive
+		}
+	}
+	switch {
+	case h.Typeflag == tar.TypeDir:
+		m.Mode = filetree.ModeDir
+	case h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink:
+		m.Mode, m.Data = filetree.ModeSymlink, []byte(h.Linkname)
+	case h.Typeflag != tar.TypeReg:
+	case h.PAXRecords[paxSubmodule] != "":
+		m.Mode = filetree.ModeSubmodule
+	case h.Size > limits.FileBytes:
+		m.Mode, m.TooLarge = filetree.ModeFile, h.Size
+	case h.Size > 0:
+		m.Mode, m.Data = filetree.ModeFile, make([]byte, h.Size)
+		if _, err := io.ReadFull(r, m.Data); err != nil {
+			return m, errNotArchive
+		}
+	default:
+		m.Mode = filetree.ModeFile
+	}
+	return m, nil
+}
+
+func addMember(members map[string]Member, name string, m Member) error {
+	name = path.Clean("./" + name)
+	switch {
+	case name == "." || m.Mode == filetree.ModeOther:
+		return nil
+	case name == ".." || strings.HasPrefix(name, "../") || len(name) > maxPathBytes:
+		return errUnsafeMember
+	}
+	members[name] = m
+	for dir := parent(name); members[dir].Mode != filetree.ModeDir; dir = parent(dir) {
+		members[dir] = Member{Mode: filetree.ModeDir}
+	}
+	return nil
+}
+
+// parent returns the directory of a path, "" for the root.
+func parent(name string) string { return name[:max(0, strings.LastIndexByte(name, '/'))] }

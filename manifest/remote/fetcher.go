@@ -1,0 +1,104 @@
+package remote
+
+import (
+	"context"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+)
+
+// MaxBytes limits the size of one input. Charts rarely have more than 1 MiB.
+const MaxBytes = 64 << 20
+
+// Fetcher gets the inputs that are not locked. It must be safe for concurrent use.
+type Fetcher interface {
+	// Fetch returns the version that request.Pin names, or else the newest one that matches. An error that is not a
+	// Failure fails the load.
+	Fetch(ctx context.Context, request Request) (Download, error)
+}
+
+// Download is one version of an input. The bytes of a Git repository are an archive from Pack.
+type Download struct {
+	Resolved, Source, Digest string // see object.RemoteInput
+	Read                     func(ctx context.Context) ([]byte, error)
+}
+
+// NewDownload returns a Download of bytes in memory.
+func NewDownload(resolved, source string, data []byte) Download {
+	return Download{Resolved: resolved, Source: source, Digest: DigestOf(data), Read: constant(data)}
+}
+
+// Pinned returns the Download of a pin whose bytes are already stored.
+func Pinned(pin *object.RemoteInput, read func(context.Context) ([]byte, error)) Download {
+	return Download{Resolved: pin.Resolved, Source: pin.Source, Digest: pin.Digest, Read: read}
+}
+
+// DigestOf returns the digest of some bytes, as sha256:HEX.
+func DigestOf(data []byte) string { return "sha256:" + filetree.ContentID(data) }
+
+// Memory is a Fetcher for tests. Pack returns the bytes of a Git repository or an Artifact.
+type Memory map[Ref]Download
+
+// Fetch implements Fetcher.
+func (m Memory) Fetch(_ context.Context, request Request) (Download, error) {
+	if download, ok := m[request.Ref]; ok {
+		return download, nil
+	}
+	return Download{}, Failf(object.CodeUndeclaredReference, "%s does not exist", request.Ref)
+}
+
+// fetchingTree is a tree with its own Fetcher.
+type fetchingTree struct {
+	filetree.Tree
+	fetcher Fetcher
+	relock  *Relock
+}
+
+// WithFetcher returns the same tree, whose loads get unlocked inputs from fetcher. Callers that share a Loader differ
+// in what they may fetch.
+func WithFetcher(tree filetree.Tree, fetcher Fetcher) filetree.Tree {
+	return fetchingTree{Tree: tree, fetcher: fetcher}
+}
+
+// Pins are inputs whose versions have been chosen.
+type Pins []object.RemoteInput
+
+// Find returns the pin of a request, or nil. An exact version of a chart also matches the range that resolved to it.
+func (p Pins) Find(request Request) *object.RemoteInput {
+	key := request.Key()
+	for i := range p {
+		if p[i].Key == key {
+			return &p[i]
+		}
+	}
+	return p.chart(request, request.Version)
+}
+
+// chart returns the pin of a version of the requested chart, or nil.
+func (p Pins) chart(request Request, version string) *object.RemoteInput {
+	if request.Type != Chart {
+		return nil
+	}
+	url := PublicURL(request.URL)
+	for i := range p {
+		if p[i].Type == string(Chart) && p[i].URL == url && p[i].Name == request.Name && p[i].Resolved == version {
+			return &p[i]
+		}
+	}
+	return nil
+}
+
+// Check returns a Failure if a Download differs from request.Pin, or is a known version of a chart with other bytes.
+func (p Pins) Check(request Request, download Download) error {
+	for _, pin := range []*object.RemoteInput{request.Pin, p.chart(request, download.Resolved)} {
+		switch {
+		case pin == nil, pin.Digest == download.Digest:
+		case request.Type == Git && pin.Source == download.Source: // a commit can be archived in many ways
+		default:
+			const text = "%s is pinned to %s, but its host now serves %s: if you trust the new content, " +
+				"run `mainstay lock --update %s`"
+			return Failf(object.CodeDigestMismatch, text, request.Ref, pin.Digest, download.Digest, request.ShortName())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+// Package remote resolves the inputs that are not in the repository: charts, OCI artifacts, other Git repositories and
+// single files. It reads them from the lock, or asks a Fetcher. It never uses the network itself. Start at Resolver.
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+)
+
+// Type says what a remote input is.
+type Type string
+
+// The types of remote inputs.
+const (
+	Chart    Type = "chart"    // a chart in an HTTP repository or, if the URL begins with oci://, in a registry
+	Artifact Type = "artifact" // an OCI artifact: a chart or a tree of files. The URL names it in full
+	Git      Type = "git"      // a Git repository
+	File     Type = "file"     // one file at an HTTP address
+)
+
+// Ref names a remote input as the repository declares it.
+type Ref struct {
+	Type Type
+	URL  string
+	Name string // the name of a Chart
+	// Version is a version or a range of them. For Git and Artifact, it selects among the tags.
+	Version string
+	// Revision is a branch, a tag, a ref, a commit or a digest. If Version is "" too, the default is HEAD or latest.
+	Revision string
+}
+
+// Request is a Ref with what is needed to fetch it.
+type Request struct {
+	Ref
+	// Secrets hold credentials and certificates, under the keys that Flux or Argo CD use.
+	Secrets         []*Secret
+	PlainHTTP       bool   // a registry is reached without TLS
+	PassCredentials bool   // credentials are also sent to the other hosts that an index names
+	MediaType       string // selects the layer of an Artifact
+	// Pin is the version to fetch, if one has been chosen already. Sources leave it nil.
+	Pin *object.RemoteInput
+}
+
+// Key identifies what a Request declares. A version is chosen once for each key.
+func (r Request) Key() string {
+	parts := []string{string(r.Type), strings.TrimSuffix(r.URL, "/"), r.Name, r.Version, r.Revision, r.MediaType}
+	return filetree.ContentID(fmt.Appendf(nil, "%q", parts))[:keyLength]
+}
+
+// keyLength is 128 bits, in hexadecimal digits.
+const keyLength = 32
+
+// Input returns the record of a Request, without the fields that come from its Download.
+func (r Request) Input() object.RemoteInput {
+	in := object.RemoteInput{
+		Key:             r.Key(),
+		Type:            string(r.Type),
+		URL:             PublicURL(r.URL),
+		Name:            r.Name,
+		PlainHTTP:       r.PlainHTTP,
+		PassCredentials: r.PassCredentials,
+	}
+	for _, secret := range r.Secrets {
+		if secret != nil {
+			in.Secrets = append(in.Secrets, secret.Namespace+"/"+secret.Name)
+		}
+	}
+	return in
+}
+
+// String returns the Ref as messages show it.
+func (r Ref) String() string {
+	in := object.RemoteInput{URL: PublicURL(r.URL), Name: r.Name, Resolved: cmp.Or(r.Revision, r.Version)}
+	return object.Printable(in.String())
+}
+
+// Secret is a Secret with credentials.
+type Secret struct {
+	Namespace, Name string
+	// Data returns nil if the Secret is not declared, or is encrypted and may not be decrypted.
+	Data func(ctx context.Context) map[string][]byte
+}
+
+// Content is a resolved input.
+type Content struct {
+	Version string // the version, tag or commit that the Ref resolved to
+	Digest  string // identifies the bytes, for cache keys
+	Name    string // how problems show it, such as postgresql-16.0.1.tgz
+
+	read func(ctx context.Context) ([]byte, error)
+	tree filetree.Tree
+}
+
+// Bytes returns a chart's archive, or a file. It may have to read them, so call it only if a cache misses.
+func (c *Content) Bytes(ctx context.Context) ([]byte, error) { return c.read(ctx) }
+
+// Tree returns the files of a Git repository or an Artifact. Its Prefix names the input. It is safe for concurrent use.
+// Its errors may be a Failure.
+func (c *Content) Tree() filetree.Tree { return c.tree }
+
+// InMemory returns a Content with the given bytes or files.
+func InMemory(name, version string, data []byte, files map[string][]byte) *Content {
+	digest := filetree.ContentID(fmt.Appendf(nil, "%q %q %q %q", name, version, data, files))
+	tree := filetree.Files(files, name)
+	return &Content{Version: version, Digest: digest, Name: name, read: constant(data), tree: tree}
+}
+
+func constant(data []byte) func(context.Context) ([]byte, error) {
+	return func(context.Context) ([]byte, error) { return data, nil }
+}
+
+// Failure is an error that a retry cannot fix, so it rejects the tree.
+type Failure struct {
+	Code             object.ProblemCode
+	Subject, Message string
+}
+
+func (f *Failure) Error() string { return f.Message }
+
+// Failf returns a Failure without a Subject.
+func Failf(code object.ProblemCode, format string, args ...any) error {
+	return &Failure{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// Unavailable returns the Failure for a host that cannot be used.
+func Unavailable(host, reason string) error {
+	return &Failure{Code: object.CodeUnavailable, Subject: host, Message: "cannot fetch from " + host + ": " + reason}
+}
+
+// OnePerHost returns problems with only the first of those that say that a host is unavailable.
+func OnePerHost(problems []object.Problem) []object.Problem {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool {
+		if p.Code != object.CodeUnavailable {
+			return false
+		}
+		isRepeated := seen[p.Subject]
+		seen[p.Subject] = true
+		return isRepeated
+	})
+}
+
+// AsFailure returns the Failure in err's chain.
+func AsFailure(err error) (*Failure, bool) { return errors.AsType[*Failure](err) }

@@ -1,0 +1,196 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+)
+
+// listing holds the entries of an archive's directories, by path. It lacks the directories that the lock omits.
+type listing map[string][]filetree.Entry
+
+// archiveTree is the Tree of an archive. It unpacks the archive only if the cache cannot answer.
+type archiveTree struct {
+	name     string
+	download Download
+	cache    *Cache
+
+	mu      sync.Mutex
+	members map[string]Member // nil until the archive is unpacked; guarded by mu
+	dirs    listing           // guarded by mu
+	// used holds the paths that were listed or read. It is nil unless the lock is being written. Entries then have no
+	// ID, so that no cache hides their use. Guarded by mu.
+	used map[string]bool
+	// complete fetches the archive with the members that the lock omits. It may be nil. Guarded by mu.
+	complete func(ctx context.Context) (Download, error)
+}
+
+func (t *archiveTree) Prefix() string { return t.name }
+
+func (t *archiveTree) Whole() (filetree.Tree, string) { return t, "" }
+
+func (t *archiveTree) List(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.dirs == nil && t.used == nil {
+		t.dirs = t.cache.listing(t.download.Digest)
+	}
+	if entries, ok := t.dirs[dir.Path]; ok && t.used == nil {
+		return entries, nil
+	}
+	_, err := t.member(ctx, dir.Path)
+	return t.dirs[dir.Path], err
+}
+
+func (t *archiveTree) Read(ctx context.Context, file filetree.Entry, limit int64) ([]byte, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, err := t.member(ctx, file.Path)
+	if size := max(m.TooLarge, int64(len(m.Data))); size > limit {
+		return nil, &filetree.TooLargeError{Size: size, Limit: limit}
+	}
+	return m.Data, err
+}
+
+// member returns a member with its content, and records its use.
+func (t *archiveTree) member(ctx context.Context, name string) (Member, error) {
+	if t.members == nil {
+		if err := t.open(ctx, t.download); err != nil {
+			return Member{}, err
+		}
+	}
+	if t.members[name].omitted && t.complete != nil {
+		whole, err := t.complete(ctx)
+		if err == nil {
+			err = t.open(ctx, whole)
+		}
+		if err != nil {
+			return Member{}, err
+		}
+		t.complete = nil
+	}
+	m, ok := t.members[name]
+	switch {
+	case !ok:
+		return Member{}, fs.ErrNotExist
+	case m.omitted:
+		const text = "%s/%s is not in the lock, which has only the files that were used: run `mainstay lock`"
+		return Member{}, Failf(object.CodeUndeclaredReference, text, t.name, object.Printable(name))
+	case t.used != nil:
+		t.used[name] = true
+	}
+	return m, nil
+}
+
+// open unpacks an archive.
+func (t *archiveTree) open(ctx context.Context, download Download) error {
+	data, err := download.Read(ctx)
+	if err != nil {
+		return err
+	}
+	members, err := unpack(ctx, data)
+	if failure, ok := AsFailure(err); ok {
+		return Failf(failure.Code, "%s %s", t.name, failure.Message)
+	}
+	if err != nil {
+		return fmt.Errorf("unpack %s: %w", t.name, err)
+	}
+	t.members = members
+	if t.used != nil {
+		t.dirs = list(members, func([]byte) string { return "" })
+	} else if t.dirs == nil {
+		t.dirs = list(members, filetree.ContentID)
+		t.cache.putListing(download.Digest, t.dirs, len(members))
+	}
+	return nil
+}
+
+func list(members map[string]Member, contentID func([]byte) string) listing {
+	dirs := listing{}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		m, entry := members[name], filetree.Entry{Path: name, Mode: members[name].Mode}
+		switch {
+		case m.omitted || m.TooLarge > 0:
+		case m.Mode == filetree.ModeDir:
+			dirs[name] = []filetree.Entry{}
+		case m.Mode == filetree.ModeFile:
+			entry.ID = contentID(m.Data)
+		}
+		if name != "" {
+			dirs[parent(name)] = append(dirs[parent(name)], entry)
+		}
+	}
+	return dirs
+}
+
+// packUsed returns an archive that loads like this one: the files that were read, and the names in the directories
+// that were listed.
+func (t *archiveTree) packUsed(ctx context.Context) ([]byte, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, err := t.member(ctx, ""); err != nil {
+		return nil, err
+	}
+	kept := map[string]Member{}
+	for name, m := range t.members {
+		switch {
+		case name == "":
+		case t.used[name], t.used[parent(name)] && m.Mode != filetree.ModeFile && m.Mode != filetree.ModeDir:
+			kept[name] = m
+		case t.used[parent(name)]:
+			kept[name] = Member{Mode: m.Mode, omitted: true}
+		}
+	}
+	return PackMembers(kept)
+}
+
+// Cache keeps what later loads would otherwise read and unpack again. It holds no content. The zero value is ready to
+// use.
+type Cache struct {
+	mu       sync.Mutex
+	digests  map[string]string  // of the lock's files, by their IDs; guarded by mu
+	listings map[string]listing // by digest; guarded by mu
+	entries  int                // in both maps; guarded by mu
+}
+
+// reserve makes room for entries. It clears a full cache.
+func (c *Cache) reserve(entries int) {
+	if c.entries += entries; c.digests == nil || c.entries > MaxMembers {
+		c.digests, c.listings = map[string]string{}, map[string]listing{}
+		c.entries = entries
+	}
+}
+
+func (c *Cache) listing(digest string) listing {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.listings[digest]
+}
+
+func (c *Cache) putListing(digest string, dirs listing, entries int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reserve(entries)
+	c.listings[digest] = dirs
+}
+
+func (c *Cache) digest(id string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.digests[id]
+}
+
+func (c *Cache) putDigest(id, digest string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if id != "" {
+		c.reserve(1)
+		c.digests[id] = digest
+	}
+}

@@ -1,0 +1,187 @@
+// Package compose is the source for Compose projects. It finds them in a tree, lets package project read them and
+// package convert turn them into objects, and maps the fields of these back to the Compose files. Start at Find, then
+// Source.Projects.
+package compose
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// keptTrees is the number of recent trees whose projects are cached: the active commit, and a few plans.
+const keptTrees = 4
+
+// Source renders the projects of trees. What a project depends on is known only after it has been rendered. So Source
+// keeps each rendering with its lookups, and reuses it while these have the same answers. The zero value is ready to
+// use, and it is safe for concurrent use.
+type Source struct {
+	mu     sync.Mutex
+	recent []map[string]*rendering // by main file, the latest tree first; guarded by mu
+}
+
+// Project is a Compose project of one tree. It implements source.Unit.
+type Project struct {
+	*rendering
+	Application *source.Application
+	Used        []filetree.Entry // the files that it has read
+	conflict    []object.Problem
+}
+
+// Projects returns the projects that have these main files, except for those that another one includes.
+func (s *Source) Projects(ctx context.Context, scope *source.Scope, files []string) ([]*Project, error) {
+	if len(files) == 0 {
+		return nil, nil
+	}
+	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
+	settings := encrypted.Digest(string(cluster))
+	projects := make([]*Project, len(files))
+	var size atomic.Int64 // the loader charges it only when all projects have been rendered
+	var group errgroup.Group
+	group.SetLimit(runtime.GOMAXPROCS(0))
+	for i, file := range files {
+		group.Go(func() (err error) {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			ctx := limits.At(ctx, limits.Place{Path: scope.Repository.DisplayPath(file), Line: 1, Column: 1})
+			defer child.MeterCaller(ctx)()
+			projects[i], err = s.project(ctx, scope, file, settings)
+			if err != nil {
+				return err
+			}
+			return limits.Afford(ctx, size.Add(int64(projects[i].output.Size)))
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	s.remember(projects)
+	return withoutIncluded(projects), nil
+}
+
+// project returns a cached project if there is one, and otherwise renders it.
+func (s *Source) project(ctx context.Context, scope *source.Scope, file, settings string) (*Project, error) {
+	check := func(r *rendering) (key string, used []filetree.Entry, err error) {
+		files := scope.Repository.Fork()
+		digest, err := files.Digest(ctx, r.lookups)
+		return "compose " + digest + " " + settings + " " + files.DisplayPath(file), files.Used(), err
+	}
+	for _, r := range s.candidates(file) {
+		if key, used, err := check(r); err != nil || key == r.key {
+			return newProject(r, used), err
+		}
+	}
+	r, err := render(ctx, scope, file)
+	if err != nil {
+		return nil, err
+	}
+	key, used, err := check(r)
+	r.key = key
+	return newProject(r, used), err
+}
+
+func (s *Source) candidates(file string) (found []*rendering) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tree := range s.recent {
+		if r := tree[file]; r != nil && !slices.Contains(found, r) {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+func (s *Source) remember(projects []*Project) {
+	tree := make(map[string]*rendering, len(projects))
+	for _, p := range projects {
+		tree[p.file] = p.rendering
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	others := slices.DeleteFunc(s.recent, func(other map[string]*rendering) bool { return maps.Equal(other, tree) })
+	s.recent = append([]map[string]*rendering{tree}, others[:min(len(others), keptTrees-1)]...)
+}
+
+func newProject(r *rendering, used []filetree.Entry) *Project {
+	id := source.ID{Kind: object.ComposeKind, Namespace: r.namespace, Name: r.namespace}
+	declaration := source.Fragment{
+		Value:  &yamltree.Value{Type: yamltree.Object, Position: yamltree.Start()},
+		Locate: func(pos yamltree.Position) source.Place { return source.Place{Path: r.root, Position: pos} },
+		MadeOf: r.madeOf,
+	}
+	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
+	app.TargetNamespace, app.Origins = r.namespace, []source.Origin{{Path: r.dir}}
+	return &Project{rendering: r, Application: app, Used: used}
+}
+
+// withoutIncluded removes the projects that are part of another. Those that include each other stay, with the problem.
+func withoutIncluded(projects []*Project) []*Project {
+	includers := map[string][]*Project{}
+	for _, p := range projects {
+		for _, file := range p.included {
+			includers[file] = append(includers[file], p)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(projects), func(p *Project) bool {
+		isOuter := func(other *Project) bool { return other != p && !slices.Contains(p.included, other.file) }
+		return slices.ContainsFunc(includers[p.file], isOuter)
+	})
+}
+
+// CheckNames gives a problem to each project that has the namespace of an earlier one, unless one of them is skipped.
+func CheckNames(projects []*Project) {
+	first := map[string]*Project{}
+	for _, p := range projects {
+		if p.Application.Skipped != nil {
+			continue
+		}
+		if other := first[p.namespace]; other != nil {
+			const text = "this project and the one in %s both get the namespace %s: give one of them another `name:`"
+			p.conflict = []object.Problem{p.nameAt.Problem(object.CodeConflict, text, other.root, p.namespace)}
+		}
+		first[p.namespace] = cmp.Or(first[p.namespace], p)
+	}
+}
+
+// CacheKey implements source.Unit.
+func (p *Project) CacheKey() string {
+	if p.conflict != nil {
+		return ""
+	}
+	return p.key
+}
+
+// Read implements source.Unit. Source.Projects has read everything.
+func (p *Project) Read(context.Context) error { return nil }
+
+// Render implements source.Unit.
+func (p *Project) Render(
+	_ context.Context, problems *yamltree.Problems, emit func(source.Document),
+) (source.Output, error) {
+	out := p.output
+	if out.Problems = slices.Concat(out.Problems, p.conflict); len(out.Problems) > 0 {
+		return out, nil
+	}
+	for _, document := range p.documents {
+		for _, document.Value = range document.File.Parse(document.File.Text, problems) {
+			emit(document)
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,157 @@
+package convert
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// fileExtensions are those that no directory is likely to have.
+var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
+	".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
+
+// directory is a claim for the relative paths that Git does not have.
+type directory struct {
+	key   project.Key // the first use
+	paths []string    // relative to the project
+}
+
+// bindMount converts an entry of type bind.
+func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+	bind := ptr.Deref(v.Bind, types.ServiceVolumeBind{CreateHostPath: true})
+	mounted, ok := hostMount(v.Source), m.git.isMountable(key, v.Source)
+	if ok && !path.IsAbs(v.Source) {
+		mounted, ok = m.relativeMount(ctx, key, v)
+	}
+	mounted.options.Relabel = bind.SELinux
+	if mounted.volume.HostPath == nil {
+		if bind.Propagation != "" || bind.Recursive != "" {
+			m.note(object.CodeNoEffect, key, "propagation and recursive have no effect on a relative path")
+		}
+		return mounted, ok
+	}
+	hostPath := mounted.volume.HostPath.Path
+	mounted.isData = mounted.isData && !(v.ReadOnly && composeview.IsMonitoredPath(hostPath))
+	mounted.options.MustExist = !bool(bind.CreateHostPath)
+	mounted.options.Propagation, mounted.options.Recursive = bind.Propagation, bind.Recursive
+	if v.ReadOnly && bind.Recursive == "" {
+		mounted.options.Recursive = "enabled" // in a Pod, the mounts below a read-only one stay writable
+	}
+	if path.Base(hostPath) == "docker.sock" {
+		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers here have "+
+			"other names and labels than under Compose, and Mainstay undoes changes to them")
+	}
+	return mounted, ok
+}
+
+func hostMount(name string) mount {
+	name = path.Clean(name)
+	mounted := mount{isData: !composeview.IsSystemPath(name)}
+	mounted.volume.Name = volumeName("host--", name)
+	mounted.volume.HostPath = &corev1.HostPathVolumeSource{Path: name}
+	return mounted
+}
+
+// relativeMount converts a relative path: into files if Git has some there, and otherwise into a place for data.
+func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+	entry, err := m.git.find(ctx, v.Source)
+	missing, _ := errors.AsType[*source.PathError](err)
+	if missing != nil && missing.NotExist {
+		return m.missingMount(key, v, entry)
+	}
+	if m.git.failed(key, v.Source, err) {
+		return mount{}, false
+	}
+	entries, ok := m.git.listFiles(ctx, key, entry)
+	if !ok {
+		return mount{}, false
+	}
+	if entry.Mode == filetree.ModeDir && !slices.ContainsFunc(entries, isContent) {
+		for _, e := range entries { // a plan's upload needs them, to tell the directory from a missing path
+			_, err := m.project.Repository.ID(ctx, e)
+			ok = ok && !m.git.failed(key, e.Path, err)
+		}
+		return m.dataMount(key, v.Source), ok
+	}
+	name := "files." + uniqueName(m.git.displayPath(v.Source))
+	set := m.store.once(name, func() *fileSet {
+		return m.store.storeFiles(key, name, nil, m.git.readFiles(ctx, key, entry, entries)...)
+	})
+	if set == nil {
+		return mount{}, false
+	}
+	if !v.ReadOnly {
+		m.note(object.CodeSubstituted, key, "files of Git are mounted read-only: add :ro, or mount a volume where the "+
+			"service writes")
+	}
+	mounted := set.mount(volumeName("files--", m.git.displayPath(v.Source)))
+	mounted.relative = v.Source
+	return mounted, true
+}
+
+// isContent reports whether a file does more than keep its directory in Git.
+func isContent(e filetree.Entry) bool {
+	return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(e.Path))
+}
+
+// missingMount converts a relative path that Git does not have. entry is where the search has ended.
+func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, entry filetree.Entry) (mount, bool) {
+	name := object.Printable(m.git.displayPath(v.Source))
+	switch {
+	case m.project.Settings().Directory != "":
+	case v.Bind != nil && !bool(v.Bind.CreateHostPath):
+		m.refuse(object.CodeInvalidFile, key, "Git has no %s, and create_host_path is false: commit it", name)
+		return mount{}, false
+	case slices.Contains(fileExtensions, path.Ext(v.Source)):
+		m.refuse(object.CodeInvalidFile, key, "Git has no file %s: commit it. If the service writes the file, mount "+
+			"its directory, or set x-mainstay.directory. If it is a directory, commit a .gitkeep in it", name)
+		return mount{}, false
+	case entry.Mode == filetree.ModeIgnored:
+		m.note(object.CodeSuspiciousValue, key, "Git ignores %s, so the service starts with an empty directory: "+
+			"commit the files that it needs, or set x-mainstay.directory", name)
+	}
+	return m.dataMount(key, v.Source), true
+}
+
+// dataMount returns the mount of a relative path that holds data. All paths that begin with the same directory share
+// a claim. So nested paths see the same files, and no claim depends on what else is mounted.
+func (m *mounter) dataMount(key project.Key, name string) mount {
+	relative := m.git.displayPath(name)
+	if hostPath, ok := m.directoryPath(key, name); ok {
+		mounted := hostMount(hostPath)
+		mounted.volume.Name, mounted.relative = volumeName(object.ComposeDirectoryPrefix, relative), name
+		return mounted
+	}
+	top, rest := composeview.SplitDirectory(relative)
+	claim := composeview.DirectoryClaim(top)
+	if m.directories[claim] == nil {
+		m.directories[claim] = &directory{key: key}
+	}
+	m.directories[claim].paths = append(m.directories[claim].paths, relative)
+	return mount{
+		volume:   claimVolume(volumeName(object.ComposeDirectoryPrefix, top), claim),
+		subPath:  rest,
+		relative: name,
+	}
+}
+
+func (m *mounter) addDirectoryClaims() {
+	for _, name := range sortedKeys(m.directories) {
+		d := m.directories[name]
+		slices.Sort(d.paths)
+		claim, _ := m.addClaim(d.key, name, "")
+		claim.Annotations[object.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
+	}
+}

@@ -1,0 +1,66 @@
+package convert
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// output collects the objects of a project.
+type output struct {
+	projectLabel string
+	namespace    *corev1.Namespace
+	objects      []*Object // the Namespace first
+}
+
+func newOutput(projectName string) *output {
+	o := &output{projectLabel: labelValue(projectName), namespace: &corev1.Namespace{}}
+	o.namespace.APIVersion, o.namespace.Kind = "v1", "Namespace"
+	o.namespace.ObjectMeta = o.meta(Namespace(projectName))
+	o.add(o.namespace, nil)
+	return o
+}
+
+// add adds an object that comes from a key.
+func (o *output) add(value any, key project.Key) *Object {
+	added := &Object{Value: value, Origins: map[string]project.Key{"": key}}
+	o.objects = append(o.objects, added)
+	return added
+}
+
+// meta returns the metadata of a generated object.
+func (o *output) meta(name string) metav1.ObjectMeta {
+	labels := map[string]string{object.ComposeProjectLabel: o.projectLabel}
+	return metav1.ObjectMeta{Namespace: o.namespace.Name, Name: name, Labels: labels}
+}
+
+// ownedBy returns the metadata of an object that exists for one service. A skipped service owns nothing.
+func (o *output) ownedBy(s *service, name string) metav1.ObjectMeta {
+	meta := o.meta(name)
+	if s.pod != nil {
+		meta.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
+	}
+	return meta
+}
+
+// selector returns the labels that select the Pods of a service.
+func (o *output) selector(s *service) map[string]string {
+	return map[string]string{
+		object.ComposeProjectLabel: o.projectLabel,
+		object.ComposeServiceLabel: labelValue(s.pod.owner.Name),
+	}
+}
+
+func (o *output) annotateNamespace(annotation, value string, key project.Key) {
+	metav1.SetMetaDataAnnotation(&o.namespace.ObjectMeta, annotation, value)
+	o.objects[0].Origins["metadata.annotations["+annotation+"]"] = key
+}
+
+// needSingleNode keeps all services on one node. Problems point to the first key that needs it.
+func (o *output) needSingleNode(key project.Key) {
+	if o.namespace.Annotations[object.SingleNodeAnnotation] == "" {
+		o.annotateNamespace(object.SingleNodeAnnotation, "true", key)
+	}
+}

@@ -1,0 +1,176 @@
+package convert
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// traefikLabel is a label of a service. Its value may be secret, so no message repeats it.
+type traefikLabel struct {
+	key   project.Key
+	value string
+}
+
+// list returns the items of a value with commas.
+func (l traefikLabel) list() (items []string) {
+	for item := range strings.SplitSeq(l.value, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// traefikSection holds the labels of one router, service or middleware.
+type traefikSection struct {
+	name    string                  // in lower case
+	key     project.Key             // of its first label
+	owner   *service                // the service that has the labels
+	options map[string]traefikLabel // by the rest of the label's name, in lower case
+}
+
+// sorted returns the names of the options.
+func (t *traefikSection) sorted() []string { return sortedKeys(t.options) }
+
+func (t *traefikSection) equal(other *traefikSection) bool {
+	return maps.EqualFunc(t.options, other.options, func(a, b traefikLabel) bool { return a.value == b.value })
+}
+
+// labelReader collects the sections of a project, in the order of its services. A name may repeat.
+type labelReader struct {
+	*report
+	exposesByDefault bool
+
+	routers, services, middlewares []*traefikSection
+	withoutRouter                  []*service // the services with traefik.enable, but without a router
+}
+
+// allLabels returns the labels and deploy.labels of a service, sorted by name.
+func allLabels(s *service) (labels []traefikLabel) {
+	add := func(key project.Key, values map[string]string) {
+		for name, value := range values {
+			labels = append(labels, traefikLabel{key.Child(name), strings.TrimSpace(value)})
+		}
+	}
+	add(s.key.Child("labels"), s.Labels)
+	if s.Deploy != nil {
+		add(s.key.Child("deploy", "labels"), s.Deploy.Labels)
+	}
+	slices.SortFunc(labels, func(a, b traefikLabel) int {
+		if order := strings.Compare(a.name(), b.name()); order != 0 {
+			return order
+		}
+		return slices.Compare(a.key, b.key)
+	})
+	return labels
+}
+
+// name returns the label's name in lower case.
+func (l traefikLabel) name() string { return strings.ToLower(l.key[len(l.key)-1]) }
+
+// readLabels adds the labels of a service, unless they are disabled.
+func (r *labelReader) readLabels(s *service) {
+	labels := slices.DeleteFunc(allLabels(s), func(l traefikLabel) bool { return !isTraefikLabel(l.name()) })
+	var enable *traefikLabel
+	for i, l := range labels {
+		if i > 0 && l.name() == labels[i-1].name() && l.value != labels[i-1].value {
+			r.refuse(object.CodeConflict, l.key, "is also set by %s, with another value: remove one", labels[i-1].key)
+		}
+		if l.name() == "traefik.enable" {
+			enable = &l
+		}
+	}
+	if enable != nil && !enable.isTrue(r.report) {
+		return
+	}
+	routers, problems := len(r.routers), len(r.problems)
+	for _, l := range labels {
+		r.readLabel(s, l)
+	}
+	switch hasRouter := len(r.routers) > routers; {
+	case hasRouter && enable == nil && !r.exposesByDefault:
+		r.refuse(object.CodeMissingField, r.routers[routers].key, "whether Traefik publishes this depends on its "+
+			"own configuration: add the label traefik.enable=true, or traefik.enable=false")
+	case !hasRouter && enable != nil && s.pod != nil && len(r.problems) == problems:
+		r.withoutRouter = append(r.withoutRouter, s)
+	}
+}
+
+func (r *labelReader) readLabel(s *service, l traefikLabel) {
+	parts := append(strings.SplitN(l.name(), ".", 5)[1:], "", "", "")
+	protocol, kind, name, option := parts[0], parts[1], parts[2], parts[3]
+	sections := map[string]*[]*traefikSection{
+		"routers": &r.routers, "services": &r.services, "middlewares": &r.middlewares,
+	}[kind]
+	isReadable := kind != "middlewares" || option != usersOption
+	switch {
+	case l.name() == "traefik.enable":
+	case protocol == "docker" || protocol == "swarm":
+		r.note(object.CodeNoEffect, l.key, "has no effect: routers reach a service on any network")
+	case protocol == "tcp" || protocol == "udp":
+		r.refuse(object.CodeUnsupportedField, l.key, "routers serve only HTTP: remove the label, and publish the "+
+			"port under ports if everybody may reach it")
+	case protocol != "http" || sections == nil || name == "" || option == "":
+		r.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
+			"traefik.http.routers.NAME.rule, also for what guards the site")
+	case isReadable && encrypted.HasPlaceholder(l.value):
+		r.refuse(object.CodeInvalidValue, l.key, "has an encrypted value, but routes are readable: "+
+			"write it in plain text")
+	case isReadable && slices.ContainsFunc(r.project.VariablesOf(l.key), isCredential):
+		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
+	default:
+		if n := len(*sections); n == 0 || (*sections)[n-1].owner != s || (*sections)[n-1].name != name {
+			*sections = append(*sections, &traefikSection{name, l.key, s, map[string]traefikLabel{}})
+		}
+		(*sections)[len(*sections)-1].options[option] = l // the labels are sorted
+	}
+}
+
+// isTrue returns a label's value as a boolean.
+func (l traefikLabel) isTrue(r *report) bool {
+	value, err := strconv.ParseBool(l.value)
+	if err != nil {
+		r.refuse(object.CodeInvalidValue, l.key, "must be true or false")
+	}
+	return value
+}
+
+// number returns a label's value as a number from low to high.
+func (l traefikLabel) number(r *report, low, high int64) int64 {
+	value, err := strconv.ParseInt(l.value, 10, 64)
+	if err != nil || value < low || value > high {
+		r.refuse(object.CodeInvalidValue, l.key, "must be a whole number from %d to %d", low, high)
+		return low
+	}
+	return value
+}
+
+// groupSections returns the sections of each name. It refuses names that would become the same object, and sections
+// of one name that differ.
+func (r *routeBuilder) groupSections(sections []*traefikSection) (groups [][]*traefikSection) {
+	index := map[string]int{}
+	for _, t := range sections {
+		switch i, exists := index[objectName(t.name)]; {
+		case !exists:
+			index[objectName(t.name)], groups = len(groups), append(groups, []*traefikSection{t})
+		case groups[i][0].name == t.name && groups[i][0].equal(t):
+			groups[i] = append(groups[i], t)
+		default:
+			r.refuse(object.CodeConflict, t.key, "%s uses this name too: rename one", groups[i][0].key)
+		}
+	}
+	return groups
+}
+
+// hasVariable reports whether text, which is a part of a label, contains a value from .env.
+func (r *routeBuilder) hasVariable(l traefikLabel, text string) bool {
+	return slices.ContainsFunc(r.project.VariablesOf(l.key), func(v project.Variable) bool {
+		return v.Value != "" && strings.Contains(text, v.Value)
+	})
+}

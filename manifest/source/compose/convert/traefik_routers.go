@@ -1,0 +1,224 @@
+package convert
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// addRouter adds the route of a router. Each section of the group is on another service.
+func (r *routeBuilder) addRouter(group []*traefikSection) {
+	t := group[0]
+	rule, hasRule := t.options["rule"]
+	if !hasRule {
+		r.refuse(object.CodeMissingField, t.key, "the router has no rule: add the label "+
+			"traefik.http.routers.%s.rule=Host(`HOST`)", t.name)
+		return
+	}
+	site := &site{name: objectName(t.name), owner: t.owner, origins: map[string]project.Key{"": rule.key}}
+	site.route.Match, site.onlyRedirects = rule.value, r.onlyRedirects(t)
+	for _, t := range group {
+		for _, backend := range r.routerBackends(t) {
+			isSame := func(b object.TraefikService) bool { return b.Name == backend.Name && b.Port == backend.Port }
+			if !slices.ContainsFunc(site.route.Services, isSame) {
+				site.route.Services = append(site.route.Services, backend)
+			}
+		}
+	}
+	if len(site.route.Services) == 0 {
+		return
+	}
+	for _, option := range t.sorted() {
+		r.setRouterOption(site, option, t.options[option])
+	}
+	condition, err := traefik.ParseRule(site.route.Match, site.route.Syntax)
+	if err != nil {
+		r.refuse(object.CodeInvalidValue, rule.key, "%s", err)
+		return
+	}
+	if r.matchesVariable(rule, condition) {
+		r.refuse(object.CodeInvalidValue, rule.key, "a header or a query parameter %s", variableInRoute)
+	}
+	site.hosts = traefik.Hosts(condition)
+	r.sites = append(r.sites, site)
+}
+
+func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel) {
+	switch {
+	case option == "rule" || option == "service":
+	case option == "rulesyntax":
+		site.route.Syntax, site.origins["spec.routes[0].syntax"] = l.value, l.key
+	case option == "priority":
+		site.route.Priority = l.number(r.report, math.MinInt64, math.MaxInt64)
+	case option == "middlewares":
+		site.route.Middlewares, site.origins["spec.routes[0].middlewares"] = r.middlewareRefs(l), l.key
+	case option == "entrypoints":
+		r.setEntryPoints(site, l)
+	case option == "tls":
+		site.hasTLS = l.isTrue(r.report)
+	case option == "tls.certresolver":
+		site.hasTLS = true
+		if l.value != "" {
+			site.resolver = l.key
+		}
+	case option == "tls.options":
+		site.hasTLS = true
+		if name, _, _ := strings.Cut(l.value, "@"); name != "" && name != object.TraefikDefault {
+			site.tlsOptions = &config.Ref{Namespace: "default", Name: objectName(name)}
+			site.origins["spec.tls.options"] = l.key
+		}
+	case strings.HasPrefix(option, "tls.domains["):
+		site.hasTLS = true
+		r.note(object.CodeNoEffect, l.key, "has no effect: a certificate is for the hosts in the router's rule")
+	case strings.HasPrefix(option, "observability."):
+		r.note(object.CodeNoEffect, l.key, "has no effect in Mainstay's routers")
+	default:
+		r.refuse(object.CodeUnsupportedField, l.key, "is not a setting that routers support: correct or remove it")
+	}
+}
+
+func (r *routeBuilder) setEntryPoints(site *site, l traefikLabel) {
+	for _, name := range l.list() {
+		switch r.traefik.portOf(name) {
+		case rules.HTTPPort:
+			site.onHTTP = true
+		case rules.HTTPSPort:
+			site.onHTTPS = true
+		default:
+			r.refuse(object.CodeUnsupportedValue, l.key, "names an entry point that may be private: %s",
+				rules.UnknownEntryPoint)
+			return
+		}
+	}
+}
+
+// matchesVariable reports whether a rule compares a header or a query parameter with a value from .env.
+func (r *routeBuilder) matchesVariable(rule traefikLabel, c *ingress.Condition) bool {
+	if c.Type == ingress.HeaderIs || c.Type == ingress.QueryIs {
+		return r.hasVariable(rule, c.Value)
+	}
+	return slices.ContainsFunc(c.Of, func(c ingress.Condition) bool { return r.matchesVariable(rule, &c) })
+}
+
+// routerBackends returns the backends of a router. If there are none, it has said why.
+func (r *routeBuilder) routerBackends(router *traefikSection) (backends []object.TraefikService) {
+	l := router.options["service"]
+	if l.value == rules.NoopService {
+		return []object.TraefikService{{Name: rules.NoopService}}
+	}
+	var services []*traefikSection
+	if !strings.HasSuffix(l.value, "@internal") {
+		if services = r.servicesOf(router); services == nil {
+			return nil
+		}
+	}
+	services = slices.DeleteFunc(slices.Clone(services), func(t *traefikSection) bool { return t.owner.pod == nil })
+	switch {
+	case len(services) > 0:
+	case r.onlyRedirects(router):
+		return []object.TraefikService{{Name: rules.NoopService}}
+	default:
+		r.note(object.CodeNoEffect, router.key, "the router is skipped: it leads to Traefik itself")
+	}
+	for _, t := range services {
+		backends = append(backends, r.backendOf(t))
+	}
+	return backends
+}
+
+// onlyRedirects reports whether a router has one middleware, which redirects.
+func (r *routeBuilder) onlyRedirects(router *traefikSection) bool {
+	name := strings.TrimSuffix(strings.ToLower(router.options["middlewares"].value), traefik.DockerProvider)
+	m := r.middlewares[name]
+	return m != nil && strings.HasPrefix(m.sorted()[0], "redirect")
+}
+
+// servicesOf returns the sections of the Traefik service that a router leads to. As in Traefik, a service without such
+// labels has one that is named SERVICE-PROJECT. If the result is nil, the router is refused.
+func (r *routeBuilder) servicesOf(router *traefikSection) []*traefikSection {
+	l := router.options["service"]
+	if l.value == "" {
+		own := r.ownServices[router.owner]
+		if len(own) == 0 {
+			return []*traefikSection{{name: router.name, key: router.key, owner: router.owner}}
+		}
+		if len(own) == 1 {
+			return r.namedServices[own[0].name]
+		}
+		r.refuse(object.CodeMissingField, router.key, "the labels define several services: choose one with the "+
+			"label traefik.http.routers.%s.service", router.name)
+		return nil
+	}
+	name := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(l.value), traefik.DockerProvider), "@swarm")
+	if group := r.namedServices[name]; group != nil {
+		return group
+	}
+	for _, s := range r.all {
+		if len(r.ownServices[s]) == 0 && objectName(name) == objectName(s.Name+"-"+r.project.Name) {
+			return []*traefikSection{{name: name, key: l.key, owner: s}}
+		}
+	}
+	r.refuse(object.CodeInvalidReference, l.key, "names no service that this project's labels define: "+
+		"add the label traefik.http.services.NAME.loadbalancer.server.port to the service, and use that NAME")
+	return nil
+}
+
+// backendOf returns the backend for a service's section.
+func (r *routeBuilder) backendOf(t *traefikSection) object.TraefikService {
+	if backend, isDone := r.backends[t]; isDone {
+		return backend
+	}
+	b := object.TraefikService{Scheme: ingress.HTTP}
+	for _, option := range t.sorted() {
+		r.setServiceOption(&b, t.owner, option, t.options[option])
+	}
+	if b.Port.IntVal == 0 {
+		b.Port.IntVal = r.onlyPort(t.owner, t.key,
+			"add the label traefik.http.services."+t.name+".loadbalancer.server.port")
+	}
+	b.Name = r.backendFor(t.owner, b.Port.IntVal)
+	r.backends[t] = b
+	return b
+}
+
+func (r *routeBuilder) setServiceOption(b *object.TraefikService, s *service, option string, l traefikLabel) {
+	setting, isBalancer := strings.CutPrefix(option, "loadbalancer.")
+	if !isBalancer {
+		setting = ""
+	}
+	switch group, _, _ := strings.Cut(setting, "."); {
+	case setting == "server.port":
+		b.Port = intstr.FromInt32(int32(l.number(r.report, 1, math.MaxUint16)))
+	case setting == "server.scheme":
+		if b.Scheme = strings.ToLower(l.value); !slices.Contains([]string{"http", "https", "h2c"}, b.Scheme) {
+			r.refuse(object.CodeUnsupportedValue, l.key, "must be http, https or h2c")
+		}
+	case setting == "server.weight":
+		b.Weight = new(int32(l.number(r.report, 0, math.MaxUint16)))
+	case setting == "passhostheader":
+		b.PassHostHeader = new(l.isTrue(r.report))
+	case group == "sticky" && (s.GetScale() > 1 || len(r.namedServices[strings.Split(l.name(), ".")[3]]) > 1):
+		r.refuse(object.CodeUnsupportedField, l.key, "sticky sessions are not supported: "+
+			"remove the label, and share the sessions or run one replica")
+	case group == "sticky":
+		r.note(object.CodeNoEffect, l.key, "has no effect, because the service has one replica")
+	case group == "healthcheck" || group == "passivehealthcheck":
+		r.note(object.CodeNoEffect, l.key, "has no effect: routers follow the service's own healthcheck")
+	case group == "serverstransport":
+		r.note(object.CodeNoEffect, l.key, "has no effect: routers neither check the certificates of services "+
+			"nor present their own")
+	case group == "responseforwarding" || group == "strategy":
+		r.note(object.CodeNoEffect, l.key, "has no effect in Mainstay's routers")
+	default:
+		r.refuse(object.CodeUnsupportedField, l.key, "is not a setting that routers support: correct or remove it")
+	}
+}

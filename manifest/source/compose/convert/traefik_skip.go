@@ -1,0 +1,259 @@
+package convert
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/skip"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// traefikSetup is what a project's own Traefik says about routes.
+type traefikSetup struct {
+	*report
+	skipped          []*service       // they have no Pod, but their labels count
+	entryPoints      map[string]int32 // the node's port by the name in lower case; 0 if it is not public
+	exposesByDefault bool
+}
+
+// usualEntryPoints match the names that people give to the entry points for ports 80 and 443.
+var usualEntryPoints = map[int32]*regexp.Regexp{
+	rules.HTTPPort:  regexp.MustCompile(`^(public|external)?(web|(web)?(http|[iu]nsecure))(80|public|external)?$`),
+	rules.HTTPSPort: regexp.MustCompile(`^(public|external)?(web)?(secured?|https|ssl|tls)(443|public|external)?$`),
+}
+
+// portOf returns the public port of an entry point, or 0.
+func (t *traefikSetup) portOf(entryPoint string) int32 {
+	name := strings.ToLower(entryPoint)
+	if port, isKnown := t.entryPoints[name]; isKnown {
+		return port
+	}
+	for port, usual := range usualEntryPoints {
+		if usual.MatchString(strings.NewReplacer("-", "", "_", "").Replace(name)) {
+			return port
+		}
+	}
+	return 0
+}
+
+// skipTraefik removes Traefik from the project. It would find no services through Docker's socket, and would take the
+// routers' ports.
+func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*traefikSetup, error) {
+	const component = "traefik"
+	t := &traefikSetup{report: r, entryPoints: map[string]int32{}}
+	for _, name := range sortedKeys(r.project.Services) {
+		s := &service{ServiceConfig: r.project.Services[name], key: project.Key{"services", name}}
+		if skip.ByImage(s.Image, source.ID{Name: component}, nil, object.ClusterSpec{}) != skip.ByName(component) {
+			continue
+		}
+		settings, err := t.settingsOf(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		if settings.has("providers.") && !settings.has("providers.docker") && !settings.has("providers.swarm") {
+			continue // it reads no labels, and works like any other service
+		}
+		t.readSettings(s, settings)
+		if slices.Contains(cluster.DeployAnyway, component) {
+			continue
+		}
+		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
+			"configuration puts a middleware on an entry point, add that to each router")
+		r.notes[len(r.notes)-1].Note.Subject = component
+		t.skipped = append(t.skipped, s)
+		t.removeService(name)
+	}
+	return t, nil
+}
+
+// removeService removes a service from the project, and from the dependencies of the others.
+func (t *traefikSetup) removeService(name string) {
+	p, model := *t.project, *t.project.Project
+	model.Services = types.Services{}
+	for _, other := range sortedKeys(p.Services) {
+		s := p.Services[other]
+		if s.NetworkMode == "service:"+name {
+			t.refuse(object.CodeInvalidReference, project.Key{"services", other, "network_mode"},
+				"service %s is skipped, because Traefik is built in: remove this key", name)
+			s.NetworkMode = ""
+		}
+		s.DependsOn = maps.Clone(s.DependsOn)
+		delete(s.DependsOn, name)
+		s.Links = slices.DeleteFunc(slices.Clone(s.Links), func(link string) bool {
+			return link == name || strings.HasPrefix(link, name+":")
+		})
+		if other != name {
+			model.Services[other] = s
+		}
+	}
+	p.Project, t.project = &model, &p
+}
+
+// traefikSettings is Traefik's own configuration, by the names of its flags in lower case.
+type traefikSettings map[string]traefikLabel
+
+func (t traefikSettings) has(prefix string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(t)), func(name string) bool {
+		return strings.HasPrefix(name, prefix)
+	})
+}
+
+// settingsOf returns the settings in a service's flags, its environment, and the files that it mounts from Git.
+func (t *traefikSetup) settingsOf(ctx context.Context, s *service) (traefikSettings, error) {
+	settings := traefikSettings{}
+	for name, value := range s.Environment {
+		if flag, ok := strings.CutPrefix(name, "TRAEFIK_"); ok && value != nil {
+			flag = strings.ToLower(strings.ReplaceAll(flag, "_", "."))
+			settings[flag] = traefikLabel{s.key.Child("environment", name), *value}
+		}
+	}
+	for i, arg := range s.Command {
+		flag, value, hasValue := strings.Cut(arg, "=")
+		if !hasValue && i+1 < len(s.Command) && !strings.HasPrefix(s.Command[i+1], "-") {
+			value = s.Command[i+1]
+		}
+		if flag, ok := strings.CutPrefix(flag, "--"); ok {
+			settings[strings.ToLower(flag)] = traefikLabel{s.key.Child("command", i), cmp.Or(value, "true")}
+		}
+	}
+	for i, v := range s.Volumes {
+		if v.Type == types.VolumeTypeBind && !path.IsAbs(v.Source) {
+			if err := t.readFiles(ctx, v.Source, s.key.Child("volumes", i), settings); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for i, ref := range s.Configs {
+		key, config := s.key.Child("configs", i), t.project.Configs[ref.Source]
+		settings.addFile(config.Content, key)
+		if config.File != "" && !path.IsAbs(config.File) {
+			if err := t.readFiles(ctx, config.File, key, settings); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return settings, nil
+}
+
+// readFiles adds the settings in a file, or in the files of a directory.
+func (t *traefikSetup) readFiles(ctx context.Context, name string, key project.Key, into traefikSettings) error {
+	entry, err := t.project.Repository.Find(ctx, name)
+	files := []filetree.Entry{entry}
+	if err == nil && entry.Mode == filetree.ModeDir {
+		files, err = t.project.Repository.Walk(ctx, entry, func(filetree.Entry) bool { return false })
+	}
+	for _, file := range files {
+		if err == nil && slices.Contains([]string{".yml", ".yaml", ".toml"}, path.Ext(file.Path)) {
+			var text []byte
+			text, err = t.project.Repository.Read(ctx, file)
+			into.addFile(string(text), key)
+		}
+	}
+	if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
+		return nil // as for a file of the node, the note says what to check
+	}
+	return err
+}
+
+// settingLine matches a table of TOML, or a key of TOML or YAML with its indentation and its value.
+var settingLine = regexp.MustCompile(`(?m)^( *)(?:\[+([^\]\n]+)\]|["']?([\w.-]+)["']?[ \t]*([:=])[ \t]*([^#\n]*))`)
+
+// addFile adds the settings in a YAML or TOML file. It reads lines, because Traefik's files may be templates.
+func (t traefikSettings) addFile(text string, key project.Key) {
+	const maxDepth = 16 // none of Traefik's settings is deeper
+	var table string
+	var parents []string
+	var indents []int
+	for _, m := range settingLine.FindAllStringSubmatch(text, -1) {
+		name, value := table+m[3], strings.Trim(m[5], "\"' \r")
+		switch {
+		case m[2] != "":
+			name, table = m[2], object.Shorten(m[2])+"."
+		case m[4] == ":":
+			depth, _ := slices.BinarySearch(indents, len(m[1]))
+			depth = min(depth, maxDepth)
+			indents, parents = append(indents[:depth], len(m[1])), append(parents[:depth], object.Shorten(m[3]))
+			name = strings.Join(parents, ".")
+		}
+		t[strings.ToLower(name)] = traefikLabel{key, value}
+	}
+}
+
+// globalGuard matches the settings that guard all sites of an entry point, also in YAML's flow style.
+var globalGuard = regexp.MustCompile(`(?s)^entrypoints\b.*\b(middlewares|tls\.options)\b|` +
+	`^tls\.options\.default\b.*clientauth`)
+
+// readSettings records the entry points, and refuses guards that would be lost. They cannot be enforced,
+// because they also apply to the routers of other projects.
+func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
+	refused, problems := map[string]bool{}, len(t.problems)
+	for _, name := range sortedKeys(settings) {
+		l, steps := settings[name], strings.Split(name, ".")
+		switch {
+		case globalGuard.MatchString(name+" "+strings.ToLower(l.value)) && !refused[l.key.String()]:
+			refused[l.key.String()] = true
+			t.refuse(object.CodeUnsupportedField, l.key, "Traefik is built in, but its setting %s may guard all "+
+				"sites and does not carry over: guard each router in its labels, then remove the setting", name)
+		case len(steps) == 3 && steps[0] == "entrypoints" && steps[2] == "address":
+			t.entryPoints[steps[1]] = publicPort(s, l.value)
+			if publicPort(s, l.value) == 0 && (&traefikSetup{}).portOf(steps[1]) != 0 {
+				t.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
+					"of all addresses, but routers would serve it there: give private sites an ipallowlist "+
+					"middleware, then publish it or remove Traefik", steps[1])
+			}
+		}
+	}
+	for _, provider := range []string{"providers.docker", "providers.swarm"} {
+		exposes, err := strconv.ParseBool(cmp.Or(settings[provider+".exposedbydefault"].value, "true"))
+		isInline := strings.Contains(strings.ToLower(settings[provider].value), "exposedbydefault") // YAML's flow style
+		if settings.has(provider) && exposes && err == nil && !isInline {
+			t.exposesByDefault = true
+		}
+		if l, isSet := settings[provider+".constraints"]; isSet {
+			t.refuse(object.CodeUnsupportedField, l.key, "routers publish every service with traefik.enable=true, "+
+				"whatever Traefik's constraints: check those labels, then remove the setting")
+		}
+	}
+	for i, p := range s.Ports {
+		isWeb := p.Published == "80" || p.Published == "443" || p.Target == 80 || p.Target == 443
+		if isWeb && !isAnyAddress(p.HostIP) && len(t.problems) == problems {
+			t.refuse(object.CodeUnsupportedValue, s.key.Child("ports", i), "Traefik listens on one address, but "+
+				"routers listen on all: give private sites an ipallowlist middleware, then remove the address")
+		}
+	}
+}
+
+func isAnyAddress(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
+
+// publicPort returns the port of all the node's addresses that leads to an entry point's address, or 0.
+func publicPort(s *service, address string) int32 {
+	host, port, _ := net.SplitHostPort(strings.TrimSuffix(address, "/tcp"))
+	public := ""
+	if s.NetworkMode == "host" {
+		public = port
+	}
+	for _, p := range s.Ports {
+		if fmt.Sprint(p.Target) == port && isAnyAddress(p.HostIP) && public != "80" && public != "443" {
+			public = p.Published
+		}
+	}
+	if !isAnyAddress(host) {
+		return 0
+	}
+	return map[string]int32{"80": rules.HTTPPort, "443": rules.HTTPSPort}[public]
+}

@@ -1,0 +1,187 @@
+package compose
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"path"
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// IsFileName reports whether a path has one of the names that make its directory a project.
+func IsFileName(name string) bool { return slices.Contains(project.FileNames, path.Base(name)) }
+
+// Find returns the path in the repository of each project's main file, and removes these from listing.Files. A file
+// that is empty or a manifest is not one, whatever its name.
+func Find(ctx context.Context, r *source.Repository, listing *source.Listing) (files []string, err error) {
+	rank := func(e filetree.Entry) int { return slices.Index(project.FileNames, path.Base(e.Path)) }
+	mains := map[string]filetree.Entry{} // by directory
+	for _, e := range listing.Files {
+		if other, has := mains[path.Dir(e.Path)]; rank(e) < 0 || has && rank(other) < rank(e) {
+			continue
+		}
+		c, err := contentOf(ctx, r, e)
+		if err != nil {
+			return nil, err
+		}
+		if c == otherContent {
+			mains[path.Dir(e.Path)] = e
+		}
+	}
+	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool {
+		isMain := mains[path.Dir(e.Path)] == e
+		if isMain {
+			files = append(files, path.Join(r.Subdir(), e.Path))
+		}
+		return isMain
+	})
+	return files, nil
+}
+
+// content is what a YAML or JSON file seems to hold.
+type content uint8
+
+const (
+	noContent       content = iota // nothing, or too much to read
+	otherContent                   // neither apiVersion nor kind
+	versionContent                 // apiVersion without kind, as in Grafana's configuration
+	manifestContent                // kind
+)
+
+// manifestKey finds apiVersion and kind in a file that cannot be parsed.
+var manifestKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^(apiVersion|kind) *:|^[{ ]*"(apiVersion|kind)" *:`)
+})
+
+// contentOf takes a file of a Listing.
+func contentOf(ctx context.Context, r *source.Repository, file filetree.Entry) (content, error) {
+	file.Path = path.Join(r.Subdir(), file.Path)
+	text, err := r.Fork().Read(ctx, file)
+	if _, isLarge := errors.AsType[*source.PathError](err); isLarge || err != nil {
+		return noContent, withoutPathError(err)
+	}
+	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
+	if has("\nservices:") && !has("apiVersion") && !has("kind") { // the usual case needs no parser
+		return otherContent, nil
+	}
+	var problems yamltree.Problems
+	found := noContent
+	for _, v := range yamltree.ParseCompose(bytes.TrimPrefix(text, yamltree.ByteOrderMark), &problems) {
+		switch {
+		case v.Get("kind") != nil:
+			return manifestContent, nil
+		case v.Get("apiVersion") != nil:
+			found = versionContent
+		case !v.IsEmptyObject():
+			found = max(found, otherContent)
+		}
+	}
+	switch {
+	case len(problems.List) == 0:
+		return found, nil
+	case manifestKey().Match(text):
+		return manifestContent, nil
+	}
+	return otherContent, nil
+}
+
+func withoutPathError(err error) error {
+	if _, ok := errors.AsType[*source.PathError](err); ok {
+		return nil
+	}
+	return err
+}
+
+// Files tells which files of a tree belong to its projects, and so are not manifests.
+type Files struct {
+	repository *source.Repository
+	inputs     map[string]*Project // the files and directories that projects read or mount
+	dirs       map[string]*Project
+	Notes      []source.Finding
+}
+
+// FilesOf returns the Files of projects.
+func FilesOf(r *source.Repository, projects []*Project) *Files {
+	f := &Files{repository: r, inputs: map[string]*Project{}, dirs: map[string]*Project{}}
+	for _, p := range projects {
+		for _, name := range p.mounted {
+			f.inputs[name] = p
+		}
+		for _, e := range p.Used {
+			f.inputs[e.Path] = p
+		}
+		for _, name := range append([]string{p.file}, p.included...) {
+			f.dirs[path.Dir(name)] = p
+		}
+	}
+	return f
+}
+
+// owner returns the project of a path in a Listing, or of its closest ancestor. It returns nil if there is none.
+func (f *Files) owner(of map[string]*Project, name string) *Project {
+	if name == source.ClusterFile {
+		return nil
+	}
+	for name = path.Join(f.repository.Subdir(), name); of[name] == nil && name != path.Dir(name); {
+		name = path.Dir(name)
+	}
+	return of[name]
+}
+
+// Takes reports whether a file of a Listing is not a manifest, and adds a note if that may be a surprise.
+func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded Decoded) (bool, error) {
+	note := func(text string) {
+		at := source.Place{Path: f.repository.DisplayPath(path.Join(f.repository.Subdir(), file.Path))}
+		f.Notes = append(f.Notes, source.Finding{Note: at.Problem(object.CodeSkipped, "%s", text), Cause: text})
+	}
+	if p := f.owner(f.inputs, file.Path); p != nil {
+		if decoded == Objects {
+			note("is not deployed as a manifest, because " + p.root + " mounts it: to deploy it, move it elsewhere")
+		}
+		return true, nil
+	}
+	p := f.owner(f.dirs, file.Path)
+	if p == nil || decoded != Invalid {
+		return false, nil
+	}
+	switch c, err := contentOf(ctx, f.repository, file); {
+	case !p.isRead: // it may mount the file
+		return c != manifestContent, err
+	case c != otherContent:
+		return false, err
+	}
+	note("is skipped, because it is not a manifest and its Compose project does not use it: " +
+		"to silence this note, list it in .mainstayignore")
+	return true, nil
+}
+
+// Decoded is the result of decoding a file as a manifest.
+type Decoded uint8
+
+const (
+	Empty Decoded = iota
+	Invalid
+	Objects
+)
+
+// Clean removes what a listing says about the files of projects: links in a mounted directory, and names such as
+// config.yml.example.
+func (f *Files) Clean(listing *source.Listing) {
+	isInput := func(name string) bool { return f.owner(f.inputs, name) != nil }
+	listing.Skipped = slices.DeleteFunc(listing.Skipped, isInput)
+	used := map[string]bool{}
+	for name := range f.inputs {
+		used[f.repository.DisplayPath(name)] = true
+	}
+	listing.Problems = slices.DeleteFunc(listing.Problems, func(p object.Problem) bool {
+		return p.Code == object.CodeInvalidFile && used[p.Path]
+	})
+}

@@ -1,0 +1,127 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+// rendering is what a project's files yield. It refers to no tree, and is not modified once it is cached.
+type rendering struct {
+	*Origins
+	file, dir string // in the repository
+	lookups   source.Lookups
+	key       string // see source.Unit.CacheKey
+
+	namespace string
+	nameAt    source.Place
+	madeOf    []string // see source.Document
+	included  []string // see project.Project
+	mounted   []string // the paths in the repository that services mount
+	isRead    bool     // the Compose files are valid, so mounted is known
+
+	documents []source.Document // without their values
+	output    source.Output
+}
+
+// render reads and converts a project. An error means that the repository could not be read.
+func render(ctx context.Context, scope *source.Scope, file string) (r *rendering, err error) {
+	files := scope.Repository.Tracing()
+	r = &rendering{Origins: &Origins{root: files.DisplayPath(file)}, file: file, dir: path.Dir(file)}
+	r.nameAt = r.at(noOrigin).place
+	defer func() {
+		if reason := recover(); reason != nil {
+			r.output.Problems = []object.Problem{r.nameAt.Problem(object.CodeInternalError, source.BugMessage, reason)}
+		}
+		r.lookups = files.Lookups()
+	}()
+	p, err := project.Read(ctx, files, file)
+	r.describe(p)
+	if problems, ok := errors.AsType[source.Problems](err); ok {
+		r.output.Problems = problems
+		return r, nil
+	}
+	if err != nil {
+		return r, err
+	}
+	r.isRead, r.mounted = true, mountedPaths(p)
+	if r.output.Problems = r.checkNamespace(); r.output.Problems != nil {
+		return r, nil
+	}
+	return r, r.convert(ctx, p, scope.Cluster)
+}
+
+// describe records what is known even about an invalid project.
+func (r *rendering) describe(p *project.Project) {
+	r.namespace = convert.Namespace(cmp.Or(p.Name, project.DefaultName))
+	r.nameAt, r.included, r.madeOf = p.Place(project.Key{"name"}), p.Included, p.Files
+}
+
+func (r *rendering) checkNamespace() []object.Problem {
+	const remedy = "give the project another `name:`"
+	switch {
+	case r.namespace == metav1.NamespaceSystem:
+		const text = "the namespace %s is reserved: " + remedy
+		return []object.Problem{r.nameAt.Problem(object.CodeInvalidValue, text, r.namespace)}
+	case len(r.namespace) > validation.DNS1123LabelMaxLength:
+		const text = "the project's name has more than %d characters: " + remedy
+		return []object.Problem{r.nameAt.Problem(object.CodeInvalidValue, text, validation.DNS1123LabelMaxLength)}
+	}
+	return nil
+}
+
+func (r *rendering) convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec) error {
+	result, err := convert.Convert(ctx, p, cluster)
+	if err != nil {
+		return err
+	}
+	r.output = source.Output{Problems: result.Problems, Encrypted: p.Encrypted}
+	r.output.Findings = slices.Concat(p.Notes, result.Notes)
+	r.addSettings(p)
+	for _, o := range result.Objects {
+		document, err := r.add(p, o)
+		if err != nil {
+			return err
+		}
+		document.MadeOf, document.Placeholders = r.madeOf, p.Placeholders
+		r.documents = append(r.documents, document)
+		r.output.Size += len(document.File.Text)
+		err = limits.Afford(ctx, int64(r.output.Size))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mountedPaths returns the paths in the repository that a project mounts. It includes those that package convert does
+// not read, such as the configuration of a service that is built in.
+func mountedPaths(p *project.Project) (paths []string) {
+	for _, service := range p.Services {
+		for _, v := range service.Volumes {
+			if v.Type == types.VolumeTypeBind {
+				paths = append(paths, v.Source)
+			}
+		}
+	}
+	for _, secret := range p.Secrets {
+		paths = append(paths, secret.File)
+	}
+	for _, config := range p.Configs {
+		paths = append(paths, config.File)
+	}
+	return slices.DeleteFunc(paths, func(name string) bool { return name == "" || strings.HasPrefix(name, "/") })
+}

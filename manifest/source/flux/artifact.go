@@ -1,0 +1,143 @@
+package flux
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/go-git/go-git/v5/plumbing/format/gitignore"
+
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// artifact is the files of a source. Its methods take and return paths in Repository. Errors may be *source.PathError.
+type artifact struct {
+	*source.Repository
+	root   string          // the directory that is the source's root
+	ignore string          // the source's ignore rules
+	only   map[string]bool // if not nil, the files and directories that belong to the source
+}
+
+// defaultIgnore lists what Flux omits from a source that has no ignore rules.
+const defaultIgnore = `.github/ .circleci/ .travis.yml .gitlab-ci.yml appveyor.yml .drone.yml cloudbuild.yaml
+codeship-services.yml codeship-steps.yml .goreleaser.yml .sops.yaml .flux.yaml
+*.jpg *.jpeg *.gif *.png *.wmv *.flv *.tar.gz *.zip`
+
+// find returns the entry at a path that is relative to the source's root.
+func (a artifact) find(ctx context.Context, name string) (filetree.Entry, error) {
+	name, err := source.Join("", name)
+	if err != nil {
+		return filetree.Entry{}, err
+	}
+	entry, err := a.Find(ctx, path.Join(a.root, name))
+	if err == nil && !a.has(entry) {
+		const text = "is not among the files that its source selects: correct the path, or add it to the source"
+		return filetree.Entry{}, &source.PathError{Message: text, NotExist: true}
+	}
+	return entry, err
+}
+
+func (a artifact) has(e filetree.Entry) bool { return a.only == nil || a.only[e.Path] }
+
+// files returns the files below a directory that no ignore rule excludes.
+func (a artifact) files(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
+	files, err := a.Walk(ctx, dir, func(e filetree.Entry) bool { return path.Base(e.Path) == ".git" })
+	if err != nil {
+		return nil, err
+	}
+	if a.only != nil {
+		return slices.DeleteFunc(files, func(e filetree.Entry) bool { return !a.has(e) }), nil
+	}
+	rules, err := a.ignoreRules(ctx, dir, files)
+	return slices.DeleteFunc(files, func(e filetree.Entry) bool {
+		return rules.Match(strings.Split(e.Path, "/"), false)
+	}), err
+}
+
+// ignoreRules reads the .sourceignore files above and below a directory. The source's own rules take precedence.
+func (a artifact) ignoreRules(
+	ctx context.Context, dir filetree.Entry, below []filetree.Entry,
+) (gitignore.Matcher, error) {
+	const ignoreFile = ".sourceignore"
+	found := slices.DeleteFunc(slices.Clone(below), func(e filetree.Entry) bool {
+		return path.Base(e.Path) != ignoreFile
+	})
+	for above := dir.Path; above != ""; {
+		above = parent(above)
+		file, err := a.Find(ctx, path.Join(above, ignoreFile))
+		if _, missing := errors.AsType[*source.PathError](err); err != nil && !missing {
+			return gitignore.NewMatcher(nil), err
+		} else if err == nil {
+			found = append(found, file)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b filetree.Entry) int { return len(a.Path) - len(b.Path) })
+	var rules []gitignore.Pattern
+	for _, file := range found {
+		text, err := a.Read(ctx, file)
+		if err != nil {
+			return gitignore.NewMatcher(nil), err
+		}
+		rules = appendRules(rules, string(text), parent(file.Path))
+	}
+	if rules = appendRules(rules, a.ignore, ""); rules == nil {
+		rules = appendRules(nil, strings.ReplaceAll(defaultIgnore, " ", "\n"), "")
+	}
+	return gitignore.NewMatcher(rules), nil
+}
+
+func appendRules(rules []gitignore.Pattern, text, dir string) []gitignore.Pattern {
+	domain := strings.FieldsFunc(dir, func(r rune) bool { return r == '/' })
+	for line := range strings.Lines(text) {
+		if line = strings.TrimRight(line, " \r\n"); line != "" && line[0] != '#' {
+			rules = append(rules, gitignore.ParsePattern(line, domain))
+		}
+	}
+	return rules
+}
+
+// parent is like path.Dir, but the root is "".
+func parent(name string) string { return name[:max(0, strings.LastIndexByte(name, '/'))] }
+
+// hasKustomization reports whether a directory has a kustomization file.
+func (a artifact) hasKustomization(ctx context.Context, dir filetree.Entry) (bool, error) {
+	entries, err := a.List(ctx, dir)
+	return slices.ContainsFunc(entries, func(e filetree.Entry) bool {
+		return e.Mode == filetree.ModeFile && source.IsKustomization(e.Path) && a.has(e)
+	}), err
+}
+
+// resources returns what Flux builds in a directory without a kustomization: all YAML files below it, except that a
+// directory with a kustomization counts as a whole. Mainstay's own files and charts are skipped.
+func (a artifact) resources(ctx context.Context, dir filetree.Entry) ([]string, error) {
+	files, err := a.files(ctx, dir)
+	kustomized, charts := map[string]bool{}, map[string]bool{}
+	for _, file := range files {
+		if source.IsKustomization(file.Path) {
+			kustomized[parent(file.Path)] = true
+		} else if path.Base(file.Path) == "Chart.yaml" {
+			charts[parent(file.Path)] = true
+		}
+	}
+	var resources []string
+	for _, file := range files {
+		resource := file.Path
+		if ext := path.Ext(resource); ext != ".yaml" && ext != ".yml" || path.Base(resource) == source.ClusterFile {
+			resource = ""
+		}
+		for above := parent(file.Path); above != dir.Path; above = parent(above) {
+			if kustomized[above] {
+				resource = above
+			} else if charts[above] || path.Base(above) == ".mainstay" {
+				resource = ""
+			}
+		}
+		if resource != "" {
+			resources = append(resources, resource)
+		}
+	}
+	return slices.Compact(resources), err
+}

@@ -1,0 +1,77 @@
+// Package engine is the child's side of package helm, and the only one that imports Helm. It gets bytes and returns
+// bytes, and must never run in a server's own process. Start at Serve.
+package engine
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"helm.sh/helm/v4/pkg/chart/loader/archive"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
+)
+
+// gcPercent trades memory for time: templates allocate much and keep little. GOMEMLIMIT still applies.
+const gcPercent = 400
+
+// Serve is the job job.Name. It renders releases until its input ends.
+func Serve(from *json.Decoder, to *json.Encoder) error {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // Helm logs values when it merges them
+	time.Local = time.UTC
+	archive.MaxDecompressedChartSize = maxChartBytes
+	archive.MaxDecompressedFileSize = maxChartBytes
+	debug.SetGCPercent(gcPercent)
+	for {
+		var request job.Request
+		if err := from.Decode(&request); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("read the request: %w", err)
+		}
+		if err := to.Encode(respond(&request)); err != nil {
+			return fmt.Errorf("write the response: %w", err)
+		}
+	}
+}
+
+func respond(request *job.Request) (response job.Response) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			problem := job.Problem{Code: object.CodeInternalError, Message: fmt.Sprintf(source.BugMessage, reason)}
+			response = job.Response{Problems: []job.Problem{problem}}
+		}
+	}()
+	r := &release{Request: request}
+	if r.Problems = r.prepare(); len(r.Problems) > 0 {
+		return r.Response
+	}
+	generator := newGenerator(request)
+	documents, problem := r.render(generator)
+	if problem != nil && r.mayBlameEncryption(problem) {
+		note := *problem
+		note.Code, note.Message = object.CodeSkipped, "unless the encrypted values prevent it: "+note.Message
+		r.Notes, r.isLenient, generator = append(r.Notes, note), true, newGenerator(request)
+		documents, problem = r.render(generator)
+	}
+	if problem != nil {
+		return job.Response{Problems: []job.Problem{*problem}}
+	}
+	if request.Seeds == nil {
+		r.plan(generator, documents)
+	}
+	r.trace(r.withoutSkipped(documents))
+	return r.Response
+}
+
+// mayBlameEncryption reports whether the real values might pass the check that the placeholders have failed.
+func (r *release) mayBlameEncryption(problem *job.Problem) bool {
+	return r.IsPartial && problem.Code == object.CodeMissingField ||
+		(r.IsPartial || r.HasPlaceholders) && r.hasFailed
+}

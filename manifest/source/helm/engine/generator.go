@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
+)
+
+// Clusters keep what this file generates as the passwords of their databases. No result may ever change.
+
+// generator replaces the random numbers of one rendering, and records who has asked for them.
+type generator struct {
+	release  string
+	seeds    *job.Seeds      // nil without the cluster key
+	shifted  map[string]bool // the calls that get other numbers, to find out where their results land
+	template string          // the outermost template that is running, without the name of the release's chart
+	depth    int
+	counts   map[string]int
+	calls    []*call
+}
+
+func newGenerator(request *job.Request) *generator {
+	return &generator{release: request.Namespace + "/" + request.Name, seeds: request.Seeds, counts: map[string]int{}}
+}
+
+// call is one call of a template function that is random in Helm. It is an endless stream of numbers.
+type call struct {
+	id, function string
+	results      []*result
+	isKeyed      bool // the seed comes from the cluster key
+
+	seed    []byte
+	counter uint64
+	shift   uint64
+}
+
+// result is a text that a call has returned.
+type result struct {
+	call    *call
+	text    string
+	options string   // the arguments that text depends on
+	marks   []string // a line of text, and what functions have made of it
+}
+
+// minMark is the length from which a random text does not occur by chance.
+const minMark = 8
+
+func (g *generator) enter(template string) string {
+	if g.depth++; g.depth == 1 {
+		_, g.template, _ = strings.Cut(template, "/")
+	}
+	return ""
+}
+
+func (g *generator) leave() string {
+	g.depth--
+	return ""
+}
+
+// newCall starts a call. Without the cluster key, its seed is public.
+func (g *generator) newCall(function string) *call {
+	place := g.template + " " + function
+	g.counts[place]++
+	c := &call{id: fmt.Sprint(place, " ", g.counts[place]), function: function}
+	c.isKeyed = g.seeds != nil && !g.seeds.Public[c.id]
+	switch {
+	case !c.isKeyed:
+		c.seed = mac([]byte(g.release), []byte(c.id))
+	case g.seeds.ByCall[c.id] != nil:
+		c.seed = g.seeds.ByCall[c.id]
+	default:
+		c.seed = mac(g.seeds.Release, []byte(c.id))
+	}
+	if g.shifted[c.id] {
+		c.shift = 1
+	}
+	g.calls = append(g.calls, c)
+	return c
+}
+
+func mac(key, message []byte) []byte {
+	h := hmac.New(sha256.New, key)
+	h.Write(message)
+	return h.Sum(nil)
+}
+
+// below returns the next number, from 0 to n-1.
+func (c *call) below(n int) int {
+	block := mac(c.seed, binary.BigEndian.AppendUint64(nil, c.counter))
+	c.counter++
+	return int((binary.BigEndian.Uint64(block) + c.shift) % uint64(n))
+}
+
+// Read implements io.Reader. It never fails.
+func (c *call) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = byte(c.below(256))
+	}
+	return len(p), nil
+}
+
+func (c *call) bytes(n int) []byte {
+	p := make([]byte, n)
+	_, _ = c.Read(p)
+	return p
+}
+
+// returns records a result, and returns its text.
+func (c *call) returns(text string, options ...any) string {
+	r := &result{call: c, text: text, options: fmt.Sprintln(options...)}
+	mark := text
+	for line := range strings.Lines(text) {
+		if len(line) == pemLine { // templates indent the lines of a key, and the first ones are not random
+			mark = strings.TrimSpace(line)
+		}
+	}
+	if len(mark) >= minMark {
+		r.marks = []string{mark}
+	}
+	c.results = append(c.results, r)
+	return text
+}
+
+// follow records that a function has turned input into output, and returns output.
+func (g *generator) follow(input, output string) string {
+	for _, c := range g.calls {
+		for _, r := range c.results {
+			if len(output) >= minMark && r.isIn(input) {
+				r.marks = append(r.marks, output)
+			}
+		}
+	}
+	return output
+}
+
+func (r *result) isIn(text string) bool {
+	for _, mark := range r.marks {
+		if strings.Contains(text, mark) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
+)
+
+// maxProbes limits the additional renderings that find out where results land. Most charts need none, or one.
+const maxProbes = 32
+
+// entry is a key of a Secret.
+type entry struct{ secret, key string }
+
+// output is what a rendering installs.
+type output struct {
+	entries map[entry]string // decoded
+	names   string           // of all objects, in lower case
+	text    string           // all objects
+}
+
+func (r *release) outputOf(documents []document) output {
+	out := output{entries: map[entry]string{}}
+	var names, text strings.Builder
+	for _, d := range documents {
+		if !r.isInstalled(d) {
+			continue
+		}
+		names.WriteString(strings.ToLower(d.text("metadata", "name")) + "\n")
+		text.Write(d.JSON)
+		for _, field := range []string{"data", "stringData"} {
+			entries, _ := d.value[field].(map[string]any)
+			for key, v := range entries {
+				value := fmt.Sprint(v)
+				if decoded, err := base64.StdEncoding.DecodeString(value); err == nil && field == "data" {
+					value = string(decoded)
+				}
+				if d.Secret != "" {
+					out.entries[entry{d.Secret, key}] = value
+				}
+			}
+		}
+	}
+	out.names, out.text = names.String(), text.String()
+	return out
+}
+
+// form says how much of an entry a result is. The best form determines the destination.
+type form int
+
+const (
+	whole form = iota
+	part
+	transformed
+)
+
+// landing is an entry that depends on a call.
+type landing struct {
+	entry
+	form    form
+	options string
+}
+
+// planner finds out where the results of calls land.
+type planner struct {
+	*release
+	base     output
+	landings map[*call][]landing
+	public   map[string]bool
+	probes   int
+}
+
+// plan sets Response.Plan and Response.Generated, unless the output needs no key.
+func (r *release) plan(g *generator, documents []document) {
+	if len(g.calls) == 0 {
+		return
+	}
+	p := &planner{release: r, base: r.outputOf(documents), landings: map[*call][]landing{}, public: map[string]bool{}}
+	p.probe(slices.DeleteFunc(slices.Clone(g.calls), p.search))
+	if len(p.public) == len(g.calls) {
+		return
+	}
+	r.Plan = &job.Plan{Destinations: map[string][]string{}, Public: p.public}
+	counts, contents := map[string]int{}, map[entry][]string{}
+	for _, c := range g.calls {
+		if len(p.landings[c]) == 0 {
+			continue
+		}
+		destination := r.destination(c, slices.MinFunc(p.landings[c], compareLandings).entry)
+		place := fmt.Sprintf("%q", destination)
+		counts[place]++
+		r.Plan.Destinations[c.id] = append(destination, strconv.Itoa(counts[place]))
+		for _, l := range p.landings[c] {
+			content := fmt.Sprintln(place, counts[place], l.form, l.options)
+			contents[l.entry] = append(contents[l.entry], content)
+		}
+	}
+	r.Generated = map[string]map[string]string{}
+	for e, content := range contents {
+		if r.Generated[e.secret] == nil {
+			r.Generated[e.secret] = map[string]string{}
+		}
+		slices.Sort(content)
+		r.Generated[e.secret][e.key] = fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(content, ""))))
+	}
+}
+
+func compareLandings(a, b landing) int {
+	return cmp.Or(cmp.Compare(a.form, b.form), strings.Compare(a.secret, b.secret), strings.Compare(a.key, b.key))
+}
+
+// destination returns what a call's seed is derived from. It includes the release's namespace, so that a release
+// cannot learn the passwords of another namespace by rendering a Secret for it.
+func (r *release) destination(c *call, e entry) []string {
+	return []string{"secret", r.Namespace, e.secret, e.key, c.function}
+}
+
+// search looks for the results of a call in the output, and reports whether it has found any.
+func (p *planner) search(c *call) (found bool) {
+	for _, r := range c.results {
+		for e, value := range p.base.entries {
+			if r.isIn(value) {
+				p.landings[c] = append(p.landings[c], landing{e, r.formIn(value), r.options})
+			}
+		}
+		found = found || r.isIn(p.base.text)
+	}
+	if found && len(p.landings[c]) == 0 && c.isIn(p.base.names) {
+		p.public[c.id] = true
+	}
+	return found || len(p.landings[c]) > 0
+}
+
+func (r *result) formIn(value string) form {
+	switch {
+	case strings.TrimSpace(value) == strings.TrimSpace(r.text):
+		return whole
+	case len(r.marks) > 0 && strings.Contains(value, r.marks[0]):
+		return part
+	}
+	return transformed
+}
+
+// isIn reports whether names have the beginning of a call's result. Names cannot be secret, and must be known without
+// the key.
+func (c *call) isIn(names string) bool {
+	const length = 4 // charts often shorten the result
+	return slices.ContainsFunc(c.results, func(r *result) bool {
+		return strings.Contains(names, strings.ToLower(r.text[:min(length, len(r.text))]))
+	})
+}
+
+// probe finds the results that search has missed, because they are short or transformed. It renders again with other
+// results for these calls. If Secrets or names change, it does the same for each half of the calls.
+func (p *planner) probe(calls []*call) {
+	if p.probes++; len(calls) == 0 || p.probes > maxProbes {
+		return
+	}
+	g := newGenerator(p.Request)
+	g.shifted = map[string]bool{}
+	for _, c := range calls {
+		g.shifted[c.id] = true
+	}
+	documents, problem := p.render(g)
+	if problem != nil {
+		return
+	}
+	out := p.outputOf(documents)
+	changed := maps.Clone(p.base.entries)
+	maps.DeleteFunc(changed, func(e entry, value string) bool {
+		other, ok := out.entries[e]
+		return !ok || other == value
+	})
+	switch c := calls[0]; {
+	case out.text == p.base.text:
+		maps.Copy(p.public, g.shifted)
+	case len(changed) == 0 && out.names == p.base.names:
+	case len(calls) > 1:
+		p.probe(calls[:len(calls)/2])
+		p.probe(calls[len(calls)/2:])
+	case len(changed) == 0 && c.isIn(p.base.names):
+		p.public[c.id] = true
+	default:
+		for e, value := range changed {
+			for _, r := range c.results {
+				p.landings[c] = append(p.landings[c], landing{e, r.formIn(value), r.options})
+			}
+		}
+	}
+}

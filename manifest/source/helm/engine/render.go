@@ -1,0 +1,153 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	helmengine "helm.sh/helm/v4/pkg/engine"
+	"sigs.k8s.io/yaml"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
+)
+
+// document is a rendered object.
+type document struct {
+	job.Document
+	value map[string]any // numbers are json.Number
+}
+
+// render runs the templates, and returns their objects along with those in crds/.
+func (r *release) render(g *generator) ([]document, *job.Problem) {
+	values := r.renderValues
+	if r.renderValues = nil; values == nil {
+		values, _ = r.newRenderValues() // has succeeded before
+	}
+	engine := helmengine.Engine{CustomTemplateFuncs: g.functions(), LintMode: r.isLenient && r.IsPartial}
+	engine.CustomTemplateFuncs["fail"] = r.fail
+	texts, err := engine.Render(r.chart, values)
+	if err != nil {
+		return nil, r.explainRender(err)
+	}
+	maps.DeleteFunc(texts, func(name, _ string) bool { return strings.HasSuffix(name, "NOTES.txt") })
+	if !r.SkipCRDs {
+		for _, definition := range r.chart.CRDObjects() {
+			texts[definition.Filename] = string(definition.File.Data)
+		}
+	}
+	var documents []document
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		if size += len(texts[name]); size > limits.TreeBytes {
+			return nil, &failf(object.CodeLimitExceeded, "the chart renders more than %d bytes", limits.TreeBytes)[0]
+		}
+		for _, text := range separator.Split(strings.TrimLeft(texts[name], " \t\r\n"), -1) {
+			if documents, err = r.appendDocument(documents, name, text); err != nil {
+				return nil, r.explainOutput(name, text, err)
+			}
+		}
+	}
+	if len(documents) > limits.Objects {
+		return nil, &failf(object.CodeLimitExceeded, "the chart renders more than %d objects", limits.Objects)[0]
+	}
+	return documents, nil
+}
+
+func (r *release) fail(message string) (string, error) {
+	if r.hasFailed = true; r.isLenient {
+		return "", nil
+	}
+	return "", fmt.Errorf("HELM_ERR_START%sHELM_ERR_END", message) // the markers of Helm's own function
+}
+
+// separator splits documents as Helm does.
+var separator = regexp.MustCompile(`(?m)^---[ \t]*`)
+
+var errNotObject = errors.New("not an object")
+
+// appendDocument parses a document with the library that Helm uses. It is more lenient than package yamltree.
+func (r *release) appendDocument(documents []document, name, text string) ([]document, error) {
+	if text = strings.TrimLeft(text, " \t\r\n"); text == "" {
+		return documents, nil
+	}
+	data, err := yaml.YAMLToJSON([]byte(text + "\n")) // Helm adds the line break, and a last `|` block gets it
+	if err != nil || string(data) == "null" {
+		return documents, err
+	}
+	var value map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if decoder.Decode(&value) != nil {
+		return nil, errNotObject
+	}
+	items, _ := value["items"].([]any)
+	if value["kind"] != "List" {
+		return append(documents, r.newDocument(name, data, value)), nil
+	}
+	for _, item := range items {
+		value, ok := item.(map[string]any)
+		if !ok {
+			return nil, errNotObject
+		}
+		data, _ := json.Marshal(value) // it was JSON
+		documents = append(documents, r.newDocument(name, data, value))
+	}
+	return documents, nil
+}
+
+func (r *release) newDocument(template string, data []byte, value map[string]any) document {
+	d := document{job.Document{JSON: data, Template: r.files[template].Template}, value}
+	if value["kind"] == "Secret" && value["apiVersion"] == "v1" {
+		d.Secret = cmp.Or(d.text("metadata", "namespace"), r.Namespace) + "/" + d.text("metadata", "name")
+	}
+	return d
+}
+
+// text returns the string at a path, or "".
+func (d document) text(path ...string) string {
+	var v any = d.value
+	for _, step := range path {
+		fields, _ := v.(map[string]any)
+		v = fields[step]
+	}
+	text, _ := v.(string)
+	return text
+}
+
+func (d document) hooks() []string {
+	return object.SplitList(strings.ToLower(d.text("metadata", "annotations", object.HelmHook)))
+}
+
+// isInstalled reports whether a document becomes an object of the cluster.
+func (r *release) isInstalled(d document) bool {
+	hooks := d.hooks()
+	isUsed := func(hook string) bool { return object.UnusedHook(object.HelmHook, hook) == "" }
+	return len(hooks) == 0 || !r.SkipHooks && !hasUnknownHook(hooks) && slices.ContainsFunc(hooks, isUsed)
+}
+
+var knownHook = regexp.MustCompile(`^((pre|post)-(install|upgrade|delete|rollback)|test|test-success)$`)
+
+func hasUnknownHook(hooks []string) bool {
+	return slices.ContainsFunc(hooks, func(hook string) bool { return !knownHook.MatchString(hook) })
+}
+
+// withoutSkipped removes the hooks that `helm template` does not print. The decoder skips other unused hooks.
+func (r *release) withoutSkipped(documents []document) []document {
+	return slices.DeleteFunc(documents, func(d document) bool {
+		hooks := d.hooks()
+		if hasUnknownHook(hooks) {
+			const text = "an object is skipped: it has a hook that Helm does not know"
+			r.Notes = append(r.Notes, job.Problem{Code: object.CodeSkipped, Message: text, Template: d.Template})
+			return true
+		}
+		return r.SkipHooks && len(hooks) > 0
+	})
+}

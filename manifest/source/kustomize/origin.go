@@ -1,0 +1,236 @@
+package kustomize
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// origin is the manifest or generator entry from which kustomize built an object. A manifest has one origin for each
+// time kustomize reads it, since two overlays may use the same base.
+type origin struct {
+	index     int             // the index in origins.list
+	v         *yamltree.Value // the object in its file, or the entry of a generator
+	file      int             // the index of that file in build.files
+	kind      string
+	name      string       // the name in the manifest
+	builtName string       // the name after all prefixes and suffixes
+	names     []string     // every name of the object during the build; overlays may use any of them
+	changedBy []*layer     // the layers that may change the object, in the order in which they apply
+	generated bool         // the object comes from a generator, so its name may get a hash suffix
+	size      int          // the size in bytes, including what patches and layers may add
+	outcome   *builtObject // the resulting object; nil if there is none, or until the output is parsed
+}
+
+// origins holds the origins of all objects in a build.
+type origins struct {
+	build       *build
+	list        []*origin
+	byName      map[[2]string][]*origin // keyed by kind and name; has both the original and the built name
+	byKind      map[string][]*origin
+	matched     map[*origin]bool // the origins already matched to a built object
+	patched     map[*layer][]patch
+	unmatched   []*builtObject // built objects without an origin
+	visits      int            // how many objects and kustomizations were seen
+	comparisons int            // how often a patch was compared with an object
+	bytes       int            // the total size of the objects, including what patches may add
+	tooLarge    bool
+}
+
+func originsOf(b *build) *origins {
+	o := &origins{
+		build:   b,
+		byName:  make(map[[2]string][]*origin),
+		byKind:  make(map[string][]*origin),
+		matched: make(map[*origin]bool),
+		patched: make(map[*layer][]patch),
+	}
+	o.walk(b.root, nil)
+	return o
+}
+
+// walk adds the origins in a layer. outer lists the layers that change its objects afterwards.
+func (o *origins) walk(l *layer, outer []*layer) {
+	own := append(o.appliedLayers(l), outer...)
+	o.add(l, own)
+}
+
+// appliedLayers returns the layers that change the objects of l: first its components, then l itself.
+func (o *origins) appliedLayers(l *layer) (all []*layer) {
+	if o.visits++; o.visits > limits.Objects {
+		o.tooLarge = true
+		return nil
+	}
+	for _, use := range l.uses {
+		if use.As == library.Component {
+			all = append(all, o.appliedLayers(use.layer)...)
+		}
+	}
+	return append(all, l)
+}
+
+func (o *origins) add(l *layer, changedBy []*layer) {
+	for _, use := range l.uses {
+		if o.tooLarge {
+			return
+		}
+		switch {
+		case use.As == library.Plugin:
+		case use.As == library.Component:
+			o.add(use.layer, changedBy)
+		case use.layer != nil:
+			o.walk(use.layer, changedBy)
+		case use.As == library.Resource:
+			o.addManifests(use.file.Path, changedBy)
+		}
+	}
+	o.addGenerators(l, changedBy)
+}
+
+func (o *origins) addManifests(file string, changedBy []*layer) {
+	for _, v := range o.build.documents(file) {
+		for _, object := range append([]*yamltree.Value{v}, decode.ListItems(v)...) {
+			o.addOrigin(&origin{v: object, file: o.build.index(file), changedBy: changedBy}, object)
+		}
+	}
+}
+
+// addGenerators adds an origin for each generator entry of a layer.
+func (o *origins) addGenerators(l *layer, changedBy []*layer) {
+	for _, generator := range [][2]string{{"configMapGenerator", "ConfigMap"}, {"secretGenerator", "Secret"}} {
+		entries := l.value.Get(generator[0])
+		if entries == nil {
+			continue
+		}
+		for _, entry := range entries.Items {
+			o.addOrigin(&origin{
+				v:         entry,
+				file:      o.build.index(l.file),
+				kind:      generator[1],
+				name:      yamltree.StringOf(entry.Get("name")),
+				changedBy: changedBy,
+				generated: true,
+				size:      o.build.dataBytes(l, entry),
+			}, entry)
+		}
+	}
+}
+
+func (o *origins) addOrigin(from *origin, v *yamltree.Value) {
+	if !from.generated {
+		from.kind, from.name = yamltree.StringOf(v.Get("kind")), yamltree.StringOf(v.Get("metadata").Get("name"))
+	}
+	from.builtName = from.name
+	from.names = []string{from.name}
+	for _, l := range from.changedBy {
+		from.builtName = l.NamePrefix + from.builtName + l.NameSuffix
+		if l.NamePrefix+l.NameSuffix != "" && len(from.builtName) <= limits.NameBytes { // bounds the memory for names
+			from.names = append(from.names, from.builtName)
+		}
+	}
+	from.names = slices.Compact(append(from.names, from.builtName))
+	from.index = len(o.list)
+	o.list = append(o.list, from)
+	o.byKind[from.kind] = append(o.byKind[from.kind], from)
+	o.byName[[2]string{from.kind, from.builtName}] = append(o.byName[[2]string{from.kind, from.builtName}], from)
+	if from.name != from.builtName {
+		o.byName[[2]string{from.kind, from.name}] = append(o.byName[[2]string{from.kind, from.name}], from)
+	}
+	o.visits++
+	from.size += v.Size
+	for _, p := range o.patchesOf(from) {
+		from.size += p.size
+	}
+	for _, l := range from.changedBy {
+		from.size += l.addedBytes()
+		o.comparisons += len(o.patches(l))
+	}
+	o.bytes += from.size
+	o.tooLarge = o.tooLarge || o.visits > limits.Objects || o.bytes > limits.TreeBytes || o.isTooSlow() ||
+		o.build.missesDeadline(0)
+}
+
+// nameHash matches what kustomize appends to the names of generated objects.
+var nameHash = regexp.MustCompile(`-[a-z0-9]{10}$`)
+
+// match returns the most likely origin of a built object, or nil if none matches.
+func (o *origins) match(v *yamltree.Value) *origin {
+	kind, name := yamltree.StringOf(v.Get("kind")), yamltree.StringOf(v.Get("metadata").Get("name"))
+	candidates := o.byName[[2]string{kind, name}]
+	if len(candidates) == 0 {
+		candidates = o.byName[[2]string{kind, nameHash.ReplaceAllString(name, "")}]
+	}
+	if len(candidates) == 0 { // a patch or a plugin has changed its name
+		for _, from := range o.byKind[kind] {
+			if strings.Contains(name, from.name) {
+				candidates = append(candidates, from)
+			}
+		}
+	}
+	if len(candidates) == 0 { // the object of a chart must not lose its release, whatever its new name
+		for _, from := range o.byKind[kind] {
+			if o.build.rendered[from.file] != nil && slices.ContainsFunc(o.patchesOf(from), patch.mayRename) {
+				candidates = append(candidates, from)
+			}
+		}
+	}
+	var best *origin
+	bestScore := -1
+	namespace := yamltree.StringOf(v.Get("metadata").Get("namespace"))
+	for _, from := range candidates {
+		score := 0
+		if !o.matched[from] {
+			score += 2
+		}
+		if yamltree.StringOf(from.v.Get("metadata").Get("namespace")) == namespace {
+			score++
+		}
+		if score > bestScore {
+			best, bestScore = from, score
+		}
+	}
+	o.matched[best] = true
+	return best
+}
+
+// files returns the files that contribute to an object, with their paths as shown in problems.
+func (o *origins) files(from *origin) []string {
+	if from == nil {
+		return slices.Clone(o.build.displayPaths)
+	}
+	all := []int{from.file}
+	for _, p := range o.patchesOf(from) {
+		all = append(all, p.file)
+	}
+	for _, l := range from.changedBy {
+		all = append(all, o.build.index(l.file))
+		if !from.generated {
+			continue
+		}
+		for _, use := range l.uses {
+			if use.As == library.Data {
+				all = append(all, o.build.index(use.file.Path))
+			}
+		}
+	}
+	slices.Sort(all)
+	var names []string
+	for _, file := range slices.Compact(all) {
+		if o.build.rendered[file] == nil {
+			names = append(names, o.build.displayPaths[file])
+		}
+	}
+	if overlay := o.build.root.overlay; overlay != nil {
+		for _, name := range overlay.madeOf {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,53 @@
+package kustomize
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// skipsParts reports whether a remote base or a chart of the build is skipped.
+func (b *build) skipsParts() bool {
+	for l := range b.layers() {
+		if len(l.notes) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// orphans returns the entries of a layer that change an object which the build lacks, and for which kustomize would
+// fail. If a part of the build is skipped, they were written for it.
+func (o *origins) orphans(l *layer) (fields []string) {
+	exists := func(matches func(*origin) bool) bool {
+		return slices.ContainsFunc(o.list, func(from *origin) bool {
+			return slices.Contains(from.changedBy, l) && !(from.generated && overrides(from.v)) && matches(from)
+		})
+	}
+	applies := map[string]bool{}
+	for _, p := range o.patches(l) {
+		selects := func(from *origin) bool { return p.selected(from.kind, from.names...) }
+		applies[p.field] = applies[p.field] || p.optional || exists(selects)
+		if !slices.Contains(fields, p.field) {
+			fields = append(fields, p.field)
+		}
+	}
+	fields = slices.DeleteFunc(fields, func(field string) bool { return applies[field] })
+	for i, r := range l.Replicas {
+		if !exists(func(from *origin) bool { return !from.generated && slices.Contains(from.names, r.Name) }) {
+			fields = append(fields, fmt.Sprintf("replicas[%d]", i))
+		}
+	}
+	for _, kind := range []string{"ConfigMap", "Secret"} {
+		for i, entry := range yamltree.ListField(l.value, generators[kind]) {
+			isBase := func(from *origin) bool {
+				return from.kind == kind && slices.Contains(from.names, yamltree.StringOf(entry.Get("name")))
+			}
+			if overrides(entry) && !exists(isBase) {
+				fields = append(fields, fmt.Sprintf("%s[%d]", generators[kind], i))
+			}
+		}
+	}
+	return fields
+}

@@ -1,0 +1,92 @@
+package source
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// Place is a position in a file that a user edits. Path is as problems show it.
+type Place struct {
+	Path string
+	yamltree.Position
+}
+
+// Problem returns a problem at this place.
+func (p Place) Problem(code object.ProblemCode, format string, args ...any) object.Problem {
+	return NewProblem(code, p.Path, p.Position, fmt.Sprintf(format, args...))
+}
+
+// Problems is an error that rejects the tree. Any other error means that the tree could not be read.
+type Problems []object.Problem
+
+func (p Problems) Error() string { return p[0].String() }
+
+// Fragment is a part of a document, such as a chart's values.
+type Fragment struct {
+	Value *yamltree.Value // must not be modified
+	// Locate maps the position of any value or key in Value to its file.
+	Locate       func(yamltree.Position) Place
+	MadeOf       []string // the files that it comes from; see Document.MadeOf
+	Placeholders encrypted.Placeholders
+}
+
+// With returns a Fragment for another value of the same document.
+func (f Fragment) With(v *yamltree.Value) Fragment {
+	f.Value = v
+	return f
+}
+
+// ID identifies an object. Namespace is "default" if the object names none.
+type ID struct{ Group, Kind, Namespace, Name string }
+
+// String returns the ID as problems show it: "HelmRelease shop/db".
+func (id ID) String() string { return id.Kind + " " + id.Namespace + "/" + id.Name }
+
+// Compare orders IDs by namespace, name and kind.
+func (id ID) Compare(other ID) int {
+	return cmp.Or(
+		strings.Compare(id.Namespace, other.Namespace),
+		strings.Compare(id.Name, other.Name),
+		strings.Compare(id.Kind, other.Kind),
+		strings.Compare(id.Group, other.Group),
+	)
+}
+
+// IsToolKind reports whether a kind tells Flux or Argo CD what to deploy.
+func IsToolKind(group, kind string) bool {
+	if group == "argoproj.io" {
+		return kind == "Application" || kind == "ApplicationSet" || kind == "AppProject"
+	}
+	return strings.HasSuffix(group, ".fluxcd.io") || group == "fluxcd.controlplane.io"
+}
+
+// Object is a declared object as an Expander sees it: a ConfigMap, a Secret, an ExternalSecret, the Deployment of
+// one of Flux's controllers, or one for which IsToolKind is true.
+type Object struct {
+	ID
+	Fragment // the whole document
+	// Data holds the entries of a ConfigMap or a Secret, decoded from base64. Unless the tree is being decrypted, an
+	// encrypted entry has one of Placeholders, and nothing tells what it stands for.
+	Data map[string]string
+	// Owner is the application that declares the object, or nil if the object is read from --path.
+	Owner *Application
+}
+
+// Place returns the place of a field, such as spec.chart. If the field is not set, it returns the place of the
+// innermost enclosing one.
+func (o *Object) Place(field string) Place {
+	_, pos, _ := o.Value.Lookup(field)
+	return o.Locate(pos)
+}
+
+// Problem returns a problem, or a note, at a field.
+func (o *Object) Problem(code object.ProblemCode, field, format string, args ...any) object.Problem {
+	p := o.Place(field).Problem(code, format, args...)
+	p.Object, p.Field = o.ID.String(), field
+	return p
+}
