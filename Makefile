@@ -73,7 +73,9 @@ RACE_TAGS := kustomize_disable_go_plugin_support
 # concurrently, in the tests of server and manifest/load.
 PURE := ./controllers/... ./plan/... ./sched ./manifest/policy ./manifest/source/... ./internal/object/... \
 	./internal/ingress/...
-NOT_PURE := ./controllers/engine ./controllers/autoscaler ./manifest/source/helm
+NOT_PURE := ./controllers/engine ./controllers/autoscaler ./controllers/certificate/issuer \
+	./controllers/certificate/acme ./controllers/certificate/dnsprovider ./controllers/externalsecret \
+	./controllers/externalsecret/secretstore ./controllers/nodepools/provider ./manifest/source/helm
 # These packages, or their tests, start goroutines. The loader's own tests take minutes under the detector, so the gate
 # sees its workers only in the tests of gitsync and server. Those of server take longest, so they start first.
 STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 )
 
 // serveIssuer serves the OIDC discovery of the issuer of service account tokens. It returns false for other paths.

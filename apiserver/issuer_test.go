@@ -17,7 +17,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
-	"github.com/mainstay-cluster/mainstay/server/externalsecret"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"

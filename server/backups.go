@@ -1,8 +1,8 @@
 package server
 
 import (
+	"github.com/mainstay-cluster/mainstay/controllers/clusterbackup"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/clusterbackup"
 )
 
 func (s *server) backupPassword(cluster *object.Cluster, path string) (string, error) {

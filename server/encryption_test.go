@@ -25,9 +25,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/archive"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
 // plantedValue repeats nothing, so the log's compression leaves it as it is.

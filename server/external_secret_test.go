@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -3,9 +3,9 @@ package server
 import (
 	"fmt"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
-	"github.com/mainstay-cluster/mainstay/server/issuer"
 )
 
 // issuers returns the settings for Issuers and ClusterIssuers.

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
@@ -35,7 +36,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
-	"github.com/mainstay-cluster/mainstay/server/provider"
 )
 
 var lifeNodes = []string{"n1", "n2"}

@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
-	"github.com/mainstay-cluster/mainstay/server/secretstore/vaulttest"
 )
 
 // lifeEncrypted has the files that a life with a key encrypts, and the keys whose values it encrypts in them.

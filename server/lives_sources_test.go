@@ -19,7 +19,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/server/secretstore/vaulttest"
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 )
 
 // dialVault connects to a Vault that has the planted password, for one request.

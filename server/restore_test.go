@@ -17,10 +17,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )

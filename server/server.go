@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -26,9 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/server/githost"
-	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
-	"github.com/mainstay-cluster/mainstay/server/provider"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

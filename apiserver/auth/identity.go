@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/cluster/roles"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/cluster/roles"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 )
 
 // delegatedReview returns the handler for a review of another user, or nil for any other request. Applications use

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"

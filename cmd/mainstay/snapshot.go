@@ -19,8 +19,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli"
 	"github.com/mainstay-cluster/mainstay/server/admin"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
 // What a snapshot does and does not contain, as printed by `snapshot inspect`.

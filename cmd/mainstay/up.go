@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/dnsprovider"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/server"
-	"github.com/mainstay-cluster/mainstay/server/issuer/dnsprovider"
-	"github.com/mainstay-cluster/mainstay/server/provider"
 )
 
 // gitTokenEnv is the environment variable that holds the repository's token, if --git-token-file is not set.

@@ -1,5 +1,5 @@
 // Package certificate decides which certificates to request from a CA: one for each Secret that a Host refers to and
-// Git does not declare. Package server/acme gets the certificates issued, and this package then stores them in the
+// Git does not declare. Package issuer gets the certificates issued, and this package then stores them in the
 // Secrets. Start at reconcile.
 package certificate
 

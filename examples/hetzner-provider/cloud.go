@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/server/provider"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 )
 
 const (

@@ -19,13 +19,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 	"github.com/mainstay-cluster/mainstay/server/users"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
 // Requests to the leader.

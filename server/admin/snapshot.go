@@ -9,7 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
-	"github.com/mainstay-cluster/mainstay/server/backup"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
 // verifierParam is the query parameter with an additional recipient for a backup. Its key exists only in the client's

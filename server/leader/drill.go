@@ -8,12 +8,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/backup"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/controllers/cronjob"
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/sched"
-	"github.com/mainstay-cluster/mainstay/server/externalsecret"
-	"github.com/mainstay-cluster/mainstay/server/issuer"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/sched"
-	"github.com/mainstay-cluster/mainstay/server/nodepools"
 )
 
 // Metrics are created once per process, because the leader's loops start again in each term.

@@ -24,8 +24,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/server/provider"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 

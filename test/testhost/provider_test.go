@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/server/provider"
+	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 )
 
 func TestProviderRemovesOnlyItsClustersMachine(t *testing.T) {

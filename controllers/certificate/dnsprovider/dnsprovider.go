@@ -16,8 +16,8 @@ import (
 	"github.com/go-acme/lego/v4/challenge/dns01"
 	legolog "github.com/go-acme/lego/v4/log"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/server/issuer"
 )
 
 const (

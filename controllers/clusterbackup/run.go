@@ -15,8 +15,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
-	"github.com/mainstay-cluster/mainstay/server/backup"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
 // fileName is the only file in each restic snapshot.

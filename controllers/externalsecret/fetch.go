@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/go-acme/lego/v4/providers/dns/digitalocean"
 	"github.com/nrdcg/goacmedns"
 
-	"github.com/mainstay-cluster/mainstay/server/issuer"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 )
 
 // The shortest lifetimes of a record that the providers allow, in seconds.

@@ -16,8 +16,8 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore/vaulttest"
 )
 
 func serve(t *testing.T, handler http.Handler) (url string) {

@@ -12,10 +12,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )

@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
-	"github.com/mainstay-cluster/mainstay/server/acme"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/go-acme/lego/v4/challenge/dns01"
 	"github.com/miekg/dns"
 
-	"github.com/mainstay-cluster/mainstay/server/issuer"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 )
 
 const (

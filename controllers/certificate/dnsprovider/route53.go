@@ -15,7 +15,7 @@ import (
 	"github.com/go-acme/lego/v4/challenge"
 	"github.com/go-acme/lego/v4/challenge/dns01"
 
-	"github.com/mainstay-cluster/mainstay/server/issuer"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 )
 
 const route53Version = "/2013-04-01"

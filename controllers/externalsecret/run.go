@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
-	"github.com/mainstay-cluster/mainstay/server/secretstore"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
