@@ -71,21 +71,21 @@ func newAffinityTerm(p *corev1.Pod, t *corev1.PodAffinityTerm, weight int32) aff
 }
 
 // addIncomingTerms adds the affinity and anti-affinity of the incoming Pod.
-func (v *clusterView) addIncomingTerms(rules *interPodRules, p *corev1.Pod, a *podAffinity) {
+func (x *topologyCounts) addIncomingTerms(rules *interPodRules, p *corev1.Pod, a *podAffinity) {
 	// As in Kubernetes, only a Pod that matches all terms of required affinity satisfies any of them.
 	var selectors []*podSelector
 	for _, t := range a.requiredAffinity {
 		selectors = append(selectors, t.selector)
 	}
 	for _, t := range a.requiredAffinity {
-		rules.affinity = append(rules.affinity, v.counterFor(v.topologyOf(t.topologyKey), countBound, selectors...))
+		rules.affinity = append(rules.affinity, x.counterFor(x.topologyOf(t.topologyKey), countBound, selectors...))
 	}
-	rules.matchesOwnAffinity = v.matches(p, selectors...)
+	rules.matchesOwnAffinity = selectsPod(x.reader, p, selectors...)
 	for _, t := range a.requiredAntiAffinity {
-		rules.antiAffinity = append(rules.antiAffinity, v.counterFor(v.topologyOf(t.topologyKey), countAll, t.selector))
+		rules.antiAffinity = append(rules.antiAffinity, x.counterFor(x.topologyOf(t.topologyKey), countAll, t.selector))
 	}
 	for _, t := range a.preferred {
-		counter := v.counterFor(v.topologyOf(t.topologyKey), countAll, t.selector)
+		counter := x.counterFor(x.topologyOf(t.topologyKey), countAll, t.selector)
 		rules.preferred = append(rules.preferred, weightedCounter{counter, t.weight})
 	}
 }
@@ -103,15 +103,15 @@ type existingTermKey struct {
 }
 
 // indexAffinityTerms records the terms of an existing Pod.
-func (v *clusterView) indexAffinityTerms(pi *podInfo) {
+func (x *topologyCounts) indexAffinityTerms(pi *podInfo) {
 	a := pi.requirements.affinity
 	for _, t := range slices.Concat(a.requiredAffinity, a.requiredAntiAffinity, a.preferred) {
 		key := existingTermKey{t.selector.id, t.topologyKey, t.weight}
-		term := v.existingTerms[key]
+		term := x.existingTerms[key]
 		if term == nil {
 			term = &existingAffinityTerm{affinityTerm: t}
-			v.existingTerms[key] = term
-			v.existingTermIndex.add(&t.selector.pods, term)
+			x.existingTerms[key] = term
+			x.existingTermIndex.add(&t.selector.pods, term)
 		}
 		if term.counter != nil {
 			term.counter.track(pi)
@@ -122,13 +122,13 @@ func (v *clusterView) indexAffinityTerms(pi *podInfo) {
 }
 
 // addExistingTerms adds the terms of existing Pods that select the incoming Pod.
-func (v *clusterView) addExistingTerms(rules *interPodRules, p *corev1.Pod) {
-	for _, term := range v.existingTermIndex.candidates(p.Labels) {
-		if !v.matches(p, term.selector) {
+func (x *topologyCounts) addExistingTerms(rules *interPodRules, p *corev1.Pod) {
+	for _, term := range x.existingTermIndex.candidates(p.Labels) {
+		if !selectsPod(x.reader, p, term.selector) {
 			continue
 		}
 		if term.counter == nil {
-			term.counter = newDomainCounter(v.topologyOf(term.topologyKey), countAll)
+			term.counter = newDomainCounter(x.topologyOf(term.topologyKey), countAll)
 			for _, pi := range term.pods {
 				term.counter.track(pi)
 			}

@@ -122,7 +122,8 @@ func (b *binder) schedulePod(p *corev1.Pod) {
 		b.postFilter(in, reasons)
 		return
 	}
-	if i = b.forecast.chooseNode(b.clusterView, p, in, i, b.now); i < 0 {
+	i = b.forecast.chooseNode(&b.nodeSet, p, in, i, b.now)
+	if i < 0 {
 		b.result.waitsForForecast = true
 		return
 	}

@@ -22,20 +22,20 @@ const everyNode = 0
 const reasonPortConflict = "node(s) didn't have free ports for the requested pod ports"
 
 // diagnose returns why each node was rejected for the incoming Pod.
-func (v *clusterView) diagnose(in *incomingPod) failureReasons {
+func (s *nodeSet) diagnose(in *incomingPod) failureReasons {
 	if in.volumes != nil && in.volumes.blocked != "" {
 		return failureReasons{in.volumes.blocked: everyNode}
 	}
 	reasons := failureReasons{}
 	if in.requiredNode == "" {
-		for i := range v.nodes {
-			v.addReasons(int32(i), in, reasons)
+		for i := range s.nodes {
+			s.addReasons(int32(i), in, reasons)
 		}
 		return reasons
 	}
-	others := len(v.nodes)
-	if i, ok := v.byName[in.requiredNode]; ok {
-		v.addReasons(i, in, reasons)
+	others := len(s.nodes)
+	if i, ok := s.byName[in.requiredNode]; ok {
+		s.addReasons(i, in, reasons)
 		others--
 	}
 	if others > 0 {
@@ -45,12 +45,12 @@ func (v *clusterView) diagnose(in *incomingPod) failureReasons {
 }
 
 // addReasons adds to reasons why node i was rejected for the incoming Pod.
-func (v *clusterView) addReasons(i int32, in *incomingPod, reasons failureReasons) {
-	if reason := v.filter(i, in); reason != "" {
+func (s *nodeSet) addReasons(i int32, in *incomingPod, reasons failureReasons) {
+	if reason := s.filter(i, in); reason != "" {
 		reasons[reason]++
 		return
 	}
-	v.nodes[i].addResourceReasons(in, reasons)
+	s.nodes[i].addResourceReasons(in, reasons)
 }
 
 // addResourceReasons adds to reasons why the node has no room for the incoming Pod.

@@ -72,17 +72,18 @@ func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
 	return p.Spec.Affinity.NodeAffinity
 }
 
-func (v *clusterView) newClass(p *corev1.Pod) *equivalenceClass {
+func (s *nodeSet) newClass(p *corev1.Pod) *equivalenceClass {
 	c := &equivalenceClass{
-		scores:   make([]float64, len(v.nodes)),
-		excluded: make([]string, len(v.nodes)),
+		scores:   make([]float64, len(s.nodes)),
+		excluded: make([]string, len(s.nodes)),
 	}
 	required := nodeaffinity.GetRequiredNodeAffinity(p)
 	preferred := preferredTerms(p)
 	var affinities, taints []float64 // by position in c.allowed
-	for i := range v.nodes {
-		n := &v.nodes[i]
-		if c.excluded[i] = n.filterTaintsAndAffinity(p, required); c.excluded[i] != "" {
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		c.excluded[i] = n.filterTaintsAndAffinity(p, required)
+		if c.excluded[i] != "" {
 			continue
 		}
 		c.allowed = append(c.allowed, int32(i))
@@ -190,4 +191,27 @@ func (n *nodeInfo) countPreferNoSchedule(p *corev1.Pod) float64 {
 func tolerates(p *corev1.Pod, taint *corev1.Taint) bool {
 	return toleratesByQOS(p, taint) ||
 		schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
+}
+
+// toleratesByQOS reports whether a Pod tolerates a taint implicitly. As in Kubernetes, a node under memory pressure
+// rejects only BestEffort Pods.
+func toleratesByQOS(p *corev1.Pod, taint *corev1.Taint) bool {
+	return taint.Key == corev1.TaintNodeMemoryPressure && taint.Effect == corev1.TaintEffectNoSchedule &&
+		!isBestEffort(p)
+}
+
+// isBestEffort reports whether no container of a Pod has a request or a limit for cpu or memory.
+func isBestEffort(p *corev1.Pod) bool {
+	hasCPUOrMemory := func(list corev1.ResourceList) bool {
+		cpu, memory := list[corev1.ResourceCPU], list[corev1.ResourceMemory]
+		return cpu.Sign() > 0 || memory.Sign() > 0
+	}
+	for _, containers := range [][]corev1.Container{p.Spec.Containers, p.Spec.InitContainers} {
+		for i := range containers {
+			if r := &containers[i].Resources; hasCPUOrMemory(r.Requests) || hasCPUOrMemory(r.Limits) {
+				return false
+			}
+		}
+	}
+	return true
 }

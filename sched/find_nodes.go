@@ -52,7 +52,7 @@ func (v *clusterView) findNodeFor(request *volumes.NodeRequest) volumes.NodeChoi
 	}
 	if request.Pod != nil {
 		if owner := ownerOf(p); owner != "" {
-			v.addSibling(owner, int32(i))
+			v.scorer.siblings.addPod(owner, int32(i))
 		}
 		v.addReservation(p, int32(i)).claims = request.Replaced
 	}
@@ -60,14 +60,14 @@ func (v *clusterView) findNodeFor(request *volumes.NodeRequest) volumes.NodeChoi
 }
 
 // usersOf returns the Pods that take room, and use one of the claims.
-func (v *clusterView) usersOf(claims []state.Key) []*podInfo {
-	return slices.DeleteFunc(v.allPods(), func(pi *podInfo) bool { return !pi.present || !usesAny(pi.pod, claims) })
+func (s *nodeSet) usersOf(claims []state.Key) []*podInfo {
+	return slices.DeleteFunc(s.allPods(), func(pi *podInfo) bool { return !pi.present || !usesAny(pi.pod, claims) })
 }
 
 // incomingFor is like preFilter for the Pod of a request. It excludes nodes whose disk is smaller than minDisk.
 func (v *clusterView) incomingFor(p *corev1.Pod, request *volumes.NodeRequest, minDisk int64) *incomingPod {
 	in := v.newIncomingPod(p)
-	claims := v.futureVolumesOf(p, request.Replaced)
+	claims := futureVolumesOf(v.current, p, request.Replaced)
 	in.class = v.restrict(in.class, func(node *corev1.Node) string {
 		for _, feature := range request.Features {
 			if !object.HasFeature(node, feature) {
@@ -80,13 +80,13 @@ func (v *clusterView) incomingFor(p *corev1.Pod, request *volumes.NodeRequest, m
 		}
 		return claims.filter(node)
 	})
-	in.interPod = v.interPodRulesOf(in)
+	in.interPod = v.counts.interPodRulesOf(in)
 	return in
 }
 
 // futureVolumesOf returns what will restrict the node of p once the replaced claims have new volumes. It omits what
 // only delays the Pod, such as the present users of a volume.
-func (v *clusterView) futureVolumesOf(p *corev1.Pod, replaced []state.Key) *podVolumes {
+func futureVolumesOf(r state.Reader, p *corev1.Pod, replaced []state.Key) *podVolumes {
 	keys := slices.Clone(replaced)
 	for _, name := range object.Claims(p) {
 		if key := (state.Key{Namespace: p.Namespace, Name: name}); !slices.Contains(keys, key) {
@@ -95,8 +95,8 @@ func (v *clusterView) futureVolumesOf(p *corev1.Pod, replaced []state.Key) *podV
 	}
 	s := &podVolumes{}
 	for _, key := range keys {
-		if claim, ok := state.Get[*corev1.PersistentVolumeClaim](v.current, key); ok {
-			if c, restricts := v.futureClaim(claim, slices.Contains(replaced, key)); restricts {
+		if claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key); ok {
+			if c, restricts := futureClaim(r, claim, slices.Contains(replaced, key)); restricts {
 				s.claims = append(s.claims, c)
 			}
 		}
@@ -104,23 +104,24 @@ func (v *clusterView) futureVolumesOf(p *corev1.Pod, replaced []state.Key) *podV
 	return s
 }
 
-func (v *clusterView) futureClaim(claim *corev1.PersistentVolumeClaim, replaced bool) (c claimInfo, restricts bool) {
+func futureClaim(r state.Reader, claim *corev1.PersistentVolumeClaim, replaced bool) (c claimInfo, restricts bool) {
 	c.claim = claim
-	task := tables.Transfer(v.current, state.KeyOf(claim))
+	task := tables.Transfer(r, state.KeyOf(claim))
 	switch {
 	case !replaced && task != nil && task.Spec.NewVolume != nil:
 		c.volume = task.Spec.NewVolume
 		return c, true
 	case replaced || task != nil && task.Spec.Type != object.TaskRebind:
-		c.provisioningClass, _, restricts = volumes.ClassOf(v.current, claim)
+		c.provisioningClass, _, restricts = volumes.ClassOf(r, claim)
 		return c, restricts
 	case task != nil:
-		c.volume, restricts = state.Get[*corev1.PersistentVolume](v.current, state.Key{Name: task.Spec.Volume})
+		c.volume, restricts = state.Get[*corev1.PersistentVolume](r, state.Key{Name: task.Spec.Volume})
 		return c, restricts
 	}
-	if c.volume = v.volumeOf(claim); c.volume != nil {
-		return c, !volumes.IsLost(v.current, c.volume) // A lost volume will be restored next to the others.
+	c.volume = volumeOf(r, claim)
+	if c.volume != nil {
+		return c, !volumes.IsLost(r, c.volume) // A lost volume will be restored next to the others.
 	}
-	blocked := v.findVolume(&c)
+	blocked := findVolume(r, &c)
 	return c, blocked == "" && len(c.missingNodes) == 0
 }

@@ -137,7 +137,7 @@ func (t *forecastTracker) dropCommitted() {
 
 // chooseNode returns the index of the node for p, given that node best has room for it and the highest score. It
 // returns -1 if p should wait: the order of bindings decides which Pod gets a node's remaining capacity.
-func (t *forecastTracker) chooseNode(v *clusterView, p *corev1.Pod, in *incomingPod, best int, now time.Time) int {
+func (t *forecastTracker) chooseNode(s *nodeSet, p *corev1.Pod, in *incomingPod, best int, now time.Time) int {
 	if t == nil {
 		return best
 	}
@@ -150,8 +150,8 @@ func (t *forecastTracker) chooseNode(v *clusterView, p *corev1.Pod, in *incoming
 		if first == nil {
 			first = b
 		}
-		i := int(v.byName[b.node])
-		if v.isFeasible(int32(i), in) && (t.timedOut || t.leavesRoom(index, &v.nodes[i], in)) {
+		i := int(s.byName[b.node])
+		if s.isFeasible(int32(i), in) && (t.timedOut || t.leavesRoom(index, &s.nodes[i], in)) {
 			t.markTaken(b, now)
 			return i
 		}

@@ -37,20 +37,20 @@ type weightedCounter struct {
 
 // interPodRulesOf returns nil if other Pods affect the incoming Pod only through their resource usage and default
 // spreading.
-func (v *clusterView) interPodRulesOf(in *incomingPod) *interPodRules {
+func (x *topologyCounts) interPodRulesOf(in *incomingPod) *interPodRules {
 	p := in.pod
 	var rules interPodRules
 	if len(p.Spec.TopologySpreadConstraints) > 0 {
-		rules.hardSpread = v.constraintsOf(p, corev1.DoNotSchedule)
-		rules.softSpread = v.constraintsOf(p, corev1.ScheduleAnyway)
+		rules.hardSpread = x.constraintsOf(p, corev1.DoNotSchedule)
+		rules.softSpread = x.constraintsOf(p, corev1.ScheduleAnyway)
 	}
 	if in.defaultSpread && in.owner == "" {
-		rules.softSpread = v.serviceConstraints(p)
+		rules.softSpread = x.serviceConstraints(p)
 	}
 	if in.affinity != nil {
-		v.addIncomingTerms(&rules, p, in.affinity)
+		x.addIncomingTerms(&rules, p, in.affinity)
 	}
-	v.addExistingTerms(&rules, p)
+	x.addExistingTerms(&rules, p)
 	if !rules.hasFilters() && len(rules.softSpread)+len(rules.preferred) == 0 {
 		return nil
 	}

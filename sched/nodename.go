@@ -47,11 +47,11 @@ func namesOneNode(r corev1.NodeSelectorRequirement) bool {
 
 // candidateNodes returns the nodes that the incoming Pod's class allows, narrowed to the Pod's required node if it has
 // one.
-func (v *clusterView) candidateNodes(in *incomingPod) []int32 {
+func (s *nodeSet) candidateNodes(in *incomingPod) []int32 {
 	if in.requiredNode == "" {
 		return in.class.allowed
 	}
-	if i, ok := v.byName[in.requiredNode]; ok {
+	if i, ok := s.byName[in.requiredNode]; ok {
 		if index, allowed := slices.BinarySearch(in.class.allowed, i); allowed {
 			return in.class.allowed[index : index+1]
 		}

@@ -24,7 +24,7 @@ func (v *clusterView) addNominatedPod(p *corev1.Pod, i int32) {
 	}
 	pi := newPodInfo(p, v.cache.get(p), i)
 	pi.nominated = true
-	v.registerPod(pi)
+	v.counts.registerPod(pi)
 	v.nominatedPods = append(v.nominatedPods, pi)
 }
 
@@ -55,14 +55,14 @@ func (v *clusterView) setReserved(pi *podInfo, reserved bool) {
 		return
 	}
 	v.setPresent(pi, reserved)
-	v.rescore(pi.node)
+	v.scorer.rescore(pi.node)
 	v.clearFailures()
 }
 
 // postFilter handles a Pod that fits on no node: it preempts other Pods if that helps, and writes the outcome.
 func (b *binder) postFilter(in *incomingPod, reasons failureReasons) {
 	p := in.pod
-	candidate := b.findPreemption(in, b.budgets)
+	candidate := b.preemptor.findPreemption(in, b.budgets)
 	if b.forecast.defersPreemption(p, candidate.victims, b.now) {
 		b.result.waitsForForecast = true
 		return

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -13,6 +14,25 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
+
+// preemptor finds the Pods to evict for a Pod that fits on no node.
+type preemptor struct {
+	nodeSet
+	reader      state.Reader
+	minPriority int32                        // the lowest priority of any Pod on a node
+	failures    map[preemptionKey]preemption // Pods that preemption could not help
+	bypassing   map[types.UID]bool           // see bypassesScheduler; by owner, or by Pod if it has none
+}
+
+func newPreemptor(r state.Reader, nodes nodeSet) preemptor {
+	return preemptor{
+		nodeSet:     nodes,
+		reader:      r,
+		minPriority: math.MaxInt32,
+		failures:    map[preemptionKey]preemption{},
+		bypassing:   map[types.UID]bool{},
+	}
+}
 
 // preemption is a way to make room for a Pod, or the reason why there is none.
 type preemption struct {
@@ -57,32 +77,32 @@ type preemptionKey struct {
 
 // findPreemption returns the cheapest way to make room for a Pod that fits on no node. Ties go to the first node by
 // name. It changes neither the view nor the budgets.
-func (v *clusterView) findPreemption(in *incomingPod, budgets *podcontrol.Budgets) preemption {
+func (p *preemptor) findPreemption(in *incomingPod, budgets *podcontrol.Budgets) preemption {
 	priority := priorityOf(in.pod)
 	never := ptr.Deref(in.pod.Spec.PreemptionPolicy, corev1.PreemptLowerPriority) == corev1.PreemptNever
-	if never || priority <= v.minPriority {
+	if never || priority <= p.minPriority {
 		return preemption{}
 	}
 	key := preemptionKey{in.failureKey(), priority}
-	if known, ok := v.failedPreemptions[key]; ok {
+	if known, ok := p.failures[key]; ok {
 		return known
 	}
-	best := v.cheapestPreemption(in, budgets)
+	best := p.cheapestPreemption(in, budgets)
 	if !best.possible && in.cacheable() {
-		v.failedPreemptions[key] = best
+		p.failures[key] = best
 	}
 	return best
 }
 
-func (v *clusterView) cheapestPreemption(in *incomingPod, budgets *podcontrol.Budgets) preemption {
+func (p *preemptor) cheapestPreemption(in *incomingPod, budgets *podcontrol.Budgets) preemption {
 	var best preemption
 	var lowest preemptionCost
-	for _, i := range v.candidateNodes(in) {
-		base, lowerBound, worthTrying := v.estimateCost(i, in)
+	for _, i := range p.candidateNodes(in) {
+		base, lowerBound, worthTrying := p.estimateCost(i, in)
 		if !worthTrying || best.possible && !lowerBound.less(lowest) {
 			continue
 		}
-		found := v.selectVictimsOnNode(i, in, budgets)
+		found := p.selectVictimsOnNode(i, in, budgets)
 		if !found.possible {
 			best.blockingBudget = cmp.Or(best.blockingBudget, found.blockingBudget)
 			continue
@@ -99,8 +119,8 @@ func (v *clusterView) cheapestPreemption(in *incomingPod, budgets *podcontrol.Bu
 
 // estimateCost returns the cost of node i without any victim, and a lower bound of its real cost. ok is false if no Pod
 // there can be preempted for the incoming Pod.
-func (v *clusterView) estimateCost(i int32, in *incomingPod) (base, lowerBound preemptionCost, ok bool) {
-	n := &v.nodes[i]
+func (p *preemptor) estimateCost(i int32, in *incomingPod) (base, lowerBound preemptionCost, ok bool) {
+	n := &p.nodes[i]
 	base = preemptionCost{maxPriority: math.MinInt64}
 	if n.object.Name != in.pod.Status.NominatedNodeName {
 		base.notNominated = 1
@@ -145,27 +165,28 @@ func (n *nodeInfo) minVictims(in *incomingPod, largest [numResources]int64) int 
 }
 
 // mayEvict reports whether the incoming Pod may preempt pi, ignoring budgets.
-func (v *clusterView) mayEvict(pi *podInfo, in *incomingPod) bool {
+func (p *preemptor) mayEvict(pi *podInfo, in *incomingPod) bool {
 	if pi.priority >= priorityOf(in.pod) || pi.pod.Spec.NodeName == "" {
 		return false
 	}
 	if object.IsDaemonPod(pi.pod) {
 		return false // Its replacement could go to no other node, so the DaemonSet would never be available again.
 	}
-	if in.interPod != nil && len(in.interPod.affinity) > 0 && v.matches(pi.pod, in.interPod.affinity[0].selectors...) {
+	hasAffinity := in.interPod != nil && len(in.interPod.affinity) > 0
+	if hasAffinity && selectsPod(p.reader, pi.pod, in.interPod.affinity[0].selectors...) {
 		return false // The incoming Pod's required affinity depends on this Pod.
 	}
-	return !v.bypassesScheduler(pi.pod)
+	return !p.bypassesScheduler(pi.pod)
 }
 
 // bypassesScheduler reports whether a Pod's manifest sets nodeName. Preempting such a Pod frees nothing, because its
 // replacement appears on the same node immediately.
-func (v *clusterView) bypassesScheduler(p *corev1.Pod) bool {
-	key := cmp.Or(ownerOf(p), p.UID)
-	if _, known := v.bypassing[key]; !known {
-		v.bypassing[key] = declaredNode(v.reader, p) != ""
+func (p *preemptor) bypassesScheduler(pod *corev1.Pod) bool {
+	key := cmp.Or(ownerOf(pod), pod.UID)
+	if _, known := p.bypassing[key]; !known {
+		p.bypassing[key] = declaredNode(p.reader, pod) != ""
 	}
-	return v.bypassing[key]
+	return p.bypassing[key]
 }
 
 // declaredNode returns the nodeName in the manifest from which a replacement of the Pod would be created.

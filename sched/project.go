@@ -22,15 +22,15 @@ import (
 const unknownNode = "?"
 
 // projectNode returns the only node on which a Pod's Compose project lets it run, or "" if any will do.
-func (v *clusterView) projectNode(p *corev1.Pod) string {
-	if tables.ProjectOf(v.current, p) != nil && isSurplus(v.current, p) {
+func projectNode(r state.Reader, p *corev1.Pod) string {
+	if tables.ProjectOf(r, p) != nil && isSurplus(r, p) {
 		return unknownNode
 	}
-	node, isPinned := tables.ProjectNode(v.current, p)
+	node, isPinned := tables.ProjectNode(r, p)
 	switch {
 	case !isPinned:
 		return ""
-	case stoppingOn(v.current, p, node) != "":
+	case stoppingOn(r, p, node) != "":
 		return unknownNode
 	}
 	return cmp.Or(node, unknownNode)
@@ -100,14 +100,14 @@ func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 
 // nodeOfSharedVolumes returns the node on which a project's claim must get its volume, or "". If one service mounts the
 // volumes of two others, those two must not create them on different nodes.
-func (v *clusterView) nodeOfSharedVolumes(p *corev1.Pod, claim string) string {
-	if tables.ProjectOf(v.current, p) == nil {
+func nodeOfSharedVolumes(r state.Reader, p *corev1.Pod, claim string) string {
+	if tables.ProjectOf(r, p) == nil {
 		return ""
 	}
-	groups := claimsByService(v.current, p.Namespace)
+	groups := claimsByService(r, p.Namespace)
 	for related, i := []string{claim}, 0; i < len(related); i++ {
 		key := state.Key{Namespace: p.Namespace, Name: related[i]}
-		if volume := volumes.LastVolume(v.current, key); volume != nil && object.VolumeNode(volume) != "" {
+		if volume := volumes.LastVolume(r, key); volume != nil && object.VolumeNode(volume) != "" {
 			return object.VolumeNode(volume)
 		}
 		groups = slices.DeleteFunc(groups, func(claims []string) bool {
@@ -141,11 +141,11 @@ func claimsByService(r state.Reader, namespace string) (groups [][]string) {
 
 // lacksImageClaim reports whether a claim is for the VOLUMEs of an image, and does not exist. hasData is set if it is
 // about to be created for a volume that it had before.
-func (v *clusterView) lacksImageClaim(p *corev1.Pod, claim string) (lacks, hasData bool) {
+func lacksImageClaim(r state.Reader, p *corev1.Pod, claim string) (lacks, hasData bool) {
 	key := state.Key{Namespace: p.Namespace, Name: claim}
-	if _, exists := state.Get[*corev1.PersistentVolumeClaim](v.current, key); exists ||
+	if _, exists := state.Get[*corev1.PersistentVolumeClaim](r, key); exists ||
 		!object.IsImageClaim(p.Annotations, &p.Spec, claim) {
 		return false, false
 	}
-	return true, volumes.LastVolume(v.current, key) != nil
+	return true, volumes.LastVolume(r, key) != nil
 }

@@ -223,7 +223,7 @@ func (m *model) compare(v *clusterView, p *corev1.Pod, budgets *podcontrol.Budge
 	case (i >= 0) != (len(fitting) > 0):
 		return "", fmt.Errorf("chose node %d, and the Pod fits on %d nodes", i, len(fitting))
 	case i < 0:
-		return m.comparePreemption(v.findPreemption(incoming, budgets), p)
+		return m.comparePreemption(v.preemptor.findPreemption(incoming, budgets), p)
 	}
 	scores, name := m.scores(p, fitting), m.nodes[i].Name
 	if scores[name] < slices.Max(slices.Collect(maps.Values(scores)))-1e-6 {

@@ -26,8 +26,8 @@ func ReplacementFits(r state.Reader) func(changed *corev1.Pod) bool {
 		}
 		p.Spec.NodeName = ""
 		in := v.newIncomingPod(p)
-		in.class = v.restrict(in.class, v.futureVolumesOf(p, nil).filter)
-		in.interPod = v.interPodRulesOf(in)
-		return v.bestNode(in) >= 0
+		in.class = v.restrict(in.class, futureVolumesOf(v.current, p, nil).filter)
+		in.interPod = v.counts.interPodRulesOf(in)
+		return v.scorer.bestNode(in) >= 0
 	}
 }

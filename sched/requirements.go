@@ -126,10 +126,11 @@ func (v *clusterView) preFilter(p *corev1.Pod) *incomingPod {
 	v.applyNominations(p)
 	v.applyReservations(p)
 	in := v.newIncomingPod(p)
-	if in.volumes = v.volumesOf(p); in.volumes != nil {
+	in.volumes = volumesOf(v.current, p)
+	if in.volumes != nil {
 		in.class = v.restrict(in.class, in.volumes.filter)
 	}
-	in.interPod = v.interPodRulesOf(in)
+	in.interPod = v.counts.interPodRulesOf(in)
 	return in
 }
 
@@ -140,7 +141,7 @@ func (v *clusterView) newIncomingPod(p *corev1.Pod) *incomingPod {
 		podRequirements: v.cache.get(p),
 		pod:             p,
 		class:           v.classOf(rest),
-		requiredNode:    cmp.Or(nodeName, v.projectNode(p)),
+		requiredNode:    cmp.Or(nodeName, projectNode(v.current, p)),
 		binPacking:      p.Spec.SchedulerName == binPackingScheduler,
 		owner:           ownerOf(p),
 	}

@@ -16,43 +16,36 @@ const (
 	weightMostAllocated  = 2 // less free cpu and memory; with bin packing, replaces the two weights above
 )
 
-// findNode returns the index of the best node for the incoming Pod, or -1 and why each node was rejected. The same view
-// and Pod always give the same node; ties go to the first by name.
-func (v *clusterView) findNode(in *incomingPod) (int, failureReasons) {
-	if reasons, known := v.failures[in.failureKey()]; known {
-		return -1, reasons
-	}
-	if i := v.bestNode(in); i >= 0 {
-		return i, nil
-	}
-	reasons := v.diagnose(in)
-	if in.cacheable() { // Placing Pods frees no room, so no later Pod like this one will fit either.
-		v.failures[in.failureKey()] = reasons
-	}
-	return -1, reasons
+// scorer ranks the nodes for one incoming Pod at a time.
+type scorer struct {
+	nodeSet
+	scored   *incomingPod // the Pod for which scores is valid
+	scores   []float64    // the score of each node; see scoreNode
+	feasible []nodeScore  // reused by bestNodeWithInterPodRules
+	siblings siblingCounts
 }
 
 // bestNode returns the index of the node with the highest score for the incoming Pod, or -1 if no node has room.
-func (v *clusterView) bestNode(in *incomingPod) int {
+func (s *scorer) bestNode(in *incomingPod) int {
 	// A Pod that names its node, or is nominated for one, needs no scores.
-	if i, ok := v.byName[cmp.Or(in.requiredNode, in.pod.Status.NominatedNodeName)]; ok && v.isFeasible(i, in) {
+	if i, ok := s.byName[cmp.Or(in.requiredNode, in.pod.Status.NominatedNodeName)]; ok && s.isFeasible(i, in) {
 		return int(i)
 	}
 	if in.requiredNode != "" {
 		return -1
 	}
-	v.scoreNodes(in)
+	s.scoreNodes(in)
 	if in.interPod != nil {
-		return v.bestNodeWithInterPodRules(in)
+		return s.bestNodeWithInterPodRules(in)
 	}
-	perNode, perZone := v.siblingPenalties(in)
+	perNode, perZone := s.siblings.penalties(in)
 	best, highest := -1, math.Inf(-1)
 	for _, i := range in.class.allowed {
 		// The penalty only lowers a score, so most nodes are ruled out before it is computed.
-		if v.scores[i] <= highest {
+		if s.scores[i] <= highest {
 			continue
 		}
-		if score := v.scores[i] - v.siblingPenalty(i, perNode, perZone); score > highest {
+		if score := s.scores[i] - s.siblings.penalty(i, perNode, perZone); score > highest {
 			best, highest = int(i), score
 		}
 	}
@@ -60,18 +53,18 @@ func (v *clusterView) bestNode(in *incomingPod) int {
 }
 
 // bestNodeWithInterPodRules is like bestNode, for a Pod whose placement depends on other Pods.
-func (v *clusterView) bestNodeWithInterPodRules(in *incomingPod) int {
-	v.feasible = v.feasible[:0]
+func (s *scorer) bestNodeWithInterPodRules(in *incomingPod) int {
+	s.feasible = s.feasible[:0]
 	for _, i := range in.class.allowed {
-		if !math.IsInf(v.scores[i], -1) && in.interPod.filter(i) == "" {
-			v.feasible = append(v.feasible, nodeScore{node: i})
+		if !math.IsInf(s.scores[i], -1) && in.interPod.filter(i) == "" {
+			s.feasible = append(s.feasible, nodeScore{node: i})
 		}
 	}
-	in.interPod.score(v.feasible)
-	perNode, perZone := v.siblingPenalties(in)
+	in.interPod.score(s.feasible)
+	perNode, perZone := s.siblings.penalties(in)
 	best, highest := -1, math.Inf(-1)
-	for _, r := range v.feasible {
-		if score := v.scores[r.node] + r.score - v.siblingPenalty(r.node, perNode, perZone); score > highest {
+	for _, r := range s.feasible {
+		if score := s.scores[r.node] + r.score - s.siblings.penalty(r.node, perNode, perZone); score > highest {
 			best, highest = int(r.node), score
 		}
 	}
@@ -80,19 +73,19 @@ func (v *clusterView) bestNodeWithInterPodRules(in *incomingPod) int {
 
 // scoreNodes fills scores for the incoming Pod. It reuses the previous Pod's scores if both Pods score the same, as
 // Pods of one template do: reserve has already updated the only node that changed since.
-func (v *clusterView) scoreNodes(in *incomingPod) {
-	if v.scored != nil && v.scored.scoresLike(in) {
+func (s *scorer) scoreNodes(in *incomingPod) {
+	if s.scored != nil && s.scored.scoresLike(in) {
 		return
 	}
-	v.scored = in
+	s.scored = in
 	for _, i := range in.class.allowed {
-		v.scores[i] = v.scoreNode(i, in)
+		s.scores[i] = s.scoreNode(i, in)
 	}
 }
 
 // scoreNode returns how well node i suits the incoming Pod, apart from spreading: -Inf if the node has no room.
-func (v *clusterView) scoreNode(i int32, in *incomingPod) float64 {
-	n := &v.nodes[i]
+func (s *scorer) scoreNode(i int32, in *incomingPod) float64 {
+	n := &s.nodes[i]
 	if !n.fits(in) {
 		return math.Inf(-1)
 	}
@@ -109,4 +102,11 @@ func (n *nodeInfo) resourceScore(in *incomingPod) float64 {
 	leastAllocated := 100 * (2 - usedCPU - usedMemory) / 2
 	balanced := 100 * (1 - math.Abs(usedCPU-usedMemory)/2)
 	return weightLeastAllocated*leastAllocated + weightBalanced*balanced
+}
+
+// rescore updates the score of a node whose free resources have changed.
+func (s *scorer) rescore(i int32) {
+	if s.scored != nil {
+		s.scores[i] = s.scoreNode(i, s.scored)
+	}
 }

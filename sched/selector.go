@@ -105,24 +105,24 @@ func newPodSelector(pods labelSelector, namespaces []string, namespaceLabels lab
 	}
 }
 
-// matches reports whether every selector selects the Pod.
-func (v *clusterView) matches(p *corev1.Pod, selectors ...*podSelector) bool {
+// selectsPod reports whether every selector selects the Pod.
+func selectsPod(r state.Reader, p *corev1.Pod, selectors ...*podSelector) bool {
 	for _, s := range selectors {
 		if !s.pods.matches(p.Labels) {
 			return false
 		}
-		if !slices.Contains(s.namespaces, p.Namespace) && !v.matchesNamespace(&s.namespaceLabels, p.Namespace) {
+		if !slices.Contains(s.namespaces, p.Namespace) && !matchesNamespace(r, &s.namespaceLabels, p.Namespace) {
 			return false
 		}
 	}
 	return true
 }
 
-func (v *clusterView) matchesNamespace(sel *labelSelector, name string) bool {
+func matchesNamespace(r state.Reader, sel *labelSelector, name string) bool {
 	if !sel.specified {
 		return false
 	}
-	if namespace, ok := state.Get[*corev1.Namespace](v.reader, state.Key{Name: name}); ok {
+	if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
 		return sel.matches(namespace.Labels)
 	}
 	return sel.matches(map[string]string{corev1.LabelMetadataName: name})

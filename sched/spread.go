@@ -36,7 +36,7 @@ func (c *spreadConstraint) withinMaxSkew(i int32) bool {
 func domainWeight(domains int) float64 { return math.Log(float64(domains + 2)) }
 
 // constraintsOf returns the Pod's constraints that have the given value of whenUnsatisfiable.
-func (v *clusterView) constraintsOf(p *corev1.Pod, action corev1.UnsatisfiableConstraintAction) []spreadConstraint {
+func (x *topologyCounts) constraintsOf(p *corev1.Pod, action corev1.UnsatisfiableConstraintAction) []spreadConstraint {
 	var keys []string
 	for i := range p.Spec.TopologySpreadConstraints {
 		if c := &p.Spec.TopologySpreadConstraints[i]; c.WhenUnsatisfiable == action {
@@ -46,13 +46,15 @@ func (v *clusterView) constraintsOf(p *corev1.Pod, action corev1.UnsatisfiableCo
 	var out []spreadConstraint
 	for i := range p.Spec.TopologySpreadConstraints {
 		if c := &p.Spec.TopologySpreadConstraints[i]; c.WhenUnsatisfiable == action {
-			out = append(out, v.newConstraint(p, c, v.spreadTopology(p, c, keys)))
+			out = append(out, x.newConstraint(p, c, x.spreadTopology(p, c, keys)))
 		}
 	}
 	return out
 }
 
-func (v *clusterView) newConstraint(p *corev1.Pod, c *corev1.TopologySpreadConstraint, t *topology) spreadConstraint {
+func (x *topologyCounts) newConstraint(
+	p *corev1.Pod, c *corev1.TopologySpreadConstraint, t *topology,
+) spreadConstraint {
 	pods := parseSelector(c.LabelSelector)
 	pods.addKeys(c.MatchLabelKeys, metav1.LabelSelectorOpIn, p.Labels)
 	if len(pods.requirements) == 0 { // In Kubernetes, an empty selector counts no Pods here.
@@ -60,7 +62,7 @@ func (v *clusterView) newConstraint(p *corev1.Pod, c *corev1.TopologySpreadConst
 	}
 	selector := newPodSelector(pods, []string{p.Namespace}, labelSelector{})
 	out := spreadConstraint{
-		domainCounter: v.counterFor(t, countNonTerminating, selector),
+		domainCounter: x.counterFor(t, countNonTerminating, selector),
 		maxSkew:       c.MaxSkew,
 		minDomains:    ptr.Deref(c.MinDomains, 1),
 	}
@@ -79,7 +81,7 @@ type spreadKey struct {
 
 // spreadTopology returns the domains of a constraint. It skips the nodes that lack one of the keys, and the nodes that
 // the constraint's policies exclude.
-func (v *clusterView) spreadTopology(p *corev1.Pod, c *corev1.TopologySpreadConstraint, keys []string) *topology {
+func (x *topologyCounts) spreadTopology(p *corev1.Pod, c *corev1.TopologySpreadConstraint, keys []string) *topology {
 	const honor, ignore = corev1.NodeInclusionPolicyHonor, corev1.NodeInclusionPolicyIgnore
 	id := spreadKey{
 		class:    classKey(p),
@@ -88,17 +90,17 @@ func (v *clusterView) spreadTopology(p *corev1.Pod, c *corev1.TopologySpreadCons
 		affinity: ptr.Deref(c.NodeAffinityPolicy, honor) == honor,
 		taint:    ptr.Deref(c.NodeTaintsPolicy, ignore) == honor,
 	}
-	if known := v.spreadTopologies[id]; known != nil {
+	if known := x.spreadTopologies[id]; known != nil {
 		return known
 	}
 	required := nodeaffinity.GetRequiredNodeAffinity(p)
-	v.spreadTopologies[id] = v.newTopology(func(n *corev1.Node) (string, bool) {
+	x.spreadTopologies[id] = x.newTopology(func(n *corev1.Node) (string, bool) {
 		excluded := !hasLabels(n, keys) ||
 			id.affinity && !matchesNode(required, n) ||
-			id.taint && v.nodes[v.byName[n.Name]].filterTaints(p) != ""
+			id.taint && x.nodes[x.byName[n.Name]].filterTaints(p) != ""
 		return n.Labels[c.TopologyKey], !excluded
 	})
-	return v.spreadTopologies[id]
+	return x.spreadTopologies[id]
 }
 
 func hasLabels(n *corev1.Node, keys []string) bool {
@@ -107,12 +109,12 @@ func hasLabels(n *corev1.Node, keys []string) bool {
 
 // serviceConstraints returns the default constraints for a Pod without a controller: it spreads over hosts and zones
 // with the other Pods of its Services. The result is nil if no Service selects the Pod.
-func (v *clusterView) serviceConstraints(p *corev1.Pod) []spreadConstraint {
+func (x *topologyCounts) serviceConstraints(p *corev1.Pod) []spreadConstraint {
 	if len(p.Labels) == 0 {
 		return nil
 	}
 	shared := map[string]string{}
-	for _, service := range v.servicesIn(p.Namespace).candidates(p.Labels) {
+	for _, service := range x.servicesIn(p.Namespace).candidates(p.Labels) {
 		if sel := serviceSelector(service); sel.matches(p.Labels) {
 			maps.Copy(shared, service.Spec.Selector)
 		}
@@ -122,25 +124,25 @@ func (v *clusterView) serviceConstraints(p *corev1.Pod) []spreadConstraint {
 	}
 	pods := parseSelector(&metav1.LabelSelector{MatchLabels: shared})
 	s := newPodSelector(pods, []string{p.Namespace}, labelSelector{})
-	hosts := v.topologyOf(corev1.LabelHostname)
-	out := []spreadConstraint{{domainCounter: v.counterFor(hosts, countNonTerminating, s), maxSkew: 1}}
-	if v.zones.numDomains > 1 {
-		out = append(out, spreadConstraint{domainCounter: v.counterFor(v.zones, countNonTerminating, s), maxSkew: 1})
+	hosts := x.topologyOf(corev1.LabelHostname)
+	out := []spreadConstraint{{domainCounter: x.counterFor(hosts, countNonTerminating, s), maxSkew: 1}}
+	if x.zones.numDomains > 1 {
+		out = append(out, spreadConstraint{domainCounter: x.counterFor(x.zones, countNonTerminating, s), maxSkew: 1})
 	}
 	return out
 }
 
-func (v *clusterView) servicesIn(namespace string) *selectorIndex[*corev1.Service] {
-	if known := v.services[namespace]; known != nil {
+func (x *topologyCounts) servicesIn(namespace string) *selectorIndex[*corev1.Service] {
+	if known := x.services[namespace]; known != nil {
 		return known
 	}
 	index := &selectorIndex[*corev1.Service]{}
-	for service := range state.List[*corev1.Service](v.reader, namespace) {
+	for service := range state.List[*corev1.Service](x.reader, namespace) {
 		if sel := serviceSelector(service); len(sel.requirements) > 0 {
 			index.add(&sel, service)
 		}
 	}
-	v.services[namespace] = index
+	x.services[namespace] = index
 	return index
 }
 

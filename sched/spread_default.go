@@ -14,6 +14,12 @@ import (
 // constraints for Pods with a controller. Nearly all Pods use these, so this fast path avoids the cost of selectors and
 // domain counters.
 type siblingCounts struct {
+	reader   state.Reader
+	byName   map[string]int32
+	zones    topology
+	reserved []*podInfo            // the Pods of reservations
+	owners   map[types.UID][]int32 // the node of each Pod, by owner; filled lazily
+
 	owner     types.UID
 	onNode    []int32
 	inZone    []int32
@@ -21,74 +27,85 @@ type siblingCounts struct {
 	maxInZone int32 // the highest of inZone
 }
 
-// countPodsOf resets v.siblings to count the Pods of owner.
-func (v *clusterView) countPodsOf(owner types.UID) {
-	s := &v.siblings
+func newSiblingCounts(r state.Reader, nodes nodeSet, zones *topology) siblingCounts {
+	return siblingCounts{
+		reader: r,
+		byName: nodes.byName,
+		zones:  *zones,
+		owners: map[types.UID][]int32{},
+		onNode: make([]int32, len(nodes.nodes)),
+		inZone: make([]int32, zones.numDomains),
+	}
+}
+
+// countPodsOf makes s count the Pods of owner.
+func (s *siblingCounts) countPodsOf(owner types.UID) {
 	if s.owner == owner {
 		return
 	}
-	for _, i := range v.owners[s.owner] {
-		s.onNode[i], s.inZone[v.zones.domain[i]] = 0, 0
+	for _, i := range s.owners[s.owner] {
+		s.onNode[i], s.inZone[s.zones.domain[i]] = 0, 0
 	}
 	s.owner = owner
 	s.maxOnNode, s.maxInZone = 0, 0
 	if owner == "" {
 		return
 	}
-	if _, known := v.owners[owner]; !known {
-		v.owners[owner] = v.nodesOf(owner)
+	if _, known := s.owners[owner]; !known {
+		s.owners[owner] = s.nodesOf(owner)
 	}
-	for _, i := range v.owners[owner] {
-		s.add(i, v.zones.domain[i])
+	for _, i := range s.owners[owner] {
+		s.add(i)
 	}
 }
 
-func (s *siblingCounts) add(node, zone int32) {
+func (s *siblingCounts) add(node int32) {
+	zone := s.zones.domain[node]
 	s.onNode[node]++
 	s.inZone[zone]++
 	s.maxOnNode = max(s.maxOnNode, s.onNode[node])
 	s.maxInZone = max(s.maxInZone, s.inZone[zone])
 }
 
-// addSibling counts a new Pod of owner on node i.
-func (v *clusterView) addSibling(owner types.UID, i int32) {
-	v.countPodsOf(owner)
-	v.owners[owner] = append(v.owners[owner], i)
-	v.siblings.add(i, v.zones.domain[i])
+// addPod counts a new Pod of owner on node i.
+func (s *siblingCounts) addPod(owner types.UID, i int32) {
+	s.countPodsOf(owner)
+	s.owners[owner] = append(s.owners[owner], i)
+	s.add(i)
 }
 
-// siblingPenalties returns how much a node's score drops for each sibling on the node, and for each sibling in the
+// penalties returns how much a node's score drops for each sibling on the node, and for each sibling in the
 // node's zone. Siblings are Pods with the same owner as the incoming Pod.
-func (v *clusterView) siblingPenalties(in *incomingPod) (perNode, perZone float64) {
+func (s *siblingCounts) penalties(in *incomingPod) (perNode, perZone float64) {
 	if !in.defaultSpread {
 		return 0, 0
 	}
-	v.countPodsOf(in.owner)
-	if v.siblings.maxOnNode == 0 {
+	s.countPodsOf(in.owner)
+	if s.maxOnNode == 0 {
 		return 0, 0
 	}
-	perNode = domainWeight(len(v.nodes))
-	if v.zones.numDomains > 1 {
-		perZone = domainWeight(v.zones.numDomains)
+	perNode = domainWeight(len(s.onNode))
+	if s.zones.numDomains > 1 {
+		perZone = domainWeight(s.zones.numDomains)
 	}
-	scale := weightSpread * 100 / (perNode*float64(v.siblings.maxOnNode) + perZone*float64(v.siblings.maxInZone))
+	scale := weightSpread * 100 / (perNode*float64(s.maxOnNode) + perZone*float64(s.maxInZone))
 	return perNode * scale, perZone * scale
 }
 
-// siblingPenalty returns how much node i's score falls, given the results of siblingPenalties.
-func (v *clusterView) siblingPenalty(i int32, perNode, perZone float64) float64 {
-	return perNode*float64(v.siblings.onNode[i]) + perZone*float64(v.siblings.inZone[v.zones.domain[i]])
+// penalty returns how much node i's score falls, given the results of penalties.
+func (s *siblingCounts) penalty(i int32, perNode, perZone float64) float64 {
+	return perNode*float64(s.onNode[i]) + perZone*float64(s.inZone[s.zones.domain[i]])
 }
 
 // nodesOf returns the node of each Pod of the owner; a node that has several is listed several times.
-func (v *clusterView) nodesOf(owner types.UID) []int32 {
+func (s *siblingCounts) nodesOf(owner types.UID) []int32 {
 	var found []int32
-	for p := range state.ListBy(v.reader, tables.PodsByOwner, string(owner)) {
-		if i, bound := v.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
+	for p := range state.ListBy(s.reader, tables.PodsByOwner, string(owner)) {
+		if i, bound := s.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
 			found = append(found, i)
 		}
 	}
-	for _, r := range v.reservations {
+	for _, r := range s.reserved {
 		if ownerOf(r.pod) == owner {
 			found = append(found, r.node)
 		}

@@ -3,6 +3,8 @@ package sched
 import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // podInfo is a Pod that is bound to a node of the view, or nominated for it.
@@ -33,62 +35,52 @@ func priorityOf(p *corev1.Pod) int32 { return ptr.Deref(p.Spec.Priority, 0) }
 // topologyCounts holds the counts of Pods by domain that affinity and spreading need. Each counter is created when the
 // first Pod needs it, and kept up to date from then on.
 type topologyCounts struct {
+	nodeSet
+	reader state.Reader
+	zones  *topology // nodes without a zone label share one extra zone
+
 	topologies        map[string]*topology             // keyed by node label key
 	podsByLabel       map[string]map[string][]*podInfo // by label key and value; only keys that selectors use
 	counters          map[counterKey]*domainCounter
 	counterIndex      selectorIndex[*domainCounter] // the same counters, indexed by selector
 	existingTerms     map[existingTermKey]*existingAffinityTerm
 	existingTermIndex selectorIndex[*existingAffinityTerm] // the same terms, indexed by selector
+
+	spreadTopologies map[spreadKey]*topology
+	services         map[string]*selectorIndex[*corev1.Service] // by namespace
 }
 
-func newTopologyCounts() topologyCounts {
+func newTopologyCounts(r state.Reader, nodes nodeSet) topologyCounts {
+	zoneOf := func(n *corev1.Node) (string, bool) { return n.Labels[corev1.LabelTopologyZone], true }
 	return topologyCounts{
-		topologies:    map[string]*topology{},
-		podsByLabel:   map[string]map[string][]*podInfo{},
-		counters:      map[counterKey]*domainCounter{},
-		existingTerms: map[existingTermKey]*existingAffinityTerm{},
+		nodeSet:          nodes,
+		reader:           r,
+		zones:            nodes.newTopology(zoneOf),
+		topologies:       map[string]*topology{},
+		podsByLabel:      map[string]map[string][]*podInfo{},
+		counters:         map[counterKey]*domainCounter{},
+		existingTerms:    map[existingTermKey]*existingAffinityTerm{},
+		spreadTopologies: map[spreadKey]*topology{},
+		services:         map[string]*selectorIndex[*corev1.Service]{},
 	}
 }
 
-// registerPod adds a Pod to the view. The Pod is not counted until setPresent is called.
-func (v *clusterView) registerPod(pi *podInfo) {
-	n := &v.nodes[pi.node]
+// registerPod adds a Pod to its node and to the indexes. The Pod is not counted until setPresent is called.
+func (x *topologyCounts) registerPod(pi *podInfo) {
+	n := &x.nodes[pi.node]
 	n.pods = append(n.pods, pi)
-	for key, byValue := range v.podsByLabel {
+	for key, byValue := range x.podsByLabel {
 		if value, ok := pi.pod.Labels[key]; ok {
 			byValue[value] = append(byValue[value], pi)
 		}
 	}
-	for _, counter := range v.counterIndex.candidates(pi.pod.Labels) {
-		if v.matches(pi.pod, counter.selectors...) {
+	for _, counter := range x.counterIndex.candidates(pi.pod.Labels) {
+		if selectsPod(x.reader, pi.pod, counter.selectors...) {
 			counter.track(pi)
 		}
 	}
 	if pi.requirements.affinity != nil {
-		v.indexAffinityTerms(pi)
-	}
-}
-
-// addBoundPod adds a bound Pod to the view.
-func (v *clusterView) addBoundPod(pi *podInfo) {
-	v.registerPod(pi)
-	v.setPresent(pi, true)
-	v.minPriority = min(v.minPriority, pi.priority)
-}
-
-// setPresent adds a Pod to its node or removes it. It does not update the scores.
-func (v *clusterView) setPresent(pi *podInfo, present bool) {
-	if pi.present == present {
-		return
-	}
-	pi.present = present
-	delta := int32(-1)
-	if present {
-		delta = 1
-	}
-	v.nodes[pi.node].add(pi.requirements, int64(delta))
-	for _, counter := range pi.counters {
-		counter.add(pi, delta)
+		x.indexAffinityTerms(pi)
 	}
 }
 
@@ -101,21 +93,21 @@ type topology struct {
 const noDomain = -1
 
 // topologyOf returns the topology in which nodes with the same value of a label form a domain.
-func (v *clusterView) topologyOf(key string) *topology {
-	if v.topologies[key] == nil {
-		v.topologies[key] = v.newTopology(func(n *corev1.Node) (string, bool) {
+func (x *topologyCounts) topologyOf(key string) *topology {
+	if x.topologies[key] == nil {
+		x.topologies[key] = x.newTopology(func(n *corev1.Node) (string, bool) {
 			value, ok := n.Labels[key]
 			return value, ok
 		})
 	}
-	return v.topologies[key]
+	return x.topologies[key]
 }
 
-func (v *clusterView) newTopology(domainOf func(*corev1.Node) (name string, ok bool)) *topology {
-	t := &topology{domain: make([]int32, len(v.nodes))}
+func (s *nodeSet) newTopology(domainOf func(*corev1.Node) (name string, ok bool)) *topology {
+	t := &topology{domain: make([]int32, len(s.nodes))}
 	numbers := map[string]int32{}
-	for i := range v.nodes {
-		name, ok := domainOf(v.nodes[i].object)
+	for i := range s.nodes {
+		name, ok := domainOf(s.nodes[i].object)
 		if !ok {
 			t.domain[i] = noDomain
 			continue
@@ -166,50 +158,42 @@ func newDomainCounter(t *topology, mode countMode) *domainCounter {
 }
 
 // counterFor returns the counter of the Pods that all the selectors select.
-func (v *clusterView) counterFor(t *topology, mode countMode, selectors ...*podSelector) *domainCounter {
+func (x *topologyCounts) counterFor(t *topology, mode countMode, selectors ...*podSelector) *domainCounter {
 	key := counterKey{topology: t, mode: mode}
 	for _, s := range selectors {
 		key.selectors += s.id + "&"
 	}
-	if known := v.counters[key]; known != nil {
+	if known := x.counters[key]; known != nil {
 		return known
 	}
 	counter := newDomainCounter(t, mode)
 	counter.selectors = selectors
-	for _, pi := range v.candidatePods(&selectors[0].pods) {
-		if v.matches(pi.pod, selectors...) {
+	for _, pi := range x.candidatePods(&selectors[0].pods) {
+		if selectsPod(x.reader, pi.pod, selectors...) {
 			counter.track(pi)
 		}
 	}
-	v.counters[key] = counter
-	v.counterIndex.add(&selectors[0].pods, counter)
+	x.counters[key] = counter
+	x.counterIndex.add(&selectors[0].pods, counter)
 	return counter
 }
 
 // candidatePods returns the Pods that the selector matches, and possibly others.
-func (v *clusterView) candidatePods(sel *labelSelector) []*podInfo {
+func (x *topologyCounts) candidatePods(sel *labelSelector) []*podInfo {
 	label, ok := sel.requiredLabel()
 	if !ok {
-		return v.allPods()
+		return x.allPods()
 	}
-	if v.podsByLabel[label.key] == nil {
+	if x.podsByLabel[label.key] == nil {
 		byValue := map[string][]*podInfo{}
-		for _, pi := range v.allPods() {
+		for _, pi := range x.allPods() {
 			if value, ok := pi.pod.Labels[label.key]; ok {
 				byValue[value] = append(byValue[value], pi)
 			}
 		}
-		v.podsByLabel[label.key] = byValue
+		x.podsByLabel[label.key] = byValue
 	}
-	return v.podsByLabel[label.key][label.value]
-}
-
-func (v *clusterView) allPods() []*podInfo {
-	var all []*podInfo
-	for i := range v.nodes {
-		all = append(all, v.nodes[i].pods...)
-	}
-	return all
+	return x.podsByLabel[label.key][label.value]
 }
 
 // track makes the counter count a Pod whenever it is present.

@@ -24,16 +24,16 @@ type reservation struct {
 }
 
 // addReservations keeps room for the Pod of each transfer. Transfers that name the same Pod share a reservation.
-func (v *clusterView) addReservations() {
+func (v *clusterView) addReservations(r state.Reader) {
 	type place struct {
 		pod  state.Key
 		node int32
 	}
 	known := map[place]*reservation{}
-	for task := range state.List[*object.VolumeTask](v.reader, "") {
+	for task := range state.List[*object.VolumeTask](r, "") {
 		i, placed := v.byName[task.Spec.Node]
 		claim := volumes.ClaimOfTask(task)
-		if !placed || task.Spec.Pod == nil || v.isUsedOn(claim, task.Spec.Node) {
+		if !placed || task.Spec.Pod == nil || isUsedOn(r, claim, task.Spec.Node) {
 			continue
 		}
 		at := place{state.Key{Namespace: task.Namespace, Name: task.Spec.Pod.Name}, i}
@@ -47,8 +47,8 @@ func (v *clusterView) addReservations() {
 }
 
 // isUsedOn reports whether a Pod with a claim already takes room on a node.
-func (v *clusterView) isUsedOn(claim state.Key, node string) bool {
-	for p := range state.ListBy(v.reader, tables.PodsByClaim, claim.String()) {
+func isUsedOn(r state.Reader, claim state.Key, node string) bool {
+	for p := range state.ListBy(r, tables.PodsByClaim, claim.String()) {
 		if usesNode(p) && p.Spec.NodeName == node {
 			return true
 		}
@@ -60,8 +60,9 @@ func (v *clusterView) isUsedOn(claim state.Key, node string) bool {
 func (v *clusterView) addReservation(p *corev1.Pod, i int32) *reservation {
 	r := &reservation{podInfo: newPodInfo(p, requirementsOf(p), i)}
 	r.nominated = true
-	v.registerPod(r.podInfo)
+	v.counts.registerPod(r.podInfo)
 	v.reservations = append(v.reservations, r)
+	v.scorer.siblings.reserved = append(v.scorer.siblings.reserved, r.podInfo)
 	return r
 }
 
@@ -86,25 +87,25 @@ func usesAny(p *corev1.Pod, claims []state.Key) bool {
 }
 
 // awaitData returns why no Pod may start with a claim until work on its data has ended, or nil.
-func (v *clusterView) awaitData(claim *corev1.PersistentVolumeClaim) *podVolumes {
+func awaitData(r state.Reader, claim *corev1.PersistentVolumeClaim) *podVolumes {
 	key := state.KeyOf(claim)
-	task := tables.HoldingTask(v.current, key)
-	if transfer := tables.Transfer(v.current, key); task == nil && transfer != nil {
-		if volume := volumes.BoundVolume(v.current, claim); volume == nil || volumes.IsLost(v.current, volume) {
+	task := tables.HoldingTask(r, key)
+	if transfer := tables.Transfer(r, key); task == nil && transfer != nil {
+		if volume := volumes.BoundVolume(r, claim); volume == nil || volumes.IsLost(r, volume) {
 			task = transfer
 		}
 	}
 	if task != nil {
 		blocked := describeWait(task)
-		if advice := volumes.RestoreAdvice(v.current, task); advice != "" {
+		if advice := volumes.RestoreAdvice(r, task); advice != "" {
 			blocked = strings.TrimSuffix(blocked, ".") + ". " + advice
 		}
 		return &podVolumes{blocked: blocked, awaitsData: volumes.IsUnderway(task), nextNode: task.Spec.Node}
 	}
-	if why := volumes.AwaitedVolume(v.current, claim); why != "" {
+	if why := volumes.AwaitedVolume(r, claim); why != "" {
 		return &podVolumes{blocked: why}
 	}
-	if why := volumes.AwaitedData(v.current, claim); why != "" {
+	if why := volumes.AwaitedData(r, claim); why != "" {
 		return &podVolumes{blocked: why, awaitsData: true}
 	}
 	return nil

@@ -50,16 +50,6 @@ func NewTrial(r state.Reader, added []*corev1.Node) *Trial {
 	return t
 }
 
-// addNode adds a node to a view that has no Pods yet, or replaces the node of that name.
-func (v *clusterView) addNode(n *corev1.Node) {
-	if i, exists := v.byName[n.Name]; exists {
-		v.nodes[i] = newNodeInfo(n)
-		return
-	}
-	v.byName[n.Name] = int32(len(v.nodes))
-	v.nodes = append(v.nodes, newNodeInfo(n))
-}
-
 // Occupy puts a Pod on a node if the node has room for it.
 func (t *Trial) Occupy(node string, p *corev1.Pod) {
 	i, req := t.v.byName[node], t.v.cache.get(p)
@@ -93,7 +83,7 @@ func (t *Trial) place(p *corev1.Pod) *podInfo {
 func (t *Trial) put(p *corev1.Pod, req *podRequirements, node int32) *podInfo {
 	pi := newPodInfo(p, req, node)
 	t.v.addBoundPod(pi)
-	t.v.rescore(node)
+	t.v.scorer.rescore(node)
 	return pi
 }
 
@@ -124,7 +114,7 @@ func (t *Trial) setVacated(node string, leaving []*corev1.Pod, vacated bool) {
 			t.v.setPresent(pi, !vacated)
 		}
 	}
-	t.v.rescore(i)
+	t.v.scorer.rescore(i)
 	t.v.clearFailures()
 }
 
@@ -140,7 +130,7 @@ func (t *Trial) Remove(node string, leaving []*corev1.Pod) (unplaced *corev1.Pod
 		if pi == nil {
 			for _, pi := range placed {
 				t.v.setPresent(pi, false)
-				t.v.rescore(pi.node)
+				t.v.scorer.rescore(pi.node)
 			}
 			t.setVacated(node, leaving, false)
 			return leaving[i]

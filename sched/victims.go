@@ -15,7 +15,7 @@ const maxBacktracks = 128
 // victimSearch looks for the victims on one node. It begins with all candidates removed from the node, and reprieves as
 // many as it can, the most important first.
 type victimSearch struct {
-	view           *clusterView
+	nodes          *nodeSet
 	preemptor      *incomingPod
 	node           int32
 	victims        []*podInfo
@@ -24,34 +24,28 @@ type victimSearch struct {
 }
 
 // selectVictimsOnNode finds the victims on node i. Terminating Pods count as gone.
-func (v *clusterView) selectVictimsOnNode(i int32, in *incomingPod, budgets *podcontrol.Budgets) preemption {
+func (p *preemptor) selectVictimsOnNode(i int32, in *incomingPod, budgets *podcontrol.Budgets) preemption {
 	var terminating, candidates []*podInfo
-	for _, pi := range v.nodes[i].pods {
+	for _, pi := range p.nodes[i].pods {
 		switch {
 		case !pi.present:
 		case pi.terminating:
 			terminating = append(terminating, pi)
-		case v.mayEvict(pi, in):
+		case p.mayEvict(pi, in):
 			candidates = append(candidates, pi)
 		}
 	}
 	removed := slices.Concat(terminating, candidates)
-	v.setAllPresent(removed, false)
-	defer v.setAllPresent(removed, true)
-	if !v.isFeasible(i, in) {
+	p.setAllPresent(removed, false)
+	defer p.setAllPresent(removed, true)
+	if !p.isFeasible(i, in) {
 		return preemption{}
 	}
-	s := victimSearch{view: v, preemptor: in, node: i}
+	s := victimSearch{nodes: &p.nodeSet, preemptor: in, node: i}
 	if !s.run(candidates, budgets) {
 		return preemption{blockingBudget: s.blockingBudget}
 	}
 	return preemption{possible: true, node: i, victims: s.victims}
-}
-
-func (v *clusterView) setAllPresent(infos []*podInfo, present bool) {
-	for _, pi := range infos {
-		v.setPresent(pi, present)
-	}
 }
 
 // run reports whether the budgets allow enough of the candidates to be evicted.
@@ -87,8 +81,9 @@ func (s *victimSearch) decide(candidates []*podInfo, budgets *podcontrol.Budgets
 		if s.decide(rest, budgets) {
 			return true
 		}
-		s.view.setPresent(pi, false)
-		if s.backtracks++; s.backtracks > maxBacktracks {
+		s.nodes.setPresent(pi, false)
+		s.backtracks++
+		if s.backtracks > maxBacktracks {
 			return false
 		}
 	}
@@ -106,9 +101,9 @@ func (s *victimSearch) decide(candidates []*podInfo, budgets *podcontrol.Budgets
 
 // reprieve puts a candidate back on the node, unless the preemptor would then no longer fit.
 func (s *victimSearch) reprieve(pi *podInfo) bool {
-	s.view.setPresent(pi, true)
-	fits := s.view.isFeasible(s.node, s.preemptor)
-	s.view.setPresent(pi, fits)
+	s.nodes.setPresent(pi, true)
+	fits := s.nodes.isFeasible(s.node, s.preemptor)
+	s.nodes.setPresent(pi, fits)
 	return fits
 }
 

@@ -53,10 +53,10 @@ type claimInfo struct {
 }
 
 // volumesOf returns nil for a Pod without claims.
-func (v *clusterView) volumesOf(p *corev1.Pod) *podVolumes {
+func volumesOf(r state.Reader, p *corev1.Pod) *podVolumes {
 	var s, waiting *podVolumes
 	for volume, name := range object.Claims(p) {
-		if lacks, hasData := v.lacksImageClaim(p, name); hasData {
+		if lacks, hasData := lacksImageClaim(r, p, name); hasData {
 			return &podVolumes{blocked: fmt.Sprintf("claim %s is getting its volume back", name), awaitsData: true}
 		} else if lacks {
 			continue
@@ -64,9 +64,9 @@ func (v *clusterView) volumesOf(p *corev1.Pod) *podVolumes {
 		if s == nil {
 			s = &podVolumes{}
 		}
-		c, blocked := v.claimOf(p, volume, name)
+		c, blocked := claimOf(r, p, volume, name)
 		if c.claim != nil {
-			if wait := v.awaitData(c.claim); wait != nil {
+			if wait := awaitData(r, c.claim); wait != nil {
 				waiting = cmp.Or(waiting, wait)
 				continue
 			}
@@ -80,13 +80,13 @@ func (v *clusterView) volumesOf(p *corev1.Pod) *podVolumes {
 }
 
 // claimOf returns a claim of p, or why that claim prevents p from running on any node.
-func (v *clusterView) claimOf(p *corev1.Pod, volume, name string) (c claimInfo, blocked string) {
-	claim, ok := state.Get[*corev1.PersistentVolumeClaim](v.current, state.Key{Namespace: p.Namespace, Name: name})
+func claimOf(r state.Reader, p *corev1.Pod, volume, name string) (c claimInfo, blocked string) {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: p.Namespace, Name: name})
 	template := volumes.EphemeralClaim(p, volume)
 	switch {
 	case !ok && template == nil:
 		return c, fmt.Sprintf("persistentvolumeclaim %q not found", name)
-	case !ok && tables.Level(v.current) < object.KindOf(template).Since:
+	case !ok && tables.Level(r) < object.KindOf(template).Since:
 		return c, "not all servers support volumes yet: upgrade the older ones"
 	case !ok:
 		claim, c.isNew = template, true
@@ -96,42 +96,44 @@ func (v *clusterView) claimOf(p *corev1.Pod, volume, name string) (c claimInfo, 
 		return c, fmt.Sprintf("persistentvolumeclaim %q is being deleted", name)
 	}
 	c.claim = claim
-	if c.volume = v.volumeOf(claim); c.volume == nil {
-		c.usedOn = v.nodeOfSharedVolumes(p, name)
-		return c, v.findVolume(&c)
+	c.volume = volumeOf(r, claim)
+	if c.volume == nil {
+		c.usedOn = nodeOfSharedVolumes(r, p, name)
+		return c, findVolume(r, &c)
 	}
-	return c, v.findUsers(&c)
+	return c, findUsers(r, &c)
 }
 
 // volumeOf returns the volume that a claim has, or that is reserved for it, or nil.
-func (v *clusterView) volumeOf(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
-	if volume := volumes.BoundVolume(v.current, claim); volume != nil {
+func volumeOf(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	if volume := volumes.BoundVolume(r, claim); volume != nil {
 		return volume
 	}
-	return volumes.ReservedVolume(v.current, claim)
+	return volumes.ReservedVolume(r, claim)
 }
 
 // findVolume determines how an unbound claim can get a volume, or why it cannot on any node.
-func (v *clusterView) findVolume(c *claimInfo) (blocked string) {
+func findVolume(r state.Reader, c *claimInfo) (blocked string) {
 	name := c.claim.Name
-	if inUse := volumes.BlockedVolume(v.current, c.claim); inUse != nil {
+	if inUse := volumes.BlockedVolume(r, c.claim); inUse != nil {
 		return fmt.Sprintf("persistentvolumeclaim %q is waiting for persistentvolume %q, still in use by claim %q",
 			name, inUse.Name, inUse.Spec.ClaimRef.Name)
 	}
 	if volume := c.claim.Spec.VolumeName; volume != "" {
 		return fmt.Sprintf("persistentvolumeclaim %q bound to non-existent persistentvolume %q", name, volume)
 	}
-	class, className, ok := volumes.ClassOf(v.current, c.claim)
+	class, className, ok := volumes.ClassOf(r, c.claim)
 	switch {
 	case !ok:
 		return fmt.Sprintf("storageclass %q of persistentvolumeclaim %q not found", className, name)
 	case volumes.BindsImmediately(class) && !c.isNew:
 		return "pod has unbound immediate PersistentVolumeClaims"
 	}
-	if c.missingNodes = volumes.AwaitedNodes(v.current); len(c.missingNodes) > 0 {
+	c.missingNodes = volumes.AwaitedNodes(r)
+	if len(c.missingNodes) > 0 {
 		return ""
 	}
-	c.available = volumes.AvailableVolumes(v.current, c.claim)
+	c.available = volumes.AvailableVolumes(r, c.claim)
 	if volumes.CanProvision(class) && c.claim.Spec.Selector == nil {
 		c.provisioningClass = class
 	}
@@ -145,14 +147,14 @@ func isMovableExclusive(volume *corev1.PersistentVolume) bool {
 }
 
 // findUsers finds the current users of a volume that only one node, or one Pod, may use at a time.
-func (v *clusterView) findUsers(c *claimInfo) (blocked string) {
+func findUsers(r state.Reader, c *claimInfo) (blocked string) {
 	if object.IsSharedVolume(c.volume.Spec.AccessModes) {
 		return ""
 	}
-	users := volumes.PodsUsing(v.current, state.KeyOf(c.claim))
+	users := volumes.PodsUsing(r, state.KeyOf(c.claim))
 	if len(users) == 0 {
 		if isMovableExclusive(c.volume) {
-			c.missingNodes = volumes.AwaitedNodes(v.current)
+			c.missingNodes = volumes.AwaitedNodes(r)
 			c.busy = len(c.missingNodes) > 0
 		}
 		return ""
@@ -170,10 +172,11 @@ func (v *clusterView) findUsers(c *claimInfo) (blocked string) {
 }
 
 // restrict returns the class c without the nodes for which filter returns a reason.
-func (v *clusterView) restrict(c *equivalenceClass, filter func(*corev1.Node) string) *equivalenceClass {
+func (s *nodeSet) restrict(c *equivalenceClass, filter func(*corev1.Node) string) *equivalenceClass {
 	restricted := &equivalenceClass{scores: c.scores, excluded: slices.Clone(c.excluded)}
 	for _, i := range c.allowed {
-		if restricted.excluded[i] = filter(v.nodes[i].object); restricted.excluded[i] == "" {
+		restricted.excluded[i] = filter(s.nodes[i].object)
+		if restricted.excluded[i] == "" {
 			restricted.allowed = append(restricted.allowed, i)
 		}
 	}
@@ -260,7 +263,7 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 		if node != "" {
 			problem := v.describeNodeProblem(node)
 			text := fmt.Sprintf(" The data of claim %s is on node %s%s.", c.claim.Name, node, problem)
-			return text + cmp.Or(v.describeMove(c.claim), v.adviseRestore(c, node))
+			return text + cmp.Or(describeMove(v.current, c.claim), v.adviseRestore(c, node))
 		}
 	}
 	return ""
@@ -276,27 +279,27 @@ func (v *clusterView) adviseRestore(c *claimInfo, node string) string {
 }
 
 // describeMove returns a sentence about a volume that should leave its node, or "" if it should not.
-func (v *clusterView) describeMove(claim *corev1.PersistentVolumeClaim) string {
-	if task := tables.Transfer(v.current, state.KeyOf(claim)); task != nil {
+func describeMove(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
+	if task := tables.Transfer(r, state.KeyOf(claim)); task != nil {
 		return " The " + strings.TrimSuffix(describeWait(task), ".") + "."
 	}
-	if move := podcontrol.MoveOf(v.current, claim); move.Reason != "" && move.Obstacle != "" {
+	if move := podcontrol.MoveOf(r, claim); move.Reason != "" && move.Obstacle != "" {
 		return " It cannot be moved: " + move.Obstacle + "."
 	}
 	return ""
 }
 
 // describeNodeProblem returns a clause that says what is wrong with a node, or "" if nothing is.
-func (v *clusterView) describeNodeProblem(name string) string {
-	i, known := v.byName[name]
+func (s *nodeSet) describeNodeProblem(name string) string {
+	i, known := s.byName[name]
 	if !known {
 		return ", which is not in the cluster"
 	}
-	node := v.nodes[i].object
+	node := s.nodes[i].object
 	switch ready := object.NodeCondition(node, corev1.NodeReady); {
 	case object.NodeUnreachable(node):
 		return ", which has been unreachable since " + ready.LastTransitionTime.UTC().Format(time.RFC3339)
-	case !v.nodes[i].ready:
+	case !s.nodes[i].ready:
 		return ", which is not ready"
 	case node.Spec.Unschedulable:
 		return ", which is cordoned"
