@@ -20,15 +20,13 @@ func isInventory(app string) bool { return strings.Contains(app, "/") }
 
 // applicationOf returns the application under which a workload is listed: its Inventory if the user may see that, or
 // else its namespace.
-func (v *Viewer) applicationOf(ref health.Ref) string {
+func (o *Objects) applicationOf(ref health.Ref) string {
 	id := tables.WorkloadID{Kind: ref.Kind, Key: state.Key{Namespace: ref.Namespace, Name: ref.Name}}
-	if inventory := tables.InventoryOf(v.View, id); inventory != nil && v.maySee(inventory) {
+	if inventory := tables.InventoryOf(o.View, id); inventory != nil && o.maySee(inventory) {
 		return state.KeyOf(inventory).String()
 	}
 	return ref.Namespace
 }
-
-func (v *Viewer) maySee(obj object.Object) bool { return v.visible(object.KindOf(obj), obj) != nil }
 
 // namespaceOf returns the namespace that holds all objects of an application, or "" if they may be anywhere.
 func namespaceOf(app string) string {
@@ -39,18 +37,18 @@ func namespaceOf(app string) string {
 }
 
 // belongsTo returns a function that reports whether an object belongs to an application. All do if app is "".
-func (v *Viewer) belongsTo(app string) func(health.Ref) bool {
+func (o *Objects) belongsTo(app string) func(health.Ref) bool {
 	if !isInventory(app) {
 		return func(ref health.Ref) bool { return app == "" || ref.Namespace == app }
 	}
 	namespaces := map[string]bool{}
-	if inventory := tables.Inventory(v.View, app); inventory != nil && v.maySee(inventory) {
+	if inventory := tables.Inventory(o.View, app); inventory != nil && o.maySee(inventory) {
 		for _, m := range inventory.Spec.Workloads {
 			namespaces[m.Namespace] = true
 		}
 	}
 	return func(ref health.Ref) bool {
-		return namespaces[ref.Namespace] && (!runsPods(ref) || v.applicationOf(ref) == app)
+		return namespaces[ref.Namespace] && (!runsPods(ref) || o.applicationOf(ref) == app)
 	}
 }
 
@@ -59,12 +57,12 @@ func runsPods(ref health.Ref) bool {
 }
 
 // inApplication yields the objects that belong to an application, or all of them if app is "".
-func inApplication[T object.Object](v *Viewer, app string, objects iter.Seq[T]) iter.Seq[T] {
+func inApplication[T object.Object](o *Objects, app string, objects iter.Seq[T]) iter.Seq[T] {
 	if app == "" {
 		return objects
 	}
 	return func(yield func(T) bool) {
-		belongs := v.belongsTo(app)
+		belongs := o.belongsTo(app)
 		for obj := range objects {
 			if belongs(health.RefOf(obj)) && !yield(obj) {
 				return
@@ -97,23 +95,24 @@ func (v *Viewer) Applications() Applications {
 // applications returns one application, or all of them if only is "".
 func (v *Viewer) applications(only string) []Application {
 	apps, used := applicationSet{}, map[string]bool{} // used holds the namespaces with workloads
-	for obj := range v.topLevel(only) {
+	for obj := range v.Objects.topLevel(only) {
 		ref, s := health.RefOf(obj), v.stateOf(obj)
-		apps.add(cmp.Or(only, v.applicationOf(ref)), s).Workloads[s]++
+		apps.add(cmp.Or(only, v.Objects.applicationOf(ref)), s).Workloads[s]++
 		used[ref.Namespace] = true
 	}
 	troubled := map[string]bool{} // the namespaces in which other objects are failing
-	for check := range v.Checks.All() {
+	for check := range v.Health.Checks.All() {
 		name := check.Subject.Namespace
 		if check.State.IsFailing() && !runsPods(check.Subject) {
 			troubled[name] = true
 		}
 		// Other objects count for their namespace, unless all of its workloads are listed elsewhere.
-		if name == "" || only != "" && only != name || used[name] && apps[name] == nil ||
-			only == "" && v.applicationOf(check.Subject) != name {
+		isListedElsewhere := used[name] && apps[name] == nil
+		isWanted := only == name || only == "" && v.Objects.applicationOf(check.Subject) == name
+		if name == "" || isListedElsewhere || !isWanted {
 			continue
 		}
-		if check.State != health.Suspended && v.shows(check.Subject) {
+		if check.State != health.Suspended && v.Health.shows(check.Subject) {
 			apps.add(name, check.State)
 		}
 	}
@@ -133,7 +132,7 @@ func (v *Viewer) applications(only string) []Application {
 // completeInventory adds the charts of an application, and the state of the other objects in its picture. Finding those
 // is costly, so it does that only in troubled namespaces.
 func (v *Viewer) completeInventory(app *Application, troubled map[string]bool) {
-	spec := &tables.Inventory(v.View, app.Name).Spec
+	spec := &tables.Inventory(v.Objects.View, app.Name).Spec
 	for _, r := range spec.Releases {
 		if chart := strings.TrimSpace(r.Chart + " " + r.Version); chart != "" {
 			app.Charts = append(app.Charts, chart)
@@ -148,8 +147,6 @@ func (v *Viewer) completeInventory(app *Application, troubled map[string]bool) {
 		}
 	}
 }
-
-func (v *Viewer) shows(ref health.Ref) bool { return v.Health == nil || v.Health(ref) }
 
 type applicationSet map[string]*Application
 

@@ -22,17 +22,19 @@ type Author struct {
 
 // blame sets the commits of a manifest's lines from the recorded plans, and returns their authors. It goes back in time
 // until the object was created or a record is incomplete. Older lines get no commit: only Git knows theirs.
-func (v *Viewer) blame(doc *document, kind object.Kind, source *object.Source) map[string]Author {
+func blame(o *Objects, doc *document, kind object.Kind, source *object.Source) map[string]Author {
 	authors := map[string]Author{}
-	for i, r := range appliedSince(v.View, source.Spec.Commit) {
-		entry, complete := v.entryOf(r.Plan, kind, source)
+	for i, r := range appliedSince(o.View, source.Spec.Commit) {
+		entry, complete := entryOf(o, r.Plan, kind, source)
 		if entry != nil {
 			doc.attribute(entry.Object, r.Revision.Name)
-			if seen, ok := get[*object.Revision](v, "", r.Revision.Name); ok {
+			if seen, ok := get[*object.Revision](o, "", r.Revision.Name); ok {
 				authors[seen.Name] = Author{seen.Spec.Author, seen.Spec.Subject, seen.Spec.CommitTime.Time}
 			}
 		}
-		if !complete || entry == nil && i == 0 || entry != nil && entry.Object.Action == plan.Create {
+		lacksLastChange := entry == nil && i == 0
+		isCreation := entry != nil && entry.Object.Action == plan.Create
+		if !complete || lacksLastChange || isCreation {
 			break
 		}
 	}
@@ -93,8 +95,8 @@ func hasReturned(all []record, after, before int64) bool {
 }
 
 // entryOf returns what a plan did to an object, or nil. complete is false if the record may have omitted some of that.
-func (v *Viewer) entryOf(
-	recorded *object.RevisionPlan, kind object.Kind, source *object.Source,
+func entryOf(
+	o *Objects, recorded *object.RevisionPlan, kind object.Kind, source *object.Source,
 ) (entry *plan.Entry, complete bool) {
 	if recorded == nil {
 		return nil, false
@@ -107,7 +109,7 @@ func (v *Viewer) entryOf(
 	complete = json.Unmarshal(text, &parts) == nil
 	own := plan.Scope{Group: kind.Group, Resource: kind.Resource, Namespace: source.Namespace}
 	for _, p := range parts {
-		if p.Omitted > 0 && (p.Scope == own || p.Resource == "*" && v.Allows("list", "*", "*", "")) {
+		if p.Omitted > 0 && (p.Scope == own || p.Resource == "*" && o.Allows("list", "*", "*", "")) {
 			complete = false
 		}
 		for _, e := range p.Entries {

@@ -39,8 +39,8 @@ type Commit struct {
 func (v *Viewer) Commits() Commits { return v.commits(math.MaxInt) }
 
 func (v *Viewer) commits(limit int) Commits {
-	out := v.repository()
-	revisions := slices.Collect(list[*object.Revision](v, ""))
+	out := repositoryOf(v.Objects)
+	revisions := slices.Collect(list[*object.Revision](v.Objects, ""))
 	slices.SortStableFunc(revisions, func(a, b *object.Revision) int {
 		return cmp.Compare(b.Spec.Sequence, a.Spec.Sequence)
 	})
@@ -50,10 +50,10 @@ func (v *Viewer) commits(limit int) Commits {
 	return out
 }
 
-// repository returns Commits without any commit.
-func (v *Viewer) repository() Commits {
-	out := Commits{SeesCommits: v.mayList(object.KindFor[*object.Revision](), "")}
-	for c := range list[*object.Cluster](v, "") {
+// repositoryOf returns Commits without any commit.
+func repositoryOf(o *Objects) Commits {
+	out := Commits{SeesCommits: o.mayList(object.KindFor[*object.Revision](), "")}
+	for c := range list[*object.Cluster](o, "") {
 		out.Repository = &Repository{
 			Location:       c.Status.Repo,
 			Branch:         c.Status.Branch,
@@ -75,8 +75,8 @@ func (v *Viewer) commitOf(r *object.Revision) Commit {
 	c.Problems = nil
 	if c.Phase == object.RevisionActive {
 		c.Workloads = Counts{}
-		for obj := range v.topLevel("") {
-			if source, ok := v.sourceOf(obj); ok && source.Spec.Commit == c.Commit {
+		for obj := range v.Objects.topLevel("") {
+			if source, ok := v.Objects.sourceOf(obj); ok && source.Spec.Commit == c.Commit {
 				c.Workloads[v.stateOf(obj)]++
 			}
 		}
@@ -94,23 +94,23 @@ type CommitPage struct {
 
 // CommitPage returns the view of the commit whose hash starts with prefix.
 func (v *Viewer) CommitPage(plans *PlanCache, prefix string) (page CommitPage, err error) {
-	if page.Details, err = v.details(plans, prefix); err != nil {
+	if page.Details, err = detailsOf(v.Objects, plans, prefix); err != nil {
 		return CommitPage{}, err
 	}
-	page.Commits = v.repository()
+	page.Commits = repositoryOf(v.Objects)
 	isActive := false
-	for r := range list[*object.Revision](v, "") {
+	for r := range list[*object.Revision](v.Objects, "") {
 		if strings.HasPrefix(r.Spec.Commit, prefix) {
 			page.Commits.Commits = []Commit{v.commitOf(r)}
 			isActive = page.Repository != nil && page.Repository.ActiveRevision == r.Name
 		}
 	}
 	named := page.namedObjects()
-	for obj := range v.topLevel("") {
+	for obj := range v.Objects.topLevel("") {
 		if !named[health.RefOf(obj)] {
 			continue
 		}
-		if source, ok := v.sourceOf(obj); isActive || ok && strings.HasPrefix(source.Spec.Commit, prefix) {
+		if source, ok := v.Objects.sourceOf(obj); isActive || ok && strings.HasPrefix(source.Spec.Commit, prefix) {
 			page.Workloads = append(page.Workloads, v.workloadItem(obj))
 		}
 	}

@@ -11,27 +11,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
-	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// find is a composeview.Finder for the visible objects.
-func (v *Viewer) find(kind object.Kind, namespace, name string) object.Object {
-	if !state.HasKind(v.View, kind) {
-		return nil
-	}
-	if obj, ok := state.GetKind(v.View, kind, state.Key{Namespace: namespace, Name: name}); ok {
-		return v.visible(kind, obj)
-	}
-	return nil
-}
-
 // completeService adds the details of a Compose service to its workload.
-func (v *Viewer) completeService(w *Workload, spec *corev1.PodSpec) {
+func completeService(o *Objects, w *Workload, spec *corev1.PodSpec) {
 	w.Images = nil
 	for c := range object.Containers(spec) { // a service that lends its network is an init container
 		w.Images = append(w.Images, c.Image)
 		if c.Name != w.Name {
-			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, v.find))
+			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, o.find))
 		}
 		for _, port := range c.Ports {
 			if port.HostPort != 0 {
@@ -52,11 +40,11 @@ func publishedText(p corev1.ContainerPort) string {
 
 // isInternal reports whether a Service only gives a Compose service its name or its route, and has no problem of its
 // own. The service's workload then says everything.
-func (v *Viewer) isInternal(svc *corev1.Service) bool {
+func (h *Health) isInternal(svc *corev1.Service) bool {
 	if composeview.PartOf(svc) == nil || svc.Spec.Type == corev1.ServiceTypeLoadBalancer {
 		return false
 	}
-	f, _ := v.Checks.Explain(health.RefOf(svc), v.Health)
+	f, _ := h.Checks.Explain(health.RefOf(svc), h.Filter)
 	return f.Root != health.RefOf(svc) || !f.State.IsFailing()
 }
 
@@ -93,20 +81,20 @@ func (p *Picture) bypassInternal(services []Service) {
 }
 
 // composeServiceOf returns the Compose service that a visible Service belongs to, or "".
-func (v *Viewer) composeServiceOf(ref health.Ref) string {
-	if svc, ok := get[*corev1.Service](v, ref.Namespace, ref.Name); ok {
+func composeServiceOf(o *Objects, ref health.Ref) string {
+	if svc, ok := get[*corev1.Service](o, ref.Namespace, ref.Name); ok {
 		return svc.Labels[object.ComposeServiceLabel]
 	}
 	return ""
 }
 
 // completeEvent names the service or volume that an Event is about, if the user may see its object.
-func (v *Viewer) completeEvent(out *Event, e *corev1.Event) {
+func completeEvent(o *Objects, out *Event, e *corev1.Event) {
 	kind, ok := object.ByName(out.Object.Kind)
 	if !ok {
 		return
 	}
-	obj := v.find(kind, out.Object.Namespace, out.Object.Name)
+	obj := o.find(kind, out.Object.Namespace, out.Object.Name)
 	out.Compose = composeview.NamedPart(obj)
 	if pod, ok := obj.(*corev1.Pod); ok {
 		out.Compose, out.Message = composeview.PartOf(pod), composeview.EventMessage(e, pod)

@@ -65,15 +65,15 @@ func recordOf(view *state.Snapshot, prefix string) record {
 	return record{}
 }
 
-// details returns the details of the commit whose hash starts with prefix.
-func (v *Viewer) details(plans *PlanCache, prefix string) (Details, error) {
-	record := recordOf(v.View, prefix)
-	if err := v.decode(plans, record.Plan); err != nil {
+// detailsOf returns the details of the commit whose hash starts with prefix.
+func detailsOf(o *Objects, plans *PlanCache, prefix string) (Details, error) {
+	record := recordOf(o.View, prefix)
+	if err := decodePlan(o, plans, record.Plan); err != nil {
 		return Details{}, err
 	}
-	d := Details{Partial: !v.Allows("list", "*", "*", ""), Plan: plans.plan, Effect: plans.effect}
+	d := Details{Partial: !o.Allows("list", "*", "*", ""), Plan: plans.plan, Effect: plans.effect}
 	seesRevision := false
-	for revision := range list[*object.Revision](v, "") {
+	for revision := range list[*object.Revision](o, "") {
 		if strings.HasPrefix(revision.Spec.Commit, prefix) {
 			seesRevision, d.Problems = true, revision.Status.Problems
 			d.Earlier = record.Plan != nil && record.Plan.Spec.Sequence != revision.Spec.Sequence
@@ -86,16 +86,16 @@ func (v *Viewer) details(plans *PlanCache, prefix string) (Details, error) {
 		d.Plan = nil // as if there were no such commit
 	}
 	if d.Plan == nil {
-		d.Declared = v.declaredBy(prefix)
+		d.Declared = declaredBy(o, prefix)
 	} else {
 		d.Held = record.Revision.Status.Phase == object.RevisionHeld
 	}
 	return d, nil
 }
 
-// decode decodes a plan. To see an object's entry, the user must be allowed to list both Sources and the object's
+// decodePlan decodes a plan. To see an object's entry, the user must be allowed to list both Sources and the object's
 // resource.
-func (v *Viewer) decode(c *PlanCache, recorded *object.RevisionPlan) (err error) {
+func decodePlan(o *Objects, c *PlanCache, recorded *object.RevisionPlan) (err error) {
 	if recorded == c.last {
 		return nil
 	}
@@ -103,18 +103,18 @@ func (v *Viewer) decode(c *PlanCache, recorded *object.RevisionPlan) (err error)
 	if recorded == nil {
 		return nil
 	}
-	if c.plan, err = v.section(recorded.Spec.Objects, object.KindFor[*object.Source]()); err != nil {
+	if c.plan, err = sectionOf(o, recorded.Spec.Objects, object.KindFor[*object.Source]()); err != nil {
 		return fmt.Errorf("read the recorded plan: %w", err)
 	}
-	if c.effect, err = v.section(recorded.Status.Effect, object.KindFor[*corev1.Pod]()); err != nil {
+	if c.effect, err = sectionOf(o, recorded.Status.Effect, object.KindFor[*corev1.Pod]()); err != nil {
 		return fmt.Errorf("read the recorded effect: %w", err)
 	}
 	return nil
 }
 
-// section returns the parts of a record that the user may see: the user must be allowed to list both the part's
+// sectionOf returns the parts of a record that the user may see: the user must be allowed to list both the part's
 // resource and extraKind.
-func (v *Viewer) section(record []byte, extraKind object.Kind) (*Section, error) {
+func sectionOf(o *Objects, record []byte, extraKind object.Kind) (*Section, error) {
 	if len(record) == 0 {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func (v *Viewer) section(record []byte, extraKind object.Kind) (*Section, error)
 	}
 	s := &Section{}
 	for _, p := range parts {
-		if v.Allows("list", p.Group, p.Resource, p.Namespace) && v.mayList(extraKind, p.Namespace) {
+		if o.Allows("list", p.Group, p.Resource, p.Namespace) && o.mayList(extraKind, p.Namespace) {
 			s.Entries = append(s.Entries, p.Entries...)
 			s.Omitted += p.Omitted
 		}
@@ -133,9 +133,9 @@ func (v *Viewer) section(record []byte, extraKind object.Kind) (*Section, error)
 	return s, nil
 }
 
-func (v *Viewer) declaredBy(prefix string) *Section {
+func declaredBy(o *Objects, prefix string) *Section {
 	s := &Section{}
-	for source := range list[*object.Source](v, "") {
+	for source := range list[*object.Source](o, "") {
 		if !strings.HasPrefix(source.Spec.Commit, prefix) {
 			continue
 		}

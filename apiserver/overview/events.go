@@ -38,18 +38,18 @@ type Events struct {
 
 // Events returns the newest Events of an application, or of the whole cluster if app is "".
 func (v *Viewer) Events(app string) Events {
-	return Events{v.newestEvents(slices.Collect(list[*corev1.Event](v, app)), maxEvents)}
+	return Events{newestEvents(v.Objects, slices.Collect(list[*corev1.Event](v.Objects, app)), maxEvents)}
 }
 
-func (v *Viewer) eventsOf(objects []object.Object) List[Event] {
+func eventsOf(o *Objects, objects []object.Object) List[Event] {
 	var events []*corev1.Event
 	for _, obj := range objects {
-		events = slices.AppendSeq(events, listBy(v, tables.EventsByObject, string(obj.GetUID())))
+		events = slices.AppendSeq(events, listBy(o, tables.EventsByObject, string(obj.GetUID())))
 	}
-	return v.newestEvents(events, maxObjectEvents)
+	return newestEvents(o, events, maxObjectEvents)
 }
 
-func (v *Viewer) newestEvents(events []*corev1.Event, limit int) List[Event] {
+func newestEvents(o *Objects, events []*corev1.Event, limit int) List[Event] {
 	slices.SortFunc(events, func(a, b *corev1.Event) int {
 		if order := lastSeen(b).Compare(lastSeen(a)); order != 0 {
 			return order
@@ -69,7 +69,7 @@ func (v *Viewer) newestEvents(events []*corev1.Event, limit int) List[Event] {
 			Count:   e.Count,
 			Time:    lastSeen(e),
 		})
-		v.completeEvent(&out.Items[len(out.Items)-1], e)
+		completeEvent(o, &out.Items[len(out.Items)-1], e)
 	}
 	return out
 }

@@ -33,11 +33,11 @@ type Line struct {
 // manifestOf returns nil if the object is not declared. As for `kubectl diff`, the user must be allowed to get the
 // object. Values that are encrypted in Git, or whose names suggest a secret, are redacted. A copy of a Secret's value
 // is not: the user can get it from the API, so redacting it would reveal that it equals the Secret.
-func (v *Viewer) manifestOf(obj object.Object) *Manifest {
+func manifestOf(o *Objects, obj object.Object) *Manifest {
 	kind := object.KindOf(obj)
 	key := state.Key{Namespace: obj.GetNamespace(), Name: object.SourceName(kind, obj.GetName())}
-	source, ok := state.Get[*object.Source](v.View, key)
-	if !ok || len(source.Spec.Declared) == 0 || !v.Allows("get", kind.Group, kind.Resource, key.Namespace) {
+	source, ok := state.Get[*object.Source](o.View, key)
+	if !ok || len(source.Spec.Declared) == 0 || !o.Allows("get", kind.Group, kind.Resource, key.Namespace) {
 		return nil
 	}
 	declared := plan.HideInManifest(source.Spec.Declared, plan.EncryptedFields(source))
@@ -46,8 +46,8 @@ func (v *Viewer) manifestOf(obj object.Object) *Manifest {
 		return &Manifest{Lines: firstOf([]Line{{Text: "# this manifest cannot be shown as YAML"}}, 1)}
 	}
 	m := &Manifest{}
-	if _, seesSource := v.sourceOf(obj); seesSource {
-		m.Commits = v.blame(doc, kind, source)
+	if _, seesSource := o.sourceOf(obj); seesSource {
+		m.Commits = blame(o, doc, kind, source)
 	}
 	m.Lines = firstOf(doc.lines, maxManifestLines)
 	return m

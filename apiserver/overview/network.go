@@ -50,7 +50,7 @@ type Service struct {
 	Ports    []string `json:"ports,omitempty"`
 
 	selector   map[string]string
-	isInternal bool // see Viewer.isInternal
+	isInternal bool // see Health.isInternal
 }
 
 // Network is the view of hosts and Services.
@@ -84,8 +84,8 @@ func (v *Viewer) HostPage(ref health.Ref, names []ingress.Name) HostPage {
 		return HostPage{}
 	}
 	all[i].addDetails(names)
-	page := HostPage{Host: &all[i], Application: ref.Namespace, Findings: v.findingOf(ref)}
-	page.Health.Findings = append(page.Health.Findings, v.findingOf(certificateOf(ref)).Health.Findings...)
+	page := HostPage{Host: &all[i], Application: ref.Namespace, Findings: v.Health.findingOf(ref)}
+	page.Health.Findings = append(page.Health.Findings, v.Health.findingOf(certificateOf(ref)).Health.Findings...)
 	return page
 }
 
@@ -103,21 +103,21 @@ func (h *Host) addDetails(sorted []ingress.Name) {
 }
 
 func (v *Viewer) hosts(app string) (all []Host) {
-	isServed := hosts.IngressFilter(v.View)
-	for ing := range list[*networkingv1.Ingress](v, app) {
+	isServed := hosts.IngressFilter(v.Objects.View)
+	for ing := range list[*networkingv1.Ingress](v.Objects, app) {
 		if isServed(ing) {
 			all = append(all, v.hostsOfIngress(ing)...)
 		}
 	}
-	for route := range list[*object.IngressRoute](v, app) {
-		if hosts.ServesIngressRoute(v.View, route) {
+	for route := range list[*object.IngressRoute](v.Objects, app) {
+		if hosts.ServesIngressRoute(v.Objects.View, route) {
 			all = append(all, v.hostsOfIngressRoute(route)...)
 		}
 	}
-	for route := range list[*gatewayv1.HTTPRoute](v, app) {
+	for route := range list[*gatewayv1.HTTPRoute](v.Objects, app) {
 		all = append(all, v.hostsOfRoute(route)...)
 	}
-	for route := range list[*gatewayv1.GRPCRoute](v, app) {
+	for route := range list[*gatewayv1.GRPCRoute](v.Objects, app) {
 		all = append(all, v.hostsOfRoute(route)...)
 	}
 	return append(all, v.hostsOfUI(app)...)
@@ -125,9 +125,9 @@ func (v *Viewer) hosts(app string) (all []Host) {
 
 // hostsOfUI returns the web UI's own host, if routers serve it. As in package health, it belongs to the UI's Service.
 func (v *Viewer) hostsOfUI(app string) []Host {
-	name := hosts.UIName(hosts.UIURL(v.View))
-	service, ok := get[*corev1.Service](v, object.UINamespace, object.UIService)
-	if !ok || name == "" || !v.belongsTo(app)(health.RefOf(service)) {
+	name := hosts.UIName(hosts.UIURL(v.Objects.View))
+	service, ok := get[*corev1.Service](v.Objects, object.UINamespace, object.UIService)
+	if !ok || name == "" || !v.Objects.belongsTo(app)(health.RefOf(service)) {
 		return nil
 	}
 	h := v.hostOf(service, name, endpoint{tls: true, port: rules.HTTPSPort}, nil)
@@ -170,7 +170,7 @@ func hasCertificate(ing *networkingv1.Ingress, host string) bool {
 
 func (v *Viewer) hostsOfRoute(obj object.Object) (all []Host) {
 	route, _ := object.RouteOf(obj)
-	served := gateway.Rules(hosts.Lookup(v.View), route)
+	served := gateway.Rules(hosts.Lookup(v.Objects.View), route)
 	for name, at := range v.endpointsOf(route) {
 		h := v.hostOf(obj, name, at, served)
 		if route.GRPC {
@@ -192,9 +192,9 @@ type endpoint struct {
 func (v *Viewer) endpointsOf(route *object.Route) map[string]endpoint {
 	all, gateways := map[string]endpoint{}, object.KindFor[*gatewayv1.Gateway]()
 	var hidden []string
-	for _, parent := range gateway.Parents(hosts.Lookup(v.View), route) {
+	for _, parent := range gateway.Parents(hosts.Lookup(v.Objects.View), route) {
 		for _, l := range parent.Listeners {
-			if v.visible(gateways, parent.Gateway) == nil {
+			if v.Objects.visible(gateways, parent.Gateway) == nil {
 				hidden = append(hidden, l.Names...)
 				continue
 			}
@@ -215,10 +215,10 @@ func (v *Viewer) endpointsOf(route *object.Route) map[string]endpoint {
 // or the health report spells out. If there are none, the route's own wildcards stand for them.
 func (v *Viewer) knownNames(route *object.Route, hidden []string) []string {
 	own, subject := gateway.HostsOf(route), health.RefOf(route.Object)
+	isHealthy := func(ref health.Ref) bool { return v.Health.Checks.StateOf(ref) == health.Healthy }
 	known := slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
 		subject.Host = name
-		return !slices.Contains(own, name) &&
-			v.Checks.StateOf(subject) == health.Healthy && v.Checks.StateOf(certificateOf(subject)) == health.Healthy
+		return !slices.Contains(own, name) && isHealthy(subject) && isHealthy(certificateOf(subject))
 	})
 	if len(known) == 0 && len(hidden) > 0 {
 		return own
@@ -229,8 +229,8 @@ func (v *Viewer) knownNames(route *object.Route, hidden []string) []string {
 func (v *Viewer) hostOf(origin object.Object, name string, at endpoint, served []ingress.Rule) Host {
 	ref := health.RefOf(origin)
 	ref.Host = name
-	h := Host{Item: v.itemOf(ref), TLS: at.tls, URL: urlOf(name, at, served)}
-	if certificate := v.itemOf(certificateOf(ref)); certificate.State.Compare(h.State) > 0 {
+	h := Host{Item: v.Health.itemOf(ref), TLS: at.tls, URL: urlOf(name, at, served)}
+	if certificate := v.Health.itemOf(certificateOf(ref)); certificate.State.Compare(h.State) > 0 {
 		h.Item, h.Ref = certificate, ref
 	}
 	for _, rule := range served {
@@ -238,7 +238,7 @@ func (v *Viewer) hostOf(origin object.Object, name string, at endpoint, served [
 			service := health.Ref{Kind: "Service", Namespace: b.Namespace, Name: b.Service}
 			if b.Service != "" {
 				path := cmp.Or(rule.Match.Path.Value, "/")
-				h.Paths = append(h.Paths, Path{path, service, v.composeServiceOf(service)})
+				h.Paths = append(h.Paths, Path{path, service, composeServiceOf(v.Objects, service)})
 			}
 		}
 	}
@@ -268,13 +268,13 @@ func urlOf(name string, at endpoint, served []ingress.Rule) string {
 }
 
 func (v *Viewer) services(app string) (all []Service) {
-	for svc := range list[*corev1.Service](v, app) {
+	for svc := range list[*corev1.Service](v.Objects, app) {
 		s := Service{
-			Item:     v.itemOf(health.RefOf(svc)),
+			Item:     v.Health.itemOf(health.RefOf(svc)),
 			Address:  cmp.Or(svc.Spec.ExternalName, svc.Spec.ClusterIP),
 			selector: svc.Spec.Selector,
 		}
-		s.Compose, s.isInternal = composeview.NamedPart(svc), v.isInternal(svc)
+		s.Compose, s.isInternal = composeview.NamedPart(svc), v.Health.isInternal(svc)
 		s.Status = string(cmp.Or(svc.Spec.Type, corev1.ServiceTypeClusterIP))
 		for _, lb := range svc.Status.LoadBalancer.Ingress {
 			s.External = append(s.External, cmp.Or(lb.IP, lb.Hostname))

@@ -36,11 +36,11 @@ type Nodes struct {
 // Nodes returns the nodes and the servers. A user who may not list nodes gets those that run the user's Pods.
 func (v *Viewer) Nodes() Nodes {
 	pods := map[string]int{}
-	for node := range list[*corev1.Node](v, "") {
+	for node := range list[*corev1.Node](v.Objects, "") {
 		pods[node.Name] = 0
 	}
-	for _, namespace := range v.namespacesWithVisiblePods("") {
-		for pod := range state.List[*corev1.Pod](v.View, namespace) { // a count needs no redaction
+	for _, namespace := range v.Objects.namespacesWithVisiblePods("") {
+		for pod := range state.List[*corev1.Pod](v.Objects.View, namespace) { // a count needs no redaction
 			if pod.Spec.NodeName != "" && !object.PodFinished(pod) {
 				pods[pod.Spec.NodeName]++
 			}
@@ -53,7 +53,7 @@ func (v *Viewer) Nodes() Nodes {
 		nodes = append(nodes, node)
 	}
 	return Nodes{
-		SeesNodes: v.mayList(object.KindFor[*corev1.Node](), ""),
+		SeesNodes: v.Objects.mayList(object.KindFor[*corev1.Node](), ""),
 		Nodes:     worstOf(nodes, maxRows),
 		Servers:   worstOf(v.servers(), maxRows),
 	}
@@ -61,12 +61,12 @@ func (v *Viewer) Nodes() Nodes {
 
 func (v *Viewer) nodeNamed(name string) Node {
 	ref := health.Ref{Kind: "Node", Name: name}
-	node, ok := get[*corev1.Node](v, "", name)
+	node, ok := get[*corev1.Node](v.Objects, "", name)
 	if !ok {
 		return Node{Item: Item{Ref: ref}}
 	}
 	n := Node{
-		Item:    v.itemOf(ref),
+		Item:    v.Health.itemOf(ref),
 		Version: node.Status.NodeInfo.KubeletVersion,
 		CPU:     node.Status.Allocatable.Cpu().MilliValue(),
 		Memory:  node.Status.Allocatable.Memory().Value(),
@@ -89,13 +89,16 @@ func nodeStatus(node *corev1.Node) string {
 }
 
 func (v *Viewer) servers() (all []Server) {
-	for server := range list[*object.Server](v, "") {
-		s := Server{Item: v.itemOf(health.RefOf(server)), Address: server.Spec.Address, Version: server.Spec.Version}
-		switch s.Status = "Voter"; {
+	for server := range list[*object.Server](v.Objects, "") {
+		item := v.Health.itemOf(health.RefOf(server))
+		s := Server{Item: item, Address: server.Spec.Address, Version: server.Spec.Version}
+		switch {
 		case server.Spec.Pending:
 			s.Status = "Pending"
 		case server.Spec.NonVoter:
 			s.Status = "NonVoter"
+		default:
+			s.Status = "Voter"
 		}
 		all = append(all, s)
 	}
@@ -113,14 +116,14 @@ type NodePage struct {
 // NodePage returns the view of one node. name must not be "".
 func (v *Viewer) NodePage(name string) NodePage {
 	var pods []Pod
-	for pod := range listBy(v, tables.PodsByNode, name) {
+	for pod := range listBy(v.Objects, tables.PodsByNode, name) {
 		pods = append(pods, v.podOf(pod))
 	}
 	var described []object.Object
-	if node, ok := get[*corev1.Node](v, "", name); ok {
+	if node, ok := get[*corev1.Node](v.Objects, "", name); ok {
 		described = append(described, node)
 	}
-	page := NodePage{Node: v.nodeNamed(name), Pods: worstOf(pods, maxPods), Events: v.eventsOf(described)}
-	page.Findings = v.findingOf(page.Node.Ref)
+	page := NodePage{Node: v.nodeNamed(name), Pods: worstOf(pods, maxPods), Events: eventsOf(v.Objects, described)}
+	page.Findings = v.Health.findingOf(page.Node.Ref)
 	return page
 }

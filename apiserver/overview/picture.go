@@ -44,7 +44,8 @@ func (v *Viewer) Picture(app string) Picture {
 	if found := v.applications(app); len(found) > 0 {
 		p.Application = found[0]
 	}
-	p.Findings = limitFindings(v.reportWith(v.affects(app, p.otherItems())), maxHomeFindings, maxAffected)
+	report := v.Health.reportWith(affects(v.Objects, app, p.otherItems()))
+	p.Findings = limitFindings(report, maxHomeFindings, maxAffected)
 	p.Nodes = v.pictureNodes(p)
 	return *p
 }
@@ -88,8 +89,8 @@ func (p *Picture) otherItems() (items []Item) {
 }
 
 // affects returns a function that reports whether a finding concerns an application. others are its otherItems.
-func (v *Viewer) affects(app string, others []Item) func(*health.Finding) bool {
-	belongs := v.belongsTo(app)
+func affects(o *Objects, app string, others []Item) func(*health.Finding) bool {
+	belongs := o.belongsTo(app)
 	isOwn := func(ref health.Ref) bool {
 		if isInventory(app) && !runsPods(ref) { // its namespaces may also hold other applications
 			ref.Part = "" // a host's certificate counts for the host

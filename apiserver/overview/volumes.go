@@ -2,10 +2,13 @@ package overview
 
 import (
 	"cmp"
+	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -37,7 +40,7 @@ type Volumes struct {
 func (v *Viewer) Volumes(app string) Volumes { return Volumes{worstOf(v.volumes(app), maxRows)} }
 
 func (v *Viewer) volumes(app string) (all []Volume) {
-	for claim := range list[*corev1.PersistentVolumeClaim](v, app) {
+	for claim := range list[*corev1.PersistentVolumeClaim](v.Objects, app) {
 		all = append(all, v.volumeOf(claim))
 	}
 	return all
@@ -45,7 +48,7 @@ func (v *Viewer) volumes(app string) (all []Volume) {
 
 func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 	volume := Volume{
-		Item:  v.itemOf(health.RefOf(claim)),
+		Item:  v.Health.itemOf(health.RefOf(claim)),
 		Size:  cmp.Or(claim.Status.Capacity.Storage().Value(), claim.Spec.Resources.Requests.Storage().Value()),
 		Class: ptr.Deref(claim.Spec.StorageClassName, ""),
 	}
@@ -53,9 +56,9 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 	if claim.Annotations[object.SizeAnnotation] == object.OpenSize {
 		volume.Size = 0
 	}
-	if pv, ok := get[*corev1.PersistentVolume](v, "", claim.Spec.VolumeName); ok {
+	if pv, ok := get[*corev1.PersistentVolume](v.Objects, "", claim.Spec.VolumeName); ok {
 		volume.Node = object.VolumeNode(pv)
-		if node := v.itemOf(health.Ref{Kind: "Node", Name: volume.Node}); node.State == health.Down {
+		if node := v.Health.itemOf(health.Ref{Kind: "Node", Name: volume.Node}); node.State == health.Down {
 			node.Ref, node.Status = volume.Ref, volume.Status
 			node.Compose = volume.Compose
 			volume.Item = node
@@ -66,9 +69,81 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 		volume.Backup.Skipped = composeview.Terms(volume.Backup.Skipped)
 	}
 	var pods []string
-	for pod := range listBy(v, tables.PodsByClaim, state.KeyOf(claim).String()) {
+	for pod := range listBy(v.Objects, tables.PodsByClaim, state.KeyOf(claim).String()) {
 		pods = append(pods, pod.Name)
 	}
 	volume.Pods = firstOf(pods, maxUsers)
 	return volume
+}
+
+// Backup summarizes the backups of a claim.
+type Backup struct {
+	Last        time.Time          `json:"last,omitzero"`     // the time of the last good backup
+	Verified    time.Time          `json:"verified,omitzero"` // the time of the last one that was read back
+	Consistency object.Consistency `json:"consistency,omitempty"`
+	Bytes       int64              `json:"bytes,omitempty"`
+	DumpBytes   int64              `json:"dumpBytes,omitempty"`
+	Skipped     string             `json:"skipped,omitempty"`
+}
+
+// Transfer is the progress of a move, a clone or a restore.
+type Transfer struct {
+	Type       object.TaskType `json:"type"`
+	Node       string          `json:"node,omitempty"`
+	DoneBytes  int64           `json:"doneBytes"`
+	TotalBytes int64           `json:"totalBytes"` // 0 if unknown
+}
+
+// addBackupAndTransfer also gives a volume their health, if that is worse than its own.
+func (v *Viewer) addBackupAndTransfer(volume *Volume) {
+	if b, ok := get[*object.Backup](v.Objects, volume.Namespace, volume.Name); ok {
+		volume.Backup = backupOf(b)
+		for _, subject := range slices.Backward(health.BackupSubjects(b.Namespace, b.Name)) {
+			volume.inherit(v.Health.itemOf(subject))
+		}
+	}
+	name := object.VolumeTaskName(object.TaskMove, volume.Name)
+	if task, ok := get[*object.VolumeTask](v.Objects, volume.Namespace, name); ok {
+		volume.Transfer = &Transfer{
+			Type:       task.Spec.Type,
+			Node:       task.Spec.Node,
+			DoneBytes:  task.Status.DoneBytes,
+			TotalBytes: task.Status.TotalBytes,
+		}
+		volume.inherit(v.Health.itemOf(health.RefOf(task)))
+	}
+}
+
+func (volume *Volume) inherit(other Item) {
+	if other.State.Compare(volume.State) > 0 {
+		other.Ref, other.Status = volume.Ref, volume.Status
+		volume.Item = other
+	}
+}
+
+func backupOf(b *object.Backup) *Backup {
+	summary := &Backup{Skipped: b.Status.Skipped}
+	if last := b.LastGood(); last != nil {
+		summary.Last, summary.DumpBytes = last.Time.Time, last.DumpBytes
+		summary.Consistency, summary.Bytes = last.Consistency, last.Bytes
+	}
+	if verified := b.Status.Verify.Snapshot; verified != nil {
+		summary.Verified = verified.Time.Time
+	}
+	return summary
+}
+
+// lacksBackups reports whether the user can see that the cluster has data, but makes no backups.
+func lacksBackups(o *Objects) bool {
+	for cluster := range list[*object.Cluster](o, "") {
+		if cluster.Spec.Backups != nil {
+			return false
+		}
+		for claim := range list[*corev1.PersistentVolumeClaim](o, "") {
+			if volumes.HasLastingData(claim) {
+				return true
+			}
+		}
+	}
+	return false
 }

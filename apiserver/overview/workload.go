@@ -30,68 +30,59 @@ type WorkloadPage struct {
 
 // WorkloadPage returns the view of a workload or a Pod. A ReplicaSet or a Job that has an owner stands for that owner.
 func (v *Viewer) WorkloadPage(ref health.Ref) WorkloadPage {
-	obj := v.findWorkload(ref)
+	obj := v.Objects.findWorkload(ref)
 	if obj == nil {
 		return WorkloadPage{}
 	}
 	w := v.workloadOf(obj)
 	page := WorkloadPage{
 		Workload:    &w,
-		Application: v.applicationOf(w.Ref),
+		Application: v.Objects.applicationOf(w.Ref),
 		Pods:        worstOf(v.podsOf(obj), maxPods),
-		Manifest:    v.manifestOf(obj),
-		Findings:    v.findingOf(w.Ref),
+		Manifest:    manifestOf(v.Objects, obj),
+		Findings:    v.Health.findingOf(w.Ref),
 	}
-	page.Events = v.eventsOf(v.family(obj, page.Pods.Items))
+	page.Events = eventsOf(v.Objects, family(v.Objects, obj, page.Pods.Items))
 	top := obj
 	switch o := obj.(type) {
 	case *batchv1.CronJob:
 		page.CronJob = new(v.cronJobOf(o))
 	case *corev1.Pod:
-		if owner := v.ownerOf(o); owner != nil {
+		if owner := v.Objects.ownerOf(o); owner != nil {
 			page.Owner, top = new(v.workloadItem(owner)), owner
 		}
 	}
-	v.addTemplateCommits(top, page.Pods.Items)
+	addTemplateCommits(v.Objects, top, page.Pods.Items)
 	return page
 }
 
-// findingOf returns the way from one subject to the root of its problem.
-func (v *Viewer) findingOf(subject health.Ref) Findings {
-	report := health.Report{Findings: []health.Finding{}}
-	if f, ok := v.Checks.Explain(subject, v.Health); ok {
-		report.Findings = append(report.Findings, f)
-	}
-	return Findings{Health: report}
-}
-
 // findWorkload returns the visible Pod or top-level workload that ref stands for, or nil.
-func (v *Viewer) findWorkload(ref health.Ref) object.Object {
+func (o *Objects) findWorkload(ref health.Ref) object.Object {
 	kind, ok := object.ByName(ref.Kind)
 	if !ok || kind.Workload == nil && kind.Kind != "Pod" {
 		return nil
 	}
-	obj, ok := state.GetKind(v.View, kind, state.Key{Namespace: ref.Namespace, Name: ref.Name})
-	if !ok || v.visible(kind, obj) == nil {
+	obj, ok := state.GetKind(o.View, kind, state.Key{Namespace: ref.Namespace, Name: ref.Name})
+	if !ok || o.visible(kind, obj) == nil {
 		return nil
 	}
 	if controller := metav1.GetControllerOfNoCopy(obj); controller != nil && kind.Workload != nil {
-		owner, _ := tables.Owner(v.View, ref.Namespace, controller)
+		owner, _ := tables.Owner(o.View, ref.Namespace, controller)
 		if owner == nil || object.KindOf(owner).Workload == nil {
 			return nil
 		}
 		obj = owner
 	}
-	return v.visible(object.KindOf(obj), obj)
+	return o.visible(object.KindOf(obj), obj)
 }
 
 // family returns a workload, its visible ReplicaSets and Jobs, and some of its Pods.
-func (v *Viewer) family(workload object.Object, pods []Pod) []object.Object {
+func family(o *Objects, workload object.Object, pods []Pod) []object.Object {
 	all := []object.Object{workload}
-	for rs := range listBy(v, tables.ReplicaSetsByOwner, string(workload.GetUID())) {
+	for rs := range listBy(o, tables.ReplicaSetsByOwner, string(workload.GetUID())) {
 		all = append(all, rs)
 	}
-	for job := range listBy(v, tables.JobsByOwner, string(workload.GetUID())) {
+	for job := range listBy(o, tables.JobsByOwner, string(workload.GetUID())) {
 		all = append(all, job)
 	}
 	for _, pod := range pods {
@@ -104,16 +95,16 @@ func (v *Viewer) family(workload object.Object, pods []Pod) []object.Object {
 
 // addTemplateCommits sets the Commit of a declared workload's Pods. As in a trace, all of a Pod's owners must be
 // visible.
-func (v *Viewer) addTemplateCommits(top object.Object, pods []Pod) {
-	source, ok := v.sourceOf(top)
+func addTemplateCommits(o *Objects, top object.Object, pods []Pod) {
+	source, ok := o.sourceOf(top)
 	if !ok {
 		return
 	}
-	revisions := slices.Collect(state.ListBy(v.View, tables.RevisionsByOwner, string(top.GetUID())))
+	revisions := slices.Collect(state.ListBy(o.View, tables.RevisionsByOwner, string(top.GetUID())))
 	for i := range pods {
 		chain := []object.Object{pods[i].obj}
-		if creator, _ := tables.Owners(v.View, pods[i].obj); creator != nil {
-			if v.visible(object.KindOf(creator), creator) == nil {
+		if creator, _ := tables.Owners(o.View, pods[i].obj); creator != nil {
+			if o.visible(object.KindOf(creator), creator) == nil {
 				continue
 			}
 			chain = slices.Compact(append(chain, creator, top))

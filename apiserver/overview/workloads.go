@@ -3,18 +3,18 @@ package overview
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -49,9 +49,9 @@ type Workloads struct {
 // Workloads returns the workloads of an application, or all of them if app is "".
 func (v *Viewer) Workloads(app string) Workloads {
 	shown := worstOf(v.workloads(app), maxRows)
-	v.addNodes(shown.Items)
+	addNodes(v.Objects, shown.Items)
 	for i := range shown.Items {
-		if name := v.applicationOf(shown.Items[i].Ref); isInventory(name) {
+		if name := v.Objects.applicationOf(shown.Items[i].Ref); isInventory(name) {
 			shown.Items[i].Application = name
 		}
 	}
@@ -62,11 +62,12 @@ func (v *Viewer) Workloads(app string) Workloads {
 const maxPodsWithNodes = 10_000
 
 // addNodes sets the Nodes of all workloads, or of none if they have too many visible Pods.
-func (v *Viewer) addNodes(workloads []Workload) {
+func addNodes(o *Objects, workloads []Workload) {
 	nodes, pods := make([][]string, len(workloads)), 0
 	for i := range workloads {
-		for pod := range v.visiblePodsOf(workloads[i].obj) {
-			if pods++; pods > maxPodsWithNodes {
+		for pod := range o.visiblePodsOf(workloads[i].obj) {
+			pods++
+			if pods > maxPodsWithNodes {
 				return
 			}
 			if pod.Spec.NodeName != "" {
@@ -81,84 +82,10 @@ func (v *Viewer) addNodes(workloads []Workload) {
 }
 
 func (v *Viewer) workloads(app string) (all []Workload) {
-	for obj := range v.topLevel(app) {
+	for obj := range v.Objects.topLevel(app) {
 		all = append(all, v.workloadOf(obj))
 	}
 	return all
-}
-
-// topLevel yields the workloads without a controller, and the Pods that belong to no such workload that is visible.
-func (v *Viewer) topLevel(app string) iter.Seq[object.Object] {
-	return func(yield func(object.Object) bool) {
-		for _, kind := range object.Workloads() {
-			for obj := range inApplication(v, app, state.ListKind(v.View, kind, namespaceOf(app))) {
-				if metav1.GetControllerOfNoCopy(obj) != nil {
-					continue // most ReplicaSets and Jobs
-				}
-				if seen := v.visible(kind, obj); seen != nil && !yield(seen) {
-					return
-				}
-			}
-		}
-		for pod := range visibleOf(v, object.KindFor[*corev1.Pod](), inApplication(v, app, v.topLevelPods(app))) {
-			if !yield(pod) {
-				return
-			}
-		}
-	}
-}
-
-// topLevelPods yields the Pods without a controller, and those whose workload is hidden. It looks for the second sort
-// only in namespaces where the user may list Pods but not all workloads, so it rarely has to read all Pods.
-func (v *Viewer) topLevelPods(app string) iter.Seq[*corev1.Pod] {
-	return func(yield func(*corev1.Pod) bool) {
-		for pod := range state.ListBy(v.View, tables.PodsByOwner, "") {
-			if !yield(pod) {
-				return
-			}
-		}
-		for _, namespace := range v.namespacesWithHiddenWorkloads(namespaceOf(app)) {
-			for pod := range state.List[*corev1.Pod](v.View, namespace) {
-				if metav1.GetControllerOfNoCopy(pod) != nil && v.ownerOf(pod) == nil && !yield(pod) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// namespacesWithHiddenWorkloads returns where the user may list Pods, but not every kind of workload.
-func (v *Viewer) namespacesWithHiddenWorkloads(within string) []string {
-	kinds := object.Workloads()
-	return slices.DeleteFunc(v.namespacesWithVisiblePods(within), func(namespace string) bool {
-		return !slices.ContainsFunc(kinds, func(kind object.Kind) bool { return !v.mayList(kind, namespace) })
-	})
-}
-
-// namespacesWithVisiblePods returns where the user may list Pods. "" stands for all namespaces, in the argument and in
-// the result.
-func (v *Viewer) namespacesWithVisiblePods(within string) []string {
-	pods, candidates := object.KindFor[*corev1.Pod](), []string{within}
-	if within == "" && !v.mayList(pods, "") {
-		candidates = v.namespacesWithBindings()
-	}
-	return slices.DeleteFunc(candidates, func(namespace string) bool { return !v.mayList(pods, namespace) })
-}
-
-// namespacesWithBindings returns the only namespaces in which a user can have more permissions than in all of them.
-func (v *Viewer) namespacesWithBindings() (namespaces []string) {
-	for binding := range state.List[*rbacv1.RoleBinding](v.View, "") {
-		namespaces = append(namespaces, binding.Namespace)
-	}
-	return slices.Compact(namespaces)
-}
-
-// ownerOf returns the top-level workload of a Pod, or nil if there is none or it is hidden.
-func (v *Viewer) ownerOf(pod *corev1.Pod) object.Object {
-	if _, top := tables.Owners(v.View, pod); top != nil {
-		return v.visible(object.KindOf(top), top)
-	}
-	return nil
 }
 
 // stateOf is like the State of workloadItem, but cheaper.
@@ -166,14 +93,14 @@ func (v *Viewer) stateOf(obj object.Object) health.State {
 	if pod, ok := obj.(*corev1.Pod); ok {
 		return v.podItem(pod).State
 	}
-	return v.Checks.StateOf(health.RefOf(obj))
+	return v.Health.Checks.StateOf(health.RefOf(obj))
 }
 
 func (v *Viewer) workloadItem(obj object.Object) Item {
 	if pod, ok := obj.(*corev1.Pod); ok {
 		return v.podItem(pod)
 	}
-	item := v.itemOf(health.RefOf(obj))
+	item := v.Health.itemOf(health.RefOf(obj))
 	item.Compose = composeview.NamedPart(obj)
 	switch o := obj.(type) {
 	case *batchv1.CronJob:
@@ -190,17 +117,14 @@ func (v *Viewer) workloadItem(obj object.Object) Item {
 func (v *Viewer) workloadOf(obj object.Object) Workload {
 	w := Workload{Item: v.workloadItem(obj), obj: obj}
 	spec, _ := object.PodSpec(obj)
-	if w.Images = imagesOf(spec); w.Compose != nil {
-		v.completeService(&w, spec)
+	w.Images = imagesOf(spec)
+	if w.Compose != nil {
+		completeService(v.Objects, &w, spec)
 	}
-	if source, ok := v.sourceOf(obj); ok {
+	if source, ok := v.Objects.sourceOf(obj); ok {
 		w.Commit, w.File = shortHash(source.Spec.Commit), fmt.Sprintf("%s:%d", source.Spec.Path, source.Spec.Line)
 	}
 	return w
-}
-
-func (v *Viewer) sourceOf(obj object.Object) (*object.Source, bool) {
-	return get[*object.Source](v, obj.GetNamespace(), object.SourceName(object.KindOf(obj), obj.GetName()))
 }
 
 func imagesOf(spec *corev1.PodSpec) (images []string) {
@@ -225,10 +149,11 @@ type Pod struct {
 
 // podItem returns the health of a Pod. Only a Pod without a controller is a subject.
 func (v *Viewer) podItem(pod *corev1.Pod) Item {
-	item := v.itemOf(health.RefOf(pod))
+	item := v.Health.itemOf(health.RefOf(pod))
 	if metav1.GetControllerOfNoCopy(pod) != nil {
-		check := health.JudgePod(v.View, pod, v.Now)
-		if item.State = check.State; item.State != health.Healthy {
+		check := health.JudgePod(v.Objects.View, pod, v.Now)
+		item.State = check.State
+		if item.State != health.Healthy {
 			item.Cause, item.Log = check.Steps[0].Text, check.Steps[0].Log
 		}
 	}
@@ -259,26 +184,61 @@ func (v *Viewer) podOf(pod *corev1.Pod) Pod {
 }
 
 func (v *Viewer) podsOf(workload object.Object) (pods []Pod) {
-	for pod := range v.visiblePodsOf(workload) {
+	for pod := range v.Objects.visiblePodsOf(workload) {
 		pods = append(pods, v.podOf(pod))
 	}
 	return pods
 }
 
-// visiblePodsOf yields the visible Pods of a workload. For a Pod, it yields that Pod.
-func (v *Viewer) visiblePodsOf(workload object.Object) iter.Seq[*corev1.Pod] {
-	if pod, ok := workload.(*corev1.Pod); ok {
-		return slices.Values([]*corev1.Pod{pod})
+// CronJob summarizes a CronJob. Its Status is its schedule.
+type CronJob struct {
+	Item
+	TimeZone string         `json:"timeZone"`
+	Running  int            `json:"running,omitempty"`
+	Last     object.CronRun `json:"last,omitzero"`      // the last run that has ended
+	Failures int            `json:"failures,omitempty"` // in a row
+	Next     time.Time      `json:"next,omitzero"`      // zero if it is suspended, or will never run
+}
+
+// CronJobs is the view of many CronJobs.
+type CronJobs struct {
+	CronJobs List[CronJob] `json:"cronJobs"`
+}
+
+// CronJobs returns the CronJobs of an application, or all of them if app is "".
+func (v *Viewer) CronJobs(app string) CronJobs {
+	var all []CronJob
+	for c := range list[*batchv1.CronJob](v.Objects, app) {
+		all = append(all, v.cronJobOf(c))
 	}
-	kind := object.KindFor[*corev1.Pod]()
-	return func(yield func(*corev1.Pod) bool) {
-		if !v.mayList(kind, workload.GetNamespace()) {
-			return
-		}
-		for pod := range tables.PodsOf(v.View, workload) {
-			if seen, ok := v.Redact(kind, pod).(*corev1.Pod); ok && !yield(seen) {
-				return
-			}
-		}
+	return CronJobs{worstOf(all, maxRows)}
+}
+
+func (v *Viewer) cronJobOf(c *batchv1.CronJob) CronJob {
+	runs := runsOf(v.Objects, state.KeyOf(c))
+	return CronJob{
+		Item:     v.workloadItem(c),
+		TimeZone: ptr.Deref(c.Spec.TimeZone, "UTC"),
+		Running:  len(c.Status.Active),
+		Last:     runs.Last,
+		Failures: runs.Failures,
+		Next:     kube.NextRun(c, v.Now),
 	}
+}
+
+// runsOf returns what the user may know about the runs of a visible CronJob.
+func runsOf(o *Objects, key state.Key) object.CronRuns {
+	stored, _ := state.Get[*batchv1.CronJob](o.View, key) // the visible object lacks the record of runs
+	runs := tables.RunsOf(o.View, stored)
+	if !o.mayList(object.KindFor[*corev1.Pod](), key.Namespace) {
+		runs.Last.Pod = object.FailedPod{}
+	}
+	if o.mayList(object.KindFor[*batchv1.Job](), key.Namespace) {
+		return runs
+	}
+	if _, isRecorded := object.RecordedRuns(stored); !isRecorded {
+		return object.CronRuns{} // they were read from the Jobs
+	}
+	runs.Last.Message = ""
+	return runs
 }

@@ -54,8 +54,8 @@ func viewsFor(r *http.Request) map[string]func(*overview.Viewer) any {
 	return map[string]func(*overview.Viewer) any{
 		"frame":     func(*overview.Viewer) any { return struct{}{} },
 		"home":      func(v *overview.Viewer) any { return v.Home() },
-		"findings":  func(v *overview.Viewer) any { return v.Findings() },
-		"finding":   func(v *overview.Viewer) any { return v.Finding(query.Get("id")) },
+		"findings":  func(v *overview.Viewer) any { return v.Health.Findings() },
+		"finding":   func(v *overview.Viewer) any { return v.Health.Finding(query.Get("id")) },
 		"apps":      func(v *overview.Viewer) any { return v.Applications() },
 		"app":       func(v *overview.Viewer) any { return v.Picture(ref.Name) },
 		"workloads": func(v *overview.Viewer) any { return v.Workloads(app) },
@@ -85,7 +85,7 @@ func dnsNames(r *http.Request, v *overview.Viewer) []ingress.Name {
 	if !auth.AuthzOf(r).Allows(accessToPath("hosts")) {
 		return nil
 	}
-	return hosts.DNSNames(v.View, v.Now)
+	return hosts.DNSNames(v.Objects.View, v.Now)
 }
 
 // sendFirstView responds to a sign-in with the front page's data. The session has begun even if there is none.

@@ -91,10 +91,10 @@ func (h *Handler) waitForNews(ctx context.Context, seen *overview.Viewer, rest t
 	storeChanged := make(chan struct{})
 	go func() {
 		defer close(storeChanged)
-		_, _ = h.Store.Wait(waiting, seen.View.Version+1) // it fails only when waiting is done
+		_, _ = h.Store.Wait(waiting, seen.Objects.View.Version+1) // it fails only when waiting is done
 	}()
 	select {
-	case <-h.Health.Changed(seen.Checks):
+	case <-h.Health.Changed(seen.Health.Checks):
 	case <-storeChanged:
 	}
 	stop()
@@ -104,18 +104,19 @@ func (h *Handler) waitForNews(ctx context.Context, seen *overview.Viewer, rest t
 
 // viewerFor returns the cluster as the caller sees it now.
 func (h *Handler) viewerFor(r *http.Request, staleSince time.Time) *overview.Viewer {
-	view := h.Store.View()
-	v := &overview.Viewer{Permissions: permissionsOf(r, view), Now: time.Now(), View: view}
-	v.Checks = h.Health.Current() // after View, so that no new object is Healthy only because it has not been checked
+	v := &overview.Viewer{Objects: objectsFor(r, h.Store.View()), Now: time.Now()}
+	checks := h.Health.Current() // after View, so that no new object is Healthy only because it has not been checked
 	reports := healthapi.Handler{Replica: h.Replica, Monitor: h.Health}
-	v.Report, _ = reports.ReportOf(r, v.Checks, staleSince) // a user without a role gets a report without a state
-	v.Report.Stale = !staleSince.IsZero()
+	report, _ := reports.ReportOf(r, checks, staleSince) // a user without a role gets a report without a state
+	report.Stale = !staleSince.IsZero()
+	v.Health = &overview.Health{Checks: checks, Filter: auth.HealthFilter(r), Report: report}
 	return v
 }
 
-func permissionsOf(r *http.Request, view *state.Snapshot) overview.Permissions {
+func objectsFor(r *http.Request, view *state.Snapshot) *overview.Objects {
 	authz, filters := auth.AuthzOf(r), map[string]*auth.VisibilityFilter{}
-	return overview.Permissions{
+	return &overview.Objects{
+		View: view,
 		Allows: func(verb, group, resource, namespace string) bool {
 			return authz.Allows(auth.Access{Verb: verb, Group: group, Resource: resource, Namespace: namespace})
 		},
@@ -126,7 +127,6 @@ func permissionsOf(r *http.Request, view *state.Snapshot) overview.Permissions {
 			}
 			return filters[kind.Kind].Apply(obj)
 		},
-		Health: auth.HealthFilter(r),
 	}
 }
 
@@ -140,7 +140,7 @@ func encodeView(r *http.Request, viewer *overview.Viewer, compute view) ([]byte,
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", r.URL.Path, err)
 	}
-	frame, _ := json.Marshal(viewer.Frame(auth.CallerOf(r).Name)) // it has only strings and numbers
+	frame, _ := json.Marshal(viewer.Health.Frame(auth.CallerOf(r).Name)) // it has only strings and numbers
 	if len(fields) > len("{}") {
 		frame = append(frame, ',')
 	}
