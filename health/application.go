@@ -34,7 +34,8 @@ func (c *Checks) Application(r state.Reader, inventory *object.Inventory) Applic
 			}
 		}
 	}
-	if app.Healthy += suspended; suspended > 0 && suspended == app.Workloads {
+	app.Healthy += suspended
+	if suspended > 0 && suspended == app.Workloads {
 		app.State = Suspended
 	}
 	return app

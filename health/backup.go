@@ -37,28 +37,29 @@ const (
 var AllBackups = Ref{Kind: kindBackup, Part: "backups"}
 
 // resticOf returns the subject for a node's ability to make backups.
-func resticOf(node string) Ref {
-	return Ref{Kind: kindNode, Name: node, Part: "restic on node " + node}
+func resticOf(node Ref) Ref {
+	node.Part = "restic on node " + node.Name
+	return node
 }
 
-// backup checks the backups of one claim, or those of the cluster itself. Their problems make no workload fail.
-func (j *judge) backup(b *object.Backup) verdict {
-	j.watch(Ref{Kind: kindCluster})
-	if tables.Backups(j.view) == nil {
+// judgeBackup checks the backups of one claim, or those of the cluster itself. Their problems make no workload fail.
+func judgeBackup(in *inputs, b *object.Backup) verdict {
+	in.watch(Ref{Kind: kindCluster})
+	if tables.Backups(in.view) == nil {
 		return verdict{}
 	}
-	v := judgeRuns(b, j.now)
+	v := judgeRuns(b, in.now)
 	if !v.State.IsFailing() {
 		overdueAt := v.recheckAt
-		v = j.missingBackup(b)
+		v = missingBackup(in, b)
 		v.recheckAt = earliest(v.recheckAt, overdueAt)
 	}
 	if !v.State.IsFailing() {
 		return v
 	}
-	if cause, ok := j.localCause(b); ok {
+	if cause, ok := localCause(in, b); ok {
 		v.DependsOn = []Ref{cause}
-	} else if v.Reason == reasonBackupFailed && j.commonFailure().includes(b) {
+	} else if v.Reason == reasonBackupFailed && commonBackupFailure(in).includes(b) {
 		v.DependsOn = []Ref{AllBackups}
 	}
 	return v
@@ -71,19 +72,19 @@ func ownerOfBackup(b *object.Backup) string {
 	return "claim " + b.Namespace + "/" + b.Name
 }
 
-// claimOfBackup returns the claim of a Backup and its volume. volume is nil unless the claim exists and is bound.
-func (j *judge) claimOfBackup(b *object.Backup) (claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) {
-	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
+// claimOfBackup returns the claim of a Backup and its volume, which is nil unless the claim exists and is bound.
+func claimOfBackup(view state.Reader, b *object.Backup) (*corev1.PersistentVolumeClaim, *corev1.PersistentVolume) {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](view, state.KeyOf(b))
 	if !ok {
 		return nil, nil
 	}
-	return claim, volumes.BoundVolume(j.view, claim)
+	return claim, volumes.BoundVolume(view, claim)
 }
 
 // missingBackup checks for a claim that has data and no backup, although nothing has failed.
-func (j *judge) missingBackup(b *object.Backup) verdict {
-	claim, volume := j.claimOfBackup(b)
-	if volume == nil || volumes.BackupSkipped(j.view, claim) != "" {
+func missingBackup(in *inputs, b *object.Backup) verdict {
+	claim, volume := claimOfBackup(in.view, b)
+	if volume == nil || volumes.BackupSkipped(in.view, claim) != "" {
 		return verdict{}
 	}
 	if volumes.DiffersByNode(volume) {
@@ -95,15 +96,15 @@ func (j *judge) missingBackup(b *object.Backup) verdict {
 	if b.LastGood() != nil || b.Status.Skipped != "" || next == nil {
 		return verdict{}
 	}
-	j.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partTasks})
-	if tables.BackupTask(j.view, state.KeyOf(b)) != nil && j.past.reason() != reasonNoBackup {
+	in.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partTasks})
+	if tables.BackupTask(in.view, state.KeyOf(b)) != nil && in.past.reason() != reasonNoBackup {
 		return verdict{} // a large volume takes hours
 	}
 	since := latest(volumes.BoundSince(claim, volume), b.CreationTimestamp.Time)
-	if !next.After(j.now) {
+	if !next.After(in.now) {
 		since = latest(since, next.Time)
 	}
-	if deadline := since.Add(firstBackupGrace); j.now.Before(deadline) && j.past.reason() != reasonNoBackup {
+	if deadline := since.Add(firstBackupGrace); in.now.Before(deadline) && in.past.reason() != reasonNoBackup {
 		return verdict{recheckAt: deadline}
 	}
 	text := ownerOfBackup(b) + " has no backup, so all its data would be lost with its volume"
@@ -148,40 +149,39 @@ func judgeRuns(b *object.Backup, now time.Time) verdict {
 }
 
 // localCause returns the claim or the node that keeps a backup from being made, whatever the target does.
-func (j *judge) localCause(b *object.Backup) (cause Ref, ok bool) {
-	claim, volume := j.claimOfBackup(b)
+func localCause(in *inputs, b *object.Backup) (cause Ref, ok bool) {
+	claim, volume := claimOfBackup(in.view, b)
 	if volume == nil {
 		return Ref{}, false
 	}
-	switch node := j.nodeNamed(object.VolumeNode(volume)); {
+	switch node := in.nodeNamed(object.VolumeNode(volume)); {
 	case volumes.IsMissing(volume):
 		return RefOf(claim), true
 	case node == nil:
 	case !object.NodeReady(node):
 		return RefOf(node), true
 	case resticRemedy(node) != "":
-		return resticOf(node.Name), true
+		return resticOf(RefOf(node)), true
 	}
 	return Ref{}, false
 }
 
-// restic checks whether a Ready node can back up its volumes.
-func (j *judge) restic(subject Ref) verdict {
-	node, ok := j.get(subject).(*corev1.Node)
-	if !ok || !object.NodeReady(node) || resticRemedy(node) == "" {
+// judgeRestic checks whether a Ready node can back up its volumes.
+func judgeRestic(in *inputs, subject Ref, node *corev1.Node) verdict {
+	if !object.NodeReady(node) || resticRemedy(node) == "" {
 		return verdict{}
 	}
-	j.watch(Ref{Kind: kindCluster})
-	if tables.Backups(j.view) == nil {
+	in.watch(Ref{Kind: kindCluster})
+	if tables.Backups(in.view) == nil {
 		return verdict{}
 	}
-	j.watch(Ref{Kind: kindBackup})
-	for b := range state.List[*object.Backup](j.view, "") {
-		claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, state.KeyOf(b))
+	in.watch(Ref{Kind: kindBackup})
+	for b := range state.List[*object.Backup](in.view, "") {
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](in.view, state.KeyOf(b))
 		if !ok || b.Status.Backup.Next == nil {
 			continue
 		}
-		if volume := volumes.BoundVolume(j.view, claim); volume != nil && object.VolumeNode(volume) == node.Name {
+		if volume := volumes.BoundVolume(in.view, claim); volume != nil && object.VolumeNode(volume) == node.Name {
 			text := "node " + node.Name + " cannot back up its volumes: " + resticRemedy(node)
 			return newAdvisory(subject, reasonResticMissing, text, "mainstay get backups -A")
 		}
@@ -198,4 +198,66 @@ func resticRemedy(node *corev1.Node) string {
 		return "install restic there"
 	}
 	return ""
+}
+
+// maxSeparateFailures is how many backups may fail for causes of their own. With more, the target is the likely cause:
+// its errors can name a different file for each claim.
+const maxSeparateFailures = 5
+
+// commonFailure is the backups that seem to fail for one cause.
+type commonFailure struct {
+	count int
+	err   string // the error that they share; "" if any error counts
+}
+
+func (f *commonFailure) includes(b *object.Backup) bool {
+	return f.err == "" || f.err == b.Status.Backup.Error
+}
+
+// commonBackupFailure returns the most frequent error of the backups that no claim or node explains.
+func commonBackupFailure(in *inputs) *commonFailure {
+	in.watch(Ref{Kind: kindBackup})
+	failure := oncePerRound(in, func() *commonFailure { return findCommonFailure(in) })
+	if failure.count > 0 {
+		in.watch(Ref{Kind: kindNode})
+	}
+	return failure
+}
+
+func findCommonFailure(in *inputs) *commonFailure {
+	var common commonFailure
+	counts, total := map[string]int{}, 0
+	for b := range state.List[*object.Backup](in.view, "") {
+		err := b.Status.Backup.Error
+		if err == "" {
+			continue
+		}
+		if _, explained := localCause(in, b); explained {
+			continue
+		}
+		total++
+		counts[err]++
+		if counts[err] > common.count {
+			common = commonFailure{count: counts[err], err: err}
+		}
+	}
+	if total-common.count > maxSeparateFailures {
+		return &commonFailure{count: total}
+	}
+	return &common
+}
+
+// judgeFailingBackups checks whether several backups fail alike. They share a target, and one that is down is one
+// alert.
+func judgeFailingBackups(in *inputs, _ Ref) verdict {
+	in.watch(Ref{Kind: kindCluster})
+	if tables.Backups(in.view) == nil {
+		return verdict{}
+	}
+	failing := commonBackupFailure(in).count
+	if failing < 2 {
+		return verdict{}
+	}
+	text := fmt.Sprintf("%d backups are failing: check the repository and the Secret in spec.backups", failing)
+	return newAdvisory(AllBackups, reasonBackupFailed, text, "mainstay get backups -A")
 }

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,50 +16,42 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// backupParts are the checks of backups that succeed. Each is a subject of its own, so that a problem that lasts for
-// days does not swallow the alert for the next one.
-var backupParts = []struct {
-	name  string
-	check func(*judge, Ref, *object.Backup) verdict
-}{
-	{"earlier backups", (*judge).vanishedBackups},
-	{"backup size", (*judge).shrunkBackup},
-	{"room for the backup", (*judge).oversizedBackup},
-	{"backup consistency", (*judge).liveBackup},
-	{"scheduled backups", (*judge).forbiddenStop},
+// backupRule returns the rule for a check of backups that succeed. Each has a subject of its own, so that a problem
+// that lasts for days does not swallow the alert for the next one.
+func backupRule(part string, check func(*inputs, Ref, *object.Backup) verdict) rule {
+	subjectOf := func(backup Ref) Ref {
+		backup.Part = part + " of " + backup.Namespace + "/" + backup.Name
+		return backup
+	}
+	return partRule(subjectOf, func(in *inputs, subject Ref, b *object.Backup) verdict {
+		if b.Status.Backup.Next == nil { // it is not backed up
+			return verdict{}
+		}
+		return check(in, subject, b)
+	})
 }
 
-// BackupSubjects returns the subjects for the backups of a claim: its backupParts, and then the Backup itself.
+// BackupSubjects returns the subjects for the backups of a claim. The Backup itself is last.
 func BackupSubjects(namespace, claim string) (subjects []Ref) {
-	whole := Ref{Kind: kindBackup, Namespace: namespace, Name: claim}
-	for _, part := range backupParts {
-		subject := whole
-		subject.Part = part.name + " of " + namespace + "/" + claim
-		subjects = append(subjects, subject)
+	for _, r := range rulesByKind[kindBackup] {
+		if subject := r.subjectOf(Ref{Kind: kindBackup, Namespace: namespace, Name: claim}); subject != AllBackups {
+			subjects = append(subjects, subject)
+		}
 	}
-	return append(subjects, whole)
+	return subjects
 }
 
-func (j *judge) backupPart(subject Ref) verdict {
-	b, ok := j.get(subject).(*object.Backup)
-	if !ok || b.Status.Backup.Next == nil { // it is not backed up
-		return verdict{}
-	}
-	i := slices.Index(BackupSubjects(b.Namespace, b.Name), subject)
-	return backupParts[i].check(j, subject, b)
-}
-
-func (j *judge) vanishedBackups(subject Ref, b *object.Backup) verdict {
+func judgeVanishedBackups(in *inputs, subject Ref, b *object.Backup) verdict {
 	vanished := b.Status.Vanished
 	if vanished == nil {
 		return verdict{}
 	}
 	const format = "backups of %s have vanished from the target (%s): find out what has deleted them"
 	text := fmt.Sprintf(format, ownerOfBackup(b), object.FirstFew(vanished.IDs))
-	return j.untilConfirmed(newAdvisory(subject, reasonBackupsVanished, text, ""), b, vanished.Noticed.Time)
+	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupsVanished, text, ""), b, vanished.Noticed.Time)
 }
 
-func (j *judge) shrunkBackup(subject Ref, b *object.Backup) verdict {
+func judgeShrunkBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	shrunk, last := b.Status.Shrunk, b.Status.Backup.Snapshot
 	if shrunk == nil || last == nil {
 		return verdict{}
@@ -69,13 +60,13 @@ func (j *judge) shrunkBackup(subject Ref, b *object.Backup) verdict {
 	before := volumes.FormatBackupSize(shrunk.Before.Bytes, shrunk.Before.DumpBytes)
 	after := volumes.FormatBackupSize(last.Bytes, last.DumpBytes)
 	text := fmt.Sprintf(format, ownerOfBackup(b), before, after, state.KeyOf(b), shrunk.Before.ID)
-	return j.untilConfirmed(newAdvisory(subject, reasonBackupShrunk, text, ""), b, shrunk.Noticed.Time)
+	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupShrunk, text, ""), b, shrunk.Noticed.Time)
 }
 
 // untilConfirmed completes a verdict about something that has happened once, and ends it after a period.
-func (j *judge) untilConfirmed(v verdict, b *object.Backup, noticed time.Time) verdict {
+func untilConfirmed(now time.Time, v verdict, b *object.Backup, noticed time.Time) verdict {
 	v.Since, v.recheckAt = noticed, noticed.Add(object.BackupNoticePeriod)
-	if !j.now.Before(v.recheckAt) {
+	if !now.Before(v.recheckAt) {
 		return verdict{}
 	}
 	v.Steps[0].Text += ". To accept it, run `" + backupCommand("now", b) + "`"
@@ -83,9 +74,9 @@ func (j *judge) untilConfirmed(v verdict, b *object.Backup, noticed time.Time) v
 	return v
 }
 
-// oversizedBackup checks whether the last backup fits into the volume that a rebuilt cluster would create for it.
-func (j *judge) oversizedBackup(subject Ref, b *object.Backup) verdict {
-	claim, volume := j.claimOfBackup(b)
+// judgeOversizedBackup checks whether the last backup fits into the volume that a rebuilt cluster would create for it.
+func judgeOversizedBackup(in *inputs, subject Ref, b *object.Backup) verdict {
+	claim, volume := claimOfBackup(in.view, b)
 	last := b.LastGood()
 	if last == nil || volume == nil || !volumes.IsLocal(volume) {
 		return verdict{}
@@ -103,9 +94,9 @@ func (j *judge) oversizedBackup(subject Ref, b *object.Backup) verdict {
 	return v
 }
 
-// liveBackup checks for a backup that was meant to be consistent, and is not.
-func (j *judge) liveBackup(subject Ref, b *object.Backup) verdict {
-	claim, volume := j.claimOfBackup(b)
+// judgeLiveBackup checks for a backup that was meant to be consistent, and is not.
+func judgeLiveBackup(in *inputs, subject Ref, b *object.Backup) verdict {
+	claim, volume := claimOfBackup(in.view, b)
 	last := b.LastGood()
 	if last == nil || volume == nil || last.Consistency != object.ConsistencyLive {
 		return verdict{}
@@ -127,16 +118,16 @@ func stopsForBackups(claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Annotations[object.BackupStopAnnotation] == "true"
 }
 
-// forbiddenStop checks for a budget that does not let a claim's Pods stop even while all its Pods are Ready.
-func (j *judge) forbiddenStop(subject Ref, b *object.Backup) verdict {
-	claim, volume := j.claimOfBackup(b)
+// judgeForbiddenStop checks for a budget that does not let a claim's Pods stop even while all its Pods are Ready.
+func judgeForbiddenStop(in *inputs, subject Ref, b *object.Backup) verdict {
+	claim, volume := claimOfBackup(in.view, b)
 	if volume == nil || !stopsForBackups(claim) {
 		return verdict{}
 	}
-	j.watch(Ref{Kind: kindBudget, Namespace: b.Namespace})
-	j.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partPods})
-	for budget := range state.List[*policyv1.PodDisruptionBudget](j.view, b.Namespace) {
-		if !j.neverAllows(budget, livePodsOfClaim(j.view, claim)) {
+	in.watch(Ref{Kind: kindBudget, Namespace: b.Namespace})
+	in.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partPods})
+	for budget := range state.List[*policyv1.PodDisruptionBudget](in.view, b.Namespace) {
+		if !neverAllows(in.view, budget, livePodsOfClaim(in.view, claim)) {
 			continue
 		}
 		text := ownerOfBackup(b) + " cannot be backed up on schedule"
@@ -149,7 +140,7 @@ func (j *judge) forbiddenStop(subject Ref, b *object.Backup) verdict {
 	return verdict{}
 }
 
-func (j *judge) neverAllows(budget *policyv1.PodDisruptionBudget, pods []*corev1.Pod) bool {
+func neverAllows(view state.Reader, budget *policyv1.PodDisruptionBudget, pods []*corev1.Pod) bool {
 	selector, err := metav1.LabelSelectorAsSelector(budget.Spec.Selector)
 	if err != nil {
 		return false
@@ -160,7 +151,7 @@ func (j *judge) neverAllows(budget *policyv1.PodDisruptionBudget, pods []*corev1
 			continue
 		}
 		stopped++
-		if _, top := tables.Owners(j.view, pod); top != nil { // a StatefulSet creates its Pods one by one
+		if _, top := tables.Owners(view, pod); top != nil { // a StatefulSet creates its Pods one by one
 			expected = max(expected, object.KindOf(top).Workload.Rollout(top).Desired)
 		}
 	}

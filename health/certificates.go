@@ -11,13 +11,13 @@ import (
 // kindHostCertificate stands for object.Certificate, whose kind has the same name as cert-manager's.
 const kindHostCertificate = "HostCertificate"
 
-// managedCertificate checks a Certificate. A failed renewal is only advice while the certificate is still valid.
-func (j *judge) managedCertificate(c *object.ManagedCertificate) verdict {
+// judgeManagedCertificate checks a Certificate. A failed renewal is only advice while the certificate is still valid.
+func judgeManagedCertificate(in *inputs, c *object.ManagedCertificate) verdict {
 	subject, ready, issuing := RefOf(c), c.Ready(), c.Issuing()
 	command, failed := describeCommand(subject), issuing.Status == metav1.ConditionFalse
 	secret := state.Key{Namespace: c.Namespace, Name: c.Spec.SecretName}
 	var v verdict
-	switch owner := tables.CertificateOf(j.view, secret); {
+	switch owner := tables.CertificateOf(in.view, secret); {
 	case ready.Status == metav1.ConditionTrue && !failed:
 		return verdict{}
 	case ready.Status == metav1.ConditionTrue:
@@ -28,7 +28,7 @@ func (j *judge) managedCertificate(c *object.ManagedCertificate) verdict {
 		return newAdvisory(subject, reasonCertificateInvalid, text, command)
 	case !failed:
 		v = newVerdict(subject, Progressing, reasonCertificatePending, subject.String()+" is being issued", command)
-		return j.failAfter(creationGrace, v, withDetail(subject.String()+" has not been issued", issuing.Message))
+		return failAfter(in, creationGrace, v, withDetail(subject.String()+" has not been issued", issuing.Message))
 	default:
 		text := withDetail(subject.String()+" cannot be issued", issuing.Message)
 		v = newVerdict(subject, Degraded, reasonCertificateInvalid, text, command)

@@ -17,11 +17,6 @@ import (
 )
 
 var (
-	// subjectKinds are the kinds whose objects are subjects, besides the workloads.
-	subjectKinds = []string{
-		kindService, kindClaim, kindNode, "ExternalSecret", "Certificate", kindRevision, "JoinToken",
-		kindBackup, kindTask, kindNodePool,
-	}
 	// routeKinds define the hosts.
 	routeKinds = []string{
 		"Ingress", "IngressClass", "Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "ReferenceGrant",
@@ -30,7 +25,7 @@ var (
 	}
 	// otherKinds are read by the checks of other subjects.
 	otherKinds = []string{
-		kindPod, kindEvent, kindSecret, kindSource, kindCluster, kindUserToken, kindBudget,
+		kindEvent, kindSecret, kindSource, kindBudget,
 		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
 	}
 )
@@ -54,15 +49,21 @@ func newChangeSet(view state.Reader) *changeSet {
 	return &changeSet{view: view, subjects: map[Ref]bool{}, read: map[Ref]bool{}, owners: map[types.UID]bool{}}
 }
 
+// checkedKinds returns the kinds that have rules, and some more. It omits those that the store does not have.
+func checkedKinds(view state.Reader, more ...string) (kinds []object.Kind) {
+	for _, name := range append(slices.Sorted(maps.Keys(rulesByKind)), more...) {
+		if kind, known := kindsByName[name]; known && state.HasKind(view, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	return kinds
+}
+
 // addAll adds every subject.
 func (s *changeSet) addAll() {
-	kinds := object.Workloads()
-	for _, name := range append([]string{kindUserToken, "JobResult"}, subjectKinds...) {
-		kinds = append(kinds, kindsByName[name])
-	}
-	for _, kind := range kinds {
-		if !state.HasKind(s.view, kind) {
-			continue
+	for _, kind := range checkedKinds(s.view, "JobResult") {
+		if kind.Kind == kindPod {
+			continue // most belong to a workload
 		}
 		for obj := range state.ListKind(s.view, kind, "") {
 			s.addObject(obj)
@@ -119,23 +120,24 @@ func (s *changeSet) addObject(obj object.Object) {
 			s.addClaim(claim, partPods)
 		}
 	case *object.VolumeTask:
-		s.subjects[RefOf(o)] = true
+		s.addSubjects(RefOf(o))
 		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
 	case *object.Backup:
-		s.subjects[AllBackups] = true
-		s.addBackupsOf(o)
+		s.addSubjects(RefOf(o))
+		s.read[Ref{Kind: kindBackup}] = true
 	case *corev1.PersistentVolumeClaim:
-		s.subjects[dataOf(RefOf(o))] = true
-		s.subjects[RefOf(o)] = true
-		s.addBackupsOf(o)
+		s.addSubjects(RefOf(o))
+		s.read[Ref{Kind: kindBackup}] = true
+		for _, subject := range BackupSubjects(namespace, o.Name) {
+			s.subjects[subject] = true
+		}
 	case *policyv1.PodDisruptionBudget:
 		s.read[Ref{Kind: kindBudget, Namespace: namespace}] = true
 	case *discoveryv1.EndpointSlice:
-		s.subjects[Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}] = true
+		s.addSubjects(Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]})
 	case *corev1.PersistentVolume:
 		if claim := o.Spec.ClaimRef; claim != nil {
-			subject := Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name}
-			s.subjects[subject], s.subjects[dataOf(subject)] = true, true
+			s.addSubjects(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name})
 		}
 	case *corev1.Event:
 		if o.Reason == eventUnhealthy {
@@ -144,13 +146,14 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *corev1.Secret, *object.Certificate:
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: obj.GetName()}] = true
 	case *object.ManagedCertificate:
-		s.subjects[RefOf(o)] = true
+		s.addSubjects(RefOf(o))
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: o.Spec.SecretName}] = true
 	case *corev1.Node:
-		s.subjects[RefOf(o)], s.read[RefOf(o)] = true, true
-		s.subjects[resticOf(o.Name)], s.read[Ref{Kind: kindNode}] = true, true
+		s.addSubjects(RefOf(o))
+		s.read[RefOf(o)], s.read[Ref{Kind: kindNode}] = true, true
 	case *object.NodePool:
-		s.subjects[RefOf(o)], s.read[Ref{Kind: kindNodePool}] = true, true
+		s.addSubjects(RefOf(o))
+		s.read[Ref{Kind: kindNodePool}] = true
 	case *object.Source:
 		declared := Ref{Kind: o.Spec.Kind, Namespace: namespace, Name: o.Spec.Name}
 		if declared.Kind == kindJob || dampsFlapping(declared) {
@@ -167,11 +170,10 @@ func (s *changeSet) addObject(obj object.Object) {
 	}
 }
 
-// addBackupsOf adds the subjects that read both a claim and its Backup. obj is either.
-func (s *changeSet) addBackupsOf(obj object.Object) {
-	s.read[Ref{Kind: kindBackup}] = true
-	for _, subject := range BackupSubjects(obj.GetNamespace(), obj.GetName()) {
-		s.subjects[subject] = true
+// addSubjects adds what the rules check for an object.
+func (s *changeSet) addSubjects(obj Ref) {
+	for _, r := range rulesByKind[obj.Kind] {
+		s.subjects[r.subjectOf(obj)] = true
 	}
 }
 
@@ -186,7 +188,7 @@ func (s *changeSet) addClaim(claim Ref, part string) {
 func (s *changeSet) addWorkload(obj object.Object) {
 	ref := metav1.GetControllerOfNoCopy(obj)
 	if _, isPod := obj.(*corev1.Pod); ref == nil || !isPod && object.KindOf(obj).Workload == nil {
-		s.subjects[RefOf(obj)] = true
+		s.addSubjects(RefOf(obj))
 		return
 	}
 	if s.owners[ref.UID] {
@@ -200,9 +202,7 @@ func (s *changeSet) addWorkload(obj object.Object) {
 
 func (s *changeSet) addCluster() {
 	s.read[Ref{Kind: kindCluster}] = true
-	for _, subject := range clusterSubjects() {
-		s.subjects[subject] = true
-	}
+	s.addSubjects(Ref{Kind: kindCluster})
 	for revision := range state.List[*object.Revision](s.view, "") {
 		if revision.IsRejectedOrHeld() || revision.Status.RolledBack {
 			s.subjects[RefOf(revision)] = true

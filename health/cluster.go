@@ -38,32 +38,12 @@ const (
 	reasonRefreshFailed        = "RefreshFailed"
 )
 
-// clusterSubjects returns the parts of the cluster that the store describes.
-func clusterSubjects() []Ref {
-	return []Ref{clusterPart(partStartup), clusterPart(partIdentity), clusterPart(partRepository), clusterPart(partCA)}
-}
-
 func clusterPart(part string) Ref { return Ref{Kind: kindCluster, Part: part} }
 
-func (j *judge) clusterPart(subject Ref) verdict {
-	cluster := tables.Cluster(j.view)
-	switch {
-	case subject.Part == partStartup:
-		return startup(subject, cluster)
-	case subject.Part == partIdentity && cluster != nil:
-		return j.refusedNode(subject, cluster)
-	case subject.Part == partRepository && cluster != nil:
-		return j.repository(subject, &cluster.Status)
-	case subject.Part == partCA:
-		return j.authority(subject)
-	}
-	return verdict{}
-}
-
-// startup checks whether the cluster knows what to run. cluster is nil in a new store.
-func startup(subject Ref, cluster *object.Cluster) verdict {
+// judgeStartup checks whether the cluster knows what to run. A new store has no Cluster.
+func judgeStartup(in *inputs, subject Ref) verdict {
 	const command = "mainstay status"
-	switch {
+	switch cluster := tables.Cluster(in.view); {
 	case cluster != nil && object.IsRecovering(cluster):
 		// The condition's message may name objects.
 		return newVerdict(subject, Progressing, reasonRecovering, "the cluster is being rebuilt", command)
@@ -73,10 +53,14 @@ func startup(subject Ref, cluster *object.Cluster) verdict {
 	return verdict{}
 }
 
-// refusedNode checks for a node that cannot register. Its containers may run beside their replacements.
-func (j *judge) refusedNode(subject Ref, cluster *object.Cluster) verdict {
+// judgeRefusedNode checks for a node that cannot register. Its containers may run beside their replacements.
+func judgeRefusedNode(in *inputs, subject Ref) verdict {
+	cluster := tables.Cluster(in.view)
+	if cluster == nil {
+		return verdict{}
+	}
 	node := cluster.Status.RefusedNode
-	if node == nil || !j.now.Before(node.At.Add(object.RefusedNodeTTL)) {
+	if node == nil || !in.now.Before(node.At.Add(object.RefusedNodeTTL)) {
 		return verdict{}
 	}
 	text := "node " + node.Name + " is refused: " + node.Explain(cluster)
@@ -85,10 +69,15 @@ func (j *judge) refusedNode(subject Ref, cluster *object.Cluster) verdict {
 	return v
 }
 
-func (j *judge) repository(subject Ref, status *object.ClusterStatus) verdict {
+func judgeRepository(in *inputs, subject Ref) verdict {
 	const command = "mainstay status"
+	cluster := tables.Cluster(in.view)
+	if cluster == nil {
+		return verdict{}
+	}
+	status := &cluster.Status
 	if status.Error != "" && status.ErrorAt != nil {
-		if deadline := status.ErrorAt.Add(fetchGrace); j.now.Before(deadline) {
+		if deadline := status.ErrorAt.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
 		text := withDetail("the repository cannot be read", status.Error)
@@ -97,7 +86,7 @@ func (j *judge) repository(subject Ref, status *object.ClusterStatus) verdict {
 		return v
 	}
 	if w := status.Waiting; w != nil {
-		if deadline := w.Since.Add(fetchGrace); j.now.Before(deadline) {
+		if deadline := w.Since.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
 		text := withDetail("commit "+abbreviate(w.Commit)+" is waiting for "+object.OneLine(w.Host), w.Reason)
@@ -113,10 +102,10 @@ func (j *judge) repository(subject Ref, status *object.ClusterStatus) verdict {
 	return verdict{}
 }
 
-// revision checks whether the cluster has refused to run the head of its branch. The details of a Revision need more
-// permissions than its phase, so the text has none.
-func (j *judge) revision(r *object.Revision) verdict {
-	cluster := tables.Cluster(j.view)
+// judgeRevision checks whether the cluster has refused to run the head of its branch. The details of a Revision need
+// more permissions than its phase, so the text has none.
+func judgeRevision(in *inputs, r *object.Revision) verdict {
+	cluster := tables.Cluster(in.view)
 	if cluster == nil || cluster.Status.Head != r.Spec.Commit {
 		return verdict{}
 	}
@@ -142,8 +131,8 @@ func (j *judge) revision(r *object.Revision) verdict {
 	return v
 }
 
-// externalSecret checks the last refresh. Pods keep working if an earlier one has succeeded.
-func (j *judge) externalSecret(e *object.ExternalSecret) verdict {
+// judgeExternalSecret checks the last refresh. Pods keep working if an earlier one has succeeded.
+func judgeExternalSecret(in *inputs, e *object.ExternalSecret) verdict {
 	ready := e.Ready()
 	if ready.Status != metav1.ConditionFalse {
 		return verdict{}
@@ -152,6 +141,6 @@ func (j *judge) externalSecret(e *object.ExternalSecret) verdict {
 	text := withDetail(subject.String()+" cannot be refreshed", ready.Message)
 	v := newVerdict(subject, Degraded, reasonRefreshFailed, text, describeCommand(subject))
 	v.Since = ready.LastTransitionTime.Time
-	v.Advisory = tables.SecretPending(j.view, state.Key{Namespace: e.Namespace, Name: e.TargetName()}) == ""
+	v.Advisory = tables.SecretPending(in.view, state.Key{Namespace: e.Namespace, Name: e.TargetName()}) == ""
 	return v
 }

@@ -8,52 +8,53 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 // inComposeWords returns a check whose texts and commands name the services and volumes of Compose projects as Compose
 // does. check may be nil.
-func (j *judge) inComposeWords(check *Check) *Check {
+func inComposeWords(view state.Reader, check *Check) *Check {
 	if check == nil {
 		return nil
 	}
-	subject, reworded := j.get(check.Subject), *check
-	if part := composeview.NamedPart(j.namedAfter(check.Subject)); part != nil {
+	subject, reworded := objectOf(view, check.Subject), *check
+	if part := composeview.NamedPart(namedAfter(view, check.Subject)); part != nil {
 		reworded.ComposeName = part.String()
 	}
 	reworded.Steps = slices.Clone(check.Steps)
 	for i := range reworded.Steps {
 		step := &reworded.Steps[i]
-		step.Text = composetext.Reword(j.view, subject, step.Text)
-		step.Command = j.withServiceArgument(step.Command)
+		step.Text = composetext.Reword(view, subject, step.Text)
+		step.Command = withServiceArgument(view, step.Command)
 	}
 	return &reworded
 }
 
 // namedAfter returns the object whose name users know a subject by, or nil. Backups and tasks have that of their claim.
-func (j *judge) namedAfter(subject Ref) object.Object {
+func namedAfter(view state.Reader, subject Ref) object.Object {
 	if subject.Host != "" {
 		return nil
 	}
-	switch obj := j.get(subject).(type) {
+	switch obj := objectOf(view, subject).(type) {
 	case *object.Backup:
-		return j.get(Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Name})
+		return objectOf(view, Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Name})
 	case *object.VolumeTask:
-		return j.get(Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Spec.Claim})
+		return objectOf(view, Ref{Kind: kindClaim, Namespace: obj.Namespace, Name: obj.Spec.Claim})
 	default:
 		return obj
 	}
 }
 
 // withServiceArgument turns `mainstay VERB KIND/NAME -n NAMESPACE` into `mainstay VERB PROJECT/SERVICE`, if it can.
-func (j *judge) withServiceArgument(command string) string {
+func withServiceArgument(view state.Reader, command string) string {
 	words := strings.Fields(command)
 	if len(words) != 5 || words[3] != "-n" {
 		return command
 	}
 	kindName, name, _ := strings.Cut(words[2], "/")
 	kind, _ := object.ByName(kindName)
-	obj := j.get(Ref{Kind: kind.Kind, Namespace: words[4], Name: name})
+	obj := objectOf(view, Ref{Kind: kind.Kind, Namespace: words[4], Name: name})
 	if argument := composeview.NamedPart(obj).Argument(); argument != "" {
 		return "mainstay " + words[1] + " " + argument
 	}

@@ -21,23 +21,24 @@ const (
 
 const reasonCredentialExpiring = "CredentialExpiring"
 
-// expiring checks a credential, from warning before its expiry until it has expired.
-func (j *judge) expiring(subject Ref, name, command string, expires time.Time, warning time.Duration) verdict {
+// expiring checks a credential, from warning before its expiry until it has expired. The Step's Text names it.
+func expiring(now time.Time, credential Step, expires time.Time, warning time.Duration) verdict {
 	warnAt := expires.Add(-warning)
 	switch {
-	case j.now.Before(warnAt):
+	case now.Before(warnAt):
 		return verdict{recheckAt: warnAt}
-	case !j.now.Before(expires):
+	case !now.Before(expires):
 		return verdict{}
 	}
-	v := newAdvisory(subject, reasonCredentialExpiring, name+" expires on "+formatDate(expires), command)
+	text := credential.Text + " expires on " + formatDate(expires)
+	v := newAdvisory(credential.Ref, reasonCredentialExpiring, text, credential.Command)
 	v.Since, v.recheckAt = warnAt, expires
 	return v
 }
 
-// authority checks the cluster's CA. The first certificate is the one that signs.
-func (j *judge) authority(subject Ref) verdict {
-	authority, ok := state.Get[*object.Authority](j.view, state.Key{Name: object.AuthorityName})
+// judgeAuthority checks the cluster's CA. The first certificate is the one that signs.
+func judgeAuthority(in *inputs, subject Ref) verdict {
+	authority, ok := state.Get[*object.Authority](in.view, state.Key{Name: object.AuthorityName})
 	if !ok {
 		return verdict{}
 	}
@@ -49,13 +50,14 @@ func (j *judge) authority(subject Ref) verdict {
 	if err != nil {
 		return verdict{} // the server would not have started
 	}
-	return j.expiring(subject, "the cluster's CA", "mainstay ca rotate", certificate.NotAfter, caWarning)
+	ca := Step{Ref: subject, Text: "the cluster's CA", Command: "mainstay ca rotate"}
+	return expiring(in.now, ca, certificate.NotAfter, caWarning)
 }
 
-// userTokens checks the token of a user that expires last. The subject's name is the user's.
-func (j *judge) userTokens(subject Ref) verdict {
+// judgeUserTokens checks the token of a user that expires last. The subject's name is the user's.
+func judgeUserTokens(in *inputs, subject Ref) verdict {
 	var last *object.UserToken
-	for token := range state.List[*object.UserToken](j.view, "") {
+	for token := range state.List[*object.UserToken](in.view, "") {
 		if token.Spec.User == subject.Name && (last == nil || last.Spec.Expires.Before(&token.Spec.Expires)) {
 			last = token
 		}
@@ -64,16 +66,18 @@ func (j *judge) userTokens(subject Ref) verdict {
 		return verdict{}
 	}
 	name := "the token of user " + object.OneLine(subject.Name)
-	return j.expiring(subject, name, "mainstay user list", last.Spec.Expires.Time, tokenWarning)
+	credential := Step{Ref: subject, Text: name, Command: "mainstay user list"}
+	return expiring(in.now, credential, last.Spec.Expires.Time, tokenWarning)
 }
 
-// gitToken checks a token for the cluster's own repository. Tokens for joining are needed only once.
-func (j *judge) gitToken(token *object.JoinToken) verdict {
+// judgeGitToken checks a token for the cluster's own repository. Tokens for joining are needed only once.
+func judgeGitToken(in *inputs, token *object.JoinToken) verdict {
 	spec := &token.Spec
 	isForGit := spec.Role == object.RolePush || spec.Role == object.RolePull
 	if !isForGit || spec.Revoked || spec.Expires.Sub(token.CreationTimestamp.Time) < minTokenLifetime {
 		return verdict{}
 	}
 	name := "the " + spec.Role + " token " + token.Name
-	return j.expiring(RefOf(token), name, "mainstay token list", spec.Expires.Time, tokenWarning)
+	credential := Step{Ref: RefOf(token), Text: name, Command: "mainstay token list"}
+	return expiring(in.now, credential, spec.Expires.Time, tokenWarning)
 }

@@ -24,14 +24,15 @@ const (
 	reasonRunOverdue       = "RunOverdue"
 )
 
-// cronJob checks a CronJob's last runs, and its current ones. A run in progress changes nothing unless it is stuck.
-func (j *judge) cronJob(c *batchv1.CronJob) verdict {
+// judgeCronJob checks a CronJob's last runs, and its current ones. A run in progress changes nothing unless it is
+// stuck.
+func judgeCronJob(in *inputs, c *batchv1.CronJob) verdict {
 	subject := RefOf(c)
 	if ptr.Deref(c.Spec.Suspend, false) {
 		return newVerdict(subject, Suspended, reasonCronJobSuspended, subject.String()+" is suspended", "")
 	}
-	runs, active := j.runsOf(c)
-	v, lost := j.stuckRuns(c, &runs, active)
+	runs, active := runsOf(in.view, c)
+	v, lost := stuckRuns(in, c, &runs, active)
 	if lost == 0 && runs.Failures > 0 {
 		v.Check = failedRuns(subject, &runs)
 	}
@@ -46,16 +47,16 @@ func (j *judge) cronJob(c *batchv1.CronJob) verdict {
 
 // runsOf returns a CronJob's finished runs, and the Jobs whose outcome still matters, oldest first. A Job that is
 // stopping its Pods after a failure counts as finished.
-func (j *judge) runsOf(c *batchv1.CronJob) (runs object.CronRuns, active []*batchv1.Job) {
-	runs = tables.RunsOf(j.view, c)
-	jobs := slices.Collect(state.ListBy(j.view, tables.JobsByOwner, string(c.UID)))
+func runsOf(view state.Reader, c *batchv1.CronJob) (runs object.CronRuns, active []*batchv1.Job) {
+	runs = tables.RunsOf(view, c)
+	jobs := slices.Collect(state.ListBy(view, tables.JobsByOwner, string(c.UID)))
 	jobs = slices.DeleteFunc(jobs, object.JobFinished)
 	slices.SortStableFunc(jobs, func(a, b *batchv1.Job) int {
 		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
 	})
 	for _, job := range jobs {
 		if failing := object.JobCondition(job, batchv1.JobFailureTarget); failing != nil {
-			if run, known := tables.FailedRun(j.view, job, failing); known {
+			if run, known := tables.FailedRun(view, job, failing); known {
 				runs.Add(run)
 			}
 		} else if runs.Failures > 0 || !job.CreationTimestamp.Time.Before(runs.Last.StartedAt) {

@@ -29,23 +29,24 @@ const (
 
 // stuckRuns explains the oldest of the active runs that cannot start or does not end. lost is how many runs this has
 // cost so far; if it is 0, v only says when to check again.
-func (j *judge) stuckRuns(c *batchv1.CronJob, runs *object.CronRuns, active []*batchv1.Job) (v verdict, lost int) {
+func stuckRuns(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, active []*batchv1.Job) (v verdict, lost int) {
 	var recheckAt time.Time
 	for _, job := range active {
-		next := j.activeRun(c, runs, job)
+		next := activeRun(in, c, runs, job)
 		recheckAt = earliest(recheckAt, next.recheckAt)
 		if next.State.IsFailing() {
-			if lost++; lost == 1 {
+			lost++
+			if lost == 1 {
 				v = next
 			}
 		}
 	}
 	if lost > 0 && c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent {
 		due := kube.NextRun(c, v.Since)
-		for ; lost < downAfterFailures && !due.IsZero() && !due.After(j.now); due = kube.NextRun(c, due) {
+		for ; lost < downAfterFailures && !due.IsZero() && !due.After(in.now); due = kube.NextRun(c, due) {
 			lost++
 		}
-		if due.After(j.now) {
+		if due.After(in.now) {
 			recheckAt = earliest(recheckAt, due)
 		}
 		v.Steps[0].Text += ", and concurrencyPolicy Forbid blocks later runs"
@@ -55,26 +56,26 @@ func (j *judge) stuckRuns(c *batchv1.CronJob, runs *object.CronRuns, active []*b
 }
 
 // activeRun checks a run that has not finished.
-func (j *judge) activeRun(c *batchv1.CronJob, runs *object.CronRuns, job *batchv1.Job) verdict {
+func activeRun(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, job *batchv1.Job) verdict {
 	var pods []*corev1.Pod
-	for pod := range tables.PodsOf(j.view, job) {
+	for pod := range tables.PodsOf(in.view, job) {
 		if !object.PodFinished(pod) && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod)
 		}
 	}
-	v := j.blockedRun(RefOf(c), job, pods)
+	v := blockedRun(in, RefOf(c), job, pods)
 	limit := overdueAt(c, runs, job, pods)
 	switch {
 	case v.State.IsFailing() || limit.IsZero():
 		return v
-	case j.now.Before(limit):
+	case in.now.Before(limit):
 		return verdict{recheckAt: earliest(v.recheckAt, limit)}
 	}
-	return j.overdueRun(RefOf(c), runs, job, pods, limit)
+	return overdueRun(in, RefOf(c), runs, job, pods, limit)
 }
 
 // blockedRun checks whether a run can start. pods are its unfinished Pods.
-func (j *judge) blockedRun(subject Ref, job *batchv1.Job, pods []*corev1.Pod) verdict {
+func blockedRun(in *inputs, subject Ref, job *batchv1.Job, pods []*corev1.Pod) verdict {
 	text := "a run of " + subject.String() + " cannot start"
 	v := newVerdict(subject, Degraded, reasonRunCannotStart, text, describeCommand(RefOf(job)))
 	switch {
@@ -84,12 +85,12 @@ func (j *judge) blockedRun(subject Ref, job *batchv1.Job, pods []*corev1.Pod) ve
 	case len(pods) == 0 || slices.ContainsFunc(pods, hasStarted):
 		return verdict{}
 	default:
-		pod := slices.MinFunc(pods, func(a, b *corev1.Pod) int { return j.blockedAt(a).Compare(j.blockedAt(b)) })
-		steps, dependsOn := j.explainPod(pod)
+		pod := slices.MinFunc(pods, func(a, b *corev1.Pod) int { return blockedAt(in, a).Compare(blockedAt(in, b)) })
+		steps, dependsOn := explainPod(in, pod)
 		v.Steps, v.DependsOn = append(v.Steps, steps...), dependsOn
-		v.Since = j.blockedAt(pod)
+		v.Since = blockedAt(in, pod)
 	}
-	if j.now.Before(v.Since) {
+	if in.now.Before(v.Since) {
 		return verdict{recheckAt: v.Since}
 	}
 	return v
@@ -109,8 +110,8 @@ func hasStarted(pod *corev1.Pod) bool {
 
 // blockedAt returns from when a Pod that has not started counts as blocked. A Pod that was blocked stays so while it
 // tries again.
-func (j *judge) blockedAt(pod *corev1.Pod) time.Time {
-	if object.DiagnosePod(pod).Severity >= object.Unscheduled || j.past.reason() == reasonRunCannotStart {
+func blockedAt(in *inputs, pod *corev1.Pod) time.Time {
+	if object.DiagnosePod(pod).Severity >= object.Unscheduled || in.past.reason() == reasonRunCannotStart {
 		return pod.CreationTimestamp.Add(runStartGrace)
 	}
 	since := pod.CreationTimestamp.Time
@@ -153,8 +154,8 @@ func workBegan(job *batchv1.Job, pods []*corev1.Pod) time.Time {
 	return latest(job.CreationTimestamp.Time, began)
 }
 
-func (j *judge) overdueRun(
-	subject Ref, runs *object.CronRuns, job *batchv1.Job, pods []*corev1.Pod, since time.Time,
+func overdueRun(
+	in *inputs, subject Ref, runs *object.CronRuns, job *batchv1.Job, pods []*corev1.Pod, since time.Time,
 ) verdict {
 	text := "a run of " + subject.String() + " has not ended since " + formatMinute(job.CreationTimestamp.Time)
 	if runs.LongestSeconds > 0 {
@@ -162,12 +163,12 @@ func (j *judge) overdueRun(
 	}
 	v := newVerdict(subject, Degraded, reasonRunOverdue, text, describeCommand(RefOf(job)))
 	v.Since = since
-	if pod := tables.FailedPodOf(j.view, job); pod.Name != "" {
+	if pod := tables.FailedPodOf(in.view, job); pod.Name != "" {
 		v.Steps = append(v.Steps, failedPodStep(job.Namespace, pod))
 	}
 	for _, pod := range pods {
-		if node := j.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
-			steps, dependsOn := j.explainPod(pod)
+		if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
+			steps, dependsOn := explainPod(in, pod)
 			v.Steps, v.DependsOn = append(v.Steps[:1], steps...), dependsOn
 		}
 	}

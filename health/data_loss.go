@@ -21,13 +21,9 @@ func dataOf(claim Ref) Ref {
 	return claim
 }
 
-// dataLoss reports the losses of a claim, newest first (P13).
-func (j *judge) dataLoss(subject Ref) verdict {
-	claim, ok := j.get(subject).(*corev1.PersistentVolumeClaim)
-	if !ok {
-		return verdict{}
-	}
-	volume := volumes.BoundVolume(j.view, claim)
+// judgeDataLoss reports the losses of a claim, newest first (P13).
+func judgeDataLoss(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim) verdict {
+	volume := volumes.BoundVolume(in.view, claim)
 	if volume == nil {
 		return verdict{}
 	}
@@ -44,7 +40,7 @@ func (j *judge) dataLoss(subject Ref) verdict {
 			Text:    object.OneLine(fmt.Sprintf("claim %s %s", key, describeLoss(&loss))),
 			Command: fmt.Sprintf(`git commit --allow-empty -m "Accept the loss" -m "Accept-Data-Loss: %s"`, key),
 		})
-		if step, ok := j.lostWrites(key, volume, &loss); ok {
+		if step, ok := lostWrites(in, key, volume, &loss); ok {
 			v.Steps = append(v.Steps, step)
 		}
 	}
@@ -66,16 +62,16 @@ func describeLoss(loss *object.DataLoss) string {
 }
 
 // lostWrites says where the writes of a loss may still be, and how to get them back.
-func (j *judge) lostWrites(claim state.Key, volume *corev1.PersistentVolume, loss *object.DataLoss) (Step, bool) {
+func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, loss *object.DataLoss) (Step, bool) {
 	const undo = `: to switch to it, commit the line "Restore-Volume: %s@%s"`
 	step := Step{Ref: Ref{Kind: "PersistentVolume", Name: loss.Volume}}
-	other := volumes.VolumeWithLostWrites(j.view, volume, loss)
+	other := volumes.VolumeWithLostWrites(in.view, volume, loss)
 	switch {
 	case other != nil:
 		step.Name = other.Name
 		step.Text = fmt.Sprintf("volume %s on node %s may still have them", other.Name, object.VolumeNode(other))
-		j.watch(Ref{Kind: kindNode, Name: object.VolumeNode(other)})
-		if !volumes.IsReachable(j.view, other) {
+		in.watch(Ref{Kind: kindNode, Name: object.VolumeNode(other)})
+		if !volumes.IsReachable(in.view, other) {
 			step.Text += ", if it returns"
 		} else {
 			step.Text += fmt.Sprintf(undo, claim, other.Name)

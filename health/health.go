@@ -1,6 +1,7 @@
 // Package health decides whether a cluster works. The CLI, the web UI, metrics and alerts all show its results.
 //
-// Each workload, Service, host, volume, backup and node is a subject. A pure function of a snapshot gives its Check.
+// Each workload, Service, host, volume, backup and node is a subject. A pure function of a snapshot gives its Check,
+// and the table rules lists these functions.
 // A Monitor follows the store, and repeats only the checks that a change affects. Checks.Report then groups the checks
 // that a user may read into findings, one for each root cause.
 //

@@ -28,7 +28,7 @@ type history struct {
 	freesRoom   bool      // a Pod was terminating at the last check
 	roomFreedAt time.Time // when the last terminating Pod was gone
 
-	plannedStopEnd time.Time // see judge.plannedStopEnd
+	plannedStopEnd time.Time // see the function plannedStopEnd
 
 	improvedAt   time.Time     // when it last improved from a failing state
 	stablePeriod time.Duration // how long an improvement must last; 0 unless it is flapping
@@ -44,7 +44,8 @@ type spec struct {
 // withSpec returns the history for the subject's current spec. A new spec begins a rollout, and ends flapping.
 func (h history) withSpec(current spec) history {
 	sameTemplate := current.template == h.spec.template || reflect.DeepEqual(current.template, h.spec.template)
-	if h.specChanged = current.commit != h.spec.commit || !sameTemplate; h.specChanged {
+	h.specChanged = current.commit != h.spec.commit || !sameTemplate
+	if h.specChanged {
 		h.complete = false
 		h.improvedAt, h.stablePeriod, h.betterSince = time.Time{}, 0, time.Time{}
 	}

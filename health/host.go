@@ -69,24 +69,24 @@ func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
 	}
 }
 
-// host checks whether the Services of a host name have ready Pods.
-func (j *judge) host(subject Ref) verdict {
-	r := j.routes[subject]
+// judgeHost checks whether the Services of a host name have ready Pods.
+func judgeHost(in *inputs, subject Ref) verdict {
+	r := in.routes[subject]
 	if r == nil || len(r.services) == 0 {
 		return verdict{}
 	}
 	name := hostText(subject)
-	if v, isDown := j.withoutRouter(subject); isDown {
+	if v, isDown := withoutRouter(in, subject); isDown {
 		return v
 	}
 	var unready []Check
 	for _, service := range r.services {
-		if check := j.checkOf(service); check.State != Healthy && check.Reason != reasonNotExposed {
+		if check := in.checkOf(service); check.State != Healthy && check.Reason != reasonNotExposed {
 			unready = append(unready, check)
 		}
 	}
 	if len(unready) == 0 {
-		return j.withOldRouter(subject, r)
+		return withOldRouter(in, subject, r)
 	}
 	slices.SortStableFunc(unready, func(a, b Check) int { return b.State.Compare(a.State) })
 	v := newVerdict(subject, unready[0].State, reasonNoBackend, name+" has no ready Pod", "")
@@ -123,18 +123,16 @@ type routers struct {
 }
 
 // withoutRouter returns the verdict for a host if no node can serve it.
-func (j *judge) withoutRouter(subject Ref) (v verdict, isDown bool) {
-	if j.routers == nil {
-		j.routers = findRouter(j.view)
-	}
-	if j.routers.ready != nil {
-		j.watch(RefOf(j.routers.ready))
+func withoutRouter(in *inputs, subject Ref) (v verdict, isDown bool) {
+	found := oncePerRound(in, func() *routers { return findRouter(in.view) })
+	if found.ready != nil {
+		in.watch(RefOf(found.ready))
 		return verdict{}, false
 	}
-	j.watch(Ref{Kind: kindNode})
+	in.watch(Ref{Kind: kindNode})
 	v = newVerdict(subject, Down, reasonNoRouter, hostText(subject)+" is down", "mainstay get nodes --show-labels")
 	step := Step{Ref: Ref{Kind: kindNode}, Text: "no node runs a router: check spec.router in mainstay.yaml"}
-	if node := j.routers.unready; node != nil {
+	if node := found.unready; node != nil {
 		step.Text, v.DependsOn = "no node with a router is Ready", []Ref{RefOf(node)}
 	}
 	v.Steps = append(v.Steps, step)
@@ -142,12 +140,12 @@ func (j *judge) withoutRouter(subject Ref) (v verdict, isDown bool) {
 }
 
 // withOldRouter returns the verdict for a host whose Pods are ready. A router without middlewares responds with 503.
-func (j *judge) withOldRouter(subject Ref, r *route) verdict {
+func withOldRouter(in *inputs, subject Ref, r *route) verdict {
 	if !r.middlewares {
 		return verdict{}
 	}
-	j.watch(Ref{Kind: kindNode})
-	for node := range hosts.Routers(j.view) {
+	in.watch(Ref{Kind: kindNode})
+	for node := range hosts.Routers(in.view) {
 		if object.NodeReady(node) && !object.HasFeature(node, ingress.FeatureMiddlewares) {
 			text := hostText(subject) + " responds with 503 on a node whose agent is too old for middlewares"
 			v := newVerdict(subject, Degraded, reasonRouterTooOld, text, "mainstay get nodes -o wide")
@@ -170,16 +168,16 @@ func findRouter(view state.Reader) *routers {
 	return found
 }
 
-// certificate checks the best certificate of a host name. A host that names no Secret is self-signed on purpose.
-func (j *judge) certificate(subject Ref) (best verdict) {
+// judgeCertificate checks the best certificate of a host name. A host that names no Secret is self-signed on purpose.
+func judgeCertificate(in *inputs, subject Ref) (best verdict) {
 	host := subject
 	host.Part = ""
-	r := j.routes[host]
+	r := in.routes[host]
 	if r == nil {
 		return verdict{}
 	}
 	for i, secret := range r.certificates {
-		v := j.certificateIn(subject, secret)
+		v := certificateIn(in, subject, secret)
 		if i == 0 || v.State.Compare(best.State) < 0 {
 			best = v
 		}
@@ -187,40 +185,40 @@ func (j *judge) certificate(subject Ref) (best verdict) {
 	return best
 }
 
-func (j *judge) certificateIn(subject Ref, name ingress.Secret) verdict {
+func certificateIn(in *inputs, subject Ref, name ingress.Secret) verdict {
 	const command = "mainstay hosts"
 	key := state.Key{Namespace: name.Namespace, Name: name.Name}
-	j.watch(Ref{Kind: kindSecret, Namespace: key.Namespace, Name: key.Name})
+	in.watch(Ref{Kind: kindSecret, Namespace: key.Namespace, Name: key.Name})
 	text := "the certificate of " + hostText(subject)
-	issuance := hosts.IssuanceProblem(j.view, name, subject.Host)
-	secret, ok := state.Get[*corev1.Secret](j.view, key)
+	issuance := hosts.IssuanceProblem(in.view, name, subject.Host)
+	secret, ok := state.Get[*corev1.Secret](in.view, key)
 	switch {
-	case !ok && j.isBeingIssued(key, subject.Host):
+	case !ok && isBeingIssued(in.view, key, subject.Host):
 		v := newVerdict(subject, Progressing, reasonCertificatePending, text+" is being issued", command)
-		return j.failAfter(creationGrace, v, withDetail(text+" has not been issued", issuance))
+		return failAfter(in, creationGrace, v, withDetail(text+" has not been issued", issuance))
 	case !ok:
 		text = withDetail(text+" is missing", issuance)
 		return newVerdict(subject, Degraded, reasonCertificateInvalid, text, command)
 	}
 	certificate, err := ingress.ReadCertificate(secret.Data)
 	if err == nil {
-		err = ingress.CheckCertificate(certificate, subject.Host, j.now)
+		err = ingress.CheckCertificate(certificate, subject.Host, in.now)
 	}
 	if err != nil {
 		text = withDetail(text+" is invalid", err.Error())
 		v := newVerdict(subject, Degraded, reasonCertificateInvalid, text, command)
 		switch {
 		case certificate == nil:
-		case j.now.Before(certificate.Leaf.NotBefore):
+		case in.now.Before(certificate.Leaf.NotBefore):
 			v.recheckAt = certificate.Leaf.NotBefore
-		case j.now.After(certificate.Leaf.NotAfter):
+		case in.now.After(certificate.Leaf.NotAfter):
 			v.State = Down // clients that worked until now fail
 		}
 		return v
 	}
 	leaf := certificate.Leaf
 	warnAt := leaf.NotAfter.Add(-min(certificateWarning, leaf.NotAfter.Sub(leaf.NotBefore)/expiryDivisor))
-	if j.now.Before(warnAt) {
+	if in.now.Before(warnAt) {
 		return verdict{recheckAt: warnAt}
 	}
 	text = withDetail(text+" expires on "+formatDate(leaf.NotAfter), issuance)
@@ -230,11 +228,16 @@ func (j *judge) certificateIn(subject Ref, name ingress.Secret) verdict {
 }
 
 // isBeingIssued reports whether the CA is expected to issue a missing certificate, and no attempt has failed.
-func (j *judge) isBeingIssued(secret state.Key, host string) bool {
-	if managed := tables.CertificateOf(j.view, secret); managed != nil {
+func isBeingIssued(view state.Reader, secret state.Key, host string) bool {
+	if managed := tables.CertificateOf(view, secret); managed != nil {
 		return managed.Issuing().Status != "False"
 	}
-	c, requested := state.Get[*object.Certificate](j.view, secret)
+	c, requested := state.Get[*object.Certificate](view, secret)
 	hasFailed := requested && c.Status.Message != ""
-	return hosts.CertificatePending(j.view, secret) && !hasFailed && !strings.Contains(host, "*")
+	return hosts.CertificatePending(view, secret) && !hasFailed && !strings.Contains(host, "*")
+}
+
+func certificateOf(host Ref) Ref {
+	host.Part = partCertificate
+	return host
 }

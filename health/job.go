@@ -18,18 +18,18 @@ const (
 	reasonJobSuspended = "JobSuspended"
 )
 
-// job checks a declared Job. A failure counts even after a TTL has deleted the Job.
-func (j *judge) job(subject Ref) verdict {
+// judgeJob checks a declared Job. A failure counts even after a TTL has deleted the Job.
+func judgeJob(in *inputs, subject Ref) verdict {
 	key := state.Key{Namespace: subject.Namespace, Name: subject.Name}
-	source := tables.JobSource(j.view, key)
+	source := tables.JobSource(in.view, key)
 	if source == nil {
 		return verdict{}
 	}
-	job, exists := state.Get[*batchv1.Job](j.view, key)
-	result := tables.ResultOf(j.view, source)
+	job, exists := state.Get[*batchv1.Job](in.view, key)
+	result := tables.ResultOf(in.view, source)
 	switch {
 	case result != nil && !result.Succeeded():
-		v := j.failedJob(subject, job)
+		v := failedJob(in, subject, job)
 		v.Since, v.Steps[0].Commit = result.Spec.FinishedAt.Time, abbreviate(source.Spec.Commit)
 		return v
 	case result != nil || !exists:
@@ -41,12 +41,12 @@ func (j *judge) job(subject Ref) verdict {
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
 		v.Steps[0].Text = withDetail(subject.String()+" is waiting", held.Message)
 	}
-	pods := j.surveyPods(job)
+	pods := surveyPods(in, job)
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
 	if pods.running == 0 && cannotStart(pods.worst, pods.health) { // otherwise its Pods may just be taking turns
 		v.State, v.Reason, v.Since = Degraded, pods.health.reason, pods.health.since
 		v.Steps[0].Text = subject.String() + " cannot start"
-		steps, dependsOn := j.explainPod(pods.worst)
+		steps, dependsOn := explainPod(in, pods.worst)
 		v.Steps, v.DependsOn = append(v.Steps, steps...), dependsOn
 	}
 	return v
@@ -61,21 +61,21 @@ func cannotStart(pod *corev1.Pod, h podHealth) bool {
 }
 
 // failedJob explains a Job's failure. job is nil if it has been deleted.
-func (j *judge) failedJob(subject Ref, job *batchv1.Job) verdict {
+func failedJob(in *inputs, subject Ref, job *batchv1.Job) verdict {
 	command := "mainstay logs job/" + subject.Name + " -n " + subject.Namespace
 	v := newVerdict(subject, Degraded, reasonJobFailed, subject.String()+" has failed", command)
-	if pod := j.lastFailedPod(job); pod != nil {
-		v.Steps = append(v.Steps, podStep(pod, j.classify(pod)))
+	if pod := lastFailedPod(in.view, job); pod != nil {
+		v.Steps = append(v.Steps, podStep(pod, classify(in, pod)))
 	}
 	return v
 }
 
 // lastFailedPod returns the newest failed Pod of a Job, or nil. job may be nil.
-func (j *judge) lastFailedPod(job *batchv1.Job) (last *corev1.Pod) {
+func lastFailedPod(view state.Reader, job *batchv1.Job) (last *corev1.Pod) {
 	if job == nil {
 		return nil
 	}
-	for pod := range tables.PodsOf(j.view, job) {
+	for pod := range tables.PodsOf(view, job) {
 		isNewer := last == nil || last.CreationTimestamp.Before(&pod.CreationTimestamp)
 		if pod.Status.Phase == corev1.PodFailed && isNewer {
 			last = pod

@@ -2,10 +2,8 @@ package health
 
 import (
 	"fmt"
+	"reflect"
 	"time"
-
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -23,98 +21,42 @@ type verdict struct {
 	Check
 	recheckAt      time.Time // zero for never
 	freesRoom      bool      // a Pod of the subject is terminating
-	plannedStopEnd time.Time // see judge.plannedStopEnd
+	plannedStopEnd time.Time // see the function plannedStopEnd
 }
 
-// judge holds the inputs of one check. Its methods are pure functions of these inputs.
-type judge struct {
-	view state.Reader
-	now  time.Time
-	// past is what earlier checks of the same subject found.
-	past history
-	// checks holds the results for other subjects. Read it with checkOf.
-	checks map[Ref]*Check
-	// routes holds the host names of Ingresses and routes.
-	routes map[Ref]*route
-	// templates indexes the workloads of each namespace that a check has needed so far.
-	templates map[string]templateIndex
-	// routers holds the result of findRouter, once a check has needed it.
-	routers *routers
-	// claimsByNode is the index of claimsOn, once a check has needed it.
-	claimsByNode map[string][]RecoveryPoint
-	// backupFailure holds the result of findCommonFailure, once a check has needed it.
-	backupFailure *commonFailure
+// inputs is what one check may read. A check is a pure function of its inputs and its subject.
+type inputs struct {
+	view   state.Reader
+	now    time.Time
+	past   history              // what earlier checks of the same subject found
+	checks map[Ref]*Check       // the results for other subjects; read them with checkOf
+	routes map[Ref]*route       // the host names of Ingresses and routes
+	shared map[reflect.Type]any // see oncePerRound
 
 	// watched lists what else the check has read. The check is repeated when any of it changes.
 	watched []Ref
 }
 
-// judge checks one subject.
-func (j *judge) judge(subject Ref) verdict {
-	switch {
-	case subject.Part == partCertificate:
-		return j.certificate(subject)
-	case subject.Host != "":
-		return j.host(subject)
-	case subject.Kind == kindCluster:
-		return j.clusterPart(subject)
-	case subject == AllBackups:
-		return j.failingBackups()
-	case subject.Kind == kindBackup && subject.Part != "":
-		return j.backupPart(subject)
-	case subject.Kind == kindNode && subject.Part != "":
-		return j.restic(subject)
-	case subject.Kind == kindClaim && subject == dataOf(subject):
-		return j.dataLoss(subject)
-	case subject.Kind == kindJob:
-		return j.job(subject)
-	case subject.Kind == kindUserToken:
-		return j.userTokens(subject)
+// oncePerRound returns a value that the checks of one round share, such as an index. The first check that needs it
+// builds it. There is one value of each type.
+func oncePerRound[T any](in *inputs, build func() T) T {
+	if in.shared == nil {
+		in.shared = map[reflect.Type]any{}
 	}
-	obj := j.get(subject)
-	if obj == nil {
-		return verdict{}
+	key := reflect.TypeFor[T]()
+	if _, ok := in.shared[key]; !ok {
+		in.shared[key] = build()
 	}
-	return j.object(obj)
+	return in.shared[key].(T)
 }
 
-func (j *judge) object(obj object.Object) verdict {
-	switch o := obj.(type) {
-	case *corev1.Pod:
-		return j.barePod(o)
-	case *batchv1.CronJob:
-		return j.cronJob(o)
-	case *corev1.Service:
-		return j.service(o)
-	case *corev1.PersistentVolumeClaim:
-		return j.claim(o)
-	case *corev1.Node:
-		return j.node(o)
-	case *object.NodePool:
-		return j.nodePool(o)
-	case *object.Backup:
-		return j.backup(o)
-	case *object.VolumeTask:
-		return j.volumeTask(o)
-	case *object.ExternalSecret:
-		return j.externalSecret(o)
-	case *object.ManagedCertificate:
-		return j.managedCertificate(o)
-	case *object.Revision:
-		return j.revision(o)
-	case *object.JoinToken:
-		return j.gitToken(o)
-	}
-	return j.workload(obj)
-}
-
-// get returns the object of a Ref, or nil if it does not exist.
-func (j *judge) get(ref Ref) object.Object {
+// objectOf returns the object of a Ref, or nil if it does not exist.
+func objectOf(view state.Reader, ref Ref) object.Object {
 	kind, known := kindsByName[ref.Kind]
-	if !known || !state.HasKind(j.view, kind) {
+	if !known || !state.HasKind(view, kind) {
 		return nil
 	}
-	obj, ok := state.GetKind(j.view, kind, state.Key{Namespace: ref.Namespace, Name: ref.Name})
+	obj, ok := state.GetKind(view, kind, state.Key{Namespace: ref.Namespace, Name: ref.Name})
 	if !ok {
 		return nil
 	}
@@ -132,21 +74,21 @@ var kindsByName = func() map[string]object.Kind {
 }()
 
 // watch makes the Monitor repeat the check when an object or its health changes.
-func (j *judge) watch(ref Ref) { j.watched = append(j.watched, ref) }
+func (in *inputs) watch(ref Ref) { in.watched = append(in.watched, ref) }
 
 // checkOf returns the Check of another subject.
-func (j *judge) checkOf(subject Ref) Check {
-	j.watch(subject)
-	if check := j.checks[subject]; check != nil {
+func (in *inputs) checkOf(subject Ref) Check {
+	in.watch(subject)
+	if check := in.checks[subject]; check != nil {
 		return *check
 	}
 	return Check{Subject: subject, State: Healthy}
 }
 
 // commitOf returns the abbreviated commit that last changed an object, or "" if Git does not declare the object.
-func (j *judge) commitOf(obj object.Object) string {
+func commitOf(view state.Reader, obj object.Object) string {
 	key := state.Key{Namespace: obj.GetNamespace(), Name: object.SourceName(object.KindOf(obj), obj.GetName())}
-	source, ok := state.Get[*object.Source](j.view, key)
+	source, ok := state.Get[*object.Source](view, key)
 	if !ok {
 		return ""
 	}
@@ -154,8 +96,8 @@ func (j *judge) commitOf(obj object.Object) string {
 }
 
 // specOf returns what Git wants of an object.
-func (j *judge) specOf(obj object.Object) spec {
-	s := spec{commit: j.commitOf(obj)}
+func specOf(view state.Reader, obj object.Object) spec {
+	s := spec{commit: commitOf(view, obj)}
 	if w := object.KindOf(obj).Workload; w != nil {
 		s.template = w.Template(obj)
 	}
@@ -166,12 +108,12 @@ func abbreviate(commit string) string { return commit[:min(len(commit), shortCom
 
 // failAfter returns a Progressing verdict until its reason has lasted for the grace. Then the verdict is Degraded, and
 // has the given text.
-func (j *judge) failAfter(grace time.Duration, v verdict, text string) verdict {
-	deadline := j.now.Add(grace)
-	if j.past.reason() == v.Reason {
-		deadline = j.past.recheckAt // zero once it has passed
+func failAfter(in *inputs, grace time.Duration, v verdict, text string) verdict {
+	deadline := in.now.Add(grace)
+	if in.past.reason() == v.Reason {
+		deadline = in.past.recheckAt // zero once it has passed
 	}
-	if j.now.Before(deadline) {
+	if in.now.Before(deadline) {
 		v.recheckAt = deadline
 		return v
 	}

@@ -178,15 +178,9 @@ func (m *Monitor) readFeeds(changes *changeSet) bool {
 }
 
 func (m *Monitor) openFeeds(after state.Version) {
-	kinds := object.Workloads()
-	for _, name := range slices.Concat(subjectKinds, routeKinds, otherKinds) {
-		kinds = append(kinds, kindsByName[name])
-	}
 	m.feeds = nil
-	for _, kind := range kinds {
-		if state.HasKind(m.store.View(), kind) {
-			m.feeds = append(m.feeds, feed{kind, state.ChangesOf(m.store, kind, after)})
-		}
+	for _, kind := range checkedKinds(m.store.View(), slices.Concat(routeKinds, otherKinds)...) {
+		m.feeds = append(m.feeds, feed{kind, state.ChangesOf(m.store, kind, after)})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const (
@@ -38,8 +39,8 @@ var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 })
 
-// node checks a node. One that Git has taken out of service may be down: that is maintenance.
-func (j *judge) node(node *corev1.Node) verdict {
+// judgeNode checks a node. One that Git has taken out of service may be down: that is maintenance.
+func judgeNode(in *inputs, node *corev1.Node) verdict {
 	subject := RefOf(node)
 	name := "node " + node.Name
 	command := describeCommand(subject)
@@ -51,10 +52,10 @@ func (j *judge) node(node *corev1.Node) verdict {
 	case slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == object.ScaleDownTaint }):
 		return newVerdict(subject, Suspended, reasonScalingDown, name+" is leaving its pool", "mainstay get machines")
 	case !object.NodeReady(node) && (isDrained && node.Spec.Unschedulable || isOutOfService(node)):
-		return j.nodeInMaintenance(node, reasonDrained, name+" is drained and not Ready")
+		return nodeInMaintenance(in.view, node, reasonDrained, name+" is drained and not Ready")
 	case !object.NodeReady(node):
 		v := newVerdict(subject, Down, reasonNodeNotReady, withDetail(name+" is NotReady", ready.Message), command)
-		v.Since, v.Claims = ready.LastTransitionTime.Time, j.claimsOn(node)
+		v.Since, v.Claims = ready.LastTransitionTime.Time, claimsOn(in, node)
 		return v
 	}
 	if problem := firstProblem(node, nodeProblems); problem != nil {
@@ -65,16 +66,16 @@ func (j *judge) node(node *corev1.Node) verdict {
 	}
 	switch {
 	case isDrained:
-		return j.nodeInMaintenance(node, reasonDrained, name+" is drained")
+		return nodeInMaintenance(in.view, node, reasonDrained, name+" is drained")
 	case node.Spec.Unschedulable:
-		return j.nodeInMaintenance(node, reasonCordoned, name+" is cordoned")
+		return nodeInMaintenance(in.view, node, reasonCordoned, name+" is cordoned")
 	}
 	return verdict{}
 }
 
-func (j *judge) nodeInMaintenance(node *corev1.Node, reason, text string) verdict {
+func nodeInMaintenance(view state.Reader, node *corev1.Node, reason, text string) verdict {
 	v := newVerdict(RefOf(node), Suspended, reason, text, "mainstay blame node/"+node.Name)
-	v.Steps[0].Commit = j.commitOf(node)
+	v.Steps[0].Commit = commitOf(view, node)
 	return v
 }
 
@@ -100,4 +101,43 @@ func isOutOfService(node *corev1.Node) bool {
 	return slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool {
 		return t.Key == corev1.TaintNodeOutOfService
 	})
+}
+
+const reasonScalingDown = "ScalingDown"
+
+// judgeNodePool reports the problem that the leader has found. It is advisory: Pods that lack a node fail by
+// themselves.
+func judgeNodePool(in *inputs, pool *object.NodePool) verdict {
+	if pool.Status.Reason == "" {
+		return verdict{}
+	}
+	text := withDetail("node pool "+pool.Name, pool.Status.Message)
+	return newAdvisory(RefOf(pool), pool.Status.Reason, text, "mainstay get nodepools,machines")
+}
+
+// stalledPools returns the pools that cannot add a machine that Pods need.
+func stalledPools(in *inputs) (refs []Ref) {
+	for _, pool := range nodePools(in) {
+		if pool.Status.Failure != nil || pool.Status.Reason == object.PoolAtMaximum {
+			refs = append(refs, RefOf(pool))
+		}
+	}
+	return refs
+}
+
+// anyPoolGrows reports whether machines are on their way, in a pool that has no trouble.
+func anyPoolGrows(in *inputs) bool {
+	return slices.ContainsFunc(nodePools(in), func(pool *object.NodePool) bool {
+		return pool.Status.Upcoming > 0 && pool.Status.Failure == nil
+	})
+}
+
+func nodePools(in *inputs) []*object.NodePool {
+	if !state.HasKind(in.view, kindsByName[kindNodePool]) {
+		return nil
+	}
+	if all := (Ref{Kind: kindNodePool}); !slices.Contains(in.watched, all) { // this is called for each Pod
+		in.watch(all)
+	}
+	return slices.Collect(state.List[*object.NodePool](in.view, ""))
 }

@@ -45,8 +45,8 @@ type podHealth struct {
 
 // JudgePod returns the health of one Pod. It always has one Step.
 func JudgePod(view state.Reader, pod *corev1.Pod, now time.Time) Check {
-	j := &judge{view: view, now: now}
-	check := podCheck(pod, j.classify(pod))
+	in := &inputs{view: view, now: now}
+	check := podCheck(pod, classify(in, pod))
 	check.Steps[0].Text = composetext.Reword(view, pod, check.Steps[0].Text)
 	return check
 }
@@ -231,16 +231,16 @@ func (s *Step) setLog(log Log) {
 	}
 }
 
-// barePod checks a Pod that no workload owns.
-func (j *judge) barePod(pod *corev1.Pod) verdict {
-	h := j.classify(pod)
-	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
+// judgeBarePod checks a Pod that no workload owns.
+func judgeBarePod(in *inputs, pod *corev1.Pod) verdict {
+	h := classify(in, pod)
+	if task := taskAwaitedBy(in, pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		h = task.podHealth(h)
 	}
-	switch deadline := j.updateDeadline(pod, h); {
+	switch deadline := updateDeadline(in, pod, h); {
 	case metav1.GetControllerOfNoCopy(pod) != nil:
 		return verdict{}
-	case j.now.Before(deadline):
+	case in.now.Before(deadline):
 		subject := RefOf(pod)
 		v := newVerdict(subject, Progressing, reasonRollingOut, "Pod "+pod.Name+" is being updated", "")
 		v.recheckAt = deadline
@@ -248,9 +248,9 @@ func (j *judge) barePod(pod *corev1.Pod) verdict {
 	case h.state == Healthy:
 		return verdict{}
 	}
-	v := j.taskAwaitedBy(pod).explain(verdict{Check: podCheck(pod, h), recheckAt: h.deadline})
+	v := taskAwaitedBy(in, pod).explain(verdict{Check: podCheck(pod, h), recheckAt: h.deadline})
 	if h.state == Down {
-		v.Steps, v.DependsOn = j.explainPod(pod)
+		v.Steps, v.DependsOn = explainPod(in, pod)
 	}
 	if pod.Status.Phase == corev1.PodFailed && pod.Spec.RestartPolicy != corev1.RestartPolicyAlways {
 		v.State = Degraded // it is a task that has failed, like a Job
@@ -260,14 +260,14 @@ func (j *judge) barePod(pod *corev1.Pod) verdict {
 
 // updateDeadline returns until when a bare Pod may be unready because a commit restarts its containers in place. It
 // returns the zero time if no such update is under way.
-func (j *judge) updateDeadline(pod *corev1.Pod, h podHealth) time.Time {
-	isUpdating := j.past.everComplete && !j.past.complete && !j.past.state().IsFailing()
+func updateDeadline(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
+	isUpdating := in.past.everComplete && !in.past.complete && !in.past.state().IsFailing()
 	isRestarting := h.problem.Severity == object.NotReady || h.reason == reasonCrashing && !h.problem.CrashLooping
 	switch {
 	case !isUpdating || object.PodFinished(pod):
 		return time.Time{}
 	case h.state == Healthy && hasPendingUpdate(pod):
-		return j.now.Add(creationGrace) // the old container still serves
+		return in.now.Add(creationGrace) // the old container still serves
 	case isRestarting:
 		return latest(readinessDeadline(pod), h.since.Add(readinessGrace))
 	}

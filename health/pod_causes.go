@@ -18,17 +18,17 @@ import (
 const eventUnhealthy = "Unhealthy"
 
 // explainPod returns the steps that say why a Pod does not run, and the subjects that may be the cause.
-func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
-	h := j.classify(pod)
+func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
+	h := classify(in, pod)
 	step := podStep(pod, h)
-	if task := j.taskAwaitedBy(pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
+	if task := taskAwaitedBy(in, pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
 		step.Text = "Pod " + pod.Name + " is waiting for its data"
 		return []Step{step}, []Ref{RefOf(task.VolumeTask)}
 	}
 	if h.problem.Severity == object.Unscheduled {
-		return j.explainUnscheduled(pod, step)
+		return explainUnscheduled(in, pod, step)
 	}
-	if node := j.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
+	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
 		step.Text = "Pod " + pod.Name + " is on node " + node.Name
 		step.Command, step.Log = describeCommand(step.Ref), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
@@ -36,22 +36,22 @@ func (j *judge) explainPod(pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	steps, dependsOn = []Step{step}, claimsOf(pod)
 	switch h.reason {
 	case reasonNotReady:
-		return append(steps, j.lastProbeFailure(pod)...), append(dependsOn, j.servicesUsedBy(pod)...)
+		return append(steps, lastProbeFailure(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonExited:
-		return append(steps, j.restartAdvice(pod)), append(dependsOn, j.servicesUsedBy(pod)...)
+		return append(steps, restartAdvice(in.view, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonCrashing, reasonSlowStart:
-		return steps, append(dependsOn, j.servicesUsedBy(pod)...)
+		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
 	}
-	return steps, append(dependsOn, j.externalSecretsOf(pod)...)
+	return steps, append(dependsOn, externalSecretsOf(in.view, pod)...)
 }
 
 // restartAdvice says how to start a container again that the option restart keeps stopped.
-func (j *judge) restartAdvice(pod *corev1.Pod) Step {
+func restartAdvice(view state.Reader, pod *corev1.Pod) Step {
 	step := Step{Ref: RefOf(pod), Text: "its Docker option restart keeps it stopped: restart it, or remove the option"}
 	if pod.Labels[object.ComposeServiceLabel] != "" {
 		step.Text = "its restart policy keeps it stopped: restart it, or set restart: unless-stopped"
 	}
-	if _, top := tables.Owners(j.view, pod); top != nil {
+	if _, top := tables.Owners(view, pod); top != nil {
 		kind := strings.ToLower(object.KindOf(top).Kind)
 		step.Command = "mainstay restart " + kind + "/" + top.GetName() + " -n " + pod.Namespace
 	}
@@ -59,29 +59,29 @@ func (j *judge) restartAdvice(pod *corev1.Pod) Step {
 }
 
 // explainUnscheduled looks for a node that a Pod needs but cannot use. If there is none, step quotes the scheduler.
-func (j *judge) explainUnscheduled(pod *corev1.Pod, step Step) (steps []Step, dependsOn []Ref) {
+func explainUnscheduled(in *inputs, pod *corev1.Pod, step Step) (steps []Step, dependsOn []Ref) {
 	pending := step
 	pending.Text = "Pod " + pod.Name + " is Pending"
 	for _, claim := range claimsOf(pod) {
-		if node := j.nodeNamed(j.volumeNode(claim)); node != nil && rejects(node, pod) {
-			text := "its volume is on node " + node.Name + j.whyVolumeStays(claim, node)
+		if node := in.nodeNamed(volumeNode(in.view, claim)); node != nil && rejects(node, pod) {
+			text := "its volume is on node " + node.Name + whyVolumeStays(in.view, claim, node)
 			return []Step{pending, {Ref: claim, Text: text}}, []Ref{RefOf(node)}
 		}
 	}
-	if node := j.onlyNodeFor(pod); node != nil && rejects(node, pod) {
+	if node := onlyNodeFor(in, pod); node != nil && rejects(node, pod) {
 		return []Step{pending}, []Ref{RefOf(node)}
 	}
-	return []Step{step}, slices.Concat(claimsOf(pod), j.stalledPools(), j.failedNodesFor(pod))
+	return []Step{step}, slices.Concat(claimsOf(pod), stalledPools(in), failedNodesFor(in, pod))
 }
 
 // failedNodesFor returns the nodes whose failure may have left no room for a Pod. That is not the cause in a rollout.
-func (j *judge) failedNodesFor(pod *corev1.Pod) (nodes []Ref) {
-	if !j.past.complete {
+func failedNodesFor(in *inputs, pod *corev1.Pod) (nodes []Ref) {
+	if !in.past.complete {
 		return nil
 	}
-	j.watch(Ref{Kind: kindNode})
+	in.watch(Ref{Kind: kindNode})
 	selector := labels.SelectorFromValidatedSet(pod.Spec.NodeSelector)
-	for node := range state.List[*corev1.Node](j.view, "") {
+	for node := range state.List[*corev1.Node](in.view, "") {
 		hasFailed := len(node.Status.Conditions) > 0 && !object.NodeReady(node) && !node.Spec.Unschedulable
 		if hasFailed && !isOutOfService(node) && selector.Matches(labels.Set(node.Labels)) {
 			nodes = append(nodes, RefOf(node))
@@ -91,47 +91,47 @@ func (j *judge) failedNodesFor(pod *corev1.Pod) (nodes []Ref) {
 }
 
 // whyVolumeStays completes a sentence about a local volume that a drain does not move. Otherwise it returns "".
-func (j *judge) whyVolumeStays(ref Ref, node *corev1.Node) string {
-	claim, ok := j.get(ref).(*corev1.PersistentVolumeClaim)
+func whyVolumeStays(view state.Reader, ref Ref, node *corev1.Node) string {
+	claim, ok := objectOf(view, ref).(*corev1.PersistentVolumeClaim)
 	if !ok || !object.NodeReady(node) || !slices.ContainsFunc(node.Spec.Taints, isDrainTaint) {
 		return ""
 	}
-	volume := volumes.BoundVolume(j.view, claim)
-	if why := volumes.WhyNotMovable(j.view, claim); why != "" && volume != nil && volumes.IsLocal(volume) {
+	volume := volumes.BoundVolume(view, claim)
+	if why := volumes.WhyNotMovable(view, claim); why != "" && volume != nil && volumes.IsLocal(volume) {
 		return ", and cannot be moved (" + why + ")"
 	}
 	return ""
 }
 
 // nodeNamed returns a node, or nil if there is none of that name.
-func (j *judge) nodeNamed(name string) *corev1.Node {
+func (in *inputs) nodeNamed(name string) *corev1.Node {
 	if name == "" {
 		return nil
 	}
-	j.watch(Ref{Kind: kindNode, Name: name})
-	node, _ := state.Get[*corev1.Node](j.view, state.Key{Name: name})
+	in.watch(Ref{Kind: kindNode, Name: name})
+	node, _ := state.Get[*corev1.Node](in.view, state.Key{Name: name})
 	return node
 }
 
 // onlyNodeFor returns the node that a Pod selects by name, or the cluster's only node. Otherwise it returns nil.
-func (j *judge) onlyNodeFor(pod *corev1.Pod) *corev1.Node {
-	name, _ := tables.ProjectNode(j.view, pod)
+func onlyNodeFor(in *inputs, pod *corev1.Pod) *corev1.Node {
+	name, _ := tables.ProjectNode(in.view, pod)
 	name = cmp.Or(name, pod.Spec.NodeSelector[corev1.LabelHostname])
-	if name == "" && state.Len[*corev1.Node](j.view) == 1 {
-		for node := range state.List[*corev1.Node](j.view, "") {
+	if name == "" && state.Len[*corev1.Node](in.view) == 1 {
+		for node := range state.List[*corev1.Node](in.view, "") {
 			name = node.Name
 		}
 	}
-	return j.nodeNamed(name)
+	return in.nodeNamed(name)
 }
 
 // volumeNode returns the node that holds a claim's data, or "".
-func (j *judge) volumeNode(ref Ref) string {
-	claim, ok := j.get(ref).(*corev1.PersistentVolumeClaim)
+func volumeNode(view state.Reader, ref Ref) string {
+	claim, ok := objectOf(view, ref).(*corev1.PersistentVolumeClaim)
 	if !ok {
 		return ""
 	}
-	volume, ok := state.Get[*corev1.PersistentVolume](j.view, state.Key{Name: claim.Spec.VolumeName})
+	volume, ok := state.Get[*corev1.PersistentVolume](view, state.Key{Name: claim.Spec.VolumeName})
 	if !ok {
 		return ""
 	}
@@ -157,15 +157,15 @@ func claimsOf(pod *corev1.Pod) (claims []Ref) {
 }
 
 // externalSecretsOf returns the ExternalSecrets and Certificates whose Secrets a Pod waits for.
-func (j *judge) externalSecretsOf(pod *corev1.Pod) (refs []Ref) {
+func externalSecretsOf(view state.Reader, pod *corev1.Pod) (refs []Ref) {
 	for ref := range object.References(&pod.Spec) {
 		key := state.Key{Namespace: pod.Namespace, Name: ref.Name}
-		if ref.Kind != kindSecret || tables.SecretPending(j.view, key) == "" {
+		if ref.Kind != kindSecret || tables.SecretPending(view, key) == "" {
 			continue
 		}
-		if external := tables.ExternalSecretOf(j.view, key); external != nil {
+		if external := tables.ExternalSecretOf(view, key); external != nil {
 			refs = append(refs, RefOf(external))
-		} else if certificate := tables.CertificateOf(j.view, key); certificate != nil {
+		} else if certificate := tables.CertificateOf(view, key); certificate != nil {
 			refs = append(refs, RefOf(certificate))
 		}
 	}
@@ -173,10 +173,10 @@ func (j *judge) externalSecretsOf(pod *corev1.Pod) (refs []Ref) {
 }
 
 // lastProbeFailure returns a step for the Pod's last failed probe, if there is one. It omits the probe's output.
-func (j *judge) lastProbeFailure(pod *corev1.Pod) []Step {
-	j.watch(RefOf(pod))
+func lastProbeFailure(in *inputs, pod *corev1.Pod) []Step {
+	in.watch(RefOf(pod))
 	var last *corev1.Event
-	for e := range state.ListBy(j.view, tables.EventsByObject, string(pod.UID)) {
+	for e := range state.ListBy(in.view, tables.EventsByObject, string(pod.UID)) {
 		if e.Reason == eventUnhealthy && (last == nil || last.LastTimestamp.Before(&e.LastTimestamp)) {
 			last = e
 		}

@@ -36,13 +36,13 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 }
 
 // classify is like classifyPod, but allows more time to a Pod whose start is known to be slow.
-func (j *judge) classify(pod *corev1.Pod) podHealth {
-	h := classifyPod(pod, j.now)
-	if deadline := j.backupStopEnd(pod, h); j.now.Before(deadline) {
+func classify(in *inputs, pod *corev1.Pod) podHealth {
+	h := classifyPod(pod, in.now)
+	if deadline := backupStopEnd(in, pod, h); in.now.Before(deadline) {
 		h.state, h.reason = Progressing, reasonStarting
 		h.deadline = deadline
 	}
-	if since, slow := j.slowStart(pod, h.reason); slow && j.now.Before(since.Add(creationGrace)) {
+	if since, slow := slowStart(in, pod, h.reason); slow && in.now.Before(since.Add(creationGrace)) {
 		h.state, h.reason, h.deadline = Progressing, reasonStarting, since.Add(creationGrace)
 	}
 	return h
@@ -50,12 +50,12 @@ func (j *judge) classify(pod *corev1.Pod) podHealth {
 
 // slowStart reports whether a Pod waits for a new machine or is in the start period of its image, and since when.
 // Only the node knows that period. It reports no failed check before the period is over.
-func (j *judge) slowStart(pod *corev1.Pod, reason string) (since time.Time, slow bool) {
+func slowStart(in *inputs, pod *corev1.Pod, reason string) (since time.Time, slow bool) {
 	switch {
 	case reason == reasonUnschedulable:
-		return pod.CreationTimestamp.Time, j.anyPoolGrows()
+		return pod.CreationTimestamp.Time, anyPoolGrows(in)
 	case reason == reasonNotReady && !wasReady(pod) && mayUseImageCheck(pod):
-		return lastStart(pod), j.lastProbeFailure(pod) == nil
+		return lastStart(pod), lastProbeFailure(in, pod) == nil
 	}
 	return time.Time{}, false
 }

@@ -55,20 +55,23 @@ func recoveryPointOf(view state.Reader, claim *corev1.PersistentVolumeClaim) Rec
 }
 
 // claimsOn returns the claims whose data is on a node.
-func (j *judge) claimsOn(node *corev1.Node) []RecoveryPoint {
-	j.watch(Ref{Kind: kindBackup})
-	if j.claimsByNode != nil {
-		return j.claimsByNode[node.Name]
-	}
-	j.claimsByNode = map[string][]RecoveryPoint{}
-	for claim := range state.List[*corev1.PersistentVolumeClaim](j.view, "") {
-		volume := volumes.BoundVolume(j.view, claim)
+func claimsOn(in *inputs, node *corev1.Node) []RecoveryPoint {
+	in.watch(Ref{Kind: kindBackup})
+	return oncePerRound(in, func() claimsByNode { return indexClaims(in.view) })[node.Name]
+}
+
+type claimsByNode map[string][]RecoveryPoint
+
+func indexClaims(view state.Reader) claimsByNode {
+	index := claimsByNode{}
+	for claim := range state.List[*corev1.PersistentVolumeClaim](view, "") {
+		volume := volumes.BoundVolume(view, claim)
 		if volume != nil && claim.Annotations[object.EphemeralAnnotation] != "true" {
 			name := object.VolumeNode(volume)
-			j.claimsByNode[name] = append(j.claimsByNode[name], recoveryPointOf(j.view, claim))
+			index[name] = append(index[name], recoveryPointOf(view, claim))
 		}
 	}
-	return j.claimsByNode[node.Name]
+	return index
 }
 
 // describeClaims names the visible claims of a node that is down, and how to give them up. It returns "" for none.

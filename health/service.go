@@ -27,15 +27,15 @@ const (
 	partWorkloadsAndLabels = "workloads" // with a namespace: watches which workloads exist, and their labels
 )
 
-// service checks a Service. Without a ready Pod, it has the state of the workloads that it selects.
-func (j *judge) service(svc *corev1.Service) verdict {
+// judgeService checks a Service. Without a ready Pod, it has the state of the workloads that it selects.
+func judgeService(in *inputs, svc *corev1.Service) verdict {
 	subject := RefOf(svc)
 	selectsPods := len(svc.Spec.Selector) > 0 && svc.Spec.Type != corev1.ServiceTypeExternalName
 	switch {
-	case selectsPods && !j.hasReadyEndpoint(svc):
-		return j.serviceWithoutPods(svc)
-	case j.past.state() == Down && j.areAllDown(j.past.check.DependsOn):
-		return verdict{Check: asFlapping(j.past.check)}
+	case selectsPods && !hasReadyEndpoint(in.view, svc):
+		return serviceWithoutPods(in, svc)
+	case in.past.state() == Down && areAllDown(in, in.past.check.DependsOn):
+		return verdict{Check: asFlapping(in.past.check)}
 	}
 	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
 		text := withDetail(subject.String()+" is not exposed as declared", c.Message)
@@ -47,17 +47,17 @@ func (j *judge) service(svc *corev1.Service) verdict {
 }
 
 // areAllDown reports whether some workloads all count as Down. One that is flapping does, even with a ready Pod.
-func (j *judge) areAllDown(workloads []Ref) bool {
+func areAllDown(in *inputs, workloads []Ref) bool {
 	isUp := func(workload Ref) bool {
-		s := j.checkOf(workload).State
+		s := in.checkOf(workload).State
 		return s != Down && s != Suspended
 	}
-	isDown := func(workload Ref) bool { return j.checkOf(workload).State == Down }
+	isDown := func(workload Ref) bool { return in.checkOf(workload).State == Down }
 	return !slices.ContainsFunc(workloads, isUp) && slices.ContainsFunc(workloads, isDown)
 }
 
-func (j *judge) hasReadyEndpoint(svc *corev1.Service) bool {
-	for slice := range state.ListBy(j.view, tables.SlicesByService, state.KeyOf(svc).String()) {
+func hasReadyEndpoint(view state.Reader, svc *corev1.Service) bool {
+	for slice := range state.ListBy(view, tables.SlicesByService, state.KeyOf(svc).String()) {
 		if len(slice.Ports) == 0 && len(svc.Spec.Ports) > 0 {
 			continue // its Pods lack the named ports
 		}
@@ -72,10 +72,10 @@ func (j *judge) hasReadyEndpoint(svc *corev1.Service) bool {
 	return false
 }
 
-func (j *judge) serviceWithoutPods(svc *corev1.Service) verdict {
+func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 	subject := RefOf(svc)
 	command := describeCommand(subject)
-	workloads := j.selectedWorkloads(svc)
+	workloads := selectedWorkloads(in, svc)
 	if len(workloads) == 0 {
 		return newAdvisory(subject, reasonSelectsNothing, subject.String()+" selects no workload", command)
 	}
@@ -84,24 +84,25 @@ func (j *judge) serviceWithoutPods(svc *corev1.Service) verdict {
 	if len(workloads) == 0 {
 		return verdict{}
 	}
-	slices.SortStableFunc(workloads, func(a, b Ref) int { return j.checkOf(b).State.Compare(j.checkOf(a).State) })
-	worst := j.checkOf(workloads[0])
+	slices.SortStableFunc(workloads, func(a, b Ref) int { return in.checkOf(b).State.Compare(in.checkOf(a).State) })
+	worst := in.checkOf(workloads[0])
 	v := newVerdict(subject, worst.State, reasonNoReadyPods, subject.String()+" has no ready Pod", command)
 	v.DependsOn = workloads
 	switch {
 	case worst.State.IsFailing():
 		v.State, v.Since = Down, worst.Since
 	case worst.State == Healthy, worst.Reason == reasonPaused:
-		return j.serviceWithoutEndpoints(subject)
+		return serviceWithoutEndpoints(in, subject)
 	}
 	return v
 }
 
 // serviceWithoutEndpoints checks a Service that has no endpoints, although its workloads have all their Pods.
-func (j *judge) serviceWithoutEndpoints(subject Ref) verdict {
+func serviceWithoutEndpoints(in *inputs, subject Ref) verdict {
 	v := newVerdict(subject, Progressing, reasonNoEndpoints, subject.String()+" has no endpoints yet", "")
 	text := subject.String() + " has no endpoints: no running Pod has both its labels and its target ports"
-	if v = j.failAfter(endpointGrace, v, text); v.State.IsFailing() {
+	v = failAfter(in, endpointGrace, v, text)
+	if v.State.IsFailing() {
 		v.Advisory, v.Steps[0].Command = true, describeCommand(subject)
 	}
 	return v
@@ -111,9 +112,9 @@ func (j *judge) serviceWithoutEndpoints(subject Ref) verdict {
 type templateIndex map[string][]object.Object
 
 // selectedWorkloads returns the workloads and bare Pods whose Pods a Service selects.
-func (j *judge) selectedWorkloads(svc *corev1.Service) (selected []Ref) {
-	j.watch(Ref{Namespace: svc.Namespace, Part: partWorkloadsAndLabels})
-	index := j.templatesIn(svc.Namespace)
+func selectedWorkloads(in *inputs, svc *corev1.Service) (selected []Ref) {
+	in.watch(Ref{Namespace: svc.Namespace, Part: partWorkloadsAndLabels})
+	index := templatesIn(in, svc.Namespace)
 	selector := labels.Set{}
 	var candidates []object.Object
 	for key, value := range svc.Spec.Selector {
@@ -144,8 +145,9 @@ var generatedLabels = []string{
 	"pod-template-hash",
 }
 
-func (j *judge) templatesIn(namespace string) templateIndex {
-	if index, ok := j.templates[namespace]; ok {
+func templatesIn(in *inputs, namespace string) templateIndex {
+	known := oncePerRound(in, func() map[string]templateIndex { return map[string]templateIndex{} })
+	if index, ok := known[namespace]; ok {
 		return index
 	}
 	index := templateIndex{}
@@ -158,14 +160,14 @@ func (j *judge) templatesIn(namespace string) templateIndex {
 		}
 	}
 	for _, kind := range object.Workloads() {
-		for obj := range state.ListKind(j.view, kind, namespace) {
+		for obj := range state.ListKind(in.view, kind, namespace) {
 			add(obj)
 		}
 	}
-	for pod := range state.ListBy(j.view, tables.OrphanPods, namespace) {
+	for pod := range state.ListBy(in.view, tables.OrphanPods, namespace) {
 		add(pod)
 	}
-	j.templates[namespace] = index
+	known[namespace] = index
 	return index
 }
 

@@ -68,11 +68,11 @@ func (s *subjects) check(view state.Reader, changes *changeSet, now time.Time) (
 	for ref := range changes.read {
 		s.addWatchers(pending, ref)
 	}
-	j := &judge{view: view, now: now, checks: s.checks, routes: s.routes, templates: map[string]templateIndex{}}
+	in := &inputs{view: view, now: now, checks: s.checks, routes: s.routes}
 	for stage := range stages {
 		var results []Ref // those that have changed
 		for subject := range pending {
-			if stageOf(subject) == stage && s.checkOne(j, subject) {
+			if stageOf(subject) == stage && s.checkOne(in, subject) {
 				results = append(results, subject)
 			}
 		}
@@ -91,8 +91,7 @@ func (s *subjects) updateRoutes(view state.Reader, pending map[Ref]bool) {
 	for _, routes := range []map[Ref]*route{previous, s.routes} {
 		for host := range routes {
 			pending[host] = true
-			certificate := host
-			certificate.Part = partCertificate
+			certificate := certificateOf(host)
 			if s.checks[certificate] != nil || !reflect.DeepEqual(previous[host], s.routes[host]) {
 				pending[certificate] = true
 			}
@@ -121,7 +120,7 @@ func (s *subjects) addWatchers(pending map[Ref]bool, ref Ref) {
 }
 
 // checkOne repeats one check, and reports whether its result has changed.
-func (s *subjects) checkOne(j *judge, subject Ref) (changed bool) {
+func (s *subjects) checkOne(in *inputs, subject Ref) (changed bool) {
 	e := s.entries[subject]
 	if e == nil {
 		e = &entry{}
@@ -129,18 +128,18 @@ func (s *subjects) checkOne(j *judge, subject Ref) (changed bool) {
 	previous := e.check
 	needsHistory := false
 	if dampsFlapping(subject) {
-		if obj := j.get(subject); obj == nil {
+		if obj := objectOf(in.view, subject); obj == nil {
 			e.history = history{}
 		} else {
-			e.history, needsHistory = e.withSpec(j.specOf(obj)), true
+			e.history, needsHistory = e.withSpec(specOf(in.view, obj)), true
 		}
 	}
-	j.past, j.watched = e.history, nil
-	v := j.judge(subject)
+	in.past, in.watched = e.history, nil
+	v := judge(in, subject)
 	v.Subject = subject
-	e.history = e.next(v, j.now)
-	e.check = j.inComposeWords(e.check)
-	s.setWatched(subject, e, j.watched)
+	e.history = e.next(v, in.now)
+	e.check = inComposeWords(in.view, e.check)
+	s.setWatched(subject, e, in.watched)
 	s.setTimer(subject, e.recheckAt)
 
 	s.entries[subject], s.checks[subject] = e, e.check
@@ -155,7 +154,8 @@ func (s *subjects) checkOne(j *judge, subject Ref) (changed bool) {
 
 func (s *subjects) setWatched(subject Ref, e *entry, watched []Ref) {
 	for _, ref := range e.watched {
-		if delete(s.watchers[ref], subject); len(s.watchers[ref]) == 0 {
+		delete(s.watchers[ref], subject)
+		if len(s.watchers[ref]) == 0 {
 			delete(s.watchers, ref)
 		}
 	}

@@ -55,9 +55,9 @@ func JudgeVolumeUsage(
 		return healthyClaim(c)
 	}
 	check.Since = sinceOfUsage(check.State, previous, now)
-	j := &judge{view: view, now: now}
-	check.Steps = append(check.Steps, j.spaceRemedy(c, used)...)
-	return *j.inComposeWords(&check)
+	in := &inputs{view: view, now: now}
+	check.Steps = append(check.Steps, spaceRemedy(in, c, used)...)
+	return *inComposeWords(view, &check)
 }
 
 // sinceOfUsage returns when a subject entered a state.
@@ -94,12 +94,12 @@ func percentUsed(s usage.Space) int {
 }
 
 // spaceRemedy returns the steps that say how a claim gets more space.
-func (j *judge) spaceRemedy(c *corev1.PersistentVolumeClaim, used usage.Volume) []Step {
+func spaceRemedy(in *inputs, c *corev1.PersistentVolumeClaim, used usage.Volume) []Step {
 	if used.Shared {
 		return []Step{{Ref: RefOf(c), Text: "it has no size limit of its own: free some space on its disk or share"}}
 	}
-	if volume := volumes.BoundVolume(j.view, c); volume != nil {
-		if resizing, ok := j.resizingClaim(c, volume); ok {
+	if volume := volumes.BoundVolume(in.view, c); volume != nil {
+		if resizing, ok := resizingClaim(in, c, volume); ok {
 			return resizing.Steps
 		}
 	}
@@ -107,7 +107,7 @@ func (j *judge) spaceRemedy(c *corev1.PersistentVolumeClaim, used usage.Volume) 
 	if composeview.PartOf(c) != nil {
 		text = "raise its x-mainstay.size above " + c.Status.Capacity.Storage().String()
 	}
-	source := j.sourceOfClaim(c)
+	source := sourceOfClaim(in.view, c)
 	if source == nil {
 		return []Step{{Ref: RefOf(c), Text: text}}
 	}
@@ -117,10 +117,10 @@ func (j *judge) spaceRemedy(c *corev1.PersistentVolumeClaim, used usage.Volume) 
 
 // sourceOfClaim returns the declaration of a claim, or of the StatefulSet whose template it comes from. It is nil if
 // neither is known.
-func (j *judge) sourceOfClaim(c *corev1.PersistentVolumeClaim) *object.Source {
+func sourceOfClaim(view state.Reader, c *corev1.PersistentVolumeClaim) *object.Source {
 	declaring := []object.Object{c}
-	for _, pod := range livePodsOfClaim(j.view, c) {
-		_, top := tables.Owners(j.view, pod)
+	for _, pod := range livePodsOfClaim(view, c) {
+		_, top := tables.Owners(view, pod)
 		isTemplate := func(t corev1.PersistentVolumeClaim) bool { return t.Name+"-"+pod.Name == c.Name }
 		if set, ok := top.(*appsv1.StatefulSet); ok && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, isTemplate) {
 			declaring = append(declaring, set)
@@ -128,7 +128,7 @@ func (j *judge) sourceOfClaim(c *corev1.PersistentVolumeClaim) *object.Source {
 	}
 	for _, obj := range declaring {
 		key := state.Key{Namespace: c.Namespace, Name: object.SourceName(object.KindOf(obj), obj.GetName())}
-		if source, ok := state.Get[*object.Source](j.view, key); ok {
+		if source, ok := state.Get[*object.Source](view, key); ok {
 			return source
 		}
 	}

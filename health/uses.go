@@ -31,16 +31,16 @@ var (
 )
 
 // servicesUsedBy returns the Services whose addresses are in a Pod's arguments or environment. It never reads Secrets.
-func (j *judge) servicesUsedBy(pod *corev1.Pod) (services []Ref) {
+func servicesUsedBy(view state.Reader, pod *corev1.Pod) (services []Ref) {
 	hosts := object.SplitList(pod.Annotations[object.UsesAnnotation])
 	for c := range object.Containers(&pod.Spec) {
 		for _, arg := range slices.Concat(c.Command, c.Args) {
 			hosts = append(hosts, hostsIn("", arg)...)
 		}
-		hosts = append(hosts, j.hostsInEnvironment(pod.Namespace, c)...)
+		hosts = append(hosts, hostsInEnvironment(view, pod.Namespace, c)...)
 	}
 	for _, host := range hosts {
-		ref, ok := j.serviceAt(pod.Namespace, host)
+		ref, ok := serviceAt(view, pod.Namespace, host)
 		if ok && len(services) < maxUsedServices && !slices.Contains(services, ref) {
 			services = append(services, ref)
 		}
@@ -49,9 +49,9 @@ func (j *judge) servicesUsedBy(pod *corev1.Pod) (services []Ref) {
 	return services
 }
 
-func (j *judge) hostsInEnvironment(namespace string, c *corev1.Container) (hosts []string) {
+func hostsInEnvironment(view state.Reader, namespace string, c *corev1.Container) (hosts []string) {
 	dataOf := func(name string) map[string]string {
-		if configMap, ok := state.Get[*corev1.ConfigMap](j.view, state.Key{Namespace: namespace, Name: name}); ok {
+		if configMap, ok := state.Get[*corev1.ConfigMap](view, state.Key{Namespace: namespace, Name: name}); ok {
 			return configMap.Data
 		}
 		return nil
@@ -90,7 +90,7 @@ func hostsIn(name, value string) (hosts []string) {
 }
 
 // serviceAt returns the Service that cluster DNS resolves a host to, for a Pod in the given namespace.
-func (j *judge) serviceAt(namespace, host string) (Ref, bool) {
+func serviceAt(view state.Reader, namespace, host string) (Ref, bool) {
 	host = strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(host, "."), ".cluster.local"), ".svc")
 	var candidates []state.Key
 	switch labels := strings.Split(host, "."); len(labels) {
@@ -105,7 +105,7 @@ func (j *judge) serviceAt(namespace, host string) (Ref, bool) {
 		candidates = []state.Key{{Namespace: labels[2], Name: labels[1]}}
 	}
 	for _, key := range candidates {
-		if svc, ok := state.Get[*corev1.Service](j.view, key); ok {
+		if svc, ok := state.Get[*corev1.Service](view, key); ok {
 			return RefOf(svc), true
 		}
 	}

@@ -13,7 +13,7 @@ func TestPodUsesOnlyServicesWhoseAddressItHas(t *testing.T) {
 	s.create(&corev1.ConfigMap{ObjectMeta: inShop("settings"), Data: map[string]string{"PGHOST": "db"}})
 	usesDB := func(pod *corev1.Pod) bool {
 		pod.Namespace = "shop"
-		used := (&judge{view: s.store.View()}).servicesUsedBy(pod)
+		used := servicesUsedBy(s.store.View(), pod)
 		return len(used) == 1 && used[0].Name == "db"
 	}
 	with := func(c corev1.Container) *corev1.Pod {

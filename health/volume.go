@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -25,21 +27,21 @@ const (
 // claimRecheck is how often an unbound claim is judged, because it depends on classes, nodes and other volumes.
 const claimRecheck = 30 * time.Second
 
-// claim judges what the store says about a claim. See JudgeVolumeUsage for how full it is.
-func (j *judge) claim(c *corev1.PersistentVolumeClaim) verdict {
-	volume := volumes.BoundVolume(j.view, c)
+// judgeClaim judges what the store says about a claim. See JudgeVolumeUsage for how full it is.
+func judgeClaim(in *inputs, c *corev1.PersistentVolumeClaim) verdict {
+	volume := volumes.BoundVolume(in.view, c)
 	switch {
 	case c.DeletionTimestamp != nil:
 		return verdict{Check: healthyClaim(c)}
 	case c.Status.Phase == corev1.ClaimLost, volume != nil && volumes.IsMissing(volume):
-		return verdict{Check: j.lostClaim(c, volume)}
+		return verdict{Check: lostClaim(in.view, c, volume)}
 	case volume == nil:
-		return verdict{Check: j.unboundClaim(c), recheckAt: j.now.Add(claimRecheck)}
+		return verdict{Check: unboundClaim(in, c), recheckAt: in.now.Add(claimRecheck)}
 	}
-	if v, ok := j.resizingClaim(c, volume); ok {
+	if v, ok := resizingClaim(in, c, volume); ok {
 		return v
 	}
-	return verdict{Check: j.oversizedClaim(c, volume)}
+	return verdict{Check: oversizedClaim(in, c, volume)}
 }
 
 func healthyClaim(c *corev1.PersistentVolumeClaim) Check {
@@ -54,8 +56,8 @@ func claimCheck(c *corev1.PersistentVolumeClaim, s State, reason, problem string
 }
 
 // lostClaim describes a claim whose data is gone. volume is nil if the PersistentVolume is gone, too.
-func (j *judge) lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
-	if task := tables.Transfer(j.view, state.KeyOf(c)); task != nil {
+func lostClaim(view state.Reader, c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
+	if task := tables.Transfer(view, state.KeyOf(c)); task != nil {
 		check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
 		check.DependsOn = []Ref{RefOf(task)}
 		return check
@@ -65,7 +67,7 @@ func (j *judge) lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.Persis
 	}
 	check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
 	remedy := fmt.Sprintf(`discard it with the line "Delete-Volume: %s"`, state.KeyOf(c))
-	if volumes.IsLocal(volume) && volumes.BackupSkipped(j.view, c) == "" {
+	if volumes.IsLocal(volume) && volumes.BackupSkipped(view, c) == "" {
 		remedy = fmt.Sprintf(`go back to the last backup with the line "Restore-Volume: %s@latest"`, state.KeyOf(c))
 	}
 	const format = "volume %s is gone from node %s: mount its disk, copy it back, or %s in a commit message"
@@ -75,36 +77,36 @@ func (j *judge) lostClaim(c *corev1.PersistentVolumeClaim, volume *corev1.Persis
 }
 
 // unboundClaim judges a claim without a volume. It is Down if a Pod needs it and nothing can bind it.
-func (j *judge) unboundClaim(c *corev1.PersistentVolumeClaim) Check {
-	if tables.Transfer(j.view, state.KeyOf(c)) != nil {
+func unboundClaim(in *inputs, c *corev1.PersistentVolumeClaim) Check {
+	if tables.Transfer(in.view, state.KeyOf(c)) != nil {
 		return healthyClaim(c) // the task is a subject itself
 	}
-	pods := livePodsOfClaim(j.view, c)
+	pods := livePodsOfClaim(in.view, c)
 	severity := Degraded
 	if len(pods) > 0 {
 		severity = Down
 	}
-	if why := volumes.AwaitedVolume(j.view, c); why != "" && !j.isRecovering() {
+	if why := volumes.AwaitedVolume(in.view, c); why != "" && !isRecovering(in.view) {
 		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
 	}
-	class, _, hasClass := volumes.ClassOf(j.view, c)
+	class, _, hasClass := volumes.ClassOf(in.view, c)
 	waitsForPod := len(pods) == 0 && hasClass && c.Spec.VolumeName == "" && !volumes.BindsImmediately(class)
-	if waitsForPod || volumes.ReservedVolume(j.view, c) != nil || volumes.BlockedVolume(j.view, c) != nil {
+	if waitsForPod || volumes.ReservedVolume(in.view, c) != nil || volumes.BlockedVolume(in.view, c) != nil {
 		return healthyClaim(c)
 	}
-	if j.isRecovering() {
+	if isRecovering(in.view) {
 		return healthyClaim(c) // its node may be about to report the volume
 	}
-	if awaited := volumes.AwaitedNodes(j.view); len(awaited) > 0 {
+	if awaited := volumes.AwaitedNodes(in.view); len(awaited) > 0 {
 		return claimAwaitingNodes(c, severity, awaited)
 	}
-	if obstacle := j.bindingObstacle(c); obstacle != "" {
+	if obstacle := bindingObstacle(in.view, c); obstacle != "" {
 		return claimCheck(c, severity, reasonVolumeUnbound, "cannot be bound: "+obstacle)
 	}
-	if j.now.Sub(c.CreationTimestamp.Time) < claimRecheck {
+	if in.now.Sub(c.CreationTimestamp.Time) < claimRecheck {
 		return healthyClaim(c)
 	}
-	if why := volumes.AwaitedData(j.view, c); why != "" {
+	if why := volumes.AwaitedData(in.view, c); why != "" {
 		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
 	}
 	// The scheduler binds a Pod and its claims together, so this Pod was adopted from a node that has lost the data.
@@ -115,8 +117,8 @@ func (j *judge) unboundClaim(c *corev1.PersistentVolumeClaim) Check {
 	return healthyClaim(c)
 }
 
-func (j *judge) isRecovering() bool {
-	cluster := tables.Cluster(j.view)
+func isRecovering(view state.Reader) bool {
+	cluster := tables.Cluster(view)
 	return cluster != nil && object.IsRecovering(cluster)
 }
 
@@ -139,22 +141,22 @@ func claimAwaitingNodes(c *corev1.PersistentVolumeClaim, severity State, nodes [
 }
 
 // bindingObstacle says why a claim cannot get any volume, or returns "".
-func (j *judge) bindingObstacle(c *corev1.PersistentVolumeClaim) string {
-	class, name, ok := volumes.ClassOf(j.view, c)
+func bindingObstacle(view state.Reader, c *corev1.PersistentVolumeClaim) string {
+	class, name, ok := volumes.ClassOf(view, c)
 	switch {
 	case c.Spec.VolumeName != "":
 		return "volume " + c.Spec.VolumeName + " is missing, taken or does not match"
 	case !ok:
 		return fmt.Sprintf("there is no StorageClass %q", name)
-	case volumes.CanProvision(class) && c.Spec.Selector == nil, len(volumes.AvailableVolumes(j.view, c)) > 0:
+	case volumes.CanProvision(class) && c.Spec.Selector == nil, len(volumes.AvailableVolumes(view, c)) > 0:
 		return ""
 	}
 	return "no free PersistentVolume matches it"
 }
 
 // oversizedClaim judges whether a volume can ever be filled.
-func (j *judge) oversizedClaim(c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
-	node := j.nodeNamed(object.VolumeNode(volume))
+func oversizedClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
+	node := in.nodeNamed(object.VolumeNode(volume))
 	if node == nil {
 		return healthyClaim(c)
 	}
@@ -168,4 +170,66 @@ func (j *judge) oversizedClaim(c *corev1.PersistentVolumeClaim, volume *corev1.P
 	text := fmt.Sprintf("node %s has %s for volumes", node.Name, &disk)
 	check.Steps = append(check.Steps, Step{Ref: RefOf(node), Text: text})
 	return check
+}
+
+// resizeTimeout is how long a node may take to enlarge a volume. Older agents do not report that they cannot.
+const resizeTimeout = 2 * time.Minute
+
+// resizingClaim judges a claim that is smaller than it requests. It returns false for any other claim.
+func resizingClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) (verdict, bool) {
+	requested, actual := c.Spec.Resources.Requests.Storage(), c.Status.Capacity.Storage()
+	if actual.IsZero() || requested.Cmp(*actual) <= 0 {
+		return verdict{}, false
+	}
+	stuck := func(reason, why string) verdict {
+		problem := fmt.Sprintf("has %s instead of %s: %s", actual, requested, why)
+		return verdict{Check: claimCheck(c, Degraded, reason, problem)}
+	}
+	if refused := volumes.Condition(c, corev1.PersistentVolumeClaimControllerResizeError); refused != nil {
+		return stuck(volumes.ReasonResizeFailed, refused.Message), true
+	}
+	deadline := in.now.Add(resizeTimeout) // if the controller has yet to set the condition
+	if pending := volumes.Condition(c, corev1.PersistentVolumeClaimFileSystemResizePending); pending != nil {
+		deadline = pending.LastTransitionTime.Add(resizeTimeout)
+	}
+	failure := volumes.Condition(c, corev1.PersistentVolumeClaimNodeResizeError)
+	node := in.nodeNamed(object.VolumeNode(volume))
+	var v verdict
+	switch {
+	case failure == nil && in.now.Before(deadline):
+		v.Check = claimCheck(c, Progressing, reasonVolumeResizing, "is growing to "+requested.String())
+		v.recheckAt = deadline
+	case failure == nil && (node == nil || !object.NodeReady(node)):
+		v = stuck(volumes.ReasonResizeFailed, "its node is not ready")
+		v.DependsOn = []Ref{{Kind: kindNode, Name: object.VolumeNode(volume)}}
+	case failure != nil && failure.Reason == volumes.ReasonResizeFailed:
+		v = stuck(volumes.ReasonResizeFailed, "its node has failed to resize it")
+	default:
+		v = stuck(volumes.ReasonRestartRequired, "its node cannot resize it while it is in use")
+		v.Steps = append(v.Steps, restartForResize(in.view, c)...)
+	}
+	return v, true
+}
+
+// restartForResize returns the step that says how to free a claim's volume for a moment. There is none if no Pod uses
+// the volume.
+func restartForResize(view state.Reader, c *corev1.PersistentVolumeClaim) []Step {
+	pods := livePodsOfClaim(view, c)
+	if len(pods) == 0 {
+		return nil
+	}
+	_, top := tables.Owners(view, pods[0])
+	if top == nil || !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, RefOf(top).Kind) {
+		return []Step{{Ref: RefOf(pods[0]), Text: "it grows once Pod " + pods[0].Name + " has stopped"}}
+	}
+	owner := RefOf(top)
+	// With a shared volume, a Deployment starts the new Pod before it stops the old one.
+	if len(pods) > 1 || owner.Kind == "Deployment" && object.IsSharedVolume(c.Spec.AccessModes) {
+		return []Step{{Ref: RefOf(pods[0]), Text: "it grows once no Pod uses it: scale its workloads to zero"}}
+	}
+	return []Step{{
+		Ref:     owner,
+		Text:    owner.String() + " needs a restart",
+		Command: "mainstay restart " + strings.ToLower(owner.Kind) + "/" + owner.Name + " -n " + owner.Namespace,
+	}}
 }

@@ -28,8 +28,8 @@ func TestResizeSuggestsRestartOnlyForWorkloadsThatRollOut(t *testing.T) {
 		f := newClaimFixture()
 		f.pod.OwnerReferences[0] = *metav1.NewControllerRef(owner, object.KindOf(owner).GroupVersionKind)
 		store := state.New(statetest.Schema(), time.Now)
-		j := &judge{view: statetest.Run(t, store, f.claim, f.pod, owner).View(), now: f.now}
-		if steps := j.restartForResize(f.claim); len(steps) != 1 || steps[0].Command != want {
+		view := statetest.Run(t, store, f.claim, f.pod, owner).View()
+		if steps := restartForResize(view, f.claim); len(steps) != 1 || steps[0].Command != want {
 			t.Errorf("%T: steps = %+v, want the command %q", owner, steps, want)
 		}
 	}

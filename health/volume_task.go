@@ -30,27 +30,27 @@ const (
 	reasonStoppedForTask = "StoppedForVolumeTask"
 )
 
-// volumeTask checks a transfer, or a backup that has stopped its Pods. The Backup has the results of other tasks.
-func (j *judge) volumeTask(task *object.VolumeTask) verdict {
-	if !task.Spec.Type.IsTransfer() && !task.HoldsClaim() || j.waitsForFirstPod(task) {
+// judgeVolumeTask checks a transfer, or a backup that has stopped its Pods. The Backup has the results of other tasks.
+func judgeVolumeTask(in *inputs, task *object.VolumeTask) verdict {
+	if !task.Spec.Type.IsTransfer() && !task.HoldsClaim() || waitsForFirstPod(in, task) {
 		return verdict{}
 	}
 	subject := RefOf(task)
 	v := newVerdict(subject, Progressing, reasonTaskRunning, DescribeTask(task), describeCommand(subject))
 	reason, deadline := taskDeadline(task)
 	for _, name := range []string{task.Spec.Node, task.Spec.SourceNode} {
-		if node := j.nodeNamed(name); node != nil && !object.NodeReady(node) {
-			reason, deadline = reasonTaskStuck, j.now
+		if node := in.nodeNamed(name); node != nil && !object.NodeReady(node) {
+			reason, deadline = reasonTaskStuck, in.now
 			v.DependsOn = append(v.DependsOn, RefOf(node))
 		}
 	}
-	if deadline.IsZero() || j.now.Before(deadline) {
+	if deadline.IsZero() || in.now.Before(deadline) {
 		v.recheckAt = deadline
 		return v
 	}
 	v.State, v.Reason, v.Since = Degraded, reason, deadline
-	v.Advisory = !task.HoldsClaim() && !j.hasUnscheduledPod(task)
-	if advice := volumes.RestoreAdvice(j.view, task); advice != "" {
+	v.Advisory = !task.HoldsClaim() && !hasUnscheduledPod(in, task)
+	if advice := volumes.RestoreAdvice(in.view, task); advice != "" {
 		v.Steps[0].Text = strings.TrimSuffix(v.Steps[0].Text, ".") + ". " + advice
 	} else if task.HoldsClaim() && volumes.TaskObstacle(task) == "" {
 		v.Steps[0].Text += ", and no Pod can start with it until then"
@@ -91,16 +91,16 @@ func DescribeTask(task *object.VolumeTask) string {
 }
 
 // waitsForFirstPod reports whether a transfer has not begun only because no Pod needs its unbound claim.
-func (j *judge) waitsForFirstPod(task *object.VolumeTask) bool {
-	claim, ok := state.Get[*corev1.PersistentVolumeClaim](j.view, volumes.ClaimOfTask(task))
+func waitsForFirstPod(in *inputs, task *object.VolumeTask) bool {
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](in.view, volumes.ClaimOfTask(task))
 	return ok && claim.Spec.VolumeName == "" && task.Spec.Step == object.StepPending && task.Spec.Commit == "" &&
-		!j.hasUnscheduledPod(task)
+		!hasUnscheduledPod(in, task)
 }
 
-func (j *judge) hasUnscheduledPod(task *object.VolumeTask) bool {
+func hasUnscheduledPod(in *inputs, task *object.VolumeTask) bool {
 	claim := volumes.ClaimOfTask(task)
-	j.watch(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name, Part: partPods})
-	for pod := range state.ListBy(j.view, tables.PodsByClaim, claim.String()) {
+	in.watch(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name, Part: partPods})
+	for pod := range state.ListBy(in.view, tables.PodsByClaim, claim.String()) {
 		if pod.Spec.NodeName == "" {
 			return true
 		}
@@ -123,16 +123,16 @@ func (a awaitedTask) worse(b awaitedTask) awaitedTask {
 }
 
 // taskAwaitedBy returns the task that holds a claim of a Pod or, if the Pod has no node, that transfers one.
-func (j *judge) taskAwaitedBy(pod *corev1.Pod) (awaited awaitedTask) {
+func taskAwaitedBy(in *inputs, pod *corev1.Pod) (awaited awaitedTask) {
 	for _, claim := range claimsOf(pod) {
-		j.watch(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name, Part: partTasks})
+		in.watch(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name, Part: partTasks})
 		key := state.Key{Namespace: claim.Namespace, Name: claim.Name}
-		task := tables.HoldingTask(j.view, key)
+		task := tables.HoldingTask(in.view, key)
 		if task == nil && pod.Spec.NodeName == "" {
-			task = tables.Transfer(j.view, key)
+			task = tables.Transfer(in.view, key)
 		}
 		if task != nil {
-			awaited = awaited.worse(awaitedTask{task, j.volumeTask(task)})
+			awaited = awaited.worse(awaitedTask{task, judgeVolumeTask(in, task)})
 		}
 	}
 	return awaited
@@ -148,25 +148,25 @@ func (a awaitedTask) podHealth(h podHealth) podHealth {
 
 // plannedStopEnd returns until when a workload may lack Pods because a task has stopped them, or the zero time. It is
 // remembered, because the Pods start only after the task is gone.
-func (j *judge) plannedStopEnd(task awaitedTask) time.Time {
+func plannedStopEnd(in *inputs, task awaitedTask) time.Time {
 	switch {
-	case j.past.state().IsFailing() || task.verdict.State.IsFailing():
+	case in.past.state().IsFailing() || task.verdict.State.IsFailing():
 		return time.Time{}
 	case task.VolumeTask != nil && task.HoldsClaim():
 		return task.Spec.StepSince.Add(stopGrace)
 	}
-	return j.past.plannedStopEnd
+	return in.past.plannedStopEnd
 }
 
 // backupStopEnd returns until when a Pod may be unready because its node stops it for a backup, or the zero time.
-func (j *judge) backupStopEnd(pod *corev1.Pod, h podHealth) time.Time {
+func backupStopEnd(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 	if h.reason != reasonNotReady {
 		return time.Time{}
 	}
 	isStopped := slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
 		return c.State.Waiting != nil && c.State.Waiting.Reason == object.StoppedForCopy
 	})
-	task := j.taskAwaitedBy(pod)
+	task := taskAwaitedBy(in, pod)
 	isHeld := task.VolumeTask != nil && task.Spec.StopPods
 	if task.verdict.State.IsFailing() || !isStopped && !isHeld {
 		return time.Time{}

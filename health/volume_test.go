@@ -168,7 +168,7 @@ func TestClaimHealth(t *testing.T) {
 			tc.change(f)
 			view := f.view(t)
 			claim, _ := state.Get[*corev1.PersistentVolumeClaim](view, state.KeyOf(f.claim))
-			v := (&judge{view: view, now: f.now}).claim(claim)
+			v := judgeClaim(&inputs{view: view, now: f.now}, claim)
 			if got := summarizeCheck(v.Check, nil); !strings.HasPrefix(got, tc.want) || !strings.Contains(got, tc.has) {
 				t.Errorf("got %s\nwant %s … %s", got, tc.want, tc.has)
 			}

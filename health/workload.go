@@ -24,20 +24,20 @@ const (
 	reasonRolloutStalled = "RolloutStalled"
 )
 
-// workload checks a Deployment, StatefulSet, DaemonSet, ReplicaSet or ReplicationController.
-func (j *judge) workload(obj object.Object) verdict {
-	kind := object.KindOf(obj)
-	if kind.Workload == nil || metav1.GetControllerOfNoCopy(obj) != nil {
+// judgeWorkload checks a Deployment, StatefulSet, DaemonSet, ReplicaSet or ReplicationController.
+func judgeWorkload(in *inputs, subject Ref) verdict {
+	obj := objectOf(in.view, subject)
+	if obj == nil || metav1.GetControllerOfNoCopy(obj) != nil {
 		return verdict{}
 	}
-	subject := RefOf(obj)
+	kind := object.KindOf(obj)
 	r := kind.Workload.Rollout(obj)
 	switch {
 	case !r.Done || r.Ready < r.Desired:
-		return j.unavailableWorkload(obj, &r)
+		return unavailableWorkload(in, obj, &r)
 	case r.Desired == 0 && kind.Kind != kindDaemonSet:
 		v := newVerdict(subject, Suspended, reasonScaledToZero, subject.String()+" is scaled to zero", "")
-		v.Steps[0].Commit = j.commitOf(obj)
+		v.Steps[0].Commit = commitOf(in.view, obj)
 		return v
 	case r.Paused:
 		return newVerdict(subject, Suspended, reasonPaused, subject.String()+": its rollout is paused", "")
@@ -46,40 +46,40 @@ func (j *judge) workload(obj object.Object) verdict {
 }
 
 // unavailableWorkload checks a workload that lacks Pods, or that is rolling out.
-func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdict {
+func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdict {
 	subject := RefOf(obj)
-	isRollout := !j.past.complete
-	pods := j.surveyPods(obj)
+	isRollout := !in.past.complete
+	pods := surveyPods(in, obj)
 	v := newVerdict(subject, Progressing, reasonRollingOut, readyText(subject, r), describeCommand(subject))
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
 	if !isRollout {
 		v.Reason = reasonStarting
-	} else if j.past.everComplete { // it worked before the commit
-		v.Steps[0].Commit = j.commitOf(obj)
+	} else if in.past.everComplete { // it worked before the commit
+		v.Steps[0].Commit = commitOf(in.view, obj)
 	}
-	v.plannedStopEnd = j.plannedStopEnd(pods.task)
+	v.plannedStopEnd = plannedStopEnd(in, pods.task)
 	switch {
 	case pods.health.state == Down:
 		v.Reason, v.Since = pods.health.reason, pods.health.since
-	case !isRollout && j.now.Before(v.plannedStopEnd):
+	case !isRollout && in.now.Before(v.plannedStopEnd):
 		v.Reason, v.recheckAt = reasonStoppedForTask, earliest(v.recheckAt, v.plannedStopEnd)
 		return pods.task.explain(v)
-	case r.WaitingFor != "" && j.cannotPrePull(obj):
+	case r.WaitingFor != "" && cannotPrePull(in, obj):
 		v.Reason = reasonCannotPull
 		v.Steps[0].Text = withDetail(v.Steps[0].Text, r.WaitingFor)
 	case r.Failed != "":
 		v.Reason = reasonRolloutStalled
 		v.Steps[0].Text = withDetail(v.Steps[0].Text, cmp.Or(r.WaitingFor, r.Failed))
-	case r.Ready == 0 && r.Desired > 0 && (!isRollout || j.past.state() == Down):
+	case r.Ready == 0 && r.Desired > 0 && (!isRollout || in.past.state() == Down):
 		v.Reason = reasonStarting // until a Pod is ready, the outage goes on
-	case isRollout && !j.past.specChanged && j.past.state().IsFailing() && j.past.reason() == reasonCrashing:
+	case isRollout && !in.past.specChanged && in.past.state().IsFailing() && in.past.reason() == reasonCrashing:
 		// A crashing Pod can be Ready for a moment. Only a completed rollout proves that the problem is gone.
 		v.State, v.Reason = Degraded, reasonCrashing
-		v.Steps, v.DependsOn = append(v.Steps, j.past.check.Steps[1:]...), j.past.check.DependsOn
+		v.Steps, v.DependsOn = append(v.Steps, in.past.check.Steps[1:]...), in.past.check.DependsOn
 		return v
 	case !isRollout && r.Ready < r.Desired && pods.worst == nil && !pods.freesRoom && !r.Held && r.Observed:
 		v.Reason = reasonMissingPods
-		return j.failAfter(readinessGrace, v, withDetail(v.Steps[0].Text, r.Message))
+		return failAfter(in, readinessGrace, v, withDetail(v.Steps[0].Text, r.Message))
 	default:
 		v.Steps[0].Text = progressText(subject, r)
 		return pods.task.explain(v)
@@ -89,7 +89,7 @@ func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdic
 		v.State = Down
 	}
 	if pods.worst != nil {
-		steps, dependsOn := j.explainPod(pods.worst)
+		steps, dependsOn := explainPod(in, pods.worst)
 		v.Steps, v.DependsOn = append(v.Steps, steps...), dependsOn
 		return v
 	}
@@ -97,11 +97,11 @@ func (j *judge) unavailableWorkload(obj object.Object, r *object.Rollout) verdic
 }
 
 // cannotPrePull reports whether the node of an old Pod fails to pull an image of the workload's new template.
-func (j *judge) cannotPrePull(workload object.Object) bool {
+func cannotPrePull(in *inputs, workload object.Object) bool {
 	images := object.PodImages(&object.KindOf(workload).Workload.Template(workload).Spec)
-	j.watch(Ref{Kind: kindNode})
-	for pod := range tables.PodsOf(j.view, workload) {
-		node, ok := state.Get[*corev1.Node](j.view, state.Key{Name: pod.Spec.NodeName})
+	in.watch(Ref{Kind: kindNode})
+	for pod := range tables.PodsOf(in.view, workload) {
+		node, ok := state.Get[*corev1.Node](in.view, state.Key{Name: pod.Spec.NodeName})
 		if !ok {
 			continue
 		}
@@ -146,18 +146,18 @@ type podSurvey struct {
 }
 
 // surveyPods finds the Pod that explains best why a workload is not available.
-func (j *judge) surveyPods(workload object.Object) (s podSurvey) {
+func surveyPods(in *inputs, workload object.Object) (s podSurvey) {
 	var unscheduled podSurvey
-	for pod := range tables.PodsOf(j.view, workload) {
-		if !j.countsForWorkload(pod) {
+	for pod := range tables.PodsOf(in.view, workload) {
+		if !countsForWorkload(in, pod) {
 			continue
 		}
 		if pod.Status.Phase == corev1.PodRunning {
 			s.running++
 		}
-		task := j.taskAwaitedBy(pod)
+		task := taskAwaitedBy(in, pod)
 		s.task = s.task.worse(task)
-		switch h := j.classify(pod); {
+		switch h := classify(in, pod); {
 		case h.reason == "":
 		case h.reason == reasonTerminating:
 			s.freesRoom = s.freesRoom || pod.Spec.NodeName != ""
@@ -175,7 +175,7 @@ func (j *judge) surveyPods(workload object.Object) (s podSurvey) {
 		return s
 	}
 	h := unscheduled.health
-	if deadline := j.past.schedulingDeadline(j.now); j.now.Before(deadline) {
+	if deadline := in.past.schedulingDeadline(in.now); in.now.Before(deadline) {
 		h = podHealth{state: Progressing, reason: reasonStarting, deadline: deadline}
 	} else if pod.Status.NominatedNodeName != "" {
 		h = podHealth{state: Progressing, reason: reasonStarting} // other Pods are being preempted for it
@@ -186,14 +186,14 @@ func (j *judge) surveyPods(workload object.Object) (s podSurvey) {
 
 // countsForWorkload reports whether a Pod says something about its workload. Most controllers keep finished Pods beside
 // their replacements. A DaemonSet does not, but it keeps its Pods on nodes that are down.
-func (j *judge) countsForWorkload(pod *corev1.Pod) bool {
+func countsForWorkload(in *inputs, pod *corev1.Pod) bool {
 	if !object.IsDaemonPod(pod) {
 		return !object.PodFinished(pod)
 	}
 	if object.PodReady(pod) {
 		return true
 	}
-	node := j.nodeNamed(pod.Spec.NodeName)
+	node := in.nodeNamed(pod.Spec.NodeName)
 	return node == nil || object.NodeReady(node)
 }
 
