@@ -2,6 +2,7 @@ package openapi
 
 import (
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -104,12 +105,16 @@ func (s schemaSet) schemaFor(t reflect.Type) jsonMap {
 	return jsonMap{"type": "string"}
 }
 
+// objectPackage matches the paths of the packages that define Mainstay's stored types.
+var objectPackage = regexp.MustCompile(`/(internal/object|addon)(/.*)?$`)
+
 // schemaName returns Kubernetes' name for a type, such as io.k8s.api.core.v1.Pod.
 func schemaName(t reflect.Type) string {
 	host, path, _ := strings.Cut(t.PkgPath(), "/")
 	labels := strings.Split(host, ".")
 	slices.Reverse(labels)
-	path = strings.Replace(path, "/internal/", "/", 1) // clients rely on these names, whatever our layout
+	// Clients rely on these names, whatever our layout.
+	path = strings.Replace(objectPackage.ReplaceAllString(path, "/object"), "/internal/", "/", 1)
 	return strings.Join(labels, ".") + "." + strings.ReplaceAll(path, "/", ".") + "." + t.Name()
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -155,7 +156,7 @@ func (v *Viewer) hostsOfIngressRoute(route *object.IngressRoute) (all []Host) {
 	if rules.RouteUsesTLS(route) {
 		at = endpoint{tls: true, port: rules.HTTPSPort}
 	}
-	for _, name := range rules.RouteHosts(route) {
+	for _, name := range traefikapi.RouteHosts(route) {
 		all = append(all, v.hostOf(route, name, at, rules.RouteRules(route, name)))
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
@@ -64,7 +65,7 @@ func DNSNames(r state.Reader, now time.Time) []ingress.Name {
 		}
 	}
 	for route := range IngressRoutes(r) {
-		for _, host := range rules.RouteHosts(route) {
+		for _, host := range traefikapi.RouteHosts(route) {
 			applyDNSAnnotations(all[host], route.Annotations)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
@@ -29,7 +30,7 @@ func IngressRoutes(r state.Reader) iter.Seq[*object.IngressRoute] {
 // ServesIngressRoute reports whether routers serve an IngressRoute. They do unless its class belongs to another
 // controller.
 func ServesIngressRoute(r state.Reader, route *object.IngressRoute) bool {
-	class, _ := route.Class()
+	class, _ := object.IngressRouteClass(route)
 	classes := slices.Collect(state.List[*networkingv1.IngressClass](r, ""))
 	return object.IngressController(class, classes) == object.IngressRouter
 }
@@ -70,7 +71,7 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 
 // hasTLSOptions reports whether the TLS options that an IngressRoute names exist.
 func hasTLSOptions(r state.Reader, route *object.IngressRoute) bool {
-	options := rules.RouteOptions(route)
+	options := traefikapi.RouteOptions(route)
 	return options == "" || slices.ContainsFunc(traefik.Candidates(options), func(ref config.Ref) bool {
 		return get[*object.TLSOption](r, ref.Namespace, ref.Name) != nil
 	})

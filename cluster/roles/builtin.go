@@ -60,20 +60,16 @@ func BuiltIn() []*rbacv1.ClusterRole {
 
 // viewRules cover what runs in a namespace, but neither Secrets nor roles.
 func viewRules() []rbacv1.PolicyRule {
-	return []rbacv1.PolicyRule{
+	rules := []rbacv1.PolicyRule{
 		readRule("", "configmaps endpoints events limitranges pods/log serviceaccounts"),
 		readRule("", withSubresources("status", "namespaces persistentvolumeclaims pods resourcequotas services")),
 		readRule("", withSubresources("scale status", "replicationcontrollers")),
 		readRule("apps", "controllerrevisions daemonsets daemonsets/status"),
 		readRule("apps", withSubresources("scale status", "deployments replicasets statefulsets")),
 		readRule("autoscaling", withSubresources("status", "horizontalpodautoscalers")),
-		readRule(object.VerticalAutoscalingVersion.Group, "verticalpodautoscalers"),
 		readRule("batch", withSubresources("status", "cronjobs jobs")),
-		readRule(object.CertManagerVersion.Group, "certificates issuers"),
 		readRule("discovery.k8s.io", "endpointslices"),
 		readRule("events.k8s.io", "events"),
-		readRule(object.TraefikVersion.Group, "ingressroutes middlewares tlsoptions tlsstores"),
-		readRule(object.ExternalSecretsVersion.Group, "externalsecrets secretstores"),
 		readRule("gateway.networking.k8s.io",
 			withSubresources("status", "gateways grpcroutes httproutes")+" referencegrants"),
 		readRule(object.GroupVersion.Group,
@@ -82,6 +78,12 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule("networking.k8s.io", "ingresses ingresses/status networkpolicies"),
 		readRule("policy", withSubresources("status", "poddisruptionbudgets")),
 	}
+	for _, k := range object.Kinds() {
+		if k.Addon != nil && k.Namespaced {
+			rules = append(rules, readRule(k.Group, k.Resource))
+		}
+	}
+	return rules
 }
 
 // BuiltInBindings returns the ClusterRoleBindings that every cluster has. Each is named after its role.

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 )
 
 // AlertsSpec says who is told when something fails.
@@ -139,3 +141,6 @@ type Alert struct {
 	StartsAt  metav1.Time  `json:"startsAt"`
 	EndsAt    *metav1.Time `json:"endsAt,omitempty"` // nil while it fires
 }
+
+// SecretKeyRef names a key of a Secret.
+type SecretKeyRef = esapi.SecretKeyRef

@@ -15,12 +15,8 @@ type Definition = apiextensionsv1.CustomResourceDefinition
 // IsBuiltInGroup reports whether Mainstay serves an API group itself. Definitions cannot add kinds to such a group.
 // The groups of other tools do not count, because only some of their kinds are built in.
 func IsBuiltInGroup(group string) bool {
-	switch group {
-	case ExternalSecretsVersion.Group, CertManagerVersion.Group, TraefikVersion.Group, VerticalAutoscalingVersion.Group:
-		return false
-	}
 	return slices.Contains(unstoredGroups, group) ||
-		slices.ContainsFunc(kinds, func(k Kind) bool { return k.Group == group })
+		slices.ContainsFunc(kinds, func(k Kind) bool { return k.Group == group && k.Addon == nil })
 }
 
 // unstoredGroups are the built-in groups that have no stored kinds.

@@ -7,6 +7,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 )
 
 // IngressRouter is the controller of the IngressClasses that Mainstay's own routers serve.
@@ -63,4 +65,12 @@ func IngressController(name string, declared []*networkingv1.IngressClass) strin
 		return ""
 	}
 	return IngressRouter
+}
+
+// IngressRouteClass returns the class that an IngressRoute names.
+func IngressRouteClass(r *traefikapi.IngressRoute) (class, field string) {
+	if class := r.Annotations[IngressClassAnnotation]; class != "" && r.Spec.IngressClassName == "" {
+		return class, "metadata.annotations[" + IngressClassAnnotation + "]"
+	}
+	return r.Spec.IngressClassName, "spec.ingressClassName"
 }

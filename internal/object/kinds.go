@@ -16,6 +16,12 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 )
 
 // Level is the newest storage format level that this binary reads. A release raises the level by one if it stores
@@ -218,10 +224,10 @@ var kinds = []Kind{
 		New:              newObject[gatewayv1.ReferenceGrant],
 		Since:            ingressLevel,
 	},
-	ingressRouteKind,
-	middlewareKind,
-	tlsOptionKind,
-	tlsStoreKind,
+	addonKind(&traefikapi.IngressRoutes),
+	addonKind(&traefikapi.Middlewares),
+	addonKind(&traefikapi.TLSOptions),
+	addonKind(&traefikapi.TLSStores),
 	{
 		GroupVersionKind: policyv1.SchemeGroupVersion.WithKind("PodDisruptionBudget"),
 		Resource:         "poddisruptionbudgets",
@@ -327,7 +333,7 @@ var kinds = []Kind{
 		New:              newObject[autoscalingv2.HorizontalPodAutoscaler],
 		Since:            workloadsLevel,
 	},
-	verticalAutoscalerKind,
+	addonKind(&vpaapi.Autoscalers),
 	{
 		GroupVersionKind: schedulingv1.SchemeGroupVersion.WithKind("PriorityClass"),
 		Resource:         "priorityclasses",
@@ -407,12 +413,12 @@ var kinds = []Kind{
 	},
 	admissionPolicyKind,
 	admissionPolicyBindingKind,
-	secretStoreKind,
-	clusterSecretStoreKind,
-	externalSecretKind,
-	issuerKind,
-	clusterIssuerKind,
-	managedCertificateKind,
+	addonKind(&esapi.Stores),
+	addonKind(&esapi.ClusterStores),
+	addonKind(&esapi.ExternalSecrets),
+	addonKind(&certapi.Issuers),
+	addonKind(&certapi.ClusterIssuers),
+	addonKind(&certapi.Certificates),
 	{
 		GroupVersionKind: apiextensionsv1.SchemeGroupVersion.WithKind("CustomResourceDefinition"),
 		Resource:         "customresourcedefinitions",
@@ -550,4 +556,18 @@ func newObject[T any, P interface {
 	Object
 }]() Object {
 	return P(new(T))
+}
+
+func addonKind(k *addon.Kind) Kind {
+	return Kind{
+		GroupVersionKind: k.Version.WithKind(k.Name),
+		Resource:         k.Resource,
+		ShortNames:       k.ShortNames,
+		Categories:       k.Categories,
+		Namespaced:       !k.ClusterScoped,
+		Declarable:       true,
+		New:              func() Object { return k.New() },
+		Since:            k.Since,
+		Addon:            k,
+	}
 }

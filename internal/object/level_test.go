@@ -38,7 +38,8 @@ func fields(b *strings.Builder, path string, t reflect.Type) {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
 		t = t.Elem()
 	}
-	if t.Kind() != reflect.Struct || t.PkgPath() != reflect.TypeFor[object.Cluster]().PkgPath() {
+	isOurs := strings.Contains(t.PkgPath(), "/internal/object") || strings.Contains(t.PkgPath(), "/addon")
+	if t.Kind() != reflect.Struct || !isOurs {
 		fmt.Fprintf(b, "  %s %s\n", path, t)
 		return
 	}

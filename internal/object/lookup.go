@@ -34,14 +34,23 @@ func ByGVK(gvk schema.GroupVersionKind) (Kind, bool) {
 
 // ByName finds a kind by any name that kubectl accepts: plural, singular, short name or Kind, in any letter case, with
 // or without ".group".
-func ByName(name string) (Kind, bool) {
-	name, group, qualified := strings.Cut(lower(name), ".")
-	return findKind(func(k Kind) bool {
-		if qualified && k.Group != group {
-			return false
+func ByName(name string) (Kind, bool) { return FindKind(kinds, name) }
+
+// WorkloadKind returns a kind if it runs Pods from a template.
+func WorkloadKind(wanted schema.GroupKind) (Kind, bool) {
+	return findKind(func(k Kind) bool { return k.GroupKind() == wanted && k.Workload != nil })
+}
+
+// AddonKind returns the kind of a foreign tool, given any of its versions.
+func AddonKind(gvk schema.GroupVersionKind) (Kind, bool) {
+	version := gvk.GroupVersion()
+	for i := range kinds {
+		a := kinds[i].Addon
+		if a != nil && a.Name == gvk.Kind && (a.Version == version || slices.Contains(a.OtherVersions, version)) {
+			return kinds[i], true
 		}
-		return name == k.Resource || name == k.Singular() || slices.Contains(k.ShortNames, name)
-	})
+	}
+	return Kind{}, false
 }
 
 // KindOf returns the kind of an object by its Go type; TypeMeta does not matter. It panics if the type is unknown.

@@ -9,6 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/mainstay-cluster/mainstay/addon"
 )
 
 // GroupVersion is the API group and version of Mainstay's own kinds.
@@ -48,6 +50,8 @@ type Kind struct {
 	Keep func(obj Object) bool
 	// Workload says how the kind runs Pods from a template. It is nil for kinds that are not workloads.
 	Workload *Workload
+	// Addon is nil unless the kind belongs to a foreign tool.
+	Addon *addon.Kind
 	// Custom kinds are defined by a CustomResourceDefinition, and their objects have the type Custom. Definition is nil
 	// if the kind is only known from an object or from discovery.
 	Custom     bool

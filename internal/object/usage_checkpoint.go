@@ -1,13 +1,17 @@
 package object
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+)
 
 var usageCheckpointKind = Kind{
 	GroupVersionKind: GroupVersion.WithKind("UsageCheckpoint"),
 	Resource:         "usagecheckpoints",
 	Namespaced:       true,
 	New:              newObject[UsageCheckpoint],
-	Since:            verticalAutoscalingLevel,
+	Since:            vpaapi.Tool.Since,
 	NoFeed:           true,
 }
 

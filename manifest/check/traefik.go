@@ -10,6 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
@@ -110,7 +111,7 @@ func (m middlewareChecker) checkExtensions(d decode.Located, route *gatewayv1.HT
 func (m middlewareChecker) checkIngressRoute(
 	d decode.Located, r *object.IngressRoute, all []decode.Located,
 ) (notes []object.Problem) {
-	if class, field := r.Class(); object.IngressController(class, m.classes) != object.IngressRouter {
+	if class, field := object.IngressRouteClass(r); object.IngressController(class, m.classes) != object.IngressRouter {
 		text := strings.Replace(classNote(class, m.classes), "this Ingress", "this IngressRoute", 1)
 		return []object.Problem{d.FieldProblem(object.CodeSubstituted, field, "%s", text)}
 	}
@@ -120,13 +121,13 @@ func (m middlewareChecker) checkIngressRoute(
 			m.checkReference(d, field, traefik.Reference(ref, r.Namespace))
 		}
 		for j, s := range route.Services {
-			if s.Name != rules.NoopService {
+			if s.Name != traefikapi.NoopService {
 				field := fmt.Sprintf("spec.routes[%d].services[%d]", i, j)
 				m.checkBackend(d, field, new(rules.RouteBackend(r, &s)), m.unparsed)
 			}
 		}
 	}
-	if options := rules.RouteOptions(r); options != "" && !m.mayExist("TLSOption", options) {
+	if options := traefikapi.RouteOptions(r); options != "" && !m.mayExist("TLSOption", options) {
 		m.add(d.FieldProblem(object.CodeUndeclaredReference, "spec.tls.options.name",
 			"TLSOption %s is not declared in the repository: add it", object.Shorten(options)))
 	}
@@ -135,7 +136,7 @@ func (m middlewareChecker) checkIngressRoute(
 	if _, declared := m.byIdentity[id]; !ok || declared || m.isFetched(id) || m.isIssued(id) {
 		return nil
 	}
-	switch text := whyNotIssued(id, rules.RouteHosts(r), hasIssuer(all)); {
+	switch text := whyNotIssued(id, traefikapi.RouteHosts(r), hasIssuer(all)); {
 	case text == "":
 	case r.Spec.TLS.SecretName == "":
 		notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, "spec.tls.certResolver",
@@ -277,7 +278,7 @@ func routerPorts(obj object.Object, classes []*networkingv1.IngressClass) []int3
 		class, _ = object.IngressClass(o)
 		usesTLS = len(rules.TLS(o)) > 0
 	case *object.IngressRoute:
-		class, _ = o.Class()
+		class, _ = object.IngressRouteClass(o)
 		usesTLS = rules.RouteUsesTLS(o)
 	default:
 		return nil

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
@@ -154,7 +155,7 @@ func (b routeBlocker) isGuarded(route *storedRoute, namespace string) bool {
 func (b routeBlocker) lacksTLSOptions(tls *object.TraefikTLS, namespace string) bool {
 	route := &object.IngressRoute{Spec: object.IngressRouteSpec{TLS: tls}}
 	route.Namespace = namespace
-	options := rules.RouteOptions(route)
+	options := traefikapi.RouteOptions(route)
 	return options != "" && !slices.ContainsFunc(traefik.Candidates(options), func(ref config.Ref) bool {
 		_, declared := b.byIdentity[decode.Identity{Kind: "TLSOption", Namespace: ref.Namespace, Name: ref.Name}]
 		return declared
@@ -234,8 +235,8 @@ func (b routeBlocker) servedRouteOf(d decode.Located) servedRoute {
 			}
 		}
 	case *object.IngressRoute:
-		if class, _ := o.Class(); b.servesClass(class) {
-			served.hosts = rules.RouteHosts(o)
+		if class, _ := object.IngressRouteClass(o); b.servesClass(class) {
+			served.hosts = traefikapi.RouteHosts(o)
 		}
 		for _, host := range served.hosts {
 			for _, rule := range rules.RouteRules(o, host) {

@@ -7,7 +7,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -39,7 +39,7 @@ func fieldsNamingHost(obj object.Object, host string) (fields []string) {
 			add(rule.Host, "spec.rules[%d].host", i)
 		}
 	case *object.IngressRoute:
-		if slices.Contains(rules.RouteHosts(o), host) {
+		if slices.Contains(traefikapi.RouteHosts(o), host) {
 			fields = append(fields, "spec.routes")
 		}
 	case *gatewayv1.Gateway:

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -97,8 +98,8 @@ var (
 		}
 		return secrets
 	})
-	// IngressRoutesByHost finds IngressRoutes by rules.RouteHosts.
-	IngressRoutesByHost = state.NewIndex("host", rules.RouteHosts)
+	// IngressRoutesByHost finds IngressRoutes by traefikapi.RouteHosts.
+	IngressRoutesByHost = state.NewIndex("host", traefikapi.RouteHosts)
 	// GatewaysBySecret finds Gateways by the namespace/name of each Secret that they name.
 	GatewaysBySecret = state.NewIndex("secret", gateway.Secrets)
 	// HTTPRoutesByHost and GRPCRoutesByHost find routes by the names of the Hosts that they would contribute to if

@@ -172,7 +172,7 @@ func (s *autoscalerState) record(u *updater) {
 
 // targetOf returns an autoscaler's workload, or nil.
 func targetOf(r state.Reader, a *vpa) object.Object {
-	kind, ok := a.TargetKind()
+	kind, ok := object.WorkloadKind(a.TargetKind())
 	if !ok {
 		return nil
 	}

@@ -7,29 +7,17 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// entryPoints maps the usual names of Traefik's entry points to ports.
-var entryPoints = map[string]int32{"web": HTTPPort, "http": HTTPPort, "websecure": HTTPSPort, "https": HTTPSPort}
-
-// UnknownEntryPoint is the message for an entry point for which IsEntryPoint is false.
-const UnknownEntryPoint = "routers have only the entry points web (port 80) and websecure (port 443), " +
-	"which are open on all addresses of the nodes: use one of them, with an ipAllowList for a private site"
-
-// IsEntryPoint reports whether routers know an entry point.
-func IsEntryPoint(name string) bool { return entryPoints[name] != 0 }
-
-// NoopService is Traefik's backend for routes that only redirect.
-const NoopService = "noop@internal"
-
 // portsOf returns whether rules for these entry points are served with and without TLS. As in Traefik's chart and in
 // k3s, websecure always has TLS. As in Traefik, a rule with TLS settings is not served without TLS.
 func portsOf(names []string, hasTLS bool) (plain, secure bool) {
 	has := func(port int32) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return entryPoints[name] == port })
+		return slices.ContainsFunc(names, func(name string) bool { return traefikapi.EntryPointPort(name) == port })
 	}
 	return !hasTLS && (len(names) == 0 || has(HTTPPort)), hasTLS || has(HTTPSPort)
 }
@@ -40,21 +28,9 @@ func RouteUsesTLS(r *object.IngressRoute) bool {
 	return secure
 }
 
-// RouteHosts returns the names of the Hosts of an IngressRoute, sorted. If they include ingress.AnyHost, its rules may
-// also apply to every other Host.
-func RouteHosts(r *object.IngressRoute) (names []string) {
-	for i := range r.Spec.Routes {
-		if c, err := traefik.ParseRule(r.Spec.Routes[i].Match, r.Spec.Routes[i].Syntax); err == nil {
-			names = append(names, traefik.Hosts(c)...)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 // RouteKeys is like Keys, for an IngressRoute.
 func RouteKeys(r *object.IngressRoute) (keys []string) {
-	for _, host := range RouteHosts(r) {
+	for _, host := range traefikapi.RouteHosts(r) {
 		keys = append(keys, ingress.Key(host, HTTPPort), ingress.Key(host, HTTPSPort))
 	}
 	return keys
@@ -81,7 +57,7 @@ func resolverSecret(name string) string {
 func RoutePart(r *object.IngressRoute, name string, port int32) (part ingress.Host, needed bool) {
 	part = ingress.Host{Name: name, Port: port}
 	plain, secure := portsOf(r.Spec.EntryPoints, r.Spec.TLS != nil)
-	isNamed := slices.Contains(RouteHosts(r), name)
+	isNamed := slices.Contains(traefikapi.RouteHosts(r), name)
 	switch {
 	case port == HTTPPort && plain:
 		part.Rules = RouteRules(r, name)
@@ -121,7 +97,7 @@ func RouteRules(r *object.IngressRoute, host string) (all []ingress.Rule) {
 			rule.Middlewares = append(rule.Middlewares, traefik.Reference(ref, r.Namespace))
 		}
 		for j := range route.Services {
-			if route.Services[j].Name != NoopService {
+			if route.Services[j].Name != traefikapi.NoopService {
 				rule.Backends = append(rule.Backends, RouteBackend(r, &route.Services[j]))
 			}
 		}
@@ -148,14 +124,3 @@ func RouteBackend(r *object.IngressRoute, s *object.TraefikService) ingress.Back
 	}
 	return b
 }
-
-// RouteOptions returns the reference to the TLS options of an IngressRoute, in the form that traefik.Candidates takes.
-// It is "" for the default options, which need not be declared.
-func RouteOptions(r *object.IngressRoute) string {
-	if r.Spec.TLS == nil || r.Spec.TLS.Options == nil || isDefaultOptions(r.Spec.TLS.Options.Name) {
-		return ""
-	}
-	return traefik.Reference(*r.Spec.TLS.Options, r.Namespace).Name
-}
-
-func isDefaultOptions(name string) bool { return name == "" || name == object.TraefikDefault }

@@ -6,6 +6,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 )
@@ -33,7 +34,7 @@ var traefikReaders = map[string]annotationReader{
 		return ""
 	},
 	"router.tls.options": func(_ *settings, value string) string {
-		if isDefaultOptions(value) {
+		if traefikapi.IsDefaultOptions(value) {
 			return ""
 		}
 		return "routers have one set of TLS options, and do not check client certificates: remove it"
@@ -55,8 +56,8 @@ func readMiddlewares(s *settings, value string) (problem string) {
 func readEntryPoints(s *settings, value string) string {
 	s.traefik.entryPoints = commaList(value)
 	for _, name := range s.traefik.entryPoints {
-		if !IsEntryPoint(name) {
-			return UnknownEntryPoint
+		if !traefikapi.IsEntryPoint(name) {
+			return traefikapi.UnknownEntryPoint
 		}
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -47,7 +48,7 @@ func backupCells(b *object.Backup) []any {
 		orNone(consistency),
 		orNone(size),
 		ageOrNone(verified.Time),
-		object.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)),
+		display.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)),
 		int64(len(b.Status.Snapshots)),
 		orNone(b.Status.Repository),
 	}
@@ -76,7 +77,7 @@ func volumeTaskCells(t *object.VolumeTask) []any {
 		orNone(t.Spec.Node),
 		orNone(progress),
 		age(t.CreationTimestamp),
-		object.OneLine(cmp.Or(t.Status.Error, t.Spec.Waiting)),
+		display.OneLine(cmp.Or(t.Status.Error, t.Spec.Waiting)),
 		orNone(t.Spec.SourceNode),
 		orNone(t.Spec.Reason),
 	}

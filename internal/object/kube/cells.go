@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -233,7 +234,7 @@ func revisionCells(r *object.Revision) []any {
 		r.Name,
 		s.Phase,
 		authorName(r.Spec.Author),
-		object.Shorten(r.Spec.Subject),
+		display.Shorten(r.Spec.Subject),
 		int64(s.Created),
 		int64(s.Changed),
 		int64(s.Deleted),
@@ -241,7 +242,7 @@ func revisionCells(r *object.Revision) []any {
 		problems,
 		took,
 		r.Spec.Branch,
-		orNone(object.Printable(message)),
+		orNone(display.Printable(message)),
 	}
 }
 
@@ -254,12 +255,12 @@ func sourceCells(s *object.Source) []any {
 	currentLocation := fmt.Sprintf("%s:%d", s.Spec.Path, s.Spec.Line)
 	return []any{
 		s.Name,
-		object.Printable(path),
+		display.Printable(path),
 		int64(line),
 		commit,
 		authorName(s.Spec.Author),
 		age(s.CreationTimestamp),
-		object.Printable(currentLocation),
+		display.Printable(currentLocation),
 	}
 }
 

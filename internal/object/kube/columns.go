@@ -45,13 +45,6 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Data", "The number of keys."),
 		ageColumn),
 
-	groupKind[*object.ExternalSecret]():     externalSecretPrinter,
-	groupKind[*object.SecretStore]():        secretStorePrinter,
-	groupKind[*object.ClusterSecretStore](): secretStorePrinter,
-	groupKind[*object.ManagedCertificate](): managedCertificatePrinter,
-	groupKind[*object.Issuer]():             issuerPrinter,
-	groupKind[*object.ClusterIssuer]():      issuerPrinter,
-
 	groupKind[*corev1.ServiceAccount](): accountPrinter,
 	groupKind[*corev1.PodTemplate]():    podTemplatePrinter,
 	groupKind[*endpoints]():             endpointsPrinter,
@@ -81,11 +74,6 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Controller", "The controller that serves its Ingresses."),
 		stringColumn("Parameters", "The object that configures the controller."),
 		ageColumn),
-
-	groupKind[*object.IngressRoute](): ingressRoutePrinter,
-	groupKind[*object.Middleware]():   middlewarePrinter,
-	groupKind[*object.TLSOption]():    newPrinter(nameAndAgeCells[*object.TLSOption], nameColumn, ageColumn),
-	groupKind[*object.TLSStore]():     newPrinter(nameAndAgeCells[*object.TLSStore], nameColumn, ageColumn),
 
 	groupKind[*networkingv1.Ingress](): newPrinter(ingressCells,
 		nameColumn,
@@ -193,7 +181,6 @@ var printers = map[schema.GroupKind]printer{
 	groupKind[*batchv1.Job]():                           jobPrinter,
 	groupKind[*batchv1.CronJob]():                       cronJobPrinter,
 	groupKind[*autoscalingv2.HorizontalPodAutoscaler](): autoscalerPrinter,
-	groupKind[*object.VerticalPodAutoscaler]():          verticalAutoscalerPrinter,
 	groupKind[*schedulingv1.PriorityClass]():            priorityClassPrinter,
 	groupKind[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
 	groupKind[*corev1.ResourceQuota]():                  quotaPrinter,

@@ -10,6 +10,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -205,8 +206,8 @@ func (c *schemaChecker) unknownField(at *field.Path, s *schemaProps, name string
 		return
 	}
 	detail := "unknown field: remove it, or add it to the schema"
-	if best := object.Closest(name, slices.Sorted(maps.Keys(s.Properties))); best != "" {
-		detail = "unknown field (did you mean " + object.Shorten(best) + "?)"
+	if best := display.Closest(name, slices.Sorted(maps.Keys(s.Properties))); best != "" {
+		detail = "unknown field (did you mean " + display.Shorten(best) + "?)"
 	}
 	err := field.Forbidden(at, detail)
 	err.BadValue = UnknownField{name}

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/cel/environment"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -123,7 +124,7 @@ func compilerText(detail string) string {
 // truncateLine returns a rule or a message as one line of limited length.
 func truncateLine(text string) string {
 	const maxRunes = 256
-	runes := []rune(object.OneLine(text))
+	runes := []rune(display.OneLine(text))
 	if len(runes) > maxRunes {
 		return string(runes[:maxRunes]) + "…"
 	}

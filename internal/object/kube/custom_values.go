@@ -13,7 +13,7 @@ import (
 	"k8s.io/kube-openapi/pkg/validation/strfmt"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // This file checks values against a schema. The validator of kube-openapi is not used, because its work cannot be
@@ -94,13 +94,13 @@ func (c *schemaChecker) checkString(at *field.Path, s *schemaProps, text string)
 	if s.Pattern != "" {
 		p := c.pattern(s.Pattern)
 		if p != nil && c.charge(len(text)*p.size/valueSteps) && !p.MatchString(text) {
-			c.invalid(at, "must match the pattern %s", object.Shorten(s.Pattern))
+			c.invalid(at, "must match the pattern %s", display.Shorten(s.Pattern))
 		}
 	}
 	// As in Kubernetes, a format that is not known accepts everything.
 	known := s.Format != "" && c.charge(len(s.Format)+len(text)) && strfmt.Default.ContainsName(s.Format)
 	if known && !strfmt.Default.Validates(s.Format, text) {
-		c.invalid(at, "must have the format %s", object.Shorten(s.Format))
+		c.invalid(at, "must have the format %s", display.Shorten(s.Format))
 	}
 }
 
@@ -199,7 +199,7 @@ func (c *schemaChecker) checkEnum(at *field.Path, s *schemaProps, value any) {
 			return
 		}
 		if i < shown {
-			members = append(members, object.Shorten(string(s.Enum[i].Raw)))
+			members = append(members, display.Shorten(string(s.Enum[i].Raw)))
 		}
 	}
 	if len(s.Enum) > shown {

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -97,7 +98,7 @@ func optionKeyProblem(key string, containers []string) string {
 }
 
 func didYouMean(word string, known []string) string {
-	if best := object.Closest(word, known); best != "" {
+	if best := display.Closest(word, known); best != "" {
 		return ": did you mean " + best + "?"
 	}
 	return ""

@@ -30,7 +30,7 @@ type fieldNode struct {
 // fieldTrees returns the tree of each section of fields.txt, keyed by title. A kind's section has the kind's name as
 // its title.
 var fieldTrees = sync.OnceValue(func() map[string]*fieldNode {
-	trees, err := parseFields(fieldsText)
+	trees, err := parseFields(fieldsText + addonFields())
 	if err != nil {
 		panic(err) // a bug: the text is embedded, and a test parses it
 	}

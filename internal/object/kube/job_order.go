@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -102,7 +103,7 @@ func hooksProblem(key, value, supported string) string {
 	}
 	for _, hook := range object.UsedHooks(key, value) {
 		if _, ok := object.HookPhase(key, hook); !ok {
-			return fmt.Sprintf("hook %q is not supported: use %s, or remove the Job", object.Shorten(hook), supported)
+			return fmt.Sprintf("hook %q is not supported: use %s, or remove the Job", display.Shorten(hook), supported)
 		}
 	}
 	return ""
@@ -112,7 +113,7 @@ func deletePolicyProblem(value string, supported ...string) string {
 	for _, policy := range object.SplitList(value) {
 		if !slices.Contains(supported, policy) {
 			const format = "delete policy %q is not supported: use one of %s"
-			return fmt.Sprintf(format, object.Shorten(policy), strings.Join(supported, ", "))
+			return fmt.Sprintf(format, display.Shorten(policy), strings.Join(supported, ", "))
 		}
 	}
 	return ""

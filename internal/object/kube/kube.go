@@ -15,15 +15,14 @@ import (
 // Default sets the defaults of obj in place: Kubernetes' own, or Mainstay's for a Cluster. obj must not be shared yet.
 // Fields that an API server allocates, such as clusterIP and node ports, stay empty.
 func Default(obj object.Object) {
+	if k := object.KindOf(obj).Addon; k != nil && k.Default != nil {
+		k.Default(obj)
+	}
 	switch o := obj.(type) {
 	case *object.Cluster:
 		defaultCluster(o)
 	case *object.Definition:
 		defaultDefinition(o)
-	case *object.ExternalSecret:
-		defaultExternalSecret(o)
-	case *object.SecretStore, *object.ClusterSecretStore:
-		defaultSecretStore(object.AsSecretStore(o))
 	case *appsv1.StatefulSet:
 		defaultStatefulSet(o)
 	default:
@@ -39,6 +38,9 @@ func Default(obj object.Object) {
 // Kubernetes accepts but Docker or Mainstay does not support. obj must already be defaulted, and is not modified.
 // Errors are in a fixed order. They may contain values of obj, so print them with Message.
 func Validate(obj object.Object) field.ErrorList {
+	if k := object.KindOf(obj).Addon; k != nil {
+		return validateAddon(k, obj)
+	}
 	rules := validatorsFor(obj)
 	if rules.create == nil {
 		return nil

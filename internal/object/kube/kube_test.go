@@ -145,7 +145,7 @@ func TestDeclarableKindsHaveFieldsAndValidators(t *testing.T) {
 		listed[k.Kind.Kind] = true
 	}
 	for _, k := range object.Kinds() {
-		if k.Declarable && (!listed[k.Kind] || validatorsFor(k.New()).create == nil) {
+		if k.Declarable && (!listed[k.Kind] || k.Addon == nil && validatorsFor(k.New()).create == nil) {
 			t.Errorf("%s has no section in fields.txt or no rules", k.Kind)
 		}
 		if got := Validate(k.New()); k.Declarable && len(got) == 0 {
@@ -158,12 +158,8 @@ func TestDeclarableKindsHaveFieldsAndValidators(t *testing.T) {
 func TestListedFieldsExist(t *testing.T) {
 	for _, k := range supported() {
 		for _, f := range k.Fields {
-			// Our own types for external secrets omit the fields that are rejected.
-			isOmitted := k.Kind.Group == object.ExternalSecretsVersion.Group && !f.supported()
-			isOmitted = isOmitted || k.Kind.Group == object.CertManagerVersion.Group && !f.supported()
-			isOmitted = isOmitted || k.Kind.Group == object.VerticalAutoscalingVersion.Group && !f.supported()
-			// Those for Traefik also omit the fields that have no effect.
-			isOmitted = isOmitted || k.Kind.Group == object.TraefikVersion.Group && !f.supported()
+			// The types of foreign tools omit the fields that are rejected or have no effect.
+			isOmitted := k.Kind.Addon != nil && !f.supported()
 			if err := checkFieldPath(reflect.TypeOf(k.Kind.New()).Elem(), f.Path); err != "" && !isOmitted {
 				t.Errorf("%s %s: %s", k.Kind.Kind, f.Path, err)
 			}

@@ -9,7 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // Message explains a validation error in one line: the rule and, in parentheses, the offending value. It does not name
@@ -78,7 +78,7 @@ func shortenDetail(detail string) string {
 			detail = detail[:i] + detail[i+end+1:]
 		}
 	}
-	return object.Printable(detail)
+	return display.Printable(detail)
 }
 
 // IsSensitive reports whether a field may be secret, in which case messages must not quote its value or unknown keys in
@@ -115,7 +115,7 @@ func gotSuffix(value any) string {
 		if _, address, ok := strings.Cut(v.String(), "@"); ok && !imageDigest.MatchString(address) {
 			return "" // there may be a password before the @, as in https://user:password@host
 		}
-		return fmt.Sprintf(" (got %s)", strconv.Quote(object.Shorten(v.String())))
+		return fmt.Sprintf(" (got %s)", strconv.Quote(display.Shorten(v.String())))
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Bool:
 		return fmt.Sprintf(" (got %v)", v.Interface())
@@ -128,7 +128,7 @@ var imageDigest = regexp.MustCompile(`^sha(256|512):[0-9a-fA-F]*$`)
 // authorName returns the name in "name <address>".
 func authorName(author string) string {
 	name, _, _ := strings.Cut(author, " <")
-	return object.Shorten(name)
+	return display.Shorten(name)
 }
 
 func orNone(s string) string {

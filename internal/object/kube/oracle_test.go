@@ -68,9 +68,7 @@ func TestColumnsMatchKubernetes(t *testing.T) {
 	for _, k := range object.Kinds() {
 		// Custom resources have no printers.
 		ours := k.Group == object.GroupVersion.Group || k.Group == gatewayv1.GroupName ||
-			k.Group == object.ExternalSecretsVersion.Group || k.Kind == "CustomResourceDefinition"
-		ours = ours || k.Group == object.CertManagerVersion.Group
-		ours = ours || k.Group == object.TraefikVersion.Group || k.Group == object.VerticalAutoscalingVersion.Group
+			k.Addon != nil || k.Kind == "CustomResourceDefinition"
 		// For these, Kubernetes shows the default columns.
 		unprinted := k.Kind == "LimitRange" || k.Kind == "Role" || k.Kind == "ClusterRole"
 		if obj := k.New(); !ours && !unprinted {

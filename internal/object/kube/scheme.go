@@ -66,16 +66,12 @@ var scheme = sync.OnceValue(func() *runtime.Scheme {
 	return s
 })
 
-// toInternal converts obj to Kubernetes' internal type. Mainstay's own kinds, CustomResourceDefinitions, Gateway API
-// kinds and those of external secrets are returned unchanged. The result shares memory with obj.
+// toInternal converts obj to Kubernetes' internal type. Mainstay's own kinds, CustomResourceDefinitions and Gateway API
+// kinds are returned unchanged. The result shares memory with obj.
 func toInternal(obj object.Object) runtime.Object {
 	gvk := object.KindOf(obj).GroupVersionKind
 	switch gvk.Group {
-	case object.CertManagerVersion.Group:
-		return obj
-	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName, object.ExternalSecretsVersion.Group:
-		return obj
-	case object.TraefikVersion.Group, object.VerticalAutoscalingVersion.Group:
+	case object.GroupVersion.Group, gatewayv1.GroupName, apiextensionsv1.GroupName:
 		return obj
 	}
 	gvk.Version = runtime.APIVersionInternal

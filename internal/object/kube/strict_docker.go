@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/component-helpers/node/util/sysctl"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // The rules in this file are enforced by every Docker Engine, or by runc. A Pod that breaks such a rule could not start
@@ -91,7 +91,7 @@ func strictCapabilities(at *field.Path, list []corev1.Capability) (errs field.Er
 			continue
 		}
 		detail := "is not a Linux capability"
-		if best := object.Closest(name, capabilityNames); best != "" {
+		if best := display.Closest(name, capabilityNames); best != "" {
 			detail += ": did you mean " + best + "?"
 		}
 		errs = append(errs, field.Invalid(at.Index(i), string(c), detail))

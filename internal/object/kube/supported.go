@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -48,7 +49,7 @@ func Classify(kind string, err *field.Error) (code object.ProblemCode, subject s
 		return object.CodeUnsupportedField, ""
 	case err.Origin == unsupportedOrigin:
 		if text, ok := err.BadValue.(string); ok && !IsSensitive(kind, err.Field) && gotSuffix(text) != "" {
-			subject = object.Shorten(text)
+			subject = display.Shorten(text)
 		}
 		return object.CodeUnsupportedValue, subject
 	case err.Type == field.ErrorTypeRequired:

@@ -16,7 +16,10 @@ import (
 // shows have Priority 1. Ages are relative to the current time. objs are not modified.
 func Table(k object.Kind, objs []object.Object) *metav1.Table {
 	p, ok := printers[k.GroupKind()]
-	if !ok {
+	switch {
+	case k.Addon != nil:
+		p = addonPrinter(k.Addon)
+	case !ok:
 		p = customPrinter(k)
 	}
 	t := &metav1.Table{ColumnDefinitions: p.columns, Rows: make([]metav1.TableRow, 0, len(objs))}

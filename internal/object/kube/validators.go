@@ -160,7 +160,6 @@ var validatorsByType = map[reflect.Type]validators{
 		update: onUpdate(validateAutoscalerUpdate),
 		strict: strictFor(strictAutoscaler),
 	},
-	reflect.TypeFor[*object.VerticalPodAutoscaler](): verticalAutoscalerValidators,
 	reflect.TypeFor[*schedulingv1.PriorityClass](): {
 		create: onCreate(validatePriorityClassCreate),
 		strict: strictFor(strictMeta[*schedulingv1.PriorityClass]),
@@ -179,18 +178,6 @@ var validatorsByType = map[reflect.Type]validators{
 	},
 	reflect.TypeFor[*endpoints]():          endpointsValidators,
 	reflect.TypeFor[*corev1.PodTemplate](): podTemplateValidators,
-
-	reflect.TypeFor[*object.ExternalSecret]():     externalSecretValidators,
-	reflect.TypeFor[*object.SecretStore]():        secretStoreValidators,
-	reflect.TypeFor[*object.ClusterSecretStore](): secretStoreValidators,
-	reflect.TypeFor[*object.ManagedCertificate](): managedCertificateValidators,
-	reflect.TypeFor[*object.Issuer]():             issuerValidators,
-	reflect.TypeFor[*object.ClusterIssuer]():      issuerValidators,
-
-	reflect.TypeFor[*object.IngressRoute](): {create: onCreate(validateIngressRoute)},
-	reflect.TypeFor[*object.Middleware]():   {create: onCreate(validateMiddleware)},
-	reflect.TypeFor[*object.TLSOption]():    {create: onCreate(validateTLSOption)},
-	reflect.TypeFor[*object.TLSStore]():     {create: onCreate(validateTLSStore)},
 
 	reflect.TypeFor[*rbacv1.Role]():               roleValidators,
 	reflect.TypeFor[*rbacv1.ClusterRole]():        clusterRoleValidators,

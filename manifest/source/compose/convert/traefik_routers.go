@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
@@ -95,7 +96,7 @@ func (r *routeBuilder) setEntryPoints(site *site, l traefikLabel) {
 			site.onHTTPS = true
 		default:
 			r.refuse(object.CodeUnsupportedValue, l.key, "names an entry point that may be private: %s",
-				rules.UnknownEntryPoint)
+				traefikapi.UnknownEntryPoint)
 			return
 		}
 	}
@@ -112,8 +113,8 @@ func (r *routeBuilder) matchesVariable(rule traefikLabel, c *ingress.Condition) 
 // routerBackends returns the backends of a router. If there are none, it has said why.
 func (r *routeBuilder) routerBackends(router *traefikSection) (backends []object.TraefikService) {
 	l := router.options["service"]
-	if l.value == rules.NoopService {
-		return []object.TraefikService{{Name: rules.NoopService}}
+	if l.value == traefikapi.NoopService {
+		return []object.TraefikService{{Name: traefikapi.NoopService}}
 	}
 	var services []*traefikSection
 	if !strings.HasSuffix(l.value, "@internal") {
@@ -125,7 +126,7 @@ func (r *routeBuilder) routerBackends(router *traefikSection) (backends []object
 	switch {
 	case len(services) > 0:
 	case r.onlyRedirects(router):
-		return []object.TraefikService{{Name: rules.NoopService}}
+		return []object.TraefikService{{Name: traefikapi.NoopService}}
 	default:
 		r.note(object.CodeNoEffect, router.key, "the router is skipped: it leads to Traefik itself")
 	}

@@ -1,4 +1,4 @@
-package object
+package certapi
 
 import "crypto/x509"
 

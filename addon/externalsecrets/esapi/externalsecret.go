@@ -1,31 +1,14 @@
-package object
+package esapi
 
 import (
 	"cmp"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/mainstay-cluster/mainstay/addon"
 )
-
-// ExternalSecretsVersion is the API group and version of External Secrets Operator. Mainstay implements three of its
-// kinds. The group's other kinds are custom resources.
-var ExternalSecretsVersion = schema.GroupVersion{Group: "external-secrets.io", Version: "v1"}
-
-const externalSecretsCategory = "external-secrets"
-
-var externalSecretKind = Kind{
-	GroupVersionKind: ExternalSecretsVersion.WithKind("ExternalSecret"),
-	Resource:         "externalsecrets",
-	ShortNames:       []string{"es"},
-	Categories:       []string{externalSecretsCategory},
-	Namespaced:       true,
-	Declarable:       true,
-	New:              newObject[ExternalSecret],
-	Since:            SecretsLevel,
-}
 
 // ExternalSecret describes a Secret whose values the leader fetches from a secret store.
 // +k8s:deepcopy-gen=true
@@ -86,18 +69,11 @@ type SecretTarget struct {
 // SecretTemplate builds a Secret from the fetched values. The values of Data are Go templates.
 // +k8s:deepcopy-gen=true
 type SecretTemplate struct {
-	Type          corev1.SecretType      `json:"type,omitempty"`
-	EngineVersion string                 `json:"engineVersion,omitempty"`
-	MergePolicy   string                 `json:"mergePolicy,omitempty"`
-	Metadata      SecretTemplateMetadata `json:"metadata,omitzero"`
-	Data          map[string]string      `json:"data,omitempty"`
-}
-
-// SecretTemplateMetadata holds the labels and annotations of the Secret.
-// +k8s:deepcopy-gen=true
-type SecretTemplateMetadata struct {
-	Labels      map[string]string `json:"labels,omitempty"`
-	Annotations map[string]string `json:"annotations,omitempty"`
+	Type          corev1.SecretType            `json:"type,omitempty"`
+	EngineVersion string                       `json:"engineVersion,omitempty"`
+	MergePolicy   string                       `json:"mergePolicy,omitempty"`
+	Metadata      addon.SecretTemplateMetadata `json:"metadata,omitzero"`
+	Data          map[string]string            `json:"data,omitempty"`
 }
 
 // RemoteValue fetches one key of the Secret.
@@ -174,8 +150,6 @@ type ExternalSecretStatus struct {
 
 // The condition of ExternalSecrets and their stores, and its reasons for an ExternalSecret.
 const (
-	ConditionReady = "Ready"
-
 	ReasonSecretSynced   = "SecretSynced"
 	ReasonSecretError    = "SecretSyncedError"
 	ReasonSecretDeleted  = "SecretDeleted"  // the store has no values, and the deletion policy is Delete
@@ -184,13 +158,8 @@ const (
 )
 
 // Ready returns the Ready condition. It is zero before the first attempt.
-func (e *ExternalSecret) Ready() metav1.Condition { return readyCondition(e.Status.Conditions) }
-
-func readyCondition(conditions []metav1.Condition) metav1.Condition {
-	if c := apimeta.FindStatusCondition(conditions, ConditionReady); c != nil {
-		return *c
-	}
-	return metav1.Condition{}
+func (e *ExternalSecret) Ready() metav1.Condition {
+	return addon.Condition(e.Status.Conditions, addon.ConditionReady)
 }
 
 // TargetName returns the name of the Secret, or "" if the ExternalSecret creates none.
@@ -205,7 +174,7 @@ func (e *ExternalSecret) TargetName() string {
 const ExternalSecretAnnotation = "mainstay.dev/external-secret"
 
 // IsFetched reports whether obj is a Secret that an ExternalSecret created.
-func IsFetched(obj Object) bool {
+func IsFetched(obj addon.Object) bool {
 	secret, ok := obj.(*corev1.Secret)
 	return ok && secret.Annotations[ExternalSecretAnnotation] != ""
 }

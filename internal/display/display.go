@@ -1,4 +1,5 @@
-package object
+// Package display prepares text from outside, such as a repository, for messages and tables. Start at Shorten.
+package display
 
 import (
 	"fmt"

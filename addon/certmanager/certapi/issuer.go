@@ -1,4 +1,4 @@
-package object
+package certapi
 
 import (
 	"cmp"
@@ -8,6 +8,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // The kinds of issuers.
@@ -21,28 +24,6 @@ const ClusterIssuerNamespace = "cert-manager"
 
 // MaxIssuerDepth limits a chain of CA issuers whose Secrets come from Certificates.
 const MaxIssuerDepth = 8
-
-var (
-	issuerKind = Kind{
-		GroupVersionKind: CertManagerVersion.WithKind(IssuerKind),
-		Resource:         "issuers",
-		ShortNames:       []string{"iss"},
-		Categories:       []string{certManagerCategory},
-		Namespaced:       true,
-		Declarable:       true,
-		New:              newObject[Issuer],
-		Since:            issuersLevel,
-	}
-	clusterIssuerKind = Kind{
-		GroupVersionKind: CertManagerVersion.WithKind(ClusterIssuerKind),
-		Resource:         "clusterissuers",
-		ShortNames:       []string{"ciss"},
-		Categories:       []string{certManagerCategory},
-		Declarable:       true,
-		New:              newObject[ClusterIssuer],
-		Since:            issuersLevel,
-	}
-)
 
 // Issuer signs the certificates of one namespace.
 // +k8s:deepcopy-gen=true
@@ -62,7 +43,7 @@ type ClusterIssuer Issuer
 
 // AsIssuer returns an issuer of either kind as an Issuer that shares its memory, and nil for other objects. A
 // ClusterIssuer has no namespace.
-func AsIssuer(obj Object) *Issuer {
+func AsIssuer(obj addon.Object) *Issuer {
 	if issuer, ok := obj.(*ClusterIssuer); ok {
 		return (*Issuer)(issuer)
 	}
@@ -205,7 +186,9 @@ type ACMEStatus struct {
 }
 
 // Ready returns the Ready condition. It is zero until the leader has seen the issuer.
-func (i *Issuer) Ready() metav1.Condition { return readyCondition(i.Status.Conditions) }
+func (i *Issuer) Ready() metav1.Condition {
+	return addon.Condition(i.Status.Conditions, addon.ConditionReady)
+}
 
 // SecretNamespace returns the namespace of the issuer's Secrets.
 func (i *Issuer) SecretNamespace() string { return cmp.Or(i.Namespace, ClusterIssuerNamespace) }
@@ -292,11 +275,11 @@ func (a *ACMEIssuer) SolverFor(c *ManagedCertificate, host string) (best *Solver
 // rank returns how specifically the selector matches, or nil if it does not match.
 func (s *SolverSelector) rank(certificateLabels map[string]string, host string) []int {
 	byName, byZone := 0, 0
-	if slices.ContainsFunc(s.DNSNames, func(name string) bool { return lower(name) == host }) {
+	if slices.ContainsFunc(s.DNSNames, func(name string) bool { return strings.ToLower(name) == host }) {
 		byName = 1
 	}
 	for _, zone := range s.DNSZones {
-		if zone = strings.TrimSuffix(lower(zone), "."); strings.HasSuffix("."+host, "."+zone) {
+		if zone = strings.TrimSuffix(strings.ToLower(zone), "."); strings.HasSuffix("."+host, "."+zone) {
 			byZone = max(byZone, len(zone))
 		}
 	}
@@ -326,9 +309,9 @@ func (a *ACMEIssuer) CannotIssue(c *ManagedCertificate) (field, why string) {
 		switch {
 		case a.SolverFor(c, host) != nil:
 		case strings.HasPrefix(host, "*"):
-			return "spec.dnsNames", "has no dns01 solver for the wildcard " + Shorten(host) + ": add one"
+			return "spec.dnsNames", "has no dns01 solver for the wildcard " + display.Shorten(host) + ": add one"
 		default:
-			return "spec.dnsNames", "has no solver for " + Shorten(host) + ": add one, or change a selector"
+			return "spec.dnsNames", "has no solver for " + display.Shorten(host) + ": add one, or change a selector"
 		}
 	}
 	return "", ""

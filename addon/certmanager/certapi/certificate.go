@@ -1,37 +1,18 @@
-package object
+package certapi
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-)
 
-// CertManagerVersion is the API group and version of cert-manager. Mainstay implements three of its kinds. The group's
-// other kinds are custom resources.
-var CertManagerVersion = schema.GroupVersion{Group: "cert-manager.io", Version: "v1"}
-
-const (
-	certManagerCategory = "cert-manager"
-	issuersLevel        = 6 // added the kinds of cert-manager
+	"github.com/mainstay-cluster/mainstay/addon"
 )
 
 // CertificateKind is the kind of a ManagedCertificate.
 const CertificateKind = "Certificate"
-
-var managedCertificateKind = Kind{
-	GroupVersionKind: CertManagerVersion.WithKind(CertificateKind),
-	Resource:         "certificates",
-	ShortNames:       []string{"cert", "certs"},
-	Categories:       []string{certManagerCategory},
-	Namespaced:       true,
-	Declarable:       true,
-	New:              newObject[ManagedCertificate],
-	Since:            issuersLevel,
-}
 
 // ManagedCertificate is cert-manager's Certificate. It describes a TLS Secret that the leader gets from an Issuer.
 // +k8s:deepcopy-gen=true
@@ -47,10 +28,10 @@ type ManagedCertificate struct {
 // ManagedCertificateSpec says what to issue, when to renew it, and where to keep it.
 // +k8s:deepcopy-gen=true
 type ManagedCertificateSpec struct {
-	SecretName              string                 `json:"secretName"`
-	SecretTemplate          SecretTemplateMetadata `json:"secretTemplate,omitzero"`
-	AdditionalOutputFormats []OutputFormat         `json:"additionalOutputFormats,omitempty"`
-	IssuerRef               IssuerRef              `json:"issuerRef"`
+	SecretName              string                       `json:"secretName"`
+	SecretTemplate          addon.SecretTemplateMetadata `json:"secretTemplate,omitzero"`
+	AdditionalOutputFormats []OutputFormat               `json:"additionalOutputFormats,omitempty"`
+	IssuerRef               IssuerRef                    `json:"issuerRef"`
 
 	CommonName     string             `json:"commonName,omitempty"`
 	DNSNames       []string           `json:"dnsNames,omitempty"`
@@ -146,14 +127,13 @@ type ManagedCertificateStatus struct {
 const ConditionIssuing = "Issuing"
 
 // Ready returns the Ready condition. It is zero until the leader has seen the Certificate.
-func (c *ManagedCertificate) Ready() metav1.Condition { return readyCondition(c.Status.Conditions) }
+func (c *ManagedCertificate) Ready() metav1.Condition {
+	return addon.Condition(c.Status.Conditions, addon.ConditionReady)
+}
 
 // Issuing returns the Issuing condition, which may be zero.
 func (c *ManagedCertificate) Issuing() metav1.Condition {
-	if found := apimeta.FindStatusCondition(c.Status.Conditions, ConditionIssuing); found != nil {
-		return *found
-	}
-	return metav1.Condition{}
+	return addon.Condition(c.Status.Conditions, ConditionIssuing)
 }
 
 // IssuerNamespace returns the namespace of the certificate's issuer, or "" for a ClusterIssuer.
@@ -171,7 +151,7 @@ func (c *ManagedCertificate) Hosts() []string {
 		hosts = append(hosts, c.Spec.CommonName)
 	}
 	for i, host := range hosts {
-		hosts[i] = lower(host)
+		hosts[i] = strings.ToLower(host)
 	}
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
@@ -186,7 +166,7 @@ func (c *ManagedCertificate) HasFormat(format string) bool {
 const IssuedAnnotation = "mainstay.dev/issued-for"
 
 // IsIssued reports whether obj is a Secret that a ManagedCertificate created.
-func IsIssued(obj Object) bool {
+func IsIssued(obj addon.Object) bool {
 	secret, ok := obj.(*corev1.Secret)
 	return ok && secret.Annotations[IssuedAnnotation] != ""
 }

@@ -1,4 +1,4 @@
-package object
+package vpaapi
 
 import (
 	"cmp"
@@ -10,23 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
-
-// VerticalAutoscalingVersion is the API group and version of VerticalPodAutoscalers. The group's other kinds are custom
-// resources.
-var VerticalAutoscalingVersion = schema.GroupVersion{Group: "autoscaling.k8s.io", Version: "v1"}
-
-// verticalAutoscalingLevel added VerticalPodAutoscalers and their checkpoints.
-const verticalAutoscalingLevel = 6
-
-var verticalAutoscalerKind = Kind{
-	GroupVersionKind: VerticalAutoscalingVersion.WithKind("VerticalPodAutoscaler"),
-	Resource:         "verticalpodautoscalers",
-	ShortNames:       []string{"vpa"},
-	Namespaced:       true,
-	Declarable:       true,
-	New:              newObject[VerticalPodAutoscaler],
-	Since:            verticalAutoscalingLevel,
-}
 
 // VerticalPodAutoscaler sets the CPU and memory of a workload's Pods from their measured use.
 // +k8s:deepcopy-gen=true
@@ -155,13 +138,6 @@ func (a *VerticalPodAutoscaler) Mode() string {
 	return cmp.Or(a.Spec.UpdatePolicy.UpdateMode, ModeRecreate)
 }
 
-// TargetKind returns the kind of the autoscaler's workload. ok is false if targetRef names no kind of workload.
-func (a *VerticalPodAutoscaler) TargetKind() (kind Kind, ok bool) {
-	ref := a.Spec.TargetRef
-	wanted := schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind).GroupKind()
-	return findKind(func(k Kind) bool { return k.GroupKind() == wanted && k.Workload != nil })
-}
-
 // PolicyFor returns the policy of a container. It is empty if there is none.
 func (a *VerticalPodAutoscaler) PolicyFor(container string) (policy ContainerResourcePolicy) {
 	for _, p := range a.Spec.ResourcePolicy.ContainerPolicies {
@@ -195,4 +171,9 @@ func (p ContainerResourcePolicy) Clamp(amounts corev1.ResourceList) corev1.Resou
 		}
 	}
 	return clamped
+}
+
+// TargetKind returns the kind that targetRef names.
+func (a *VerticalPodAutoscaler) TargetKind() schema.GroupKind {
+	return schema.FromAPIVersionAndKind(a.Spec.TargetRef.APIVersion, a.Spec.TargetRef.Kind).GroupKind()
 }

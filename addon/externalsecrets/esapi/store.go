@@ -1,4 +1,4 @@
-package object
+package esapi
 
 import (
 	"cmp"
@@ -9,34 +9,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/mainstay-cluster/mainstay/addon"
 )
 
 // The kinds of secret stores.
 const (
 	SecretStoreKind        = "SecretStore"
 	ClusterSecretStoreKind = "ClusterSecretStore"
-)
-
-var (
-	secretStoreKind = Kind{
-		GroupVersionKind: ExternalSecretsVersion.WithKind(SecretStoreKind),
-		Resource:         "secretstores",
-		ShortNames:       []string{"ss"},
-		Categories:       []string{externalSecretsCategory},
-		Namespaced:       true,
-		Declarable:       true,
-		New:              newObject[SecretStore],
-		Since:            SecretsLevel,
-	}
-	clusterSecretStoreKind = Kind{
-		GroupVersionKind: ExternalSecretsVersion.WithKind(ClusterSecretStoreKind),
-		Resource:         "clustersecretstores",
-		ShortNames:       []string{"css"},
-		Categories:       []string{externalSecretsCategory},
-		Declarable:       true,
-		New:              newObject[ClusterSecretStore],
-		Since:            SecretsLevel,
-	}
 )
 
 // SecretStore says where the ExternalSecrets of one namespace fetch their values.
@@ -57,7 +37,7 @@ type ClusterSecretStore SecretStore
 
 // AsSecretStore returns a store of either kind as a SecretStore that shares its memory, and nil for other objects. A
 // ClusterSecretStore has no namespace.
-func AsSecretStore(obj Object) *SecretStore {
+func AsSecretStore(obj addon.Object) *SecretStore {
 	if store, ok := obj.(*ClusterSecretStore); ok {
 		return (*SecretStore)(store)
 	}
@@ -80,7 +60,9 @@ type SecretStoreStatus struct {
 }
 
 // Ready returns the Ready condition. It is zero before the first fetch.
-func (s *SecretStore) Ready() metav1.Condition { return readyCondition(s.Status.Conditions) }
+func (s *SecretStore) Ready() metav1.Condition {
+	return addon.Condition(s.Status.Conditions, addon.ConditionReady)
+}
 
 // StoreCondition matches a namespace if any of its fields does.
 // +k8s:deepcopy-gen=true

@@ -1,4 +1,4 @@
-package kube
+package esapi
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon"
 )
 
 const (
@@ -24,31 +24,8 @@ const (
 	maxWebhookTimeout     = time.Minute
 )
 
-var (
-	secretStoreValidators = validators{create: onCreate(validateSecretStore)}
-
-	secretStorePrinter = newPrinter(secretStoreCells,
-		nameColumn,
-		ageColumn,
-		stringColumn("Provider", "Where its values come from."),
-		stringColumn("Status", "The result of the last connection."),
-		stringColumn("Ready", "Whether the last connection and login succeeded."),
-		wide(stringColumn("Message", "Why they failed.")))
-)
-
-func secretStoreCells(obj object.Object) []any {
-	s := object.AsSecretStore(obj)
-	return []any{
-		s.Name,
-		age(s.CreationTimestamp),
-		s.Spec.Provider.Name(),
-		cmp.Or(s.Ready().Reason, "Unverified"),
-		conditionCell(s.Status.Conditions, object.ConditionReady),
-		s.Ready().Message,
-	}
-}
-
-func defaultSecretStore(s *object.SecretStore) {
+func defaultSecretStore(obj addon.Object) {
+	s := AsSecretStore(obj)
 	if webhook := s.Spec.Provider.Webhook; webhook != nil {
 		webhook.Method = cmp.Or(webhook.Method, http.MethodGet)
 		webhook.Timeout = cmp.Or(webhook.Timeout, &metav1.Duration{Duration: defaultWebhookTimeout})
@@ -69,9 +46,9 @@ func defaultSecretStore(s *object.SecretStore) {
 	}
 }
 
-func validateSecretStore(obj object.Object) field.ErrorList {
-	v, at := newExternalValidator(obj), field.NewPath("spec", "provider")
-	s := object.AsSecretStore(obj)
+func validateSecretStore(base *addon.Validator, obj addon.Object) {
+	v, at := validator{base}, field.NewPath("spec", "provider")
+	s := AsSecretStore(obj)
 	provider := &s.Spec.Provider
 	isSet := map[string]bool{
 		"vault":   provider.Vault != nil,
@@ -81,43 +58,42 @@ func validateSecretStore(obj object.Object) field.ErrorList {
 	if provider.Unsupported != "" {
 		isSet["unsupported"] = true
 	}
-	v.checkOneOf(at, isSet)
+	v.CheckOneOf(at, isSet)
 	if vault, name := provider.KV(); vault != nil {
 		v.checkVault(at.Child(name), vault)
 	} else if provider.Webhook != nil {
 		v.checkWebhook(at.Child("webhook"), provider.Webhook)
 	}
 	if bundle, _ := s.CA(); len(bundle) > 0 && !x509.NewCertPool().AppendCertsFromPEM(bundle) {
-		v.add(field.Invalid(at.Child(provider.Name(), "caBundle"), "", "must be PEM certificates, encoded in base64"))
+		v.Add(field.Invalid(at.Child(provider.Name(), "caBundle"), "", "must be PEM certificates, encoded in base64"))
 	}
 	for _, ref := range s.References() {
 		v.checkStoreReference(s, ref)
 	}
 	v.checkConditions(field.NewPath("spec", "conditions"), s.Spec.Conditions)
-	return v.errs
 }
 
-func (v *externalValidator) checkVault(at *field.Path, vault *object.VaultProvider) {
+func (v validator) checkVault(at *field.Path, vault *VaultProvider) {
 	u, err := url.Parse(vault.Server)
 	if err != nil || !isHTTP(vault.Server) || u.Host == "" || u.User != nil || strings.ContainsAny(vault.Server, "?#") {
 		const text = "must be a URL such as https://vault.example.com:8200, without credentials or a query"
-		v.add(field.Invalid(at.Child("server"), "", text))
+		v.Add(field.Invalid(at.Child("server"), "", text))
 	}
 	v.checkHeaders(at.Child("headers"), vault.Headers)
 	auth := &vault.Auth
 	at = at.Child("auth")
-	v.checkOneOf(at, map[string]bool{
+	v.CheckOneOf(at, map[string]bool{
 		"tokenSecretRef": auth.TokenSecretRef != nil,
 		"appRole":        auth.AppRole != nil,
 		"kubernetes":     auth.Kubernetes != nil,
 	})
 	if role := auth.AppRole; role != nil {
-		v.checkOneOf(at.Child("appRole"), map[string]bool{"roleId": role.RoleID != "", "roleRef": role.RoleRef != nil})
-		v.checkOneOf(at.Child("appRole"), map[string]bool{"secretRef": role.SecretRef != nil})
+		v.CheckOneOf(at.Child("appRole"), map[string]bool{"roleId": role.RoleID != "", "roleRef": role.RoleRef != nil})
+		v.CheckOneOf(at.Child("appRole"), map[string]bool{"secretRef": role.SecretRef != nil})
 	}
 	if login := auth.Kubernetes; login != nil {
-		v.require(at.Child("kubernetes", "role"), login.Role)
-		v.checkOneOf(at.Child("kubernetes"), map[string]bool{
+		v.Require(at.Child("kubernetes", "role"), login.Role)
+		v.CheckOneOf(at.Child("kubernetes"), map[string]bool{
 			"serviceAccountRef": login.ServiceAccountRef != nil,
 			"secretRef":         login.SecretRef != nil,
 		})
@@ -128,54 +104,54 @@ func isHTTP(address string) bool {
 	return strings.HasPrefix(address, "http://") || strings.HasPrefix(address, "https://")
 }
 
-func (v *externalValidator) checkWebhook(at *field.Path, webhook *object.WebhookProvider) {
+func (v validator) checkWebhook(at *field.Path, webhook *WebhookProvider) {
 	if !isHTTP(webhook.URL) && !strings.HasPrefix(webhook.URL, "{{") {
-		v.add(field.Invalid(at.Child("url"), "", "must begin with https:// or http://"))
+		v.Add(field.Invalid(at.Child("url"), "", "must begin with https:// or http://"))
 	}
 	if timeout := webhook.Timeout.Duration; timeout <= 0 || timeout > maxWebhookTimeout {
-		v.add(field.Invalid(at.Child("timeout"), timeout.String(), "must be more than 0s, and at most 1m"))
+		v.Add(field.Invalid(at.Child("timeout"), timeout.String(), "must be more than 0s, and at most 1m"))
 	}
 	v.checkHeaders(at.Child("headers"), webhook.Headers)
-	v.fits(at.Child("secrets"), len(webhook.Secrets))
+	v.Fits(at.Child("secrets"), len(webhook.Secrets))
 	for i, secret := range webhook.Secrets {
 		at := at.Child("secrets").Index(i).Child("name")
-		v.require(at, secret.Name)
+		v.Require(at, secret.Name)
 		if secret.Name == "remoteRef" {
-			v.add(field.Forbidden(at, "templates use this name for the requested key: choose another"))
+			v.Add(field.Forbidden(at, "templates use this name for the requested key: choose another"))
 		}
 	}
 }
 
-func (v *externalValidator) checkHeaders(at *field.Path, headers map[string]string) {
-	v.fits(at, len(headers))
+func (v validator) checkHeaders(at *field.Path, headers map[string]string) {
+	v.Fits(at, len(headers))
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		if !httpguts.ValidHeaderFieldName(name) || strings.EqualFold(name, "Host") {
-			v.add(field.Invalid(at.Key(name), "", "must be the name of an HTTP header other than Host"))
+			v.Add(field.Invalid(at.Key(name), "", "must be the name of an HTTP header other than Host"))
 		}
 	}
 }
 
-func (v *externalValidator) checkStoreReference(s *object.SecretStore, ref object.StoreReference) {
+func (v validator) checkStoreReference(s *SecretStore, ref StoreReference) {
 	at := field.NewPath(ref.Field)
-	v.require(at.Child("type"), ref.Kind)
-	v.checkName(at.Child("name"), ref.Name, validation.IsDNS1123Subdomain)
+	v.Require(at.Child("type"), ref.Kind)
+	v.CheckName(at.Child("name"), ref.Name, validation.IsDNS1123Subdomain)
 	if ref.Kind != "ServiceAccount" && !ref.Labeled {
-		v.checkName(at.Child("key"), ref.Key, validation.IsConfigMapKey)
+		v.CheckName(at.Child("key"), ref.Key, validation.IsConfigMapKey)
 	}
 	if s.Namespace != "" && ref.Namespace != "" && ref.Namespace != s.Namespace {
 		const text = "a SecretStore can use only objects in its own namespace: " +
 			"remove this field, or use a ClusterSecretStore"
-		v.add(field.Forbidden(at.Child("namespace"), text))
+		v.Add(field.Forbidden(at.Child("namespace"), text))
 	}
 }
 
-func (v *externalValidator) checkConditions(at *field.Path, conditions []object.StoreCondition) {
-	if !v.fits(at, len(conditions)) {
+func (v validator) checkConditions(at *field.Path, conditions []StoreCondition) {
+	if !v.Fits(at, len(conditions)) {
 		return
 	}
 	for i, c := range conditions {
 		at, options := at.Index(i), metavalidation.LabelSelectorValidationOptions{}
-		v.add(metavalidation.ValidateLabelSelector(c.NamespaceSelector, options, at.Child("namespaceSelector"))...)
+		v.Add(metavalidation.ValidateLabelSelector(c.NamespaceSelector, options, at.Child("namespaceSelector"))...)
 		for j, pattern := range c.NamespaceRegexes {
 			v.checkRegexp(at.Child("namespaceRegexes").Index(j), pattern)
 		}
