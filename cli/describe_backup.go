@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // backup describes a Backup, with the line that restores it.
@@ -95,7 +96,7 @@ func (d *description) backupAndTransfer(ctx context.Context) error {
 	transfer := object.VolumeTaskName(object.TaskMove, claim)
 	tasks, _, taskErr := list[*object.VolumeTask](ctx, d.client, namespace, named(transfer))
 	for _, task := range tasks {
-		d.row("Transfer", "%s", health.DescribeTask(task))
+		d.row("Transfer", "%s", health.DescribeTask(wording.Missing("claim", namespace, claim), task))
 	}
 	return firstUnexpected(backupErr, taskErr)
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // shownBackups is how many backups, and how many transfers, `status` names.
@@ -193,7 +193,12 @@ func backupText(c ClaimBackup, now time.Time) string {
 func (p *statusPrinter) transfers(all []Transfer) (rows [][]cell) {
 	all = without(all, func(t Transfer) bool { return p.explained(health.RefOf(t.task)) })
 	for _, t := range all[:min(len(all), shownBackups)] {
-		rows = append(rows, plainCells("", oneLine(composeview.Reword(nil, health.DescribeTask(t.task), p.find))))
+		claim := wording.Missing("claim", t.task.Namespace, t.task.Spec.Claim)
+		kind := object.KindFor[*corev1.PersistentVolumeClaim]()
+		if obj := p.find(kind, t.task.Namespace, t.task.Spec.Claim); obj != nil {
+			claim = wording.Name(obj)
+		}
+		rows = append(rows, plainCells("", oneLine(health.DescribeTask(claim, t.task))))
 	}
 	if more := len(all) - shownBackups; more > 0 {
 		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more: `mainstay get volumetasks -A`", more)))

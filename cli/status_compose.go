@@ -79,16 +79,6 @@ func knownAs[T object.Object](find composeview.Finder, key string) string {
 	return key
 }
 
-// inComposeTerms rewords the reason, but not what a container or a healthcheck has written.
-func (w *Workload) inComposeTerms() {
-	if w.output == "" || !strings.Contains(w.Reason, w.output) {
-		w.Reason = composeview.Terms(w.Reason)
-		return
-	}
-	before, after, _ := strings.Cut(w.Reason, w.output)
-	w.Reason = composeview.Terms(before) + w.output + after
-}
-
 // projects returns a row for each of the first projects. Those with services that are not ready come first.
 func (p *statusPrinter) projects(all []ComposeProject) (rows [][]cell) {
 	all = slices.Clone(all)

@@ -8,8 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 const (
@@ -31,13 +31,17 @@ func (in *statusInput) latestWarnings(now time.Time) []EventSummary {
 			continue
 		}
 		pod := pods[types.NamespacedName{Namespace: e.Namespace, Name: e.InvolvedObject.Name}]
+		var reader wording.Reader
+		if pod != nil {
+			reader = wording.For(pod)
+		}
 		recent = append(recent, EventSummary{
 			Time:      metav1.NewTime(eventTime(e)),
 			Count:     max(e.Count, 1),
 			Namespace: e.Namespace,
 			Object:    eventObject(e),
 			Reason:    oneLine(e.Reason),
-			Message:   oneLine(composeview.EventMessage(e, pod)),
+			Message:   oneLine(reader.Event(e.Reason, e.Message)),
 		})
 	}
 	return recent
@@ -82,5 +86,5 @@ func (in *statusInput) probeMessage(pod *corev1.Pod) string {
 	if last == nil {
 		return ""
 	}
-	return oneLine(composeview.EventMessage(last, pod))
+	return oneLine(wording.For(pod).Event(last.Reason, last.Message))
 }

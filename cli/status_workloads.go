@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
@@ -95,7 +96,7 @@ func podPhase(p *corev1.Pod) string {
 // notReady lists the top-level workloads that are not completely ready, by namespace, kind and name. Pods that are
 // being deleted do not count.
 func (in *statusInput) notReady() []Workload {
-	owned, find := in.podsByOwner(), in.finder()
+	owned := in.podsByOwner()
 	all := []Workload{}
 	for _, obj := range in.workloads {
 		if metav1.GetControllerOf(obj) != nil {
@@ -118,7 +119,7 @@ func (in *statusInput) notReady() []Workload {
 			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
 		}
 		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
-			reason := composeview.Reword(obj, oneLine(cmp.Or(rollout.Message, rollout.Failed)), find)
+			reason := oneLine(cmp.Or(rollout.Message, rollout.Failed))
 			all = append(all, in.withReason(w, owned[obj.GetUID()], reason))
 		}
 	}
@@ -179,9 +180,6 @@ func (in *statusInput) withReason(w Workload, pods []*corev1.Pod, workloadReason
 			w.output = message
 		}
 	}
-	if w.Compose != nil {
-		w.inComposeTerms()
-	}
 	if w.Reason == "" {
 		w.Reason = "waiting"
 	}
@@ -203,7 +201,7 @@ func podProblem(p *corev1.Pod) (string, object.Severity) {
 		return oneLine(cmp.Or(p.Status.Message, p.Status.Reason, "failed")), problem.Severity
 	case problem.Restarts > 0:
 		restarts := plural(int(problem.Restarts), "restart")
-		return fmt.Sprintf("%s: %s, %s", object.CrashLoop, reason, restarts), problem.Severity
+		return wording.For(p).Sprintf("%s: %s, %s", wording.CrashLoop, reason, restarts), problem.Severity
 	}
 	return reason, problem.Severity
 }

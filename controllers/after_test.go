@@ -56,6 +56,37 @@ func TestStartedDependencyNeedNotBeReady(t *testing.T) {
 	}
 }
 
+// An earlier release names the awaited workload only in the message of a condition.
+func TestWorkloadHeldByEarlierReleaseIsWoken(t *testing.T) {
+	for _, name := range object.OrderedKinds() {
+		t.Run(name, func(t *testing.T) {
+			r := newRepo(t, object.ClusterSpec{})
+			r.commit(dependent("Deployment", "db", "broken:1", ""),
+				dependent(name, "app", "app:1", "Deployment/db:started"))
+			kind, _ := object.ByName(name)
+			app := func() object.Object {
+				stored, _ := state.GetKind(r.store.View(), kind, state.Key{Namespace: "default", Name: "app"})
+				return stored.DeepCopyObject().(object.Object)
+			}
+			old := app()
+			if got := old.GetAnnotations()[object.AwaitedAnnotation]; got != "Deployment default/db" {
+				t.Errorf("it waits for %q", got)
+			}
+			delete(old.GetAnnotations(), object.AwaitedAnnotation)
+			statetest.Update(t, r.store, func(tx *state.Txn) { tx.Update(old) })
+
+			r.startControllers()
+			r.run()
+			r.mustHaveStarted("broken:1")
+			r.startContainer("broken:1")
+			r.mustHaveStarted("app:1")
+			if got, ok := app().GetAnnotations()[object.AwaitedAnnotation]; ok {
+				t.Errorf("it still waits for %q", got)
+			}
+		})
+	}
+}
+
 func TestOldPodsDoNotMeetStartedDependency(t *testing.T) {
 	r := newRepo(t, object.ClusterSpec{})
 	const after = "Deployment/db:started"

@@ -51,12 +51,17 @@ func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *
 	cluster.Status.Level = object.Level
 	r.store = statetest.NewAt(t, storeTime, cluster)
 	statetest.Put(t, r.store, append(reported, nodeThatIsReady("n1"))...)
+	r.startControllers()
+	return r
+}
+
+// startControllers starts them anew, as a new leader does.
+func (r *repo) startControllers() {
 	r.settler = engine.NewSerialRunner(r.store, append(garbagecollector.Controllers(),
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),
 		deployment.Controller(), replicaset.Controller(), replicaset.ReplicationController(),
 		statefulset.Controller(), daemonset.Controller(), job.Controller(), job.TTLController(),
 	))
-	return r
 }
 
 func nodeThatIsReady(name string) *corev1.Node {

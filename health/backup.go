@@ -48,7 +48,7 @@ func judgeBackup(in *inputs, b *object.Backup) verdict {
 	if tables.Backups(in.view) == nil {
 		return verdict{}
 	}
-	v := judgeRuns(b, in.now)
+	v := judgeRuns(b, ownerOfBackup(in, b), in.now)
 	if !v.State.IsFailing() {
 		overdueAt := v.recheckAt
 		v = missingBackup(in, b)
@@ -65,11 +65,11 @@ func judgeBackup(in *inputs, b *object.Backup) verdict {
 	return v
 }
 
-func ownerOfBackup(b *object.Backup) string {
+func ownerOfBackup(in *inputs, b *object.Backup) string {
 	if b.IsOfCluster() {
 		return "the cluster's own state"
 	}
-	return "claim " + b.Namespace + "/" + b.Name
+	return tables.Name(in.view, kindClaim, state.KeyOf(b)).String()
 }
 
 // claimOfBackup returns the claim of a Backup and its volume, which is nil unless the claim exists and is bound.
@@ -89,7 +89,7 @@ func missingBackup(in *inputs, b *object.Backup) verdict {
 	}
 	if volumes.DiffersByNode(volume) {
 		text := fmt.Sprintf(`%s is never backed up: %s, or give the claim the annotation %s: "false"`,
-			ownerOfBackup(b), b.Status.Skipped, object.BackupAnnotation)
+			ownerOfBackup(in, b), b.Status.Skipped, object.BackupAnnotation)
 		return newAdvisory(RefOf(b), reasonBackupImpossible, text, describeCommand(RefOf(b)))
 	}
 	next := b.Status.Backup.Next
@@ -107,7 +107,7 @@ func missingBackup(in *inputs, b *object.Backup) verdict {
 	if deadline := since.Add(firstBackupGrace); in.now.Before(deadline) && in.past.reason() != reasonNoBackup {
 		return verdict{recheckAt: deadline}
 	}
-	text := ownerOfBackup(b) + " has no backup, so all its data would be lost with its volume"
+	text := ownerOfBackup(in, b) + " has no backup, so all its data would be lost with its volume"
 	return newAdvisory(RefOf(b), reasonNoBackup, text, backupCommand("now", b))
 }
 
@@ -118,8 +118,8 @@ func backupCommand(verb string, b *object.Backup) string {
 	return "mainstay backup " + verb + " " + b.Namespace + "/" + b.Name
 }
 
-func judgeRuns(b *object.Backup, now time.Time) verdict {
-	of := ownerOfBackup(b)
+// judgeRuns checks the runs of a Backup. of names its owner.
+func judgeRuns(b *object.Backup, of string, now time.Time) verdict {
 	failed := func(reason, text, detail string, since *metav1.Time) verdict {
 		v := newAdvisory(RefOf(b), reason, withDetail(text, detail), describeCommand(RefOf(b)))
 		if since != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -47,7 +48,7 @@ func judgeVanishedBackups(in *inputs, subject Ref, b *object.Backup) verdict {
 		return verdict{}
 	}
 	const format = "backups of %s have vanished from the target (%s): find out what has deleted them"
-	text := fmt.Sprintf(format, ownerOfBackup(b), object.FirstFew(vanished.IDs))
+	text := fmt.Sprintf(format, ownerOfBackup(in, b), object.FirstFew(vanished.IDs))
 	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupsVanished, text, ""), b, vanished.Noticed.Time)
 }
 
@@ -59,7 +60,7 @@ func judgeShrunkBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	const format = `the backup of %s has shrunk from %s to %s. To go back, commit the line "Restore-Volume: %s@%s"`
 	before := volumes.FormatBackupSize(shrunk.Before.Bytes, shrunk.Before.DumpBytes)
 	after := volumes.FormatBackupSize(last.Bytes, last.DumpBytes)
-	text := fmt.Sprintf(format, ownerOfBackup(b), before, after, state.KeyOf(b), shrunk.Before.ID)
+	text := fmt.Sprintf(format, ownerOfBackup(in, b), before, after, state.KeyOf(b), shrunk.Before.ID)
 	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupShrunk, text, ""), b, shrunk.Noticed.Time)
 }
 
@@ -87,9 +88,9 @@ func judgeOversizedBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	if isOpen || needed <= requested.Value() {
 		return verdict{}
 	}
-	text := fmt.Sprintf("the backup of %s needs %s to be restored", ownerOfBackup(b), volumes.FormatBytes(needed))
+	text := fmt.Sprintf("the backup of %s needs %s to be restored", ownerOfBackup(in, b), volumes.FormatBytes(needed))
 	v := newAdvisory(subject, reasonBackupTooLarge, text, backupCommand("list", b))
-	text = "the claim requests only " + requested.String() + ": request more storage"
+	text = wording.For(claim).Sprintf("the %s requests only %s: request more storage", wording.Claim, requested)
 	v.Steps = append(v.Steps, Step{Ref: RefOf(claim), Text: text})
 	return v
 }
@@ -104,12 +105,13 @@ func judgeLiveBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	if last.LiveReason == "" && !stopsForBackups(claim) {
 		return verdict{}
 	}
-	text := "the last backup of " + ownerOfBackup(b) + " is Live, which is not safe for a database"
-	why := cmp.Or(last.LiveReason, "Pods are stopped only for scheduled backups")
+	text := "the last backup of " + ownerOfBackup(in, b) + " is Live, which is not safe for a database"
+	reader := wording.For(claim)
+	why := cmp.Or(last.LiveReason, reader.Sprintf("%s are stopped only for scheduled backups", wording.Pods))
 	text = withDetail(text, why)
 	if !stopsForBackups(claim) {
-		const advice = ". If that cannot change, give the claim the annotation %s or %s"
-		text += fmt.Sprintf(advice, object.BackupStopAnnotation, object.BackupBeforeAnnotation)
+		const advice = ". If that cannot change, give the %s the annotation %s or %s"
+		text += reader.Sprintf(advice, wording.Claim, object.BackupStopAnnotation, object.BackupBeforeAnnotation)
 	}
 	return newAdvisory(subject, reasonBackupLive, text, backupCommand("now", b))
 }
@@ -130,10 +132,10 @@ func judgeForbiddenStop(in *inputs, subject Ref, b *object.Backup) verdict {
 		if !neverAllows(in.view, budget, livePodsOfClaim(in.view, claim)) {
 			continue
 		}
-		text := ownerOfBackup(b) + " cannot be backed up on schedule"
+		text := ownerOfBackup(in, b) + " cannot be backed up on schedule"
 		v := newAdvisory(subject, reasonBackupImpossible, text, describeCommand(RefOf(b)))
-		text = fmt.Sprintf("%s never lets its Pods stop: remove the annotation %s, or relax the budget",
-			RefOf(budget), object.BackupStopAnnotation)
+		text = wording.For(claim).Sprintf("%s never lets its %s stop: remove the annotation %s, or relax the budget",
+			RefOf(budget), wording.Pods, object.BackupStopAnnotation)
 		v.Steps = append(v.Steps, Step{Ref: RefOf(budget), Text: text})
 		return v
 	}

@@ -8,27 +8,34 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
-// inComposeWords returns a check whose texts and commands name the services and volumes of Compose projects as Compose
+// inComposeWords returns a check whose title and commands name the services and volumes of Compose projects as Compose
 // does. check may be nil.
 func inComposeWords(view state.Reader, check *Check) *Check {
 	if check == nil {
 		return nil
 	}
-	subject, reworded := objectOf(view, check.Subject), *check
+	reworded := *check
 	if part := composeview.NamedPart(namedAfter(view, check.Subject)); part != nil {
 		reworded.ComposeName = part.String()
 	}
 	reworded.Steps = slices.Clone(check.Steps)
 	for i := range reworded.Steps {
 		step := &reworded.Steps[i]
-		step.Text = composetext.Reword(view, subject, step.Text)
 		step.Command = withServiceArgument(view, step.Command)
 	}
 	return &reworded
+}
+
+// name returns how texts name a subject.
+func (in *inputs) name(subject Ref) wording.Ref {
+	if obj := objectOf(in.view, subject); obj != nil {
+		return wording.Name(obj)
+	}
+	return wording.Missing(subject.Kind, subject.Namespace, subject.Name)
 }
 
 // namedAfter returns the object whose name users know a subject by, or nil. Backups and tasks have that of their claim.
@@ -76,7 +83,7 @@ func notReadyText(pod *corev1.Pod) string {
 	isUnhealthy := func(c corev1.ContainerStatus) bool { return c.State.Running != nil && !c.Ready }
 	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
 	if composeview.PartOf(pod) != nil && slices.ContainsFunc(statuses, isUnhealthy) {
-		return "Pod " + pod.Name + " does not pass its healthcheck"
+		return wording.Short(pod).String() + " does not pass its healthcheck"
 	}
-	return "Pod " + pod.Name + " is not ready"
+	return wording.Short(pod).String() + " is not ready"
 }

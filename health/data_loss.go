@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -37,7 +38,7 @@ func judgeDataLoss(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim)
 	for _, loss := range slices.Backward(losses) {
 		v.Steps = append(v.Steps, Step{
 			Ref:     subject,
-			Text:    object.OneLine(fmt.Sprintf("claim %s %s", key, describeLoss(&loss))),
+			Text:    object.OneLine(fmt.Sprintf("%s %s", wording.Name(claim), describeLoss(&loss))),
 			Command: fmt.Sprintf(`git commit --allow-empty -m "Accept the loss" -m "Accept-Data-Loss: %s"`, key),
 		})
 		if step, ok := lostWrites(in, key, volume, &loss); ok {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"time"
@@ -135,11 +136,15 @@ func asFlapping(failed *Check) Check {
 	c := *failed
 	c.Advisory = true
 	c.Steps = slices.Clone(c.Steps)
-	c.Steps[0].Text = c.Subject.String() + " keeps failing, and has recovered only recently"
+	name := c.Subject.String()
+	if c.Subject.Host == "" && c.Subject.Part == "" {
+		name = cmp.Or(c.ComposeName, name)
+	}
+	c.Steps[0].Text = name + " keeps failing, and has recovered only recently"
 	isNodeOrTask := func(cause Ref) bool { return cause.Kind == kindNode || cause.Kind == kindTask }
 	if c.Reason == reasonStarting || slices.ContainsFunc(c.DependsOn, isNodeOrTask) { // no fault of its Pods
 		c.Steps = c.Steps[:1]
-		c.Steps[0].Text = c.Subject.String() + " runs again, but was interrupted more than once within minutes"
+		c.Steps[0].Text = name + " runs again, but was interrupted more than once within minutes"
 	}
 	return c
 }

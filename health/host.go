@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -89,14 +90,15 @@ func judgeHost(in *inputs, subject Ref) verdict {
 		return withOldRouter(in, subject, r)
 	}
 	slices.SortStableFunc(unready, func(a, b Check) int { return b.State.Compare(a.State) })
-	v := newVerdict(subject, unready[0].State, reasonNoBackend, name+" has no ready Pod", "")
+	text := in.name(subject).Sprintf("%s has no ready %s", name, wording.Pod)
+	v := newVerdict(subject, unready[0].State, reasonNoBackend, text, "")
 	v.Since, v.Advisory = unready[0].Since, unready[0].State == Down && unready[0].Advisory
 	for _, check := range unready {
 		v.DependsOn = append(v.DependsOn, check.Subject)
 	}
 	switch {
 	case len(unready) < len(r.services):
-		v.Steps[0].Text = name + " has no ready Pod for some requests"
+		v.Steps[0].Text += " for some requests"
 		if v.State.IsFailing() {
 			v.State = Degraded
 		}

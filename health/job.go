@@ -25,6 +25,7 @@ func judgeJob(in *inputs, subject Ref) verdict {
 	if source == nil {
 		return verdict{}
 	}
+	name := in.name(subject).String()
 	job, exists := state.Get[*batchv1.Job](in.view, key)
 	result := tables.ResultOf(in.view, source)
 	switch {
@@ -35,17 +36,17 @@ func judgeJob(in *inputs, subject Ref) verdict {
 	case result != nil || !exists:
 		return verdict{}
 	case ptr.Deref(job.Spec.Suspend, false):
-		return newVerdict(subject, Suspended, reasonJobSuspended, subject.String()+" is suspended", "")
+		return newVerdict(subject, Suspended, reasonJobSuspended, name+" is suspended", "")
 	}
-	v := newVerdict(subject, Progressing, reasonJobRunning, subject.String()+" is running", describeCommand(subject))
+	v := newVerdict(subject, Progressing, reasonJobRunning, name+" is running", describeCommand(subject))
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
-		v.Steps[0].Text = withDetail(subject.String()+" is waiting", held.Message)
+		v.Steps[0].Text = withDetail(name+" is waiting", held.Message)
 	}
 	pods := surveyPods(in, job)
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
 	if pods.running == 0 && cannotStart(pods.worst, pods.health) { // otherwise its Pods may just be taking turns
 		v.State, v.Reason, v.Since = Degraded, pods.health.reason, pods.health.since
-		v.Steps[0].Text = subject.String() + " cannot start"
+		v.Steps[0].Text = name + " cannot start"
 		steps, dependsOn := explainPod(in, pods.worst)
 		v.Steps, v.DependsOn = append(v.Steps, steps...), dependsOn
 	}
@@ -63,7 +64,7 @@ func cannotStart(pod *corev1.Pod, h podHealth) bool {
 // failedJob explains a Job's failure. job is nil if it has been deleted.
 func failedJob(in *inputs, subject Ref, job *batchv1.Job) verdict {
 	command := "mainstay logs job/" + subject.Name + " -n " + subject.Namespace
-	v := newVerdict(subject, Degraded, reasonJobFailed, subject.String()+" has failed", command)
+	v := newVerdict(subject, Degraded, reasonJobFailed, in.name(subject).String()+" has failed", command)
 	if pod := lastFailedPod(in.view, job); pod != nil {
 		v.Steps = append(v.Steps, podStep(pod, classify(in, pod)))
 	}

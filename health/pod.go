@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 const (
@@ -46,9 +46,7 @@ type podHealth struct {
 // JudgePod returns the health of one Pod. It always has one Step.
 func JudgePod(view state.Reader, pod *corev1.Pod, now time.Time) Check {
 	in := &inputs{view: view, now: now}
-	check := podCheck(pod, classify(in, pod))
-	check.Steps[0].Text = composetext.Reword(view, pod, check.Steps[0].Text)
-	return check
+	return podCheck(pod, classify(in, pod))
 }
 
 func podCheck(pod *corev1.Pod, h podHealth) Check {
@@ -154,7 +152,7 @@ func lastExitCode(c *corev1.ContainerStatus) int32 {
 // podStep describes a Pod's health.
 func podStep(pod *corev1.Pod, h podHealth) Step {
 	step := Step{Ref: RefOf(pod)}
-	name := "Pod " + pod.Name
+	name := wording.Short(pod).String()
 	if h.state == Down {
 		step.Command = describeCommand(step.Ref)
 	}
@@ -191,22 +189,23 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 
 // crashText says how a container exited. The text stays the same throughout a crash loop.
 func crashText(pod *corev1.Pod, c *corev1.ContainerStatus) string {
-	text := "Pod " + pod.Name + " has crashed"
+	name, container := wording.Short(pod).String(), object.ContainerTitle(pod, c.Name)
+	text := name + " has crashed"
 	switch {
 	case object.PodFinished(pod):
-		text = "Pod " + pod.Name + " has failed"
+		text = name + " has failed"
 	case c.RestartCount > 1 || c.RestartCount == 1 && c.State.Running == nil:
-		text = "Pod " + pod.Name + " keeps crashing"
+		text = name + " keeps crashing"
 	}
 	last := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
 	switch {
 	case last == nil:
 		return text
 	case last.Reason == "OOMKilled":
-		return text + ": container " + c.Name + " ran out of memory" + memoryAdvice(pod, c.Name)
+		return text + ": " + container + " ran out of memory" + memoryAdvice(pod, c.Name)
 	}
 	nodeMessage, _ := object.SplitMessage(last)
-	return withDetail(text, cmp.Or(nodeMessage, fmt.Sprintf("container %s exited with code %d", c.Name, last.ExitCode)))
+	return withDetail(text, cmp.Or(nodeMessage, fmt.Sprintf("%s exited with code %d", container, last.ExitCode)))
 }
 
 // unreadyContainer returns the name of the first container that is not ready, or "".

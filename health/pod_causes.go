@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -22,14 +23,14 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	h := classify(in, pod)
 	step := podStep(pod, h)
 	if task := taskAwaitedBy(in, pod); task.VolumeTask != nil && pod.Spec.NodeName == "" {
-		step.Text = "Pod " + pod.Name + " is waiting for its data"
+		step.Text = wording.Short(pod).String() + " is waiting for its data"
 		return []Step{step}, []Ref{RefOf(task.VolumeTask)}
 	}
 	if h.problem.Severity == object.Unscheduled {
 		return explainUnscheduled(in, pod, step)
 	}
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
-		step.Text = "Pod " + pod.Name + " is on node " + node.Name
+		step.Text = wording.Short(pod).String() + " is on node " + node.Name
 		step.Command, step.Log = describeCommand(step.Ref), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
 	}
@@ -61,7 +62,7 @@ func restartAdvice(view state.Reader, pod *corev1.Pod) Step {
 // explainUnscheduled looks for a node that a Pod needs but cannot use. If there is none, step quotes the scheduler.
 func explainUnscheduled(in *inputs, pod *corev1.Pod, step Step) (steps []Step, dependsOn []Ref) {
 	pending := step
-	pending.Text = "Pod " + pod.Name + " is Pending"
+	pending.Text = wording.Short(pod).String() + " is Pending"
 	for _, claim := range claimsOf(pod) {
 		if node := in.nodeNamed(volumeNode(in.view, claim)); node != nil && rejects(node, pod) {
 			text := "its volume is on node " + node.Name + whyVolumeStays(in.view, claim, node)
@@ -185,5 +186,6 @@ func lastProbeFailure(in *inputs, pod *corev1.Pod) []Step {
 		return nil
 	}
 	ref := Ref{Kind: kindEvent, Namespace: pod.Namespace}
-	return []Step{{Ref: ref, Text: object.EventWithoutOutput(last.Reason, last.Message)}}
+	text := wording.For(pod).Event(last.Reason, object.EventWithoutOutput(last.Reason, last.Message))
+	return []Step{{Ref: ref, Text: text}}
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -38,7 +39,7 @@ func judgeService(in *inputs, svc *corev1.Service) verdict {
 		return verdict{Check: asFlapping(in.past.check)}
 	}
 	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
-		text := withDetail(subject.String()+" is not exposed as declared", c.Message)
+		text := withDetail(wording.Name(svc).String()+" is not exposed as declared", c.Message)
 		v := newVerdict(subject, Degraded, reasonNotExposed, text, describeCommand(subject))
 		v.Since = c.LastTransitionTime.Time
 		return v
@@ -73,11 +74,11 @@ func hasReadyEndpoint(view state.Reader, svc *corev1.Service) bool {
 }
 
 func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
-	subject := RefOf(svc)
+	subject, name := RefOf(svc), wording.Name(svc)
 	command := describeCommand(subject)
 	workloads := selectedWorkloads(in, svc)
 	if len(workloads) == 0 {
-		return newAdvisory(subject, reasonSelectsNothing, subject.String()+" selects no workload", command)
+		return newAdvisory(subject, reasonSelectsNothing, name.String()+" selects no workload", command)
 	}
 	// A task has no Pods most of the time.
 	workloads = slices.DeleteFunc(workloads, func(r Ref) bool { return r.Kind == kindJob || r.Kind == "CronJob" })
@@ -86,7 +87,8 @@ func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 	}
 	slices.SortStableFunc(workloads, func(a, b Ref) int { return in.checkOf(b).State.Compare(in.checkOf(a).State) })
 	worst := in.checkOf(workloads[0])
-	v := newVerdict(subject, worst.State, reasonNoReadyPods, subject.String()+" has no ready Pod", command)
+	text := name.Sprintf("%s has no ready %s", name, wording.Pod)
+	v := newVerdict(subject, worst.State, reasonNoReadyPods, text, command)
 	v.DependsOn = workloads
 	switch {
 	case worst.State.IsFailing():
@@ -99,8 +101,10 @@ func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 
 // serviceWithoutEndpoints checks a Service that has no endpoints, although its workloads have all their Pods.
 func serviceWithoutEndpoints(in *inputs, subject Ref) verdict {
-	v := newVerdict(subject, Progressing, reasonNoEndpoints, subject.String()+" has no endpoints yet", "")
-	text := subject.String() + " has no endpoints: no running Pod has both its labels and its target ports"
+	name := in.name(subject)
+	v := newVerdict(subject, Progressing, reasonNoEndpoints, name.String()+" has no endpoints yet", "")
+	text := name.Sprintf("%s has no endpoints: no running %s has both its labels and its target ports",
+		name, wording.Pod)
 	v = failAfter(in, endpointGrace, v, text)
 	if v.State.IsFailing() {
 		v.Advisory, v.Steps[0].Command = true, describeCommand(subject)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -50,7 +51,7 @@ func healthyClaim(c *corev1.PersistentVolumeClaim) Check {
 
 // claimCheck returns a Check whose only step says that the claim has a problem. A Degraded claim is advisory.
 func claimCheck(c *corev1.PersistentVolumeClaim, s State, reason, problem string) Check {
-	v := newVerdict(RefOf(c), s, reason, "claim "+c.Namespace+"/"+c.Name+" "+problem, describeCommand(RefOf(c)))
+	v := newVerdict(RefOf(c), s, reason, wording.Name(c).String()+" "+problem, describeCommand(RefOf(c)))
 	v.Advisory = s == Degraded
 	return v.Check
 }
@@ -111,8 +112,8 @@ func unboundClaim(in *inputs, c *corev1.PersistentVolumeClaim) Check {
 	}
 	// The scheduler binds a Pod and its claims together, so this Pod was adopted from a node that has lost the data.
 	if len(pods) > 0 && pods[0].Spec.NodeName != "" {
-		return claimCheck(c, Down, reasonVolumeMissing,
-			"has lost its volume: copy it back to its node, or change its Pod to get an empty volume")
+		const format = "has lost its volume: copy it back to its node, or change its %s to get an empty volume"
+		return claimCheck(c, Down, reasonVolumeMissing, wording.For(c).Sprintf(format, wording.Pod))
 	}
 	return healthyClaim(c)
 }
@@ -220,16 +221,17 @@ func restartForResize(view state.Reader, c *corev1.PersistentVolumeClaim) []Step
 	}
 	_, top := tables.Owners(view, pods[0])
 	if top == nil || !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, RefOf(top).Kind) {
-		return []Step{{Ref: RefOf(pods[0]), Text: "it grows once Pod " + pods[0].Name + " has stopped"}}
+		return []Step{{Ref: RefOf(pods[0]), Text: fmt.Sprintf("it grows once %s has stopped", wording.Short(pods[0]))}}
 	}
 	owner := RefOf(top)
 	// With a shared volume, a Deployment starts the new Pod before it stops the old one.
 	if len(pods) > 1 || owner.Kind == "Deployment" && object.IsSharedVolume(c.Spec.AccessModes) {
-		return []Step{{Ref: RefOf(pods[0]), Text: "it grows once no Pod uses it: scale its workloads to zero"}}
+		const format = "it grows once no %s uses it: scale its %s to zero"
+		return []Step{{Ref: RefOf(pods[0]), Text: wording.For(c).Sprintf(format, wording.Pod, wording.Workloads)}}
 	}
 	return []Step{{
 		Ref:     owner,
-		Text:    owner.String() + " needs a restart",
+		Text:    wording.Name(top).String() + " needs a restart",
 		Command: "mainstay restart " + strings.ToLower(owner.Kind) + "/" + owner.Name + " -n " + owner.Namespace,
 	}}
 }

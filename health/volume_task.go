@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -35,8 +36,8 @@ func judgeVolumeTask(in *inputs, task *object.VolumeTask) verdict {
 	if !task.Spec.Type.IsTransfer() && !task.HoldsClaim() || waitsForFirstPod(in, task) {
 		return verdict{}
 	}
-	subject := RefOf(task)
-	v := newVerdict(subject, Progressing, reasonTaskRunning, DescribeTask(task), describeCommand(subject))
+	subject, claim := RefOf(task), volumes.NameOfClaim(in.view, task)
+	v := newVerdict(subject, Progressing, reasonTaskRunning, DescribeTask(claim, task), describeCommand(subject))
 	reason, deadline := taskDeadline(task)
 	for _, name := range []string{task.Spec.Node, task.Spec.SourceNode} {
 		if node := in.nodeNamed(name); node != nil && !object.NodeReady(node) {
@@ -53,7 +54,7 @@ func judgeVolumeTask(in *inputs, task *object.VolumeTask) verdict {
 	if advice := volumes.RestoreAdvice(in.view, task); advice != "" {
 		v.Steps[0].Text = strings.TrimSuffix(v.Steps[0].Text, ".") + ". " + advice
 	} else if task.HoldsClaim() && volumes.TaskObstacle(task) == "" {
-		v.Steps[0].Text += ", and no Pod can start with it until then"
+		v.Steps[0].Text += claim.Sprintf(", and no %s can start with it until then", wording.Pod)
 	}
 	return v
 }
@@ -76,8 +77,8 @@ func taskDeadline(task *object.VolumeTask) (reason string, deadline time.Time) {
 }
 
 // DescribeTask says what a task does, how far it has come, and what is in its way.
-func DescribeTask(task *object.VolumeTask) string {
-	text := fmt.Sprintf("claim %s %s", volumes.ClaimOfTask(task), volumes.DescribeTask(task))
+func DescribeTask(claim wording.Ref, task *object.VolumeTask) string {
+	text := fmt.Sprintf("%s %s", claim, volumes.DescribeTask(task))
 	if total := task.Status.TotalBytes; total > 0 && task.Spec.Step == object.StepCopy {
 		text += fmt.Sprintf(" (%d%% of %s)", task.Percent()/progressStep*progressStep, volumes.FormatBytes(total))
 	}

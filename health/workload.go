@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -36,21 +36,21 @@ func judgeWorkload(in *inputs, subject Ref) verdict {
 	case !r.Done || r.Ready < r.Desired:
 		return unavailableWorkload(in, obj, &r)
 	case r.Desired == 0 && kind.Kind != kindDaemonSet:
-		v := newVerdict(subject, Suspended, reasonScaledToZero, subject.String()+" is scaled to zero", "")
+		v := newVerdict(subject, Suspended, reasonScaledToZero, wording.Name(obj).String()+" is scaled to zero", "")
 		v.Steps[0].Commit = commitOf(in.view, obj)
 		return v
 	case r.Paused:
-		return newVerdict(subject, Suspended, reasonPaused, subject.String()+": its rollout is paused", "")
+		return newVerdict(subject, Suspended, reasonPaused, wording.Name(obj).String()+": its rollout is paused", "")
 	}
 	return verdict{}
 }
 
 // unavailableWorkload checks a workload that lacks Pods, or that is rolling out.
 func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdict {
-	subject := RefOf(obj)
+	subject, name := RefOf(obj), wording.Name(obj)
 	isRollout := !in.past.complete
 	pods := surveyPods(in, obj)
-	v := newVerdict(subject, Progressing, reasonRollingOut, readyText(subject, r), describeCommand(subject))
+	v := newVerdict(subject, Progressing, reasonRollingOut, readyText(name, r), describeCommand(subject))
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
 	if !isRollout {
 		v.Reason = reasonStarting
@@ -81,7 +81,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 		v.Reason = reasonMissingPods
 		return failAfter(in, readinessGrace, v, withDetail(v.Steps[0].Text, r.Message))
 	default:
-		v.Steps[0].Text = progressText(subject, r)
+		v.Steps[0].Text = progressText(name, r)
 		return pods.task.explain(v)
 	}
 	v.State = Degraded
@@ -115,24 +115,26 @@ func cannotPrePull(in *inputs, workload object.Object) bool {
 }
 
 // readyText says how many of a workload's Pods are ready.
-func readyText(subject Ref, r *object.Rollout) string {
+func readyText(subject wording.Ref, r *object.Rollout) string {
 	if r.Ready >= r.Desired {
-		return subject.String() + " is failing to roll out, and runs its old Pods"
+		return subject.Sprintf("%s is failing to roll out, and runs its old %s", subject, wording.Pods)
 	}
-	return fmt.Sprintf("%s has %d of %d Pods ready", subject, r.Ready, r.Desired)
+	return subject.Sprintf("%s has %d of %d %s ready", subject, r.Ready, r.Desired, wording.Pods)
 }
 
 // progressText says how far a rollout has come.
-func progressText(subject Ref, r *object.Rollout) string {
+func progressText(subject wording.Ref, r *object.Rollout) string {
 	switch {
 	case !r.Observed:
 		return subject.String() + " is rolling out"
 	case r.Held || r.WaitingFor != "":
 		return withDetail(subject.String()+" is waiting", cmp.Or(r.WaitingFor, r.Message))
 	case r.Updated != nil && *r.Updated < r.Pods:
-		return fmt.Sprintf("%s has %d of %d Pods updated", subject, min(*r.Updated, r.Desired), r.Desired)
+		return subject.Sprintf("%s has %d of %d %s updated",
+			subject, min(*r.Updated, r.Desired), r.Desired, wording.Pods)
 	}
-	return fmt.Sprintf("%s has %d of %d Pods available", subject, min(r.Available, r.Desired), r.Desired)
+	return subject.Sprintf("%s has %d of %d %s available",
+		subject, min(r.Available, r.Desired), r.Desired, wording.Pods)
 }
 
 // podSurvey summarizes the Pods of a workload.

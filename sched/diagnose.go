@@ -1,25 +1,21 @@
 package sched
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
-// failureReasons records why a Pod fits on no node: for each reason, the number of nodes that it applies to. A node
-// that lacks several resources counts for each of them.
+// failureReasons records why a Pod fits on no node: for each reason, the number of nodes that it applies to. A reason
+// is a wording.Code, or a text that suits every reader. A node that lacks several resources counts for each of them.
 type failureReasons map[string]int
 
 // everyNode replaces the number of nodes if the reason lies in the Pod itself, and so applies to every node.
 const everyNode = 0
 
-const reasonPortConflict = "node(s) didn't have free ports for the requested pod ports"
+const reasonPortConflict = string(wording.PortConflict)
 
 // diagnose returns why each node was rejected for the incoming Pod.
 func (s *nodeSet) diagnose(in *incomingPod) failureReasons {
@@ -76,49 +72,26 @@ func (n *nodeInfo) addResourceReasons(in *incomingPod, reasons failureReasons) {
 
 // describeFailure says why the incoming Pod fits on no node.
 func (v *clusterView) describeFailure(in *incomingPod, reasons failureReasons) string {
-	text := reasons.inWordsOf(in.pod).message(len(v.nodes))
-	text += v.describeProjectNode(in.pod) + v.describeDataLocation(in.volumes)
-	if in.pod.Labels[object.ComposeProjectLabel] == "" {
-		return text
-	}
-	return composetext.Reword(v.current, in.pod, text)
+	text := reasons.message(wording.For(in.pod), len(v.nodes))
+	return text + v.describeProjectNode(in.pod) + v.describeDataLocation(in.volumes)
 }
 
-// composeReasons has the reasons that name a key for the service of a Compose project.
-var composeReasons = map[string]string{
-	reasonPortConflict:         "node(s) already use a port that the service publishes under ports",
-	reasonNodeAffinity:         "node(s) didn't match deploy.placement.constraints, platform or the project's node",
-	reasonAntiAffinity:         reasonMaxReplicas,
-	reasonExistingAntiAffinity: reasonMaxReplicas,
-	reasonVolumeNodeAffinity:   "node(s) don't have its volumes",
-	reasonNoVolume:             "node(s) can't provide a volume of its x-mainstay.class and size",
-	reasonVolumeOnOtherNode:    "node(s) can't mount a volume that is used on another node",
-	reasonVolumeInUse:          "node(s) can't mount a volume until its last user has stopped",
-	reasonUnschedulable:        "node(s) are cordoned",
-	reasonTaint:                "node(s) are drained or have another taint",
-}
-
-const reasonMaxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
-
-// inWordsOf returns the reasons in the words of the file that declares a Pod.
-func (r failureReasons) inWordsOf(p *corev1.Pod) failureReasons {
-	if p.Labels[object.ComposeProjectLabel] == "" {
-		return r
-	}
-	reworded := failureReasons{}
+// wordedFor replaces the reasons that are codes with their texts. Several codes may have the same one.
+func (r failureReasons) wordedFor(reader wording.Reader) failureReasons {
+	worded := failureReasons{}
 	for reason, count := range r {
-		reworded[cmp.Or(composeReasons[reason], reason)] += count
+		worded[reader.Text(wording.Code(reason))] += count
 	}
-	return reworded
+	return worded
 }
 
-// message returns the reasons as kube-scheduler words them; nodes is the total number of nodes.
-func (r failureReasons) message(nodes int) string {
+// message returns the reasons in the format of kube-scheduler; nodes is the total number of nodes.
+func (r failureReasons) message(reader wording.Reader, nodes int) string {
 	if nodes == 0 {
 		return "no nodes available to schedule pods"
 	}
 	parts := make([]string, 0, len(r))
-	for reason, count := range r {
+	for reason, count := range r.wordedFor(reader) {
 		if count == everyNode {
 			parts = append(parts, reason)
 			continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // equivalenceClass holds what all Pods with the same selector, affinity and tolerations share: the nodes they may use
@@ -22,9 +23,9 @@ type equivalenceClass struct {
 // such a node.
 const (
 	reasonNotReady      = "node(s) were not ready"
-	reasonUnschedulable = "node(s) were unschedulable"
-	reasonTaint         = "node(s) had untolerated taint(s)"
-	reasonNodeAffinity  = "node(s) didn't match Pod's node affinity/selector"
+	reasonUnschedulable = string(wording.NodeCordoned)
+	reasonTaint         = string(wording.NodeTainted)
+	reasonNodeAffinity  = string(wording.NodeAffinity)
 )
 
 const reasonOldAgent = "node(s) run an agent that is too old for Compose projects and Docker options (upgrade it)"

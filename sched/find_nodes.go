@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -48,7 +49,7 @@ func (v *clusterView) findNodeFor(request *volumes.NodeRequest) volumes.NodeChoi
 		v.setReserved(pi, true)
 	}
 	if i < 0 {
-		return volumes.NodeChoice{Why: reasons.inWordsOf(p).message(len(v.nodes))}
+		return volumes.NodeChoice{Why: reasons.message(wording.For(p), len(v.nodes))}
 	}
 	if request.Pod != nil {
 		if owner := ownerOf(p); owner != "" {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // Reasons for rejecting a node because of other Pods, as kube-scheduler words them.
@@ -12,8 +14,8 @@ const (
 	reasonSkew                 = "node(s) didn't match pod topology spread constraints"
 	reasonMissingTopologyLabel = reasonSkew + " (missing required label)"
 	reasonPodAffinity          = "node(s) didn't match pod affinity rules"
-	reasonAntiAffinity         = "node(s) didn't match pod anti-affinity rules"
-	reasonExistingAntiAffinity = "node(s) didn't satisfy existing pods anti-affinity rules"
+	reasonAntiAffinity         = string(wording.AntiAffinity)
+	reasonExistingAntiAffinity = string(wording.ExistingAntiAffinity)
 )
 
 // interPodRules holds the affinity terms and spread constraints that affect an incoming Pod. The counters belong to the

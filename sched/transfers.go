@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -96,7 +97,7 @@ func awaitData(r state.Reader, claim *corev1.PersistentVolumeClaim) *podVolumes 
 		}
 	}
 	if task != nil {
-		blocked := describeWait(task)
+		blocked := describeWait(wording.Name(claim), task)
 		if advice := volumes.RestoreAdvice(r, task); advice != "" {
 			blocked = strings.TrimSuffix(blocked, ".") + ". " + advice
 		}
@@ -112,8 +113,8 @@ func awaitData(r state.Reader, claim *corev1.PersistentVolumeClaim) *podVolumes 
 }
 
 // describeWait says what a Pod waits for if a task keeps it from starting.
-func describeWait(task *object.VolumeTask) string {
-	text := fmt.Sprintf("persistentvolumeclaim %q %s", task.Spec.Claim, volumes.DescribeTask(task))
+func describeWait(claim wording.Ref, task *object.VolumeTask) string {
+	text := claim.Quoted() + " " + volumes.DescribeTask(task)
 	if done, total := task.Status.DoneBytes, task.Status.TotalBytes; total > 0 && task.Spec.Step == object.StepCopy {
 		percent := int(100*float64(min(done, total))/float64(total)) / progressStep * progressStep
 		text += fmt.Sprintf(" (%d%% of %s)", percent, volumes.FormatBytes(total))
@@ -153,7 +154,7 @@ func taskEvents(before, after *object.VolumeTask) clusterEvents {
 	case before != nil && before.Spec.Pod != nil && (after == nil || after.Generation != before.Generation):
 		return eventResourcesFreed
 	case blocks(before) != blocks(after), before.Generation != after.Generation,
-		describeWait(before) != describeWait(after):
+		describeWait(wording.Ref{}, before) != describeWait(wording.Ref{}, after):
 		return eventVolumeChanged
 	}
 	return 0

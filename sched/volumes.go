@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -21,10 +22,10 @@ import (
 // Reasons for rejecting a node because of a Pod's volumes, as kube-scheduler words them. The last two are our own.
 // Kubernetes detects reasonVolumeOnOtherNode only when it attaches the volume, and never detects reasonVolumeInUse.
 const (
-	reasonVolumeNodeAffinity = "node(s) didn't match PersistentVolume's node affinity"
-	reasonNoVolume           = "node(s) didn't find available persistent volumes to bind"
-	reasonVolumeOnOtherNode  = "node(s) can't mount a ReadWriteOnce volume that is used on another node"
-	reasonVolumeInUse        = "node(s) can't mount a ReadWriteOnce volume until the Pod that last used it has stopped"
+	reasonVolumeNodeAffinity = string(wording.VolumeNodeAffinity)
+	reasonNoVolume           = string(wording.NoVolumeToBind)
+	reasonVolumeOnOtherNode  = string(wording.VolumeOnOtherNode)
+	reasonVolumeInUse        = string(wording.VolumeInUse)
 )
 
 // podVolumes is what a Pod needs of its PersistentVolumeClaims. It is nil for a Pod without claims.
@@ -57,7 +58,8 @@ func volumesOf(r state.Reader, p *corev1.Pod) *podVolumes {
 	var s, waiting *podVolumes
 	for volume, name := range object.Claims(p) {
 		if lacks, hasData := lacksImageClaim(r, p, name); hasData {
-			return &podVolumes{blocked: fmt.Sprintf("claim %s is getting its volume back", name), awaitsData: true}
+			claim := tables.Name(r, "PersistentVolumeClaim", state.Key{Namespace: p.Namespace, Name: name})
+			return &podVolumes{blocked: claim.Short().String() + " is getting its volume back", awaitsData: true}
 		} else if lacks {
 			continue
 		}
@@ -93,7 +95,7 @@ func claimOf(r state.Reader, p *corev1.Pod, volume, name string) (c claimInfo, b
 	case template != nil && !metav1.IsControlledBy(claim, p):
 		return c, fmt.Sprintf("PVC %q was not created for pod %q (pod is not owner)", name, p.Namespace+"/"+p.Name)
 	case claim.DeletionTimestamp != nil:
-		return c, fmt.Sprintf("persistentvolumeclaim %q is being deleted", name)
+		return c, wording.Name(claim).Quoted() + " is being deleted"
 	}
 	c.claim = claim
 	c.volume = volumeOf(r, claim)
@@ -114,18 +116,17 @@ func volumeOf(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1.Persi
 
 // findVolume determines how an unbound claim can get a volume, or why it cannot on any node.
 func findVolume(r state.Reader, c *claimInfo) (blocked string) {
-	name := c.claim.Name
 	if inUse := volumes.BlockedVolume(r, c.claim); inUse != nil {
-		return fmt.Sprintf("persistentvolumeclaim %q is waiting for persistentvolume %q, still in use by claim %q",
-			name, inUse.Name, inUse.Spec.ClaimRef.Name)
+		return fmt.Sprintf("%s is waiting for persistentvolume %q, still in use by claim %q",
+			wording.Name(c.claim).Quoted(), inUse.Name, inUse.Spec.ClaimRef.Name)
 	}
 	if volume := c.claim.Spec.VolumeName; volume != "" {
-		return fmt.Sprintf("persistentvolumeclaim %q bound to non-existent persistentvolume %q", name, volume)
+		return fmt.Sprintf("%s bound to non-existent persistentvolume %q", wording.Name(c.claim).Quoted(), volume)
 	}
 	class, className, ok := volumes.ClassOf(r, c.claim)
 	switch {
 	case !ok:
-		return fmt.Sprintf("storageclass %q of persistentvolumeclaim %q not found", className, name)
+		return fmt.Sprintf("storageclass %q of %s not found", className, wording.Name(c.claim).Quoted())
 	case volumes.BindsImmediately(class) && !c.isNew:
 		return "pod has unbound immediate PersistentVolumeClaims"
 	}
@@ -252,9 +253,9 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 	for i := range s.claims {
 		c := &s.claims[i]
 		if len(c.missingNodes) > 0 {
-			const text = " Claim %s is waiting for node %s, which may hold or be using its data: " +
+			const text = " %s is waiting for node %s, which may hold or be using its data: " +
 				"the node has not joined yet; " + volumes.LostNodeAdvice + "."
-			return fmt.Sprintf(text, c.claim.Name, c.missingNodes[0])
+			return fmt.Sprintf(text, wording.Short(c.claim).Capitalized(), c.missingNodes[0])
 		}
 		node := c.usedOn
 		if c.volume != nil && object.VolumeNode(c.volume) != "" {
@@ -262,7 +263,7 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 		}
 		if node != "" {
 			problem := v.describeNodeProblem(node)
-			text := fmt.Sprintf(" The data of claim %s is on node %s%s.", c.claim.Name, node, problem)
+			text := fmt.Sprintf(" The data of %s is on node %s%s.", wording.Short(c.claim), node, problem)
 			return text + cmp.Or(describeMove(v.current, c.claim), v.adviseRestore(c, node))
 		}
 	}
@@ -281,7 +282,7 @@ func (v *clusterView) adviseRestore(c *claimInfo, node string) string {
 // describeMove returns a sentence about a volume that should leave its node, or "" if it should not.
 func describeMove(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 	if task := tables.Transfer(r, state.KeyOf(claim)); task != nil {
-		return " The " + strings.TrimSuffix(describeWait(task), ".") + "."
+		return " The " + strings.TrimSuffix(describeWait(wording.Name(claim), task), ".") + "."
 	}
 	if move := podcontrol.MoveOf(r, claim); move.Reason != "" && move.Obstacle != "" {
 		return " It cannot be moved: " + move.Obstacle + "."

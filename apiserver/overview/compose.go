@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -97,7 +98,7 @@ func completeEvent(o *Objects, out *Event, e *corev1.Event) {
 	obj := o.find(kind, out.Object.Namespace, out.Object.Name)
 	out.Compose = composeview.NamedPart(obj)
 	if pod, ok := obj.(*corev1.Pod); ok {
-		out.Compose, out.Message = composeview.PartOf(pod), composeview.EventMessage(e, pod)
+		out.Compose, out.Message = composeview.PartOf(pod), wording.For(pod).Event(e.Reason, e.Message)
 	}
 }
 

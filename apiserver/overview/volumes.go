@@ -65,9 +65,6 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 		}
 	}
 	v.addBackupAndTransfer(&volume)
-	if volume.Compose != nil && volume.Backup != nil {
-		volume.Backup.Skipped = composeview.Terms(volume.Backup.Skipped)
-	}
 	var pods []string
 	for pod := range listBy(v.Objects, tables.PodsByClaim, state.KeyOf(claim).String()) {
 		pods = append(pods, pod.Name)

@@ -10,8 +10,8 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // LiveState holds the inputs to quota usage that only a running cluster knows. The zero value means that there is no
@@ -200,10 +200,7 @@ func parallelPods(job *batchv1.JobSpec) int {
 }
 
 func podsText(workload object.Object, n int) string {
-	noun := "Pod"
-	if composeview.PartOf(workload) != nil {
-		noun = "replica"
-	}
+	noun := wording.For(workload).Text(wording.Pod)
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -27,7 +27,7 @@ func BackupSkipped(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 	case claim.Annotations[object.EphemeralAnnotation] == "true":
 		return "the volume is ephemeral"
 	case claim.Annotations[object.BackupAnnotation] == "false":
-		return fmt.Sprintf("the claim has the annotation %s: \"false\"", object.BackupAnnotation)
+		return wording.For(claim).Text(wording.OptedOut, "backup")
 	case ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock:
 		return "the volume is a block device"
 	case claim.Annotations[object.BackupAnnotation] != "true" && isExcludedByPods(r, claim):

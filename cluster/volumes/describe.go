@@ -8,6 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // DescribeTask says what is happening to a task's claim, such as "is being moved to node n2". It names nothing in
@@ -33,6 +36,11 @@ func DescribeTask(task *object.VolumeTask) string {
 		return action
 	}
 	return action + preposition + " node " + task.Spec.Node
+}
+
+// NameOfClaim returns how messages name the claim of a task.
+func NameOfClaim(r state.Reader, task *object.VolumeTask) wording.Ref {
+	return tables.Name(r, "PersistentVolumeClaim", ClaimOfTask(task))
 }
 
 // IsUnderway reports whether a transfer has begun or is about to. Otherwise it has no node, and its spec says why.

@@ -9,9 +9,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -191,17 +193,17 @@ func AwaitedVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 
 // whyInDoubt says why a volume may not have the newest data of its claim, or returns "".
 func whyInDoubt(r state.Reader, volume *corev1.PersistentVolume) string {
-	claim := ""
-	if ref := volume.Spec.ClaimRef; ref != nil {
-		claim = ref.Name
+	claim := func() wording.Ref {
+		ref := ptr.Deref(volume.Spec.ClaimRef, corev1.ObjectReference{})
+		return tables.Name(r, "PersistentVolumeClaim", state.Key{Namespace: ref.Namespace, Name: ref.Name}).Short()
 	}
 	if node := awaitedNode(r, volume); node != "" {
-		const text = "claim %s is waiting for node %s, which may have a newer copy of volume %s; %s"
-		return fmt.Sprintf(text, claim, node, volume.Name, LostNodeAdvice)
+		const text = "%s is waiting for node %s, which may have a newer copy of volume %s; %s"
+		return fmt.Sprintf(text, claim(), node, volume.Name, LostNodeAdvice)
 	}
 	if node, name := lineage.SealedBy(volume); name != "" && !exists(r, name) {
-		const text = "claim %s is looking for a backup, because its volume %s is not on node %s"
-		return fmt.Sprintf(text, claim, name, node)
+		const text = "%s is looking for a backup, because its volume %s is not on node %s"
+		return fmt.Sprintf(text, claim(), name, node)
 	}
 	return ""
 }

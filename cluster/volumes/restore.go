@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -18,21 +19,21 @@ import (
 // returns "" if the claim may.
 func AwaitedData(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 	if holder := LeftoverHolder(r, claim); holder != nil {
-		return fmt.Sprintf("claim %s is waiting for its volume, which claim %s has had since a rename",
-			claim.Name, state.KeyOf(holder))
+		return fmt.Sprintf("%s is waiting for its volume, which %s has had since a rename",
+			wording.Short(claim), wording.Name(holder))
 	}
 	if !lacksData(r, claim) {
 		return ""
 	}
 	switch source := sourceOf(claim); {
 	case source.HasData() && tables.Level(r) < object.BackupsLevel:
-		return fmt.Sprintf("claim %s has a %s, which not all servers support: upgrade the older ones",
-			claim.Name, source.Field)
+		return fmt.Sprintf("%s has a %s, which not all servers support: upgrade the older ones",
+			wording.Short(claim), source.Field)
 	case source.HasData():
-		return fmt.Sprintf("claim %s is waiting for the data of %s %s; to start empty, remove its %s",
-			claim.Name, source.Kind, source, source.Field)
+		return fmt.Sprintf("%s is waiting for the data of %s %s; to start empty, remove its %s",
+			wording.Short(claim), source.Kind, source, source.Field)
 	case restoresBackup(r, claim):
-		return fmt.Sprintf("claim %s is looking for a backup", claim.Name)
+		return fmt.Sprintf("%s is looking for a backup", wording.Short(claim))
 	}
 	return ""
 }
@@ -148,7 +149,7 @@ func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.Vol
 		from.ID = backup.ID
 	}
 	from.AllowEmpty = !sourceOf(claim).HasData() && len(ListedBackups(r, repository)) == 0
-	reason := "the claim has no volume"
+	reason := wording.For(claim).Text(wording.NoVolume)
 	switch volume := BoundVolume(r, claim); {
 	case volume != nil:
 		reason = fmt.Sprintf("volume %s on node %s is lost", volume.Name, object.VolumeNode(volume))
@@ -200,11 +201,11 @@ func RestoreAdvice(r state.Reader, task *object.VolumeTask) string {
 		return fmt.Sprintf("The claim needs the data of %s %s. To do without, remove its %s",
 			source.Kind, source, source.Field)
 	case claim.Spec.VolumeName == "" && task.Spec.Commit == "":
-		return fmt.Sprintf(another+"To do without, give the claim the annotation %s: \"false\"",
-			key, object.BackupAnnotation)
+		return wording.For(claim).Sprintf(another+"To do without, give the %s the annotation %s: \"false\"",
+			key, wording.Claim, object.BackupAnnotation)
 	case IsDeclared(r, key):
-		return fmt.Sprintf(another+"To do without, remove the claim with the line \"Delete-Volume: %[1]s\", "+
-			"and add it again", key)
+		return wording.For(claim).Sprintf(another+"To do without, remove the %s with the line "+
+			"\"Delete-Volume: %[1]s\", and add it again", key, wording.Claim)
 	}
 	return fmt.Sprintf(another+"To do without, commit the line \"Delete-Volume: %[1]s\"", key)
 }

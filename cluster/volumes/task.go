@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -127,13 +128,13 @@ func WhyNotMovable(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 	volume := BoundVolume(r, claim)
 	switch {
 	case volume == nil:
-		return "the claim has no volume"
+		return wording.For(claim).Text(wording.NoVolume)
 	case claim.DeletionTimestamp != nil || isMarkedForDeletion(volume):
-		return "the claim is being deleted"
+		return wording.For(claim).Sprintf("the %s is being deleted", wording.Claim)
 	case claim.Annotations[object.EphemeralAnnotation] == "true":
 		return "the volume is ephemeral"
 	case claim.Annotations[object.MoveAnnotation] == "false":
-		return fmt.Sprintf("the claim has the annotation %s: \"false\"", object.MoveAnnotation)
+		return wording.For(claim).Text(wording.OptedOut, "move")
 	case !IsLocal(volume):
 		return "only volumes of the provisioner " + object.LocalVolumes + " can be moved"
 	case IsLost(r, volume):

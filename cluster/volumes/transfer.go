@@ -109,7 +109,8 @@ func RebindTarget(
 		const text = "volume %s has another class or volume mode than the claim: request its class %q"
 		return volume, fmt.Sprintf(text, volume.Name, object.VolumeClass(volume))
 	case isHeldByOther(r, volume, claim):
-		return volume, fmt.Sprintf("volume %s is still in use by claim %s", volume.Name, claimKey(volume))
+		holder := tables.Name(r, "PersistentVolumeClaim", claimKey(volume))
+		return volume, fmt.Sprintf("volume %s is still in use by %s", volume.Name, holder)
 	case IsMissing(volume):
 		return volume, fmt.Sprintf("the data of volume %s is missing", volume.Name)
 	case IsLocal(volume) && !IsReachable(r, volume):

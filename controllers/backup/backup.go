@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -143,15 +144,15 @@ func (s *claimSync) whySkipped() string {
 	case why != "":
 		return why
 	case s.claim.DeletionTimestamp != nil:
-		return "the claim is being deleted"
+		return wording.For(s.claim).Sprintf("the %s is being deleted", wording.Claim)
 	case s.volume == nil || volumes.IsSealed(s.volume):
-		return "the claim has no volume yet"
+		return wording.For(s.claim).Text(wording.NoVolume) + " yet"
 	case object.VolumeNode(s.volume) != "":
 		return ""
 	case volumes.DiffersByNode(s.volume):
 		return "its path has other data on each node: give the PersistentVolume a nodeAffinity for one node"
 	case s.task == nil && len(volumes.PodsUsing(s.tx, s.key)) == 0:
-		return "a network volume is backed up only while a Pod uses it"
+		return wording.For(s.claim).Sprintf("a network volume is backed up only while a %s uses it", wording.Pod)
 	}
 	return ""
 }

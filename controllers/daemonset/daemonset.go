@@ -25,10 +25,10 @@ const (
 // Controller returns the DaemonSet controller. A reconcile reads all nodes, so it relies on the engine to merge changes
 // during the cooldown of a large DaemonSet.
 func Controller() engine.Controller {
-	return engine.Controller{
+	return podcontrol.Ordered[*appsv1.DaemonSet](engine.Controller{
 		Name:    "daemonset",
 		Workers: workers,
-		Triggers: append(podcontrol.OrderTriggers[*appsv1.DaemonSet](),
+		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[*appsv1.DaemonSet]),
 			engine.EachMany(podcontrol.OwnersOfPod[*appsv1.DaemonSet]),
 			engine.EachMany(allDaemonSets),
@@ -36,9 +36,9 @@ func Controller() engine.Controller {
 			engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
 				allDaemonSets(r, nil, add)
 			}),
-		),
+		},
 		Reconcile: reconcile,
-	}
+	})
 }
 
 // allDaemonSets adds every DaemonSet, since any of them may gain or lose a node, or be waiting for that node to pull

@@ -28,7 +28,7 @@ const maxRevisionHistoryLength = 2000
 func skipCopyAnnotation(key string) bool {
 	switch key {
 	case revisionAnnotation, historyAnnotation, desiredAnnotation, maxAnnotation,
-		corev1.LastAppliedConfigAnnotation, appsv1.DeprecatedRollbackTo:
+		corev1.LastAppliedConfigAnnotation, appsv1.DeprecatedRollbackTo, object.AwaitedAnnotation:
 		return true
 	}
 	return false

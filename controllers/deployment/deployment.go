@@ -22,18 +22,18 @@ const workers = 8
 
 // Controller returns the Deployment controller.
 func Controller() engine.Controller {
-	return engine.Controller{
+	return podcontrol.Ordered[*appsv1.Deployment](engine.Controller{
 		Name:    "deployment",
 		Workers: workers,
-		Triggers: append(podcontrol.OrderTriggers[*appsv1.Deployment](),
+		Triggers: []engine.Trigger{
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(deploymentsForReplicaSet),
 			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
-		),
+		},
 		Reconcile: reconcile,
-	}
+	})
 }
 
 // deploymentSync reconciles one Deployment in one transaction.

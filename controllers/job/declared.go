@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -70,7 +72,7 @@ func (r *jobSync) syncHeldCondition() bool {
 func (r *jobSync) heldReason() string {
 	for pod := range state.ListBy(r.tx, tables.UnfinishedJobPods, state.KeyOf(r.job).String()) {
 		if !metav1.IsControlledBy(pod, r.job) {
-			return "waits for Pod " + pod.Name + " of its previous run to stop"
+			return fmt.Sprintf("waits for %s of its previous run to stop", wording.Short(pod))
 		}
 	}
 	if nodes := podcontrol.UnreportedNodes(r.tx, r.job); len(nodes) > 0 {
@@ -140,7 +142,7 @@ func (r *jobSync) failureMessage() string {
 	if len(r.active) == 0 {
 		return interim.Message
 	}
-	cause := "Pod " + r.active[0].Name + " did not finish"
+	cause := wording.Short(r.active[0]).String() + " did not finish"
 	if why := object.DiagnosePod(r.active[0]).Summary(); why != "" {
 		cause += ": " + object.OneLine(why)
 	}

@@ -30,15 +30,15 @@ const workers = 64
 
 // Controller returns the Job controller.
 func Controller() engine.Controller {
-	return engine.Controller{
+	return podcontrol.Ordered[*batchv1.Job](engine.Controller{
 		Name:    "job",
 		Workers: workers,
-		Triggers: append(podcontrol.OrderTriggers[*batchv1.Job](),
+		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[*batchv1.Job]),
 			engine.Each(jobForPod),
-		),
+		},
 		Reconcile: reconcile,
-	}
+	})
 }
 
 // jobForPod returns the Job that owns the Pod or may adopt it.

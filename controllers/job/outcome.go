@@ -10,14 +10,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // defaultBackoffLimit is Kubernetes' default.
 const defaultBackoffLimit = 6
-
-// backoffLimitReached is the format of the message for the reason BackoffLimitExceeded.
-const backoffLimitReached = "Job has reached the specified backoff limit of %d, with %s"
 
 // reasonIncomplete is why a restored Job fails if its remaining Pods do not show that it succeeded.
 const reasonIncomplete = "Incomplete"
@@ -49,15 +47,16 @@ func (r *jobSync) evaluateOutcome() {
 func (r *jobSync) failureReason() (reason, message string) {
 	spec, failed := &r.job.Spec, r.failed.count()
 	limit := ptr.Deref(spec.BackoffLimit, defaultBackoffLimit)
+	reader := wording.For(r.job)
 	switch restarts := r.restarts(); {
 	case r.podFailureMessage != "":
 		return batchv1.JobReasonPodFailurePolicy, r.podFailureMessage
 	case r.job.Status.Failed > limit:
 		return batchv1.JobReasonBackoffLimitExceeded,
-			fmt.Sprintf(backoffLimitReached, limit, pluralize(r.job.Status.Failed, "failed pod"))
+			reader.Text(wording.BackoffLimit, limit, pluralize(r.job.Status.Failed, reader.Text(wording.FailedPod)))
 	case restarts >= max(limit, 1):
 		return batchv1.JobReasonBackoffLimitExceeded,
-			fmt.Sprintf(backoffLimitReached, limit, pluralize(restarts, "container restart"))
+			reader.Text(wording.BackoffLimit, limit, pluralize(restarts, "container restart"))
 	case spec.MaxFailedIndexes != nil && failed > int(*spec.MaxFailedIndexes):
 		return batchv1.JobReasonMaxFailedIndexesExceeded,
 			fmt.Sprintf("%d of %d indexes have failed, which exceeds maxFailedIndexes of %d",

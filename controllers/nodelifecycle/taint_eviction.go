@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -240,8 +241,8 @@ func (p *evictionPass) evictForTaint(
 	if budget := p.budgets.TryEvict(pod); budget != "" {
 		return budget
 	}
-	const message = "node %s has the taint %s, which the Pod does not tolerate"
-	p.terminate(pod, fmt.Sprintf(message, node.Name, taint.ToString()))
+	const message = "node %s has the taint %s, which the %s does not tolerate"
+	p.terminate(pod, wording.For(pod).Sprintf(message, node.Name, taint.ToString(), wording.Pod))
 	return ""
 }
 
@@ -281,6 +282,6 @@ func (p *evictionPass) recordEviction(pod *corev1.Pod, why string) {
 		From:    component,
 		Type:    corev1.EventTypeWarning,
 		Reason:  reasonEvicted,
-		Message: "Marking for deletion Pod " + pod.Namespace + "/" + pod.Name + ": " + why,
+		Message: fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why),
 	}, p.now)
 }

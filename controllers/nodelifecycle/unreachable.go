@@ -1,7 +1,6 @@
 package nodelifecycle
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -40,9 +40,9 @@ func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
 	if object.PodCondition(pod, object.MayStillRun).Status == corev1.ConditionTrue {
 		return
 	}
-	const format = "the Pod may still be running on node %s, which is unreachable, so it is not replaced until " +
+	const format = "the %s may still be running on node %s, which is unreachable, so it is not replaced until " +
 		"the node recovers; if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
-	message := fmt.Sprintf(format, node.Name, corev1.TaintNodeOutOfService)
+	message := wording.For(pod).Sprintf(format, wording.Pod, node.Name, corev1.TaintNodeOutOfService)
 	podcontrol.Delete(p.tx, pod, p.now)
 	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))
 	if !ok {

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -23,7 +24,7 @@ const (
 
 // podFailure says how and when a Pod failed.
 type podFailure struct {
-	pod         string
+	pod         wording.Ref
 	description string // the text that follows the Pod's name; "" if it has not failed
 	output      string // the container's termination message or log tail
 	failedAt    time.Time
@@ -32,7 +33,7 @@ type podFailure struct {
 // LastFailure names the Job's Pod that failed last, and says how. It returns "" if none failed.
 func LastFailure(r state.Reader, job *batchv1.Job) string {
 	if last := lastFailure(r, job); last.description != "" {
-		return "Pod " + last.pod + last.description
+		return last.pod.String() + last.description
 	}
 	return ""
 }
@@ -42,7 +43,7 @@ func LastFailure(r state.Reader, job *batchv1.Job) string {
 func LogTail(r state.Reader, job *batchv1.Job) string {
 	last := lastFailure(r, job)
 	if lines := tailLines(last.output); lines != "" {
-		return "Pod " + last.pod + last.description + ": " + lines
+		return last.pod.String() + last.description + ": " + lines
 	}
 	return ""
 }
@@ -64,11 +65,11 @@ func InterruptionMessage(pod *corev1.Pod) string {
 	if c.Status != corev1.ConditionTrue {
 		return ""
 	}
-	return "it was interrupted: Pod " + pod.Name + ": " + object.OneLine(cmp.Or(c.Message, c.Reason))
+	return fmt.Sprintf("it was interrupted: %s: %s", wording.Short(pod), object.OneLine(cmp.Or(c.Message, c.Reason)))
 }
 
 func failureOf(pod *corev1.Pod) podFailure {
-	f := podFailure{pod: pod.Name, failedAt: pod.CreationTimestamp.Time}
+	f := podFailure{pod: wording.Short(pod), failedAt: pod.CreationTimestamp.Time}
 	if pod.Status.Phase == corev1.PodSucceeded {
 		return f
 	}

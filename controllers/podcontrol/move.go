@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -76,7 +77,7 @@ func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 		case reason != "":
 			move.Reason = reason
 		case c.Next.Spec.NodeName != "" || c.Pod != nil && c.Pod.Spec.NodeName == node.Name:
-			move.Obstacle = fmt.Sprintf("Pod %s uses it too, and stays on node %s", c.Next.Name, node.Name)
+			move.Obstacle = fmt.Sprintf("%s uses it too, and stays on node %s", wording.Short(c.Next), node.Name)
 		}
 	}
 	if move.Reason != "" && upgrade.Deferred(r, upgrade.VolumeMoves)(node) {
@@ -94,7 +95,7 @@ func (c *Consumer) whyLeave(r state.Reader, volume *corev1.PersistentVolume, nod
 	running := c.Pod != nil && c.Pod.Spec.NodeName == node.Name
 	if c.Allows(node) {
 		if other := c.nodeOfNewerVolume(r, volume); other != "" && !running {
-			return fmt.Sprintf("another volume of Pod %s is on node %s", c.Next.Name, other)
+			return fmt.Sprintf("another volume of %s is on node %s", wording.Short(c.Next), other)
 		}
 		return ""
 	}
@@ -108,7 +109,7 @@ func (c *Consumer) whyLeave(r state.Reader, volume *corev1.PersistentVolume, nod
 	if running && !c.Outdated {
 		return "" // Selectors and other taints apply to new Pods only.
 	}
-	return fmt.Sprintf("Pod %s may no longer run on node %s", c.Next.Name, node.Name)
+	return fmt.Sprintf("%s may no longer run on node %s", wording.Short(c.Next), node.Name)
 }
 
 // nodeOfNewerVolume returns the node of the consumer's newest volume that stays where it is, unless the given volume is
@@ -150,11 +151,12 @@ func leads(a, b *corev1.PersistentVolume) bool {
 // successor. It returns "" once the copy is ready, and if the volume cannot move.
 func AwaitedCopy(r state.Reader, pod *corev1.Pod) string {
 	for _, task := range movesOf(r, pod) {
-		switch claim := task.Spec.Claim; task.Spec.Step {
+		claim := volumes.NameOfClaim(r, task).Short()
+		switch task.Spec.Step {
 		case object.StepPending:
-			return fmt.Sprintf("the volume of claim %s is about to be copied to another node", claim)
+			return claim.Text(wording.VolumeOf, claim) + " is about to be copied to another node"
 		case object.StepCopy:
-			return fmt.Sprintf("the volume of claim %s is being copied to node %s", claim, task.Spec.Node)
+			return claim.Text(wording.VolumeOf, claim) + " is being copied to node " + task.Spec.Node
 		}
 	}
 	return ""

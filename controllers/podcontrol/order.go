@@ -6,34 +6,41 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // HeldReason says what a declared workload's new Pods wait for, such as "waits for Job migrate to succeed". It returns
-// "" if they may start. A controller that calls it needs OrderTriggers.
+// "" if they may start. A controller that calls it must be Ordered.
 func HeldReason(r state.Reader, workload object.Object) string {
+	if why := findWait(r, workload); why != nil {
+		return why.text(r, workload.GetNamespace())
+	}
+	return ""
+}
+
+// findWait returns why a workload is held, or nil.
+func findWait(r state.Reader, workload object.Object) *wait {
 	s := &waitSearch{Reader: r, waiter: tables.IDOf(workload)}
-	if why := s.inNamespace(workload); why != "" {
+	if why := s.inNamespace(workload); why != nil {
 		return why
 	}
 	why := s.before(func(source *object.Source) bool { return source.Run() == "" })
-	if why == "" {
+	if why == nil {
 		why = s.after(s.waiter)
 	}
-	if why == "" {
+	if why == nil {
 		why = s.inApplication()
 	}
-	if why == "" || isRollingBack(r) || hasStarted(r, workload) {
-		return ""
+	if why == nil || isRollingBack(r) || hasStarted(r, workload) {
+		return nil
 	}
 	return why
 }
 
-// waitSearch looks for an unfinished workload that another one must wait for. Its methods return the message for the
-// first one that they find, or "".
+// waitSearch looks for an unfinished workload that another one must wait for. Its methods return the first one that
+// they find, or nil.
 type waitSearch struct {
 	state.Reader
 	waiter tables.WorkloadID
@@ -46,19 +53,19 @@ type waitSearch struct {
 }
 
 // before searches the workloads that name the waiter in their BeforeAnnotation, and for which match returns true.
-func (s *waitSearch) before(match func(*object.Source) bool) string {
+func (s *waitSearch) before(match func(*object.Source) bool) *wait {
 	key := s.waiter.Key.Namespace + "/" + s.waiter.Kind + "/" + s.waiter.Key.Name
 	for source := range state.ListBy(s, tables.OrderedSources, key) {
-		if why := s.awaitSource(source); why != "" && match(source) {
+		if why := s.awaitSource(source); why != nil && match(source) {
 			return why
 		}
 	}
-	return ""
+	return nil
 }
 
 // inNamespace searches the Jobs that name a workload, and the hooks and waves that belong to no application.
-func (s *waitSearch) inNamespace(workload object.Object) string {
-	if why := s.before(func(source *object.Source) bool { return source.Run() != "" }); why != "" {
+func (s *waitSearch) inNamespace(workload object.Object) *wait {
+	if why := s.before(func(source *object.Source) bool { return source.Run() != "" }); why != nil {
 		return why
 	}
 	order := object.OrderOf(workload)
@@ -68,34 +75,34 @@ func (s *waitSearch) inNamespace(workload object.Object) string {
 	}
 	for source := range sources {
 		why := s.awaitEarlier(source, order)
-		if why != "" && s.isOrderedByNamespace(declaredBy(source)) {
+		if why != nil && s.isOrderedByNamespace(declaredBy(source)) {
 			if !Declared(s, workload) || !s.isOrderedByNamespace(s.waiter) {
-				return ""
+				return nil
 			}
 			return why
 		}
 	}
-	return ""
+	return nil
 }
 
 // awaitEarlier is like awaitSource if hooks and waves put the declared object before a workload with the given order.
 // It waits until a workload is available now, because a later hook usually calls it.
-func (s *waitSearch) awaitEarlier(source *object.Source, order object.Order) string {
+func (s *waitSearch) awaitEarlier(source *object.Source, order object.Order) *wait {
 	if source.Run() != "" {
 		if !source.Order().Precedes(order) {
-			return ""
+			return nil
 		}
 		return s.awaitSource(source)
 	}
 	if !slices.Contains(object.OrderedKinds(), source.Spec.Kind) {
-		return ""
+		return nil
 	}
 	id := declaredBy(source)
 	earlier, rollout := s.rolloutOf(id)
 	if earlier == nil || !object.OrderOf(earlier).Precedes(order) || rollout.Done {
-		return ""
+		return nil
 	}
-	return id.WaitsFor(s.waiter.Key.Namespace) + " to roll out"
+	return &wait{id: id, until: untilRolledOut}
 }
 
 // isOrderedByNamespace reports whether a workload belongs to no application, and is not the hook of a release.
@@ -109,26 +116,26 @@ func declaredBy(source *object.Source) tables.WorkloadID {
 	return tables.WorkloadID{Kind: source.Spec.Kind, Key: key}
 }
 
-// awaitSource returns the message for waiting for a declared workload, or "" if it has succeeded or rolled out.
-func (s *waitSearch) awaitSource(source *object.Source) string {
+// awaitSource returns the wait for a declared workload, or nil if it has succeeded or rolled out.
+func (s *waitSearch) awaitSource(source *object.Source) *wait {
 	if source.Run() == "" {
 		return s.awaitRollout(declaredBy(source))
 	}
 	switch result := tables.ResultOf(s, source); {
 	case result == nil:
-		return declaredBy(source).WaitsFor(s.waiter.Key.Namespace) + " to succeed"
+		return &wait{id: declaredBy(source), until: untilSucceeded}
 	case !result.Succeeded():
-		return declaredBy(source).WaitsFor(s.waiter.Key.Namespace) + ", which has failed"
+		return &wait{id: declaredBy(source), until: untilRunAgain}
 	}
-	return ""
+	return nil
 }
 
 // awaitRollout is awaitSource for other kinds than Job. Pods that fail after a rollout make nobody wait.
-func (s *waitSearch) awaitRollout(id tables.WorkloadID) string {
+func (s *waitSearch) awaitRollout(id tables.WorkloadID) *wait {
 	if workload, rollout := s.rolloutOf(id); workload == nil || rollout.Done && !rollout.Held || rollout.Completed {
-		return ""
+		return nil
 	}
-	return id.WaitsFor(s.waiter.Key.Namespace) + " to roll out"
+	return &wait{id: id, until: untilRolledOut}
 }
 
 // rolloutOf returns a workload and its progress. The workload is nil if it does not exist.
@@ -192,44 +199,4 @@ func hasStarted(r state.Reader, workload object.Object) bool {
 		}
 	}
 	return false
-}
-
-// OrderTriggers returns the triggers that add the held workloads of type T that may be able to continue. The status of
-// a held workload names one workload that it waits for, and only that workload wakes it.
-func OrderTriggers[T object.Object]() []engine.Trigger {
-	addHeld := func(r state.Reader, awaited string, add func(state.Key)) {
-		for workload := range state.ListBy(r, tables.HeldWorkloads[T](), awaited) {
-			add(state.KeyOf(workload))
-		}
-	}
-	triggers := []engine.Trigger{
-		// A commit may have changed the order.
-		engine.Any[*object.Source](func(r state.Reader, add func(state.Key)) { addHeld(r, "", add) }),
-		engine.EachMany(func(r state.Reader, result *object.JobResult, add func(state.Key)) {
-			job := tables.WorkloadID{Kind: "Job", Key: state.Key{Namespace: result.Namespace, Name: result.Spec.Job}}
-			addHeld(r, job.String(), add)
-		}),
-		// A workload's status does not change when a container starts.
-		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-			for range state.ListBy(r, tables.HeldWorkloads[T](), "") {
-				if _, top := tables.Owners(r, pod); top != nil && containersStarted(pod) {
-					addHeld(r, tables.IDOf(top).String(), add)
-				}
-				return
-			}
-		}),
-	}
-	for _, kind := range object.OrderedKinds() {
-		wake := func(r state.Reader, changed object.Object, add func(state.Key)) {
-			addHeld(r, tables.IDOf(changed).String(), add)
-			if _, isT := changed.(T); !isT {
-				return
-			}
-			if _, held := tables.Awaited(changed); held {
-				add(state.KeyOf(changed)) // What it waits for may have finished before its status was written.
-			}
-		}
-		triggers = append(triggers, engine.EachKind(workloadKinds[kind], wake))
-	}
-	return triggers
 }

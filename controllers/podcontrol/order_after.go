@@ -12,10 +12,10 @@ import (
 
 // after searches the dependencies in a workload's AfterAnnotation, and theirs. A dependency that the commit does not
 // change has rolled out long ago, so only this search keeps the order of the workloads before and after it.
-func (s *waitSearch) after(id tables.WorkloadID) string {
+func (s *waitSearch) after(id tables.WorkloadID) *wait {
 	source := s.sourceOf(id)
 	if source == nil || s.searched[id] {
-		return ""
+		return nil
 	}
 	for _, d := range source.Order().Dependencies() {
 		if s.searched == nil {
@@ -23,14 +23,14 @@ func (s *waitSearch) after(id tables.WorkloadID) string {
 		}
 		s.searched[id] = true
 		dependency := tables.WorkloadID{Kind: d.Kind, Key: state.Key{Namespace: id.Key.Namespace, Name: d.Name}}
-		if why := s.awaitDependency(dependency, d); why != "" {
+		if why := s.awaitDependency(dependency, d); why != nil {
 			return why
 		}
-		if why := s.after(dependency); why != "" {
+		if why := s.after(dependency); why != nil {
 			return why
 		}
 	}
-	return ""
+	return nil
 }
 
 // sourceOf returns the Source of a workload, or nil if Git does not declare it.
@@ -45,26 +45,26 @@ func (s *waitSearch) sourceOf(id tables.WorkloadID) *object.Source {
 }
 
 // awaitDependency is awaitSource with the options of a dependency.
-func (s *waitSearch) awaitDependency(id tables.WorkloadID, d object.Dependency) string {
+func (s *waitSearch) awaitDependency(id tables.WorkloadID, d object.Dependency) *wait {
 	source := s.sourceOf(id)
 	if source == nil {
-		return ""
+		return nil
 	}
 	why := s.awaitSource(source)
-	if why == "" || !d.Started && !d.Optional {
+	if why == nil || !d.Started && !d.Optional {
 		return why
 	}
 	workload, rollout := s.rolloutOf(id)
 	hasRun := source.Run() != "" && tables.ResultOf(s, source) != nil
 	switch {
 	case hasRun, d.Optional && rollout.Observed && rollout.Failed != "":
-		return ""
+		return nil
 	case !d.Started:
 		return why
 	case workload != nil && !rollout.Held && s.startedPods(workload) >= max(rollout.Desired, 1):
-		return ""
+		return nil
 	}
-	return id.WaitsFor(s.waiter.Key.Namespace) + " to start"
+	return &wait{id: id, until: untilStarted}
 }
 
 // startedPods counts the Pods of a workload's newest template whose containers have started.

@@ -11,10 +11,10 @@ import (
 // The loader has checked that the Inventories of a commit form no cycle.
 
 // inApplication searches the earlier hooks and waves of the waiter's application, and what that application waits for.
-func (s *waitSearch) inApplication() string {
+func (s *waitSearch) inApplication() *wait {
 	inventory := tables.InventoryOf(s, s.waiter)
 	if inventory == nil {
-		return ""
+		return nil
 	}
 	s.started, s.finished = map[*object.Inventory]bool{}, map[*object.Inventory]bool{}
 	s.stages = map[string]object.Stage{}
@@ -22,13 +22,13 @@ func (s *waitSearch) inApplication() string {
 	waiter := memberOf(members, s.waiter)
 	for i := range members {
 		if m := &members[i]; inventory.Spec.Precedes(m, waiter) {
-			if why := s.awaitMember(m); why != "" {
+			if why := s.awaitMember(m); why != nil {
 				return why
 			}
 		}
 	}
 	if inventory.Spec.HasWaves() && !waiter.Hook {
-		if why := s.awaitChildren(state.KeyOf(inventory).String(), waiter.Stage); why != "" {
+		if why := s.awaitChildren(state.KeyOf(inventory).String(), waiter.Stage); why != nil {
 			return why
 		}
 	}
@@ -70,34 +70,34 @@ func (s *waitSearch) currentMembers(inventory *object.Inventory) []object.Member
 }
 
 // awaitMember is awaitSource for a member. A suspended Job makes others wait only if it is a hook or has a wave.
-func (s *waitSearch) awaitMember(m *object.Member) string {
+func (s *waitSearch) awaitMember(m *object.Member) *wait {
 	id := idOfMember(m)
 	if m.Kind != "Job" {
 		return s.awaitRollout(id)
 	}
 	source := tables.JobSource(s, id.Key)
 	if _, rollout := s.rolloutOf(id); source == nil || rollout.Paused && !m.Staged {
-		return ""
+		return nil
 	}
 	return s.awaitSource(source)
 }
 
 // awaitStart searches what all workloads of an application wait for: its dependencies, the earlier waves of its
 // parent, and what the parent waits for.
-func (s *waitSearch) awaitStart(inventory *object.Inventory) string {
+func (s *waitSearch) awaitStart(inventory *object.Inventory) *wait {
 	if inventory == nil || s.started[inventory] {
-		return ""
+		return nil
 	}
 	s.started[inventory] = true
 	spec := &inventory.Spec
 	for _, dependency := range spec.DependsOn {
-		if why := s.awaitFinish(tables.Inventory(s, dependency)); why != "" {
+		if why := s.awaitFinish(tables.Inventory(s, dependency)); why != nil {
 			return why
 		}
 	}
 	parent := tables.Inventory(s, spec.Parent)
 	if spec.HasWaves() && (parent == nil || parent.Spec.HasWaves()) {
-		if why := s.awaitWaves(spec.Parent, parent, object.Stage{Wave: spec.Wave}); why != "" {
+		if why := s.awaitWaves(spec.Parent, parent, object.Stage{Wave: spec.Wave}); why != nil {
 			return why
 		}
 	}
@@ -105,51 +105,52 @@ func (s *waitSearch) awaitStart(inventory *object.Inventory) string {
 }
 
 // awaitWaves searches what a parent declares before a stage. parent is nil for the applications below --path.
-func (s *waitSearch) awaitWaves(ref string, parent *object.Inventory, stage object.Stage) string {
+func (s *waitSearch) awaitWaves(ref string, parent *object.Inventory, stage object.Stage) *wait {
 	if searched, ok := s.stages[ref]; ok && stage.Compare(searched) <= 0 {
-		return ""
+		return nil
 	}
 	s.stages[ref] = stage
-	if why := s.awaitChildren(ref, stage); why != "" || parent == nil {
+	if why := s.awaitChildren(ref, stage); why != nil || parent == nil {
 		return why
 	}
 	return s.awaitMembers(parent, func(m *object.Member) bool { return !m.Hook && m.Stage.Compare(stage) < 0 })
 }
 
 // awaitChildren searches the Argo CD applications that a parent declares before a stage.
-func (s *waitSearch) awaitChildren(parent string, stage object.Stage) string {
+func (s *waitSearch) awaitChildren(parent string, stage object.Stage) *wait {
 	for child := range state.ListBy(s, tables.InventoriesByParent, parent) {
 		if child.Spec.HasWaves() && (object.Stage{Wave: child.Spec.Wave}).Compare(stage) < 0 {
-			if why := s.awaitFinish(child); why != "" {
+			if why := s.awaitFinish(child); why != nil {
 				return why
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
-func (s *waitSearch) awaitMembers(inventory *object.Inventory, match func(*object.Member) bool) string {
+func (s *waitSearch) awaitMembers(inventory *object.Inventory, match func(*object.Member) bool) *wait {
 	for i := range inventory.Spec.Workloads {
 		if m := &inventory.Spec.Workloads[i]; match(m) && inventory.Spec.IsAwaited(m) {
-			if why := s.awaitMember(m); why != "" {
-				return why + " (" + inventory.Title() + ")"
+			if why := s.awaitMember(m); why != nil {
+				why.application = inventory
+				return why
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
 // awaitFinish searches an application, the applications that it declares, and what it waits for.
-func (s *waitSearch) awaitFinish(inventory *object.Inventory) string {
+func (s *waitSearch) awaitFinish(inventory *object.Inventory) *wait {
 	if inventory == nil || inventory.Spec.Skipped != "" || s.finished[inventory] {
-		return ""
+		return nil
 	}
 	s.finished[inventory] = true
-	if why := s.awaitMembers(inventory, func(*object.Member) bool { return true }); why != "" {
+	if why := s.awaitMembers(inventory, func(*object.Member) bool { return true }); why != nil {
 		return why
 	}
 	for child := range state.ListBy(s, tables.InventoriesByParent, state.KeyOf(inventory).String()) {
-		if why := s.awaitFinish(child); why != "" {
+		if why := s.awaitFinish(child); why != nil {
 			return why
 		}
 	}

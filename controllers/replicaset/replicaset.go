@@ -36,13 +36,13 @@ func ReplicationController() engine.Controller {
 }
 
 func newController[T object.Object](name string, setOf func(T) *replicaSet) engine.Controller {
-	return engine.Controller{
+	return podcontrol.Ordered[T](engine.Controller{
 		Name:    name,
 		Workers: workers,
-		Triggers: append(podcontrol.OrderTriggers[T](),
+		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[T]),
 			engine.EachMany(podcontrol.OwnersOfPod[T]),
-		),
+		},
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			owner, ok := state.Get[T](tx, key)
 			if !ok || owner.GetDeletionTimestamp() != nil {
@@ -50,7 +50,7 @@ func newController[T object.Object](name string, setOf func(T) *replicaSet) engi
 			}
 			return reconcile(tx, setOf(owner), now)
 		},
-	}
+	})
 }
 
 func reconcile(tx *state.Txn, rs *replicaSet, now time.Time) (time.Duration, error) {

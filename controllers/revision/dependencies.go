@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -31,9 +32,12 @@ func growingClaims(r state.Reader) (pending []pendingWorkload) {
 	return pending
 }
 
+// claimKind is the noun for a claim at the beginning of a revision's message.
+const claimKind = "PersistentVolumeClaim"
+
 func growthMessage(claim *corev1.PersistentVolumeClaim) string {
-	return fmt.Sprintf("PersistentVolumeClaim %s has not grown from %s to %s",
-		state.KeyOf(claim), claim.Status.Capacity.Storage(), claim.Spec.Resources.Requests.Storage())
+	return fmt.Sprintf("%s has not grown from %s to %s", wording.Name(claim).As(claimKind),
+		claim.Status.Capacity.Storage(), claim.Spec.Resources.Requests.Storage())
 }
 
 // pendingSecrets returns the changed ExternalSecrets that have not been fetched yet. New values may replace Pods.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -61,8 +62,8 @@ func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingW
 		w.object = top
 	}
 	w.message = func() string {
-		const format = "node %s is being drained: Pod %s %s"
-		return fmt.Sprintf(format, pod.Spec.NodeName, state.KeyOf(pod), c.evictionState(pod, due))
+		const format = "node %s is being drained: %s %s"
+		return fmt.Sprintf(format, pod.Spec.NodeName, wording.Name(pod), c.evictionState(pod, due))
 	}
 	w.progress = func(time.Time) time.Time {
 		if pod.DeletionTimestamp != nil && !pod.CreationTimestamp.After(due) { // otherwise it keeps coming back

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -32,7 +33,7 @@ func checkJob(r state.Reader, source *object.Source) *pendingWorkload {
 		return nil
 	}
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
-		message := func() string { return fmt.Sprintf("Job %s %s", key, held.Message) }
+		message := func() string { return fmt.Sprintf("%s %s", wording.Name(job), held.Message) }
 		return &pendingWorkload{held: true, message: message}
 	}
 	return &pendingWorkload{message: func() string { return jobProgress(r, job) }}
@@ -46,11 +47,12 @@ func jobFailure(r state.Reader, job state.Key, result *object.JobResult) string 
 		// The result may have been written by any Mainstay version: a rebuilt cluster recovers it from a node.
 		failure = object.OldTextWithoutOutput(failure)
 	}
+	name := tables.Name(r, "Job", job)
 	if result.Spec.FinishedAt.Time.Before(activatedAt(r)) {
-		const format = "Job %s failed earlier and is unchanged; change its template to run it again, or remove it: %s"
-		return fmt.Sprintf(format, job, failure)
+		const format = "%s failed earlier and is unchanged; %s, or remove it: %s"
+		return name.Sprintf(format, name, wording.RunAgain, failure)
 	}
-	return fmt.Sprintf("Job %s failed: %s", job, failure)
+	return fmt.Sprintf("%s failed: %s", name, failure)
 }
 
 // activatedAt returns when the active revision was activated, or the zero time.
@@ -64,8 +66,9 @@ func activatedAt(r state.Reader) time.Time {
 
 // jobProgress says how far an unfinished Job has progressed.
 func jobProgress(r state.Reader, job *batchv1.Job) string {
-	name := "Job " + state.KeyOf(job).String()
-	done := fmt.Sprintf("%s: %d of %d Pods succeeded", name, job.Status.Succeeded, ptr.Deref(job.Spec.Completions, 1))
+	name := wording.Name(job)
+	done := name.Sprintf("%s: %d of %d %s succeeded",
+		name, job.Status.Succeeded, ptr.Deref(job.Spec.Completions, 1), wording.Pods)
 	return joinReason(done, cmp.Or(podcontrol.LastFailure(r, job), stuckPod(r, job)))
 }
 
@@ -73,7 +76,7 @@ func jobProgress(r state.Reader, job *batchv1.Job) string {
 func stuckPod(r state.Reader, job *batchv1.Job) string {
 	for pod := range tables.PodsOf(r, job) {
 		if why := stuckReason(pod); why != "" && blocksRollout(pod) {
-			return fmt.Sprintf("Pod %s: %s", pod.Name, why)
+			return fmt.Sprintf("%s: %s", wording.Short(pod), why)
 		}
 	}
 	return ""

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -31,7 +31,8 @@ func (c *progressCheck) outdatedStatus() []pendingWorkload {
 				continue
 			}
 			c.requeueAfter(outdatedRecheckInterval)
-			w := pendingf("%s: its Pods are changing", composeview.Title(workload))
+			name := wording.Name(workload)
+			w := pendingf("%s: its %s are changing", name, name.Text(wording.Pods))
 			w.object = workload
 			w.progress = func(now time.Time) time.Time { return lastProgress(c, workload, now) }
 			return []pendingWorkload{*w}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -21,7 +22,7 @@ func explainWorstPod(r state.Reader, workload object.Object) string {
 		switch {
 		case !blocksRollout(pod) || !object.IsUpToDate(workload, owner, pod):
 		case stuckReason(pod) != "":
-			return fmt.Sprintf("Pod %s: %s", pod.Name, notReadyReason(r, pod))
+			return fmt.Sprintf("%s: %s", wording.Short(pod), notReadyReason(r, pod))
 		case found == nil && notReadyReason(r, pod) != "":
 			found = pod
 		}
@@ -29,7 +30,7 @@ func explainWorstPod(r state.Reader, workload object.Object) string {
 	if found == nil {
 		return ""
 	}
-	return fmt.Sprintf("Pod %s: %s", found.Name, notReadyReason(r, found))
+	return fmt.Sprintf("%s: %s", wording.Short(found), notReadyReason(r, found))
 }
 
 // containerFailed reports whether a container's log may explain the first failure.
@@ -99,7 +100,7 @@ func lastProbeFailure(r state.Reader, pod *corev1.Pod) string {
 	if last == nil {
 		return ""
 	}
-	return object.EventWithoutOutput(last.Reason, last.Message)
+	return wording.For(pod).Event(last.Reason, object.EventWithoutOutput(last.Reason, last.Message))
 }
 
 // stuckReason returns why a Pod will not become ready by itself, or "" if it still might.
@@ -110,7 +111,7 @@ func stuckReason(pod *corev1.Pod) string {
 	case problem.Severity == object.Unscheduled:
 		return cmp.Or(why, "not scheduled")
 	case problem.CrashLooping:
-		return joinReason(object.CrashLoop, why)
+		return joinReason(wording.For(pod).Text(wording.CrashLoop), why)
 	}
 	return why
 }

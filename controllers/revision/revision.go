@@ -119,12 +119,12 @@ func updatePhase(r state.Reader, status *object.RevisionStatus, pending []pendin
 			status.EndedAt = &now
 		}
 		status.Phase = object.RevisionFailed
-		status.Message = pending[failed].describe(r)
+		status.Message = pending[failed].describe()
 	default:
-		status.Message = pending[0].describe(r)
+		status.Message = pending[0].describe()
 		more := len(pending) - 1
 		if held := slices.IndexFunc(pending[1:], func(w pendingWorkload) bool { return w.held }); held >= 0 {
-			status.Message += "; " + pending[1+held].describe(r)
+			status.Message += "; " + pending[1+held].describe()
 			more--
 		}
 		if more > 0 {

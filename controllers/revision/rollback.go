@@ -9,7 +9,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -49,7 +48,7 @@ func rollBackOnFailure(
 		check.activatedAt = activated.Time
 	}
 	if reason := check.skipReason(pending); reason != "" {
-		failed.Status.Message += " (not rolled back: " + composetext.Reword(tx, nil, reason) + ")"
+		failed.Status.Message += " (not rolled back: " + reason + ")"
 		updateStatus(tx, tables.Cluster(tx), failed)
 		return recheckInterval
 	}
@@ -91,7 +90,8 @@ func (c rollbackCheck) skipReasonFor(failed object.Object) (why string) {
 		return "volumes do not shrink"
 	}
 	if result, ok := failed.(*object.JobResult); ok && result.WasInterrupted() {
-		return "Job " + result.Spec.Job + " was interrupted"
+		job := tables.Name(c, "Job", state.Key{Namespace: namespace, Name: result.Spec.Job})
+		return job.Short().String() + " was interrupted"
 	}
 	for _, pod := range unreadyPods(c, failed) {
 		if why = c.nodeProblemForPod(pod); why == "" {

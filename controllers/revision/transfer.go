@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -77,7 +78,7 @@ func transferMessage(r state.Reader, task *object.VolumeTask) string {
 	if task.Spec.Type == object.TaskMove && task.Status.TotalBytes == 0 && task.Status.Completed == "" {
 		action = cmp.Or(describeExpectedLoss(r, volumes.ClaimOfTask(task)), action)
 	}
-	text := fmt.Sprintf("PersistentVolumeClaim %s %s", volumes.ClaimOfTask(task), action)
+	text := fmt.Sprintf("%s %s", volumes.NameOfClaim(r, task).As(claimKind), action)
 	if status := &task.Status; status.TotalBytes > 0 {
 		text += " (" + volumes.FormatBytes(status.DoneBytes) + " of " + volumes.FormatBytes(status.TotalBytes) + ")"
 	}
@@ -187,7 +188,7 @@ func (c *progressCheck) unstartedMoves() []pendingWorkload {
 		case move.Wanted() && tables.Transfer(c, key) == nil:
 			c.requeueAfter(outdatedRecheckInterval)
 			action := cmp.Or(describeExpectedLoss(c, key), "is about to be moved: "+move.Reason)
-			return []pendingWorkload{*pendingf("PersistentVolumeClaim %s %s", key, action)}
+			return []pendingWorkload{*pendingf("%s %s", wording.Name(claim).As(claimKind), action)}
 		case move.Reason != "":
 			c.unmoved = append(c.unmoved, key.String())
 		}
@@ -198,7 +199,7 @@ func (c *progressCheck) unstartedMoves() []pendingWorkload {
 // skipReasonForTransfer is like skipReason for a transfer. A rollback cancels a move and reverts a rename.
 func (c rollbackCheck) skipReasonForTransfer(task *object.VolumeTask) (why string) {
 	if task.Spec.Type == object.TaskRestore || task.Spec.Type == object.TaskClone {
-		return "a rollback would not bring the data of claim " + volumes.ClaimOfTask(task).String()
+		return "a rollback would not bring the data of " + volumes.NameOfClaim(c, task).String()
 	}
 	for _, node := range nodesOfTask(c, task) {
 		why = cmp.Or(why, c.nodeProblem(node))

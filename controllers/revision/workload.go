@@ -13,8 +13,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 )
 
 // pendingWorkload is something that the revision waits for, usually a declared workload or Pod that is not up to date
@@ -32,12 +32,11 @@ type pendingWorkload struct {
 }
 
 // describe returns the whole message.
-func (w *pendingWorkload) describe(r state.Reader) string {
-	message := w.message()
-	if w.missed != "" {
-		message += " (" + w.missed + ")"
+func (w *pendingWorkload) describe() string {
+	if w.missed == "" {
+		return w.message()
 	}
-	return composetext.Reword(r, w.object, message)
+	return w.message() + " (" + w.missed + ")"
 }
 
 // pendingf returns a pendingWorkload with a message that needs no Pods.
@@ -97,20 +96,20 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 
 // checkWorkload describes what a workload is waiting for. It returns nil if the workload is up to date and available.
 func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
-	kind := object.KindOf(obj)
-	name := kind.Kind + " " + state.KeyOf(obj).String()
-	rollout := kind.Workload.Rollout(obj)
-	switch {
-	case rollout.Settled():
+	rollout := object.KindOf(obj).Workload.Rollout(obj)
+	if rollout.Settled() {
 		return nil
-	case !rollout.Observed:
+	}
+	name := wording.Name(obj)
+	if !rollout.Observed {
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
 	if rollout.Held {
-		return &pendingWorkload{held: true, message: func() string { return name + " " + rollout.Message }}
+		return &pendingWorkload{held: true, message: func() string { return name.String() + " " + rollout.Message }}
 	}
 	pending := &pendingWorkload{object: obj, message: func() string {
-		return joinReason(name+": "+rolloutProgress(&rollout), cmp.Or(explainWorstPod(r, obj), waitReason(&rollout)))
+		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
+		return joinReason(progress, cmp.Or(explainWorstPod(r, obj), waitReason(&rollout)))
 	}}
 	if rollout.Failed != "" {
 		pending.missed = rollout.Failed
@@ -132,23 +131,24 @@ func waitReason(r *object.Rollout) string {
 }
 
 // rolloutProgress describes how many of a workload's Pods are updated and available.
-func rolloutProgress(r *object.Rollout) string {
+func rolloutProgress(reader wording.Reader, r *object.Rollout) string {
+	pods := reader.Text(wording.Pods)
 	if r.Updated == nil {
-		return fmt.Sprintf("%d of %d Pods available", r.Available, r.Desired)
+		return fmt.Sprintf("%d of %d %s available", r.Available, r.Desired, pods)
 	}
 	updated, old := *r.Updated, r.Pods-*r.Updated
 	switch {
 	case updated < r.Desired:
-		return fmt.Sprintf("%d of %d Pods updated", updated, r.Desired)
+		return fmt.Sprintf("%d of %d %s updated", updated, r.Desired, pods)
 	case old == 1 && r.Available >= r.Desired:
-		return "1 old Pod still running; waiting for a new Pod to become ready"
+		return reader.Sprintf("1 old %s still running; waiting for a new %[1]s to become ready", wording.Pod)
 	case old > 0 && r.Available >= r.Desired:
-		return fmt.Sprintf("%d old Pods still running; waiting for new Pods to become ready", old)
+		return fmt.Sprintf("%d old %s still running; waiting for new %[2]s to become ready", old, pods)
 	case old > 0:
-		return fmt.Sprintf("%d of %d Pods updated, %d old pending termination, %d available",
-			updated, r.Desired, old, r.Available)
+		return fmt.Sprintf("%d of %d %s updated, %d old pending termination, %d available",
+			updated, r.Desired, pods, old, r.Available)
 	}
-	return fmt.Sprintf("%d of %d updated Pods available", r.Available, r.Desired)
+	return fmt.Sprintf("%d of %d updated %s available", r.Available, r.Desired, pods)
 }
 
 // checkPod is like checkWorkload for a declared Pod.

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -32,7 +33,7 @@ func TestRevisionProgressCountsOldPods(t *testing.T) {
 		"3 of 3 Pods updated, 1 old pending termination, 2 available": {Pods: 4, Updated: &three, Available: 2},
 	} {
 		status.Desired = 3
-		if got := rolloutProgress(&status); got != want {
+		if got := rolloutProgress(wording.Reader{}, &status); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -26,18 +26,18 @@ const (
 
 // Controller returns the StatefulSet controller.
 func Controller() engine.Controller {
-	return engine.Controller{
+	return podcontrol.Ordered[*appsv1.StatefulSet](engine.Controller{
 		Name:    "statefulset",
 		Workers: workers,
-		Triggers: append(podcontrol.OrderTriggers[*appsv1.StatefulSet](),
+		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[*appsv1.StatefulSet]),
 			engine.Each(statefulSetForPod),
 			engine.EachMany(statefulSetsForClaim),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.StatefulSet]),
 			podcontrol.VolumeTaskTrigger[*appsv1.StatefulSet](),
-		),
+		},
 		Reconcile: reconcile,
-	}
+	})
 }
 
 // statefulSetForPod derives a StatefulSet's key from the Pod's name. It ignores the owner, because the StatefulSet may

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -50,9 +51,10 @@ func (p *pass) whyBackupFails(task *object.VolumeTask) string {
 	case !p.isReady(task.Spec.Node):
 		return "node " + task.Spec.Node + " is not ready"
 	case !task.HoldsClaim() && elapsed >= maxBackupWait:
-		return fmt.Sprintf("the Pods could not be stopped within %v: %s", maxBackupWait, task.Spec.Waiting)
+		return p.sprintf(task, "the %s could not be stopped within %v: %s",
+			wording.Pods, maxBackupWait, task.Spec.Waiting)
 	case task.HoldsClaim() && elapsed >= maxBackupHold:
-		return fmt.Sprintf("gave up after %v, so that the Pods can start again: %s", maxBackupHold,
+		return p.sprintf(task, "gave up after %v, so that the %s can start again: %s", maxBackupHold, wording.Pods,
 			cmp.Or(task.Spec.Waiting, "the backup was still running"))
 	}
 	return ""
@@ -86,16 +88,16 @@ func (p *pass) stopForBackup(task *object.VolumeTask) {
 // lose no work.
 func (p *pass) whyBackupWaits(task *object.VolumeTask) string {
 	if transfer := tables.Transfer(p.tx, volumes.ClaimOfTask(task)); transfer != nil && transfer.HoldsClaim() {
-		return "the claim is getting another volume"
+		return p.sprintf(task, "the %s is getting another volume", wording.Claim)
 	}
 	for _, pod := range p.users(task) {
 		owner, _ := tables.Owners(p.tx, pod)
 		switch {
 		case !podcontrol.Active(pod):
 		case runsToCompletion(pod):
-			return fmt.Sprintf("Pod %s has not finished", pod.Name)
+			return fmt.Sprintf("%s has not finished", wording.Short(pod))
 		case owner == nil && !podcontrol.Declared(p.tx, pod):
-			return fmt.Sprintf("nothing would recreate Pod %s", pod.Name)
+			return fmt.Sprintf("nothing would recreate %s", wording.Short(pod))
 		}
 	}
 	return ""
@@ -112,5 +114,5 @@ func (p *pass) awaitedBackup(task *object.VolumeTask) string {
 	if !isAtWork || backup.Spec.Type != object.TaskBackup || backup.Spec.Node != task.Spec.Node {
 		return ""
 	}
-	return "a backup of the claim is still running on node " + backup.Spec.Node
+	return p.sprintf(task, "a backup of the %s is still running on node %s", wording.Claim, backup.Spec.Node)
 }

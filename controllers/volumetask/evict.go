@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -79,8 +80,8 @@ func (p *pass) evictAll(tasks []*object.VolumeTask) (blocked string) {
 				continue
 			}
 			if budget := budgets.TryEvict(pod); budget != "" {
-				const text = "Pod %s cannot be evicted without violating PodDisruptionBudget %s"
-				return fmt.Sprintf(text, pod.Name, budget)
+				const text = "%s cannot be evicted without violating PodDisruptionBudget %s"
+				return fmt.Sprintf(text, wording.Short(pod), budget)
 			}
 			counted = append(counted, pod)
 		}
@@ -105,11 +106,11 @@ func (p *pass) stopStragglers(task *object.VolumeTask, list func(*object.VolumeT
 		return ""
 	}
 	if node := p.node(users[0].Spec.NodeName); node != nil && object.NodeUnreachable(node) {
-		const text = "Pod %s may still be running on node %s, which is unreachable; " +
+		const text = "%s may still be running on node %s, which is unreachable; " +
 			"if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
-		return fmt.Sprintf(text, users[0].Name, node.Name, corev1.TaintNodeOutOfService)
+		return fmt.Sprintf(text, wording.Short(users[0]), node.Name, corev1.TaintNodeOutOfService)
 	}
-	return fmt.Sprintf("Pod %s is terminating", users[0].Name)
+	return fmt.Sprintf("%s is terminating", wording.Short(users[0]))
 }
 
 // evictFromOldVolumes evicts the Pods that a rebuilt cluster has adopted together with a volume that their claim no
@@ -122,14 +123,14 @@ func (p *pass) evictFromOldVolumes(claim *corev1.PersistentVolumeClaim, bound *c
 		}
 		// A nodeName can also put a new Pod on that node, where it only waits.
 		if pod.Status.Phase == corev1.PodRunning || !podcontrol.IsPinned(p.tx, pod) {
-			p.evictFor(pod, fmt.Sprintf("the data of claim %s is on node %s", claim.Name, object.VolumeNode(bound)))
+			p.evictFor(pod, fmt.Sprintf("the data of %s is on node %s", wording.Short(claim), object.VolumeNode(bound)))
 		}
 	}
 }
 
 func (p *pass) evict(pod *corev1.Pod, task *object.VolumeTask) {
-	why := fmt.Sprintf("the %s of claim %s needs the Pod to stop", strings.ToLower(string(task.Spec.Type)),
-		task.Spec.Claim)
+	why := p.sprintf(task, "the %s of %s needs the %s to stop", strings.ToLower(string(task.Spec.Type)),
+		volumes.NameOfClaim(p.tx, task).Short(), wording.Pod)
 	if task.Spec.Reason != "" {
 		why += " (" + task.Spec.Reason + ")"
 	}
@@ -145,7 +146,7 @@ func (p *pass) evictFor(pod *corev1.Pod, why string) {
 		From:    component,
 		Type:    corev1.EventTypeNormal,
 		Reason:  reasonEvicted,
-		Message: "Marking for deletion Pod " + state.KeyOf(pod).String() + ": " + why,
+		Message: fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why),
 	}, p.now)
 	podcontrol.Delete(p.tx, pod, p.now)
 	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -137,7 +138,7 @@ func (p *pass) whyUnplaceable(g *group, task *object.VolumeTask, home *corev1.No
 	case home != nil && task.Spec.Type == object.TaskRestore && !object.HasFeature(home, object.FeatureRestic):
 		return fmt.Sprintf("node %s lacks restic: install it", home.Name)
 	case claim.Spec.VolumeName == "" && task.Spec.Commit == "" && !hasPod:
-		return "no Pod uses the claim yet"
+		return wording.For(claim).Sprintf("no %s uses the %s yet", wording.Pod, wording.Claim)
 	case task.Spec.Type == object.TaskRestore:
 		return ""
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -60,14 +61,15 @@ func (p *pass) nodeProblem(task *object.VolumeTask) string {
 // whyWait says why the Pods of a group cannot be stopped yet, apart from their budgets, or returns "".
 func (p *pass) whyWait(g *group, waiting []*object.VolumeTask) string {
 	if behind := g.in(object.StepPending, object.StepCopy); len(behind) > 0 {
-		return fmt.Sprintf("claim %s of the same Pod is not ready to switch", behind[0].Spec.Claim)
+		claim := volumes.NameOfClaim(p.tx, behind[0]).Short()
+		return claim.Sprintf("%s of the same %s is not ready to switch", claim, wording.Pod)
 	}
 	for _, task := range waiting {
 		if problem := cmp.Or(p.nodeProblem(task), p.missingImages(task)); problem != "" {
 			return problem
 		}
 		if task.Status.Error != "" { // A Move goes on copying while it waits.
-			return fmt.Sprintf("the copy of claim %s fails: %s", task.Spec.Claim, task.Status.Error)
+			return fmt.Sprintf("the copy of %s fails: %s", volumes.NameOfClaim(p.tx, task).Short(), task.Status.Error)
 		}
 		if reason := p.whyBacksOff(task); reason != "" {
 			return reason
@@ -105,9 +107,9 @@ func (p *pass) whyKeep(g *group, pod *corev1.Pod) string {
 	case drained && !due.After(p.now), outdated && surged:
 		return ""
 	case drained:
-		return fmt.Sprintf("Pod %s tolerates the drain until %s", pod.Name, due.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("%s tolerates the drain until %s", wording.Short(pod), due.UTC().Format(time.RFC3339))
 	}
-	return fmt.Sprintf("the rollout has not replaced Pod %s yet", pod.Name)
+	return fmt.Sprintf("the rollout has not replaced %s yet", wording.Short(pod))
 }
 
 // hold stops all Pods of the tasks and keeps others from starting, or does neither if a budget forbids it.

@@ -193,3 +193,8 @@ func (p *pass) emit(claim *corev1.PersistentVolumeClaim, eventType, reason, mess
 		Message: message,
 	}, p.now)
 }
+
+// sprintf words a message for the reader of a task's claim.
+func (p *pass) sprintf(task *object.VolumeTask, format string, args ...any) string {
+	return volumes.NameOfClaim(p.tx, task).Sprintf(format, args...)
+}

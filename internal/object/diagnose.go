@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -65,10 +66,10 @@ func DiagnosePod(pod *corev1.Pod) PodProblem {
 	}
 	var worst PodProblem
 	if c := StoppedContainer(pod); c != nil {
-		worst = diagnoseStopped(c)
+		worst = diagnoseStopped(pod, c)
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if problem := diagnoseContainer(&c); problem.Severity > worst.Severity {
+		if problem := diagnoseContainer(pod, &c); problem.Severity > worst.Severity {
 			worst = problem
 		}
 	}
@@ -83,16 +84,26 @@ func DiagnosePod(pod *corev1.Pod) PodProblem {
 	return PodProblem{Severity: Starting}
 }
 
-func diagnoseContainer(c *corev1.ContainerStatus) PodProblem {
+// ContainerTitle names a container of a Pod in a message. That of a Compose service has the service's own name.
+func ContainerTitle(pod *corev1.Pod, container string) string {
+	service := pod.Labels[ComposeServiceLabel]
+	if service != "" && strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(service)) == container {
+		return "container " + service
+	}
+	return "container " + container
+}
+
+func diagnoseContainer(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
 	last := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
 	waiting := c.State.Waiting
 	switch {
 	case IsCrashing(c) && last != nil:
 		nodeMessage, output := SplitMessage(last)
+		exited := fmt.Sprintf("%s exited with code %d", ContainerTitle(pod, c.Name), last.ExitCode)
 		problem := PodProblem{
 			Severity:     Broken,
 			Reason:       last.Reason,
-			Message:      cmp.Or(nodeMessage, fmt.Sprintf("container %s exited with code %d", c.Name, last.ExitCode)),
+			Message:      cmp.Or(nodeMessage, exited),
 			Output:       output,
 			CrashLooping: waiting != nil,
 			Restarts:     c.RestartCount,
@@ -106,7 +117,7 @@ func diagnoseContainer(c *corev1.ContainerStatus) PodProblem {
 	case c.State.Running != nil && !c.Ready && c.RestartCount > 0:
 		return PodProblem{
 			Severity: NotReady,
-			Message:  fmt.Sprintf("container %s restarted and is not ready", c.Name),
+			Message:  ContainerTitle(pod, c.Name) + " restarted and is not ready",
 			Restarts: c.RestartCount,
 		}
 	}
@@ -114,10 +125,11 @@ func diagnoseContainer(c *corev1.ContainerStatus) PodProblem {
 }
 
 // diagnoseStopped describes the result of StoppedContainer.
-func diagnoseStopped(c *corev1.ContainerStatus) PodProblem {
-	problem := diagnoseContainer(c)
+func diagnoseStopped(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
+	problem := diagnoseContainer(pod, c)
 	problem.Severity = Broken
-	problem.Message = cmp.Or(problem.Message, "container "+c.Name+" exited with code 0") + " and is not restarted"
+	problem.Message = cmp.Or(problem.Message, ContainerTitle(pod, c.Name)+" exited with code 0")
+	problem.Message += " and is not restarted"
 	return problem
 }
 

@@ -29,6 +29,9 @@ const (
 // Progressing condition it is also the condition's type.
 const ReasonHeld = "Held"
 
+// AwaitedAnnotation on a held workload identifies the workload that it waits for. Only its controller writes it.
+const AwaitedAnnotation = "mainstay.dev/waits-for"
+
 // Phase is the part of a rollout in which a workload starts. Everything except hooks is in the Sync phase.
 type Phase int
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -29,7 +29,7 @@ func blockedByJob(r state.Reader) string {
 				continue
 			}
 			if why := podcontrol.HeldReason(r, workload); why != "" {
-				return composetext.Reword(r, workload, fmt.Sprintf("%s %s %s", kind.Kind, state.KeyOf(workload), why))
+				return fmt.Sprintf("%s %s", wording.Name(workload), why)
 			}
 		}
 	}
@@ -45,7 +45,7 @@ func markWaiting(workloads []plan.Workload, activated state.Reader) {
 			continue
 		}
 		if workload, ok := state.GetKind(activated, kind, state.Key{Namespace: w.Namespace, Name: w.Name}); ok {
-			w.Waits = composetext.Reword(activated, workload, podcontrol.HeldReason(activated, workload))
+			w.Waits = podcontrol.HeldReason(activated, workload)
 		}
 	}
 }

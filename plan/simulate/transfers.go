@@ -13,7 +13,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/composetext"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -39,12 +38,6 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 			f.setSource(&t, volumes.BoundVolume(after, claim))
 			t.Obstacle, t.ComposeName = move.Obstacle, composeName(after, state.KeyOf(claim))
 			all = append(all, t)
-		}
-	}
-	for i := range all {
-		if t := &all[i]; t.ComposeName != "" {
-			claim := claimOf(after, state.Key{Namespace: t.Namespace, Name: t.Claim})
-			t.Obstacle = composetext.Reword(after, claim, t.Obstacle)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })

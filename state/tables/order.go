@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"slices"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -8,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -65,43 +67,26 @@ func IDOf(workload object.Object) WorkloadID {
 	return WorkloadID{object.KindOf(workload).Kind, state.KeyOf(workload)}
 }
 
-// String returns the ID as messages show it: "Deployment shop/web".
+// String returns a text such as "Deployment shop/web". It is stored in object.AwaitedAnnotation.
 func (id WorkloadID) String() string { return id.Kind + " " + id.Key.String() }
 
-// waitsFor begins the message of a held workload.
-const waitsFor = "waits for "
-
-// WaitsFor begins the message of a workload in namespace that waits for id, as in "waits for Job migrate".
-func (id WorkloadID) WaitsFor(namespace string) string {
-	if namespace == id.Key.Namespace {
-		return waitsFor + id.Kind + " " + id.Key.Name
+// Name returns how messages name an object, which need not exist.
+func Name(r state.Reader, kindName string, key state.Key) wording.Ref {
+	if kind, ok := object.ByName(kindName); ok && state.HasKind(r, kind) {
+		if obj, ok := state.GetKind(r, kind, key); ok {
+			return wording.Name(obj)
+		}
 	}
-	return waitsFor + id.String()
-}
-
-// Awaited returns what a workload waits for, according to its status. ok is false if the workload is not held.
-func Awaited(workload object.Object) (id WorkloadID, ok bool) {
-	rollout := object.KindOf(workload).Workload.Rollout(workload)
-	if !rollout.Held {
-		return WorkloadID{}, false
-	}
-	kind, name, _ := strings.Cut(strings.TrimPrefix(rollout.Message, waitsFor), " ")
-	if end := strings.IndexAny(name, " ,"); end >= 0 {
-		name = name[:end]
-	}
-	if namespace, name, ok := strings.Cut(name, "/"); ok {
-		return WorkloadID{kind, state.Key{Namespace: namespace, Name: name}}, true
-	}
-	return WorkloadID{kind, state.Key{Namespace: workload.GetNamespace(), Name: name}}, true
+	return wording.Missing(kindName, key.Namespace, key.Name)
 }
 
 // HeldWorkloads finds the held workloads of type T by the WorkloadID that they wait for; "" finds all of them.
 func HeldWorkloads[T object.Object]() state.Index[T] {
 	return state.NewIndex("held", func(workload T) []string {
-		if id, ok := Awaited(workload); ok {
-			return []string{"", id.String()}
+		if !object.KindOf(workload).Workload.Rollout(workload).Held {
+			return nil
 		}
-		return nil
+		return slices.Compact([]string{"", workload.GetAnnotations()[object.AwaitedAnnotation]})
 	})
 }
 

@@ -1,0 +1,131 @@
+package podcontrol
+
+import (
+	"maps"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// wait is why a workload is held.
+type wait struct {
+	id          tables.WorkloadID
+	until       milestone
+	application *object.Inventory // that id belongs to, if the wait is for all of it
+}
+
+// milestone is what an awaited workload has yet to reach.
+type milestone int
+
+const (
+	untilRolledOut milestone = iota
+	untilStarted
+	untilSucceeded
+	untilRunAgain // it is a Job that has failed
+)
+
+// text words the wait of a workload in a namespace.
+func (w *wait) text(r state.Reader, namespace string) string {
+	awaited := tables.Name(r, w.id.Kind, w.id.Key)
+	if w.id.Key.Namespace == namespace {
+		awaited = awaited.Short()
+	}
+	text := "waits for " + awaited.String()
+	switch w.until {
+	case untilRolledOut:
+		text += " to " + awaited.Text(wording.RollOut)
+	case untilStarted:
+		text += " to start"
+	case untilSucceeded:
+		text += " to succeed"
+	case untilRunAgain:
+		text += ", which has failed"
+	}
+	if w.application != nil {
+		text += " (" + w.application.Title() + ")"
+	}
+	return text
+}
+
+// Ordered makes the controller of the workloads of type T record what a held one waits for, and wake it with that.
+// Workloads that an earlier release has held get their record when the controller starts and reconciles all keys.
+func Ordered[T object.Object](c engine.Controller) engine.Controller {
+	reconcile := c.Reconcile
+	c.Triggers = append(orderTriggers[T](), c.Triggers...)
+	c.Reconcile = func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+		again, err := reconcile(tx, key, now)
+		if workload, ok := state.Get[T](tx, key); ok {
+			recordAwaited(tx, workload)
+		}
+		return again, err
+	}
+	return c
+}
+
+func recordAwaited(tx *state.Txn, workload object.Object) {
+	awaited := ""
+	if object.KindOf(workload).Workload.Rollout(workload).Held {
+		if why := findWait(tx, workload); why != nil {
+			awaited = why.id.String()
+		}
+	}
+	if workload.GetAnnotations()[object.AwaitedAnnotation] == awaited {
+		return
+	}
+	annotations := map[string]string{}
+	maps.Copy(annotations, workload.GetAnnotations())
+	annotations[object.AwaitedAnnotation] = awaited
+	if awaited == "" {
+		delete(annotations, object.AwaitedAnnotation)
+	}
+	updated := object.ShallowCopy(workload)
+	updated.SetAnnotations(annotations)
+	tx.Update(updated)
+}
+
+// orderTriggers returns the triggers that add the held workloads of type T that may be able to continue. Only the
+// workload in a held one's AwaitedAnnotation wakes it.
+func orderTriggers[T object.Object]() []engine.Trigger {
+	addHeld := func(r state.Reader, awaited string, add func(state.Key)) {
+		for workload := range state.ListBy(r, tables.HeldWorkloads[T](), awaited) {
+			add(state.KeyOf(workload))
+		}
+	}
+	triggers := []engine.Trigger{
+		// A commit may have changed the order.
+		engine.Any[*object.Source](func(r state.Reader, add func(state.Key)) { addHeld(r, "", add) }),
+		engine.EachMany(func(r state.Reader, result *object.JobResult, add func(state.Key)) {
+			job := tables.WorkloadID{Kind: "Job", Key: state.Key{Namespace: result.Namespace, Name: result.Spec.Job}}
+			addHeld(r, job.String(), add)
+		}),
+		// A workload's status does not change when a container starts.
+		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
+			for range state.ListBy(r, tables.HeldWorkloads[T](), "") {
+				if _, top := tables.Owners(r, pod); top != nil && containersStarted(pod) {
+					addHeld(r, tables.IDOf(top).String(), add)
+				}
+				return
+			}
+		}),
+	}
+	for _, name := range object.OrderedKinds() {
+		kind := workloadKinds[name]
+		wake := func(r state.Reader, changed object.Object, add func(state.Key)) {
+			addHeld(r, tables.IDOf(changed).String(), add)
+			if _, isT := changed.(T); !isT {
+				return
+			}
+			if kind.Workload.Rollout(changed).Held {
+				add(state.KeyOf(changed)) // What it waits for may have finished before its status was written.
+			}
+		}
+		triggers = append(triggers, engine.EachKind(kind, wake))
+	}
+	return triggers
+}

@@ -1,0 +1,86 @@
+package wording
+
+// Code is a term or a fact for which readers have different words.
+type Code string
+
+// Terms.
+const (
+	Pod       Code = "Pod"
+	Pods      Code = "Pods"
+	Claim     Code = "Claim"
+	Workloads Code = "Workloads"
+	CrashLoop Code = "CrashLoop"
+	FailedPod Code = "FailedPod"
+	VolumeOf  Code = "VolumeOf"
+)
+
+// Facts and advice.
+const (
+	RollOut      Code = "RollOut"
+	BackoffLimit Code = "BackoffLimit"
+	RunAgain     Code = "RunAgain"
+	NoVolume     Code = "NoVolume"
+	OptedOut     Code = "OptedOut"
+)
+
+// Why the scheduler rejects a node. Kubernetes' readers get the words of kube-scheduler, where it has any.
+const (
+	NodeCordoned         Code = "NodeCordoned"
+	NodeTainted          Code = "NodeTainted"
+	NodeAffinity         Code = "NodeAffinity"
+	PortConflict         Code = "PortConflict"
+	AntiAffinity         Code = "AntiAffinity"
+	ExistingAntiAffinity Code = "ExistingAntiAffinity"
+	VolumeNodeAffinity   Code = "VolumeNodeAffinity"
+	NoVolumeToBind       Code = "NoVolumeToBind"
+	VolumeOnOtherNode    Code = "VolumeOnOtherNode"
+	VolumeInUse          Code = "VolumeInUse"
+)
+
+const maxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
+
+// wordings has the formats of each Code.
+var wordings = map[Code]struct{ kubernetes, compose string }{
+	Pod:       {"Pod", "replica"},
+	Pods:      {"Pods", "replicas"},
+	Claim:     {"claim", "volume"},
+	Workloads: {"workloads", "services"},
+	CrashLoop: {"CrashLoopBackOff", "restarting"},
+	FailedPod: {"failed pod", "failed run"},
+	VolumeOf:  {"the volume of %s", "%s"},
+
+	RollOut: {"roll out", "become healthy"},
+	BackoffLimit: {
+		"Job has reached the specified backoff limit of %d, with %s",
+		"its restart policy limits retries to %d, with %s",
+	},
+	RunAgain: {"change its template to run it again", "run it again with `mainstay restart`"},
+	NoVolume: {"the claim has no volume", "it has not been created"},
+	OptedOut: {"the claim has the annotation mainstay.dev/%s: \"false\"", "it has x-mainstay.%s: \"false\""},
+
+	NodeCordoned: {"node(s) were unschedulable", "node(s) are cordoned"},
+	NodeTainted:  {"node(s) had untolerated taint(s)", "node(s) are drained or have another taint"},
+	NodeAffinity: {
+		"node(s) didn't match Pod's node affinity/selector",
+		"node(s) didn't match deploy.placement.constraints, platform or the project's node",
+	},
+	PortConflict: {
+		"node(s) didn't have free ports for the requested pod ports",
+		"node(s) already use a port that the service publishes under ports",
+	},
+	AntiAffinity:         {"node(s) didn't match pod anti-affinity rules", maxReplicas},
+	ExistingAntiAffinity: {"node(s) didn't satisfy existing pods anti-affinity rules", maxReplicas},
+	VolumeNodeAffinity:   {"node(s) didn't match PersistentVolume's node affinity", "node(s) don't have its volumes"},
+	NoVolumeToBind: {
+		"node(s) didn't find available persistent volumes to bind",
+		"node(s) can't provide a volume of its x-mainstay.class and size",
+	},
+	VolumeOnOtherNode: {
+		"node(s) can't mount a ReadWriteOnce volume that is used on another node",
+		"node(s) can't mount a volume that is used on another node",
+	},
+	VolumeInUse: {
+		"node(s) can't mount a ReadWriteOnce volume until the Pod that last used it has stopped",
+		"node(s) can't mount a volume until its last user has stopped",
+	},
+}
