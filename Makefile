@@ -83,7 +83,7 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack))))
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
 	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m ./server \
-		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
+		$(filter-out $(PURE:/...=%) ./manifest/load ./addon/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
 
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
 # These mostly wait, so they start first.

@@ -43,6 +43,7 @@ type Kind struct {
 	Resource      string // plural and lower case
 	ShortNames    []string
 	ClusterScoped bool
+	Referable     bool // other objects refer to it by name
 	New           func() Object
 
 	Default  func(Object)             // may be nil

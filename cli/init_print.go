@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
-	"github.com/mainstay-cluster/mainstay/manifest/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
 func (in *initializer) print(w io.Writer) error {
@@ -137,7 +137,7 @@ func (in *initializer) missingSecrets() (secrets []string) {
 	}
 	for _, app := range in.set.Survey.Applications {
 		for _, reason := range app.Secrets {
-			if (app.Status == check.NeedsSecret || app.Status == check.BuiltIn) && strings.Contains(reason, "/") {
+			if (app.Status == survey.NeedsSecret || app.Status == survey.BuiltIn) && strings.Contains(reason, "/") {
 				secrets = append(secrets, strings.Fields(reason)[0])
 			}
 		}

@@ -11,20 +11,20 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
 // LintApplication is an application in a LintReport.
 type LintApplication struct {
-	Kind      string       `json:"kind"`
-	Namespace string       `json:"namespace"`
-	Name      string       `json:"name"`
-	Status    check.Status `json:"status"`
-	Reasons   []string     `json:"reasons,omitempty"`
-	Objects   int          `json:"objects"`
-	Group     bool         `json:"group,omitempty"` // it only declares other applications; the table omits it
+	Kind      string        `json:"kind"`
+	Namespace string        `json:"namespace"`
+	Name      string        `json:"name"`
+	Status    survey.Status `json:"status"`
+	Reasons   []string      `json:"reasons,omitempty"`
+	Objects   int           `json:"objects"`
+	Group     bool          `json:"group,omitempty"` // it only declares other applications; the table omits it
 }
 
 // LintObject is a declared object in a LintReport.
@@ -38,19 +38,19 @@ type LintObject struct {
 	Application string `json:"application,omitempty"` // Kind namespace/name
 }
 
-var statusTexts = map[check.Status]cell{
-	check.Runs:           {"runs", green},
-	check.NotFetched:     {"not fetched", yellow},
-	check.NeedsSecret:    {"needs a Secret", yellow},
-	check.NeedsVariables: {"needs variables", yellow},
-	check.NeedsBuild:     {"needs a build", yellow},
-	check.CannotRun:      {"cannot run", red},
-	check.BuiltIn:        {"built in", ""},
-	check.Skipped:        {"skipped", ""},
+var statusTexts = map[survey.Status]cell{
+	survey.Runs:           {"runs", green},
+	survey.NotFetched:     {"not fetched", yellow},
+	survey.NeedsSecret:    {"needs a Secret", yellow},
+	survey.NeedsVariables: {"needs variables", yellow},
+	survey.NeedsBuild:     {"needs a build", yellow},
+	survey.CannotRun:      {"cannot run", red},
+	survey.BuiltIn:        {"built in", ""},
+	survey.Skipped:        {"skipped", ""},
 }
 
 // applicationsOf returns the applications of a tree, sorted by status.
-func applicationsOf(survey *check.Survey) (apps []LintApplication) {
+func applicationsOf(survey *survey.Survey) (apps []LintApplication) {
 	for _, v := range survey.Applications {
 		apps = append(apps, LintApplication{
 			Kind:      v.Kind,
@@ -66,7 +66,7 @@ func applicationsOf(survey *check.Survey) (apps []LintApplication) {
 	return apps
 }
 
-func declaredObjects(survey *check.Survey) (objects []LintObject) {
+func declaredObjects(survey *survey.Survey) (objects []LintObject) {
 	for _, d := range survey.Objects {
 		h, at := d.Header(), d.Place()
 		o := LintObject{

@@ -112,7 +112,7 @@ func (o *renderOptions) print(w io.Writer, objects []decode.Located) error {
 			continue
 		}
 		if items = append(items, manifest); o.output.value != "json" {
-			fmt.Fprintf(w, "---\n# Source: %s\n", oneLine(d.Location()))
+			fmt.Fprintf(w, "---\n# Source: %s\n", oneLine(d.Location().String()))
 			if err := (&Output{value: "yaml"}).write(w, manifest); err != nil {
 				return err
 			}

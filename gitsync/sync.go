@@ -49,7 +49,7 @@ func Desired(set load.Set) []plan.Desired {
 		out = append(out, plan.Desired{
 			Object:   inventory.Inventory,
 			Kind:     object.KindOf(inventory.Inventory),
-			Declared: inventory.Declared,
+			Declared: inventory.JSON,
 			Path:     inventory.Path,
 			Line:     inventory.Line,
 			Hidden:   plan.HiddenValues{Application: inventory.Title(), Digest: inventory.Spec.Digest},

@@ -14,10 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
 // Suggestions are what would make a tree acceptable.
@@ -37,9 +37,9 @@ type suggester struct {
 }
 
 // Suggest returns what a tree's settings lack. Applying them may reveal more.
-func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
+func Suggest(tree *survey.Survey, problems []object.Problem) Suggestions {
 	s := &suggester{declared: map[decode.Identity]object.Object{}, volumeClasses: map[string]bool{}}
-	for _, d := range survey.Objects {
+	for _, d := range tree.Objects {
 		s.declared[d.ID] = d.Object
 		if c, ok := d.Object.(*object.Cluster); ok {
 			s.spec = c.Spec
@@ -48,8 +48,8 @@ func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
 			s.volumeClasses[textAt(contentOf(d.Declaration), "spec", "storageClassName")] = true
 		}
 	}
-	unknownKinds := s.suggestSkips(survey, problems)
-	for _, d := range survey.Objects {
+	unknownKinds := s.suggestSkips(tree, problems)
+	for _, d := range tree.Objects {
 		h := d.Header()
 		if !unknownKinds[h.Kind] || !d.IsCandidate() {
 			s.addNamespace(h.Namespace)
@@ -61,12 +61,12 @@ func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
 			s.addStorageClass(class.Name)
 		}
 	}
-	for _, app := range survey.Applications {
+	for _, app := range tree.Applications {
 		if app.Skipped == nil && app.Kind != object.ComposeKind { // a project declares its namespace
 			s.addNamespace(app.TargetNamespace)
 		}
 	}
-	for _, o := range survey.Omitted {
+	for _, o := range tree.Omitted {
 		if o.Declaration != nil && (o.Kind == "IPAddressPool" || o.Kind == "CiliumLoadBalancerIPPool") {
 			visitMaps(contentOf(o.Declaration)["spec"], s.addAddresses)
 		}
@@ -77,14 +77,14 @@ func Suggest(survey *check.Survey, problems []object.Problem) Suggestions {
 
 // SuggestURLs returns the addresses of the applications that deploy a directory of this repository, but would fetch it.
 // Detect cannot see those that a template produces. The result is empty if Detect has found an address.
-func (r *Repository) SuggestURLs(survey *check.Survey) (settings []Setting) {
+func (r *Repository) SuggestURLs(tree *survey.Survey) (settings []Setting) {
 	if len(r.URLs) > 0 {
 		return nil
 	}
-	for _, app := range survey.Applications {
+	for _, app := range tree.Applications {
 		for _, origin := range app.Origins {
 			dir := path.Join(".", origin.Path)
-			if app.Status == check.NotFetched && app.Kind == "Application" && dir != "." && r.dirs[dir] {
+			if app.Status == survey.NotFetched && app.Kind == "Application" && dir != "." && r.dirs[dir] {
 				r.addURL(origin.URL)
 			}
 		}
@@ -171,19 +171,19 @@ func (s *suggester) addAddresses(m map[string]any) {
 }
 
 // suggestSkips handles the kinds that Mainstay does not support, and returns them.
-func (s *suggester) suggestSkips(survey *check.Survey, problems []object.Problem) (kinds map[string]bool) {
+func (s *suggester) suggestSkips(tree *survey.Survey, problems []object.Problem) (kinds map[string]bool) {
 	kinds = map[string]bool{}
 	isComplete := true
 	for _, p := range problems {
 		isComplete = isComplete && p.Code != object.CodeUnavailable
 		kinds[p.Subject] = kinds[p.Subject] || p.Code == object.CodeUnsupportedKind
 	}
-	for _, d := range survey.Objects {
+	for _, d := range tree.Objects {
 		h := d.Header()
 		if !d.IsCandidate() || h.Kind == "" {
 			continue
 		}
-		isUnsupported := kinds[h.Kind] && !s.isDefined(survey, h)
+		isUnsupported := kinds[h.Kind] && !s.isDefined(tree, h)
 		rule := fmt.Sprintf("{group: %s, kind: %s}", h.Group, h.Kind)
 		switch effect := decode.OperatorEffect(h.Group, h.Kind); {
 		case skip.MayGuard(h.Group, h.Kind) && effect != "": // a definition does not make it work
@@ -201,8 +201,8 @@ func (s *suggester) suggestSkips(survey *check.Survey, problems []object.Problem
 	return kinds
 }
 
-func (s *suggester) isDefined(survey *check.Survey, h decode.Header) bool {
-	return slices.ContainsFunc(survey.Objects, func(d decode.Located) bool {
+func (s *suggester) isDefined(tree *survey.Survey, h decode.Header) bool {
+	return slices.ContainsFunc(tree.Objects, func(d decode.Located) bool {
 		crd, ok := d.Object.(*object.Definition)
 		return ok && crd.Spec.Group == h.Group && crd.Spec.Names.Kind == h.Kind
 	})

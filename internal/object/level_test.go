@@ -45,7 +45,9 @@ func fields(b *strings.Builder, path string, t reflect.Type) {
 	}
 	for i := range t.NumField() {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-		fields(b, path+"."+name, t.Field(i).Type)
+		if name != "-" {
+			fields(b, path+"."+name, t.Field(i).Type)
+		}
 	}
 }
 

@@ -20,6 +20,13 @@ type Problem struct {
 	Code ProblemCode `json:"code,omitempty"`
 	// Subject names what is missing or unsupported, such as "Secret shop/db". Only some codes have one.
 	Subject string `json:"subject,omitempty"`
+
+	// Only the loader uses the remaining fields.
+
+	// Unverified is set if the problem depends on another object, whose settings are encrypted.
+	Unverified bool `json:"-"`
+	// Prefixed is set if Message begins with a key or an address, and names the cause only after that.
+	Prefixed bool `json:"-"`
 }
 
 // String formats a problem as compilers do: path:line:column: object: field: message. Unknown parts are omitted, and

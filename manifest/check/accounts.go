@@ -5,22 +5,23 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // checkAccount reports a Pod spec whose ServiceAccount is not declared. It also reports a Pod spec that requests a
 // token of the default account if that account disables tokens.
-func (c *checker) checkAccount(d decode.Located, unparsed *decode.Unparsed) {
+func checkAccount(c *manifest.Compilation, d decode.Located) {
 	f := d.Admission.Account
 	if f == nil {
 		return
 	}
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: d.ID.Namespace, Name: f.Name}
-	target, declared := c.byIdentity[id]
+	target, declared := c.ByID[id]
 	if f.Name != object.DefaultAccount {
-		if !declared && !unparsed.MayDeclare(decode.AccountKind, f.Name) {
+		if !declared && !c.Unparsed.MayDeclare(decode.AccountKind, f.Name) {
 			const text = "ServiceAccount %s is not declared in the repository: add it, or remove this field"
-			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id.String()))
+			c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id.String()))
 		}
 		return
 	}
@@ -31,6 +32,6 @@ func (c *checker) checkAccount(d decode.Located, unparsed *decode.Unparsed) {
 	if ok && !ptr.Deref(account.AutomountServiceAccountToken, true) {
 		const text = "ServiceAccount %s (%s) disables tokens, and Pods cannot override that " +
 			"for the default account: give this Pod a ServiceAccount of its own"
-		c.add(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id.String(), target.Location()))
+		c.Reject(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id.String(), target.Location()))
 	}
 }

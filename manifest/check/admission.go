@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -14,13 +15,13 @@ var admissionKinds = []string{"PriorityClass", "RuntimeClass", "LimitRange", "Ho
 
 // checkAdmission reports undeclared PriorityClasses and RuntimeClasses, and violations of LimitRanges and
 // ResourceQuotas.
-func (c *checker) checkAdmission(all []decode.Located, unparsed *decode.Unparsed) {
+func checkAdmission(c *manifest.Compilation) {
 	relevant := func(d decode.Located) bool { return d.Admission.Relevant }
-	if !slices.ContainsFunc(all, relevant) || slices.ContainsFunc(admissionKinds, unparsed.MayDeclareAny) {
+	if !slices.ContainsFunc(c.All, relevant) || slices.ContainsFunc(admissionKinds, c.Unparsed.MayDeclareAny) {
 		return
 	}
-	declared := make([]admission.Declared, len(all))
-	for i, d := range all {
+	declared := make([]admission.Declared, len(c.All))
+	for i, d := range c.All {
 		path, pos := d.Locate(d.Pos)
 		declared[i] = admission.Declared{
 			Object: d.Object,
@@ -30,17 +31,17 @@ func (c *checker) checkAdmission(all []decode.Located, unparsed *decode.Unparsed
 		}
 	}
 	for _, found := range admission.Check(declared) {
-		d := all[found.Index]
-		if id, ok := c.undeclaredClass(d, found.Field); ok {
-			c.addUndeclared(id, d.RawFieldProblem(object.CodeUndeclaredReference, found.Field, "%s", found.Message))
+		d := c.All[found.Index]
+		if id, ok := undeclaredClass(c, d, found.Field); ok {
+			c.RejectUndeclared(id, d.RawFieldProblem(object.CodeUndeclaredReference, found.Field, "%s", found.Message))
 			continue
 		}
-		c.add(d.RawFieldProblem(object.CodeAdmissionDenied, found.Field, "%s", found.Message))
+		c.Reject(d.RawFieldProblem(object.CodeAdmissionDenied, found.Field, "%s", found.Message))
 	}
 }
 
 // undeclaredClass returns the PriorityClass or RuntimeClass that a field of d names, if it is not declared.
-func (c *checker) undeclaredClass(d decode.Located, field string) (id decode.Identity, ok bool) {
+func undeclaredClass(c *manifest.Compilation, d decode.Located, field string) (id decode.Identity, ok bool) {
 	spec, specPath := object.PodSpec(d.Object)
 	switch {
 	case spec == nil:
@@ -50,6 +51,6 @@ func (c *checker) undeclaredClass(d decode.Located, field string) (id decode.Ide
 	case field == specPath+".runtimeClassName" && spec.RuntimeClassName != nil:
 		id = decode.Identity{Kind: "RuntimeClass", Name: *spec.RuntimeClassName}
 	}
-	_, declared := c.byIdentity[id]
+	_, declared := c.ByID[id]
 	return id, id.Name != "" && !declared
 }

@@ -6,70 +6,58 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
-// scaleTarget returns the identity of the workload that d scales. ok is false if d is not a valid autoscaler.
-func scaleTarget(d decode.Located) (id decode.Identity, ok bool) {
-	a, ok := d.Object.(*autoscalingv2.HorizontalPodAutoscaler)
-	if !ok {
-		return id, false
-	}
-	kind, ok := object.ScaleTarget(a)
-	id = decode.Identity{Kind: kind.Kind, Namespace: d.ID.Namespace, Name: a.Spec.ScaleTargetRef.Name}
-	return id, ok && id.Name != ""
-}
-
 // checkAutoscalers checks each autoscaler against its workload and the cluster's settings.
-func (c *checker) checkAutoscalers(all []decode.Located, unparsed *decode.Unparsed) {
+func checkAutoscalers(c *manifest.Compilation) {
 	withDefaults := map[string]bool{} // the namespaces in which a LimitRange may add requests
-	for _, d := range all {
-		if _, ok := d.Object.(*corev1.LimitRange); ok {
-			withDefaults[d.ID.Namespace] = true
-		}
+	for d := range manifest.OfType[*corev1.LimitRange](c.All) {
+		withDefaults[d.ID.Namespace] = true
 	}
-	for _, d := range all {
-		id, ok := scaleTarget(d)
+	for _, d := range c.All {
+		id, ok := manifest.ScaleTarget(d)
 		if !ok {
 			continue
 		}
-		c.checkPrometheusMetrics(d, unparsed)
-		target, declared := c.byIdentity[id]
+		checkPrometheusMetrics(c, d)
+		target, declared := c.ByID[id]
 		if !declared {
-			if !unparsed.MayDeclare(id.Kind, id.Name) {
+			if !c.Unparsed.MayDeclare(id.Kind, id.Name) {
 				const text = "%s %s is not declared in the repository: add it, or correct the name"
-				c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, d.Facts.Scale.Target,
+				c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, d.Facts.Scale.Target,
 					"spec.scaleTargetRef.name", text, id.Kind, id.String()))
 			}
 			continue
 		}
 		if f := target.Facts.Scale; f != nil {
 			const text = "is also set by %s at %s: remove replicas here; running Pods are kept"
-			c.add(target.ProblemAt(object.CodeConflict, f.Replicas, "spec.replicas", text, d.Title(), d.Location()))
+			c.Reject(target.ProblemAt(object.CodeConflict, f.Replicas, "spec.replicas", text, d.Name(), d.Location()))
 		}
-		c.checkResourceMetrics(d, target, withDefaults[id.Namespace] || unparsed.MayDeclareAny("LimitRange"))
+		checkResourceMetrics(c, d, target, withDefaults[id.Namespace] || c.Unparsed.MayDeclareAny("LimitRange"))
 	}
 }
 
 // checkPrometheusMetrics reports an autoscaler's Pods and External metrics if the cluster has no Prometheus.
-func (c *checker) checkPrometheusMetrics(d decode.Located, unparsed *decode.Unparsed) {
-	cluster := c.clusterSettings()
-	if cluster != nil && cluster.Spec.Prometheus != nil || unparsed.MayDeclareAny("Cluster") {
+func checkPrometheusMetrics(c *manifest.Compilation, d decode.Located) {
+	if c.Settings.Prometheus != nil || c.Unparsed.MayDeclareAny("Cluster") {
 		return
 	}
 	for i, m := range d.Object.(*autoscalingv2.HorizontalPodAutoscaler).Spec.Metrics {
 		if m.Pods != nil || m.External != nil {
 			const text = "Pods and External metrics come from Prometheus: set spec.prometheus.url of the Cluster in %s"
-			c.add(d.ProblemAt(object.CodeInvalidValue, d.Facts.Scale.Metrics[i], decode.MetricField(i), text,
+			c.Reject(d.ProblemAt(object.CodeInvalidValue, d.Facts.Scale.Metrics[i], decode.MetricField(i), text,
 				source.ClusterFile))
 		}
 	}
 }
 
 // checkResourceMetrics reports metrics that need a container or a request which the workload lacks.
-func (c *checker) checkResourceMetrics(d, target decode.Located, requestsByDefault bool) {
+func checkResourceMetrics(c *manifest.Compilation, d, target decode.Located, requestsByDefault bool) {
 	spec, _ := object.PodSpec(target.Object)
 	for i, m := range d.Object.(*autoscalingv2.HorizontalPodAutoscaler).Spec.Metrics {
 		name, container := object.MetricResource(&m)
@@ -80,8 +68,8 @@ func (c *checker) checkResourceMetrics(d, target decode.Located, requestsByDefau
 		containers := object.MeasuredContainers(spec, container)
 		if len(containers) == 0 && container != "" {
 			const text = "%s (%s) has no container %q"
-			c.add(d.ProblemAt(object.CodeInvalidReference, pos, decode.MetricField(i), text,
-				target.Title(), target.Location(), object.Shorten(container)))
+			c.Reject(d.ProblemAt(object.CodeInvalidReference, pos, decode.MetricField(i), text,
+				target.Name(), target.Location(), display.Shorten(container)))
 		}
 		if metricTarget, _ := object.MetricTarget(&m); metricTarget.AverageUtilization == nil || requestsByDefault {
 			continue
@@ -89,9 +77,9 @@ func (c *checker) checkResourceMetrics(d, target decode.Located, requestsByDefau
 		if j := slices.IndexFunc(containers, lacksRequest(name)); j >= 0 {
 			const text = "utilization is a percentage of the request, but container %q of %s (%s) requests no %s: " +
 				"set resources.requests.%[4]s there, or use a target of type AverageValue"
-			containerName := object.Shorten(containers[j].Name)
-			c.add(d.ProblemAt(object.CodeInvalidReference, pos, decode.MetricField(i), text,
-				containerName, target.Title(), target.Location(), name))
+			containerName := display.Shorten(containers[j].Name)
+			c.Reject(d.ProblemAt(object.CodeInvalidReference, pos, decode.MetricField(i), text,
+				containerName, target.Name(), target.Location(), name))
 		}
 	}
 }
@@ -108,10 +96,10 @@ func lacksRequest(name corev1.ResourceName) func(*corev1.Container) bool {
 
 // autoscalerNotes returns a note for each additional autoscaler of a workload. Having several works, but is usually a
 // mistake.
-func autoscalerNotes(all []decode.Located) (notes []object.Problem) {
+func autoscalerNotes(c *manifest.Compilation) (notes []object.Problem) {
 	first := map[decode.Identity]decode.Located{}
-	for _, d := range all {
-		id, ok := scaleTarget(d)
+	for _, d := range c.All {
+		id, ok := manifest.ScaleTarget(d)
 		if !ok {
 			continue
 		}
@@ -123,7 +111,7 @@ func autoscalerNotes(all []decode.Located) (notes []object.Problem) {
 		const text = "%s %s is also scaled by %s at %s: the higher replica count wins; " +
 			"check the name, or merge the two autoscalers"
 		notes = append(notes, d.ProblemAt(object.CodeConflict, d.Facts.Scale.Target, "spec.scaleTargetRef.name", text,
-			id.Kind, id.String(), other.Title(), other.Location()))
+			id.Kind, id.String(), other.Name(), other.Location()))
 	}
 	return notes
 }

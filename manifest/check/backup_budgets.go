@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -23,16 +24,12 @@ type declaredPods struct {
 }
 
 // backupStopNotes names the budgets that never allow the stop that a claim's backups need.
-func (c *checker) backupStopNotes(all []decode.Located) (notes []object.Problem) {
-	if cluster := c.clusterSettings(); cluster == nil || cluster.Spec.Backups == nil {
+func backupStopNotes(c *manifest.Compilation) (notes []object.Problem) {
+	if c.Settings.Backups == nil {
 		return nil
 	}
-	byNamespace := c.podsByNamespace(all)
-	for _, d := range all {
-		budget, ok := d.Object.(*policyv1.PodDisruptionBudget)
-		if !ok {
-			continue
-		}
+	byNamespace := podsByNamespace(c)
+	for d, budget := range manifest.OfType[*policyv1.PodDisruptionBudget](c.All) {
 		selected := selectPods(budget, byNamespace[budget.Namespace])
 		allowed, field := mostDisruptions(budget, selected)
 		for _, pods := range selected {
@@ -47,25 +44,25 @@ func (c *checker) backupStopNotes(all []decode.Located) (notes []object.Problem)
 	return notes
 }
 
-func (c *checker) podsByNamespace(all []decode.Located) map[string][]declaredPods {
+func podsByNamespace(c *manifest.Compilation) map[string][]declaredPods {
 	isScaled := map[decode.Identity]bool{}
-	for _, d := range all {
-		if id, ok := scaleTarget(d); ok {
+	for _, d := range c.All {
+		if id, ok := manifest.ScaleTarget(d); ok {
 			isScaled[id] = true
 		}
 	}
 	byNamespace := map[string][]declaredPods{}
-	for _, d := range all {
+	for _, d := range c.All {
 		template, _ := podTemplateOf(d)
 		if template == nil {
 			continue
 		}
 		id := decode.Identity{Kind: d.Kind.Kind, Namespace: d.Object.GetNamespace(), Name: d.Object.GetName()}
-		pods := declaredPods{title: d.Title(), labels: template.Labels, varies: isScaled[id]}
+		pods := declaredPods{title: d.Name(), labels: template.Labels, varies: isScaled[id]}
 		pods.count(d.Object)
 		for _, name := range object.Claims(&corev1.Pod{Spec: template.Spec}) {
 			claimID := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: id.Namespace, Name: name}
-			claim, ok := c.byIdentity[claimID]
+			claim, ok := c.ByID[claimID]
 			if ok && stopsForBackups(claim.Object.GetAnnotations()) {
 				pods.stopped = pods.replicas
 			}

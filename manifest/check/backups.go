@@ -7,9 +7,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -19,45 +21,44 @@ const (
 )
 
 // checkBackups checks spec.backups, and the Velero hooks that it puts into effect. It reads no value of a Secret.
-func (c *checker) checkBackups(all []decode.Located, unparsed *decode.Unparsed) {
-	cluster := c.clusterSettings()
-	if cluster == nil || cluster.Spec.Backups == nil || cluster.Spec.Backups.Repository == "" {
+func checkBackups(c *manifest.Compilation) {
+	spec := c.Settings.Backups
+	if spec == nil || spec.Repository == "" {
 		return
 	}
-	for _, d := range all {
-		c.checkVeleroHooks(d)
+	for _, d := range c.All {
+		checkVeleroHooks(c, d)
 	}
-	spec := cluster.Spec.Backups
 	if err := restic.ValidateTarget(spec.Repository); err != nil {
-		c.add(c.cluster.FieldProblem(object.CodeInvalidValue, backupTargetField, "%v", err))
+		c.Reject(c.Cluster.FieldProblem(object.CodeInvalidValue, backupTargetField, "%v", err))
 		return
 	}
-	keys, complete := c.backupKeys(spec.SecretRef, unparsed)
+	keys, complete := backupKeys(c, spec.SecretRef)
 	if err := restic.ValidateCredentials(keys); err != nil {
-		c.add(c.cluster.FieldProblem(object.CodeInvalidReference, backupSecretField, "Secret %s/%s: %s",
-			spec.SecretRef.Namespace, spec.SecretRef.Name, object.OneLine(err.Error())))
+		c.Reject(c.Cluster.FieldProblem(object.CodeInvalidReference, backupSecretField, "Secret %s/%s: %s",
+			spec.SecretRef.Namespace, spec.SecretRef.Name, display.OneLine(err.Error())))
 	} else if err := restic.RequireCredentials(spec.Repository, keys); err != nil && complete {
-		c.add(c.cluster.FieldProblem(object.CodeInvalidReference, backupTargetField, "%v", err))
+		c.Reject(c.Cluster.FieldProblem(object.CodeInvalidReference, backupTargetField, "%v", err))
 	}
 }
 
 // backupKeys returns the keys of the Secret in spec.backups. complete is false if it may have others.
-func (c *checker) backupKeys(ref *corev1.SecretReference, unparsed *decode.Unparsed) (keys []string, complete bool) {
+func backupKeys(c *manifest.Compilation, ref *corev1.SecretReference) (keys []string, complete bool) {
 	if ref == nil {
 		return nil, true
 	}
-	id := decode.Identity{Kind: "Secret", Namespace: ref.Namespace, Name: ref.Name}
-	target, declared := c.byIdentity[id]
+	id := manifest.SecretID(ref.Namespace, ref.Name)
+	target, declared := c.ByID[id]
 	switch {
-	case !plainArgument.MatchString(ref.Name): // validation reports this, without repeating a pasted password
-	case c.isFetched(id):
-		return keysOf(c.fetched[id].Object.(*object.ExternalSecret))
+	case !manifest.IsPlainArgument(ref.Name): // validation reports this, without repeating a pasted password
+	case c.IsFetched(id):
+		return c.Created[id].Keys, !c.Created[id].HasOtherKeys
 	case declared:
 		return slices.Collect(maps.Keys(target.Object.(*corev1.Secret).Data)), true
-	case !unparsed.All && !unparsed.MayDeclare(id.Kind, id.Name):
+	case c.IsMissing(id):
 		const text = "Secret %s is not declared in the repository: create it with %s"
-		c.addUndeclared(id, c.cluster.FieldProblem(object.CodeUndeclaredReference, backupSecretField+".name", text,
-			id, createCommand(id, literalFlags(nil))))
+		c.RejectUndeclared(id, c.Cluster.FieldProblem(object.CodeUndeclaredReference, backupSecretField+".name", text,
+			id, manifest.CreateCommand(id, manifest.LiteralFlags(nil))))
 	}
 	return nil, false
 }
@@ -73,7 +74,7 @@ func podTemplateOf(d decode.Located) (template *corev1.PodTemplateSpec, path str
 	return nil, ""
 }
 
-func (c *checker) checkVeleroHooks(d decode.Located) {
+func checkVeleroHooks(c *manifest.Compilation, d decode.Located) {
 	template, path := podTemplateOf(d)
 	if template == nil {
 		return
@@ -81,7 +82,7 @@ func (c *checker) checkVeleroHooks(d decode.Located) {
 	for _, prefix := range []string{kube.VeleroPreHook, kube.VeleroPostHook} {
 		_, errs := kube.VeleroHook(template, prefix)
 		for _, err := range errs {
-			c.add(d.FieldProblem(object.CodeInvalidValue, path+err.Field, "%s", err.Detail))
+			c.Reject(d.FieldProblem(object.CodeInvalidValue, path+err.Field, "%s", err.Detail))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,7 +11,9 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -56,32 +59,32 @@ func (s sourcedClaim) problem(code object.ProblemCode, format string, args ...an
 }
 
 // checkDataSources reports data sources that cannot fill their claims.
-func (c *checker) checkDataSources(all []decode.Located, unparsed *decode.Unparsed) {
-	claims := sourcedClaims(all)
+func checkDataSources(c *manifest.Compilation) {
+	claims := sourcedClaims(c.All)
 	if len(claims) == 0 {
 		return
 	}
-	grants := c.gatewayResolver(all).grants
+	grants := newGatewayResolver(c).grants
 	for _, s := range claims {
 		switch from := s.source; {
 		case from.IsVolSync():
 		case !from.HasData():
 			const text = "kind %s is not supported: name a PersistentVolumeClaim, or a Backup of the apiGroup %s"
-			c.add(s.problem(object.CodeUnsupportedValue, text, object.Shorten(from.Kind), object.GroupVersion.Group))
+			c.Reject(s.problem(object.CodeUnsupportedValue, text, display.Shorten(from.Kind),
+				object.GroupVersion.Group))
 		case from.Namespace != s.ID.Namespace && !slices.ContainsFunc(grants[from.Namespace], s.isAllowedBy) &&
-			!unparsed.MayDeclareAny("ReferenceGrant"):
+			!c.Unparsed.MayDeclareAny("ReferenceGrant"):
 			const text = "%s %s is in another namespace: " +
 				"add a ReferenceGrant there that lets %ss in namespace %s refer to it"
-			c.add(s.problem(object.CodeInvalidReference, text, from.Kind, from, claimKind, s.ID.Namespace))
-		case s.spec.Selector != nil || c.isNotLocal(s.spec):
+			c.Reject(s.problem(object.CodeInvalidReference, text, from.Kind, from, claimKind, s.ID.Namespace))
+		case s.spec.Selector != nil || isNotLocal(c, s.spec):
 			const text = "only new volumes of the provisioner %s can be filled: use the class %s, and no selector"
-			c.add(s.problem(object.CodeUnsupportedValue, text, object.LocalVolumes, object.DefaultStorageClass))
+			c.Reject(s.problem(object.CodeUnsupportedValue, text, object.LocalVolumes, object.DefaultStorageClass))
 		case from.IsClaim():
-			c.checkOriginal(s, unparsed)
-		case (c.cluster == nil || c.cluster.Object.(*object.Cluster).Spec.Backups == nil) &&
-			!unparsed.MayDeclareAny("Cluster"):
+			checkOriginal(c, s)
+		case c.Settings.Backups == nil && !c.Unparsed.MayDeclareAny("Cluster"):
 			const text = "the cluster has no backups: set spec.backups in %s"
-			c.add(s.problem(object.CodeInvalidReference, text, source.ClusterFile))
+			c.Reject(s.problem(object.CodeInvalidReference, text, source.ClusterFile))
 		}
 	}
 }
@@ -96,34 +99,35 @@ func (s sourcedClaim) isAllowedBy(grant *gatewayv1.ReferenceGrant) bool {
 }
 
 // checkOriginal checks the claim that is to be cloned.
-func (c *checker) checkOriginal(s sourcedClaim, unparsed *decode.Unparsed) {
+func checkOriginal(c *manifest.Compilation, s sourcedClaim) {
 	id := decode.Identity{Kind: claimKind, Namespace: s.source.Namespace, Name: s.source.Name}
-	switch original := c.claimSpec(s.source); {
-	case original == nil && (unparsed.MayDeclare(claimKind, id.Name) || c.isStatefulSetClaim(id, unparsed)):
+	switch original := claimSpec(c, s.source); {
+	case original == nil && (c.Unparsed.MayDeclare(claimKind, id.Name) || isStatefulSetClaim(c, id)):
 	case original == nil:
 		const text = "%s %s is not declared in the repository: add it, or remove %s if the copy has been made"
-		c.addUndeclared(id, s.problem(object.CodeUndeclaredReference, text, claimKind, s.source, s.source.Field))
-	case c.isNotLocal(original):
+		c.RejectUndeclared(id, s.problem(object.CodeUndeclaredReference, text, claimKind, s.source, s.source.Field))
+	case isNotLocal(c, original):
 		const text = "claim %s cannot be cloned: its class does not have the provisioner %s"
-		c.add(s.problem(object.CodeUnsupportedValue, text, s.source, object.LocalVolumes))
-	case c.leadsTo(s.source, s.spec):
-		c.add(s.problem(object.CodeInvalidReference, "the claim would be a copy of itself: remove %s", s.source.Field))
+		c.Reject(s.problem(object.CodeUnsupportedValue, text, s.source, object.LocalVolumes))
+	case leadsTo(c, s.source, s.spec):
+		c.Reject(s.problem(object.CodeInvalidReference, "the claim would be a copy of itself: remove %s",
+			s.source.Field))
 	case s.spec.Resources.Requests.Storage().Cmp(*original.Resources.Requests.Storage()) < 0:
 		const text = "claim %s is larger: request at least %s, or remove %s if the copy has been made"
 		size := original.Resources.Requests.Storage()
-		c.add(s.problem(object.CodeInvalidValue, text, s.source, size, s.source.Field))
+		c.Reject(s.problem(object.CodeInvalidValue, text, s.source, size, s.source.Field))
 	}
 }
 
 // claimSpec returns the spec of a declared claim, or of the template from which a StatefulSet creates it, or nil.
-func (c *checker) claimSpec(claim datasource.Source) *corev1.PersistentVolumeClaimSpec {
-	if d, ok := c.byIdentity[decode.Identity{Kind: claimKind, Namespace: claim.Namespace, Name: claim.Name}]; ok {
+func claimSpec(c *manifest.Compilation, claim datasource.Source) *corev1.PersistentVolumeClaimSpec {
+	if d, ok := c.ByID[decode.Identity{Kind: claimKind, Namespace: claim.Namespace, Name: claim.Name}]; ok {
 		return &d.Object.(*corev1.PersistentVolumeClaim).Spec
 	}
 	prefix, _, ok := object.SplitOrdinal(claim.Name)
 	for i := 0; ok && i < len(prefix); i++ {
 		set := decode.Identity{Kind: "StatefulSet", Namespace: claim.Namespace, Name: prefix[i+1:]}
-		d, declared := c.byIdentity[set]
+		d, declared := c.ByID[set]
 		if prefix[i] != '-' || !declared {
 			continue
 		}
@@ -138,10 +142,10 @@ func (c *checker) claimSpec(claim datasource.Source) *corev1.PersistentVolumeCla
 }
 
 // leadsTo reports whether a chain of clones that begins at a source contains a claim.
-func (c *checker) leadsTo(from datasource.Source, claim *corev1.PersistentVolumeClaimSpec) bool {
+func leadsTo(c *manifest.Compilation, from datasource.Source, claim *corev1.PersistentVolumeClaimSpec) bool {
 	seen := map[*corev1.PersistentVolumeClaimSpec]bool{}
 	for from.IsClaim() {
-		spec := c.claimSpec(from)
+		spec := claimSpec(c, from)
 		if spec == nil || seen[spec] {
 			break
 		}
@@ -152,26 +156,21 @@ func (c *checker) leadsTo(from datasource.Source, claim *corev1.PersistentVolume
 }
 
 // isNotLocal reports whether a claim names a class whose volumes agents cannot copy.
-func (c *checker) isNotLocal(spec *corev1.PersistentVolumeClaimSpec) bool {
+func isNotLocal(c *manifest.Compilation, spec *corev1.PersistentVolumeClaimSpec) bool {
 	if spec.StorageClassName == nil {
 		return false // The default class depends on the order in which classes were created.
 	}
-	name := *spec.StorageClassName
-	if c.cluster != nil {
-		if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[name]; to != "" {
-			name = to
-		}
-	}
-	if d, ok := c.byIdentity[decode.Identity{Kind: "StorageClass", Name: name}]; ok {
+	name := cmp.Or(c.Settings.StorageClasses[*spec.StorageClassName], *spec.StorageClassName)
+	if d, ok := c.ByID[decode.Identity{Kind: "StorageClass", Name: name}]; ok {
 		provisioner := object.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner)
 		return provisioner != "" && provisioner != object.LocalVolumes // checkStorage reports the others
 	}
-	return name == "" || name != object.DefaultStorageClass && c.hasVolumeOf(name)
+	return name == "" || name != object.DefaultStorageClass && hasVolumeOf(c, name)
 }
 
 // dataSourceNotes returns notes on data sources that have no effect here.
-func dataSourceNotes(all []decode.Located) (notes []object.Problem) {
-	for _, s := range sourcedClaims(all) {
+func dataSourceNotes(c *manifest.Compilation) (notes []object.Problem) {
+	for _, s := range sourcedClaims(c.All) {
 		switch {
 		case s.source.IsVolSync():
 			const text = "VolSync's backups are not read: with spec.backups in %s, the claim is restored from " +

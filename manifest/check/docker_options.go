@@ -4,20 +4,20 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
 // checkOptionsAreScheduled reports a nodeName beside Docker options. Only the scheduler keeps a Pod from an older
 // agent, which would ignore them.
-func (c *checker) checkOptionsAreScheduled(all []decode.Located) {
-	for _, d := range all {
+func checkOptionsAreScheduled(c *manifest.Compilation) {
+	for _, d := range c.All {
 		if !object.HasDockerOptions(d.Kind.PodAnnotations(d.Object)) {
 			continue
 		}
 		if spec, path := object.PodSpec(d.Object); spec.NodeName != "" {
 			const text = "cannot be combined with Docker options, which an older agent would ignore: " +
 				"write `nodeSelector: {%s: %s}` instead"
-			c.add(d.FieldProblem(object.CodeConflict, path+".nodeName", text, corev1.LabelHostname, spec.NodeName))
+			c.Reject(d.FieldProblem(object.CodeConflict, path+".nodeName", text, corev1.LabelHostname, spec.NodeName))
 		}
 	}
 }

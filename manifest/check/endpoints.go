@@ -10,12 +10,12 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
 // endpointsNotes returns a note for each Endpoints object whose addresses get no traffic.
-func (c *checker) endpointsNotes(all []decode.Located) (notes []object.Problem) {
-	for _, d := range all {
+func endpointsNotes(c *manifest.Compilation) (notes []object.Problem) {
+	for _, d := range c.All {
 		e, ok := d.Object.(*corev1.Endpoints)
 		if !ok || len(e.Subsets) == 0 || e.Labels[discoveryv1.LabelSkipMirror] == "true" {
 			continue
@@ -23,7 +23,7 @@ func (c *checker) endpointsNotes(all []decode.Located) (notes []object.Problem) 
 		id := d.ID
 		id.Kind = "Service"
 		var svc *corev1.Service
-		if found, ok := c.byIdentity[id]; ok {
+		if found, ok := c.ByID[id]; ok {
 			svc, _ = found.Object.(*corev1.Service)
 		}
 		if why := unroutedEndpoints(e, svc); why != "" {

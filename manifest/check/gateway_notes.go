@@ -8,27 +8,29 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // gatewayNotes returns notes on objects that will not behave as their manifests suggest: Gateways whose class belongs
 // to another controller, Gateways with certificates that clients will reject, and routes that get no requests or
 // compete for them.
-func (c *checker) gatewayNotes(all []decode.Located) (notes []object.Problem) {
-	t := c.gatewayResolver(all)
-	hasCA := hasIssuer(all)
+func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
+	t := newGatewayResolver(c)
+	hasCA := c.Settings.Certificates != nil
 	undeclared := map[gatewayv1.ObjectName]int{}
 	var first []decode.Located
-	for _, d := range all {
+	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *gatewayv1.GatewayClass:
 			if o.Spec.ControllerName != object.IngressRouter {
 				const text = "Mainstay's own routers serve the Gateways of this class, since %s cannot run here"
-				other := object.Shorten(string(o.Spec.ControllerName))
+				other := display.Shorten(string(o.Spec.ControllerName))
 				notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.controllerName", text, other))
 			}
 		case *gatewayv1.Gateway:
@@ -36,9 +38,10 @@ func (c *checker) gatewayNotes(all []decode.Located) (notes []object.Problem) {
 				continue // the decoder has a note on it
 			}
 			class := o.Spec.GatewayClassName
-			_, known := c.byIdentity[decode.Identity{Kind: "GatewayClass", Name: string(class)}]
+			_, known := c.ByID[decode.Identity{Kind: "GatewayClass", Name: string(class)}]
 			if !known && class != object.DefaultIngressClass {
-				if undeclared[class]++; undeclared[class] == 1 {
+				undeclared[class]++
+				if undeclared[class] == 1 {
 					first = append(first, d)
 				}
 			}
@@ -47,14 +50,14 @@ func (c *checker) gatewayNotes(all []decode.Located) (notes []object.Problem) {
 	}
 	for _, d := range first {
 		class := d.Object.(*gatewayv1.Gateway).Spec.GatewayClassName
-		text := "no GatewayClass " + object.Shorten(string(class)) +
+		text := "no GatewayClass " + display.Shorten(string(class)) +
 			" is declared, so Mainstay's own routers serve this Gateway"
 		if more := undeclared[class] - 1; more > 0 {
 			text += fmt.Sprintf(" (and %d more)", more)
 		}
 		notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.gatewayClassName", "%s", text))
 	}
-	return append(notes, t.routeNotes(all)...)
+	return append(notes, t.routeNotes()...)
 }
 
 // certificateNotes returns notes on a Gateway's certificates that are missing or do not match its listeners. hasCA
@@ -70,13 +73,13 @@ func (t gatewayResolver) certificateNotes(
 				continue // checkCertificates reports this as a problem
 			}
 			hostname := ptr.Deref(l.Hostname, "")
-			id := decode.Identity{Kind: "Secret", Namespace: name.Namespace, Name: name.Name}
-			if t.isFetched(id) || t.isIssued(id) {
+			id := manifest.SecretID(name.Namespace, name.Name)
+			if t.IsCreated(id) {
 				continue
 			}
-			secret, declared := t.byIdentity[id]
+			secret, declared := t.ByID[id]
 			if !declared {
-				if text := whyNotIssued(id, []string{string(hostname)}, hasCA); text != "" {
+				if text := WhyNotIssued(id, []string{string(hostname)}, hasCA); text != "" {
 					text = "Secret %s is not declared, " + text
 					notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, certificateField(i, j)+".name",
 						text, id.String()))
@@ -103,15 +106,15 @@ func (t gatewayResolver) certificateNotes(
 }
 
 // routeNotes returns notes on routes that have no parent Gateway, or that match the same requests as another route.
-func (t gatewayResolver) routeNotes(all []decode.Located) (notes []object.Problem) {
+func (t gatewayResolver) routeNotes() (notes []object.Problem) {
 	var owners map[requestMatch]routeOwner
-	for _, d := range all {
+	for _, d := range t.All {
 		route, ok := object.RouteOf(d.Object)
 		if !ok {
 			continue
 		}
 		if owners == nil {
-			owners = ingressOwners(all)
+			owners = ingressOwners(t.Compilation)
 		}
 		if len(route.Parents) == 0 {
 			notes = append(notes, d.FieldProblem(object.CodeNoEffect, "spec",
@@ -134,8 +137,8 @@ func (t gatewayResolver) routeNotes(all []decode.Located) (notes []object.Proble
 					}
 					const text = "%s at %s matches the same requests for %s on %s: the %s takes precedence"
 					notes = append(notes, d.FieldProblem(object.CodeConflict, "spec.rules", text,
-						first.Title(), first.Location(),
-						object.Shorten(rule.Match.Path.Value), object.Shorten(key), winner))
+						first.Name(), first.Location(),
+						display.Shorten(rule.Match.Path.Value), display.Shorten(key), winner))
 				}
 			}
 		}
@@ -155,7 +158,7 @@ func patternNotes(d decode.Located, route *object.Route) (notes []object.Problem
 					"write %s with the type PathPrefix, or use the type RegularExpression"
 				field := fmt.Sprintf("spec.rules[%d].matches[%d].path.value", i, j)
 				notes = append(notes, d.FieldProblem(object.CodeSuspiciousValue, field, text,
-					object.Shorten(suggestion)))
+					display.Shorten(suggestion)))
 			}
 		}
 	}
@@ -166,14 +169,10 @@ func patternNotes(d decode.Located, route *object.Route) (notes []object.Problem
 type requestMatch struct{ key, match string }
 
 // ingressOwners maps each set of requests that an Ingress serves to that Ingress.
-func ingressOwners(all []decode.Located) map[requestMatch]routeOwner {
+func ingressOwners(c *manifest.Compilation) map[requestMatch]routeOwner {
 	owners := map[requestMatch]routeOwner{}
-	classes := (&checker{}).ingressClasses(all)
-	for _, d := range all {
-		ing, ok := d.Object.(*networkingv1.Ingress)
-		if !ok {
-			continue
-		}
+	classes := c.IngressClasses()
+	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
 		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
 			continue
 		}

@@ -10,7 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -28,11 +30,11 @@ type grant struct {
 }
 
 // apiClients returns the service accounts whose tokens are mounted in declared Pods, in order of first use.
-func (c *checker) apiClients(all []decode.Located) (clients []*apiClient) {
+func apiClients(c *manifest.Compilation) (clients []*apiClient) {
 	bySubject := map[string][]*apiClient{} // keyed by "kind name" of each subject that matches the account
-	for _, d := range all {
+	for _, d := range c.All {
 		spec, _ := object.PodSpec(d.Object)
-		if spec == nil || !c.getsToken(d.ID.Namespace, spec) {
+		if spec == nil || !getsToken(c, d.ID.Namespace, spec) {
 			continue
 		}
 		user := "User " + accountUser(d.ID.Namespace, object.AccountOf(spec))
@@ -46,9 +48,9 @@ func (c *checker) apiClients(all []decode.Located) (clients []*apiClient) {
 			bySubject[subject] = append(bySubject[subject], client)
 		}
 	}
-	roles := roleIndex{checker: c, all: all, grants: map[decode.Identity][]grant{}}
-	for _, d := range all {
-		ref, subjects := bindingOf(d.Object)
+	roles := roleIndex{Compilation: c, grants: map[decode.Identity][]grant{}}
+	for _, d := range c.All {
+		ref, subjects := manifest.BindingOf(d.Object)
 		for _, s := range subjects {
 			for _, client := range bySubject[subjectName(s, d.ID.Namespace)] {
 				if len(client.grants) < maxGrants {
@@ -78,19 +80,8 @@ func subjectName(s rbacv1.Subject, namespace string) string {
 	return "User " + accountUser(namespace, s.Name)
 }
 
-// bindingOf returns the role and the subjects of a binding, or zero values for other kinds.
-func bindingOf(obj object.Object) (rbacv1.RoleRef, []rbacv1.Subject) {
-	switch b := obj.(type) {
-	case *rbacv1.RoleBinding:
-		return b.RoleRef, b.Subjects
-	case *rbacv1.ClusterRoleBinding:
-		return b.RoleRef, b.Subjects
-	}
-	return rbacv1.RoleRef{}, nil
-}
-
 // getsToken reports whether Pods with this spec get a token of their account.
-func (c *checker) getsToken(namespace string, spec *corev1.PodSpec) bool {
+func getsToken(c *manifest.Compilation, namespace string, spec *corev1.PodSpec) bool {
 	isToken := func(s corev1.VolumeProjection) bool { return s.ServiceAccountToken != nil }
 	for i := range spec.Volumes {
 		if p := spec.Volumes[i].Projected; p != nil && slices.ContainsFunc(p.Sources, isToken) {
@@ -99,7 +90,7 @@ func (c *checker) getsToken(namespace string, spec *corev1.PodSpec) bool {
 	}
 	automount := spec.AutomountServiceAccountToken
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: namespace, Name: object.AccountOf(spec)}
-	declared, ok := c.byIdentity[id]
+	declared, ok := c.ByID[id]
 	if ok && automount == nil {
 		automount = declared.Object.(*corev1.ServiceAccount).AutomountServiceAccountToken
 	}
@@ -108,15 +99,14 @@ func (c *checker) getsToken(namespace string, spec *corev1.PodSpec) bool {
 
 // roleIndex finds the declared roles that a binding grants.
 type roleIndex struct {
-	*checker
-	all    []decode.Located
+	*manifest.Compilation
 	grants map[decode.Identity][]grant // for each role, the role itself and the roles that it aggregates
 }
 
 // grantsOf returns what a binding grants.
 func (r roleIndex) grantsOf(binding decode.Located, ref rbacv1.RoleRef) []grant {
 	id := roleIdentity(binding, ref)
-	role, declared := r.byIdentity[id]
+	role, declared := r.ByID[id]
 	switch {
 	case ref.Kind == "ClusterRole" && slices.Contains([]string{"edit", "admin", "cluster-admin"}, ref.Name):
 		return []grant{{Located: binding}}
@@ -139,7 +129,7 @@ func (r roleIndex) aggregatedGrants(d decode.Located) (parts []grant) {
 		if err != nil {
 			continue // validation reports this
 		}
-		for _, other := range r.all {
+		for _, other := range r.All {
 			part, ok := other.Object.(*rbacv1.ClusterRole)
 			if ok && len(parts) < maxGrants && selector.Matches(labels.Set(part.Labels)) {
 				parts = append(parts, grant{other, part.Rules})
@@ -151,7 +141,7 @@ func (r roleIndex) aggregatedGrants(d decode.Located) (parts []grant) {
 
 // writes reports whether the grant is meant to let a program change objects.
 func (g grant) writes() bool {
-	_, subjects := bindingOf(g.Object)
+	_, subjects := manifest.BindingOf(g.Object)
 	return subjects != nil || slices.ContainsFunc(g.rules, isWrite)
 }
 
@@ -187,16 +177,16 @@ func (a *apiClient) groups() (groups []string) {
 // writeNotes returns a note for each program whose roles show that it expects to write to the API. Programs with the
 // same role share one note.
 func writeNotes(clients []*apiClient) []object.Problem {
-	var found noteGroups
+	var found manifest.NoteGroups
 	for _, client := range clients {
 		i := slices.IndexFunc(client.grants, grant.writes)
 		if i < 0 || client.hasWriteNote {
 			continue
 		}
 		g := client.grants[i]
-		found.add(g.Title(), func() object.Problem { return g.writeNote(client.workload) })
+		found.Add(g.Title(), func() object.Problem { return g.writeNote(client.workload) })
 	}
-	return found.notes()
+	return found.Notes()
 }
 
 func (g grant) writeNote(workload decode.Located) object.Problem {
@@ -204,13 +194,13 @@ func (g grant) writeNote(workload decode.Located) object.Problem {
 		"turn off what needs to write, such as leader election, or commit the objects yourself"
 	i := slices.IndexFunc(g.rules, isWrite)
 	if i < 0 {
-		return g.FieldProblem(object.CodeReadOnlyAPI, "roleRef.name", text, workload.Title(), "")
+		return g.FieldProblem(object.CodeReadOnlyAPI, "roleRef.name", text, workload.Name(), "")
 	}
 	resources := slices.DeleteFunc(slices.Clone(g.rules[i].Resources), func(r string) bool {
 		return !isPersistentResource(r)
 	})
 	const maxListed = 3
-	resourceList := " " + object.Shorten(strings.Join(resources[:min(len(resources), maxListed)], ", "))
+	resourceList := " " + display.Shorten(strings.Join(resources[:min(len(resources), maxListed)], ", "))
 	if len(resources) > maxListed {
 		resourceList += " and more"
 	}
@@ -218,5 +208,5 @@ func (g grant) writeNote(workload decode.Located) object.Problem {
 		resourceList = ""
 	}
 	return g.FieldProblem(object.CodeReadOnlyAPI, fmt.Sprintf("rules[%d].verbs", i), text,
-		workload.Title(), resourceList)
+		workload.Name(), resourceList)
 }

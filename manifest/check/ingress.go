@@ -8,10 +8,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -35,123 +38,112 @@ type routeOwner struct {
 
 // checkIngresses reports Ingresses that routers cannot serve: unknown annotations, missing Services, and two
 // Ingresses that route the same requests to different backends.
-func (c *checker) checkIngresses(all []decode.Located, unparsed *decode.Unparsed) {
-	classes := c.ingressClasses(all)
+func checkIngresses(c *manifest.Compilation) {
+	classes := c.IngressClasses()
 	owners := make(map[hostPath]routeOwner)
-	for _, d := range all {
-		ing, ok := d.Object.(*networkingv1.Ingress)
-		if !ok {
-			continue
-		}
+	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
 		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
 			continue // another controller's rules are unknown here
 		}
 		for _, p := range rules.Problems(ing) {
-			c.add(d.FieldProblem(object.CodeUnsupportedValue, p.Field, "%s", p.Message))
+			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, p.Field, "%s", p.Message))
 		}
-		c.checkAuthSecret(d, ing, unparsed)
+		checkAuthSecret(c, d, ing)
 		for _, host := range rules.Hosts(ing) {
 			servesPlain := rules.ServesPlain(ing, host)
 			for _, route := range rules.Routes(ing, host) {
-				c.checkBackends(d, &route, unparsed)
+				checkBackends(c, d, &route)
 				key := hostPath{host: host, path: route.Rule.Match.Path, priority: route.Rule.Priority}
 				if strings.Contains(route.Path, "%") {
 					key.escaped = route.Path
 				}
 				isPlainOnly := route.Rule.Match.Condition != nil
 				route.Rule.Match.Condition = nil
-				if !isPlainOnly && !c.claimPath(owners, key, routeOwner{d, route}) {
+				if !isPlainOnly && !claimPath(c, owners, key, routeOwner{d, route}) {
 					continue
 				}
-				if key.plain = true; servesPlain {
-					c.claimPath(owners, key, routeOwner{d, route})
+				key.plain = true
+				if servesPlain {
+					claimPath(c, owners, key, routeOwner{d, route})
 				}
 			}
 		}
 	}
 }
 
-// ingressClasses returns the declared classes. It reports a problem if more than one is marked as the default.
-func (c *checker) ingressClasses(all []decode.Located) (classes []*networkingv1.IngressClass) {
+// checkDefaultIngressClass reports each class after the first that is marked as the default.
+func checkDefaultIngressClass(c *manifest.Compilation) {
 	var first *decode.Located
-	for i := range all {
-		d := &all[i]
-		class, ok := d.Object.(*networkingv1.IngressClass)
-		if !ok {
-			continue
-		}
-		classes = append(classes, class)
+	for d, class := range manifest.OfType[*networkingv1.IngressClass](c.All) {
 		switch {
 		case !object.IsDefaultIngressClass(class):
 		case first == nil:
-			first = d
+			first = &d
 		default:
 			const text = "is a second default class; the first is declared at %s"
 			field := "metadata.annotations[" + networkingv1.AnnotationIsDefaultIngressClass + "]"
-			c.add(d.FieldProblem(object.CodeConflict, field, text, first.Location()))
+			c.Reject(d.FieldProblem(object.CodeConflict, field, text, first.Location()))
 		}
 	}
-	return classes
 }
 
 // claimPath records the owner of a host and path. If there is already an owner that routes the requests differently, it
 // reports a conflict and returns false.
-func (c *checker) claimPath(owners map[hostPath]routeOwner, key hostPath, owner routeOwner) bool {
+func claimPath(c *manifest.Compilation, owners map[hostPath]routeOwner, key hostPath, owner routeOwner) bool {
 	first, taken := owners[key]
 	if !taken {
 		owners[key] = owner
 		return true
 	}
 	if first.route.ConflictsWith(&owner.route) {
-		requests := object.Shorten(cmp.Or(key.path.Value, "any path")) + " on " + object.Shorten(key.host)
+		requests := display.Shorten(cmp.Or(key.path.Value, "any path")) + " on " + display.Shorten(key.host)
 		if key.host == ingress.AnyHost {
 			requests += " (any host without its own rule)"
 		}
 		const text = "requests for %s are already routed elsewhere by %s at %s"
-		c.add(owner.FieldProblem(object.CodeConflict, owner.route.Field, text,
-			requests, first.Title(), first.Location()))
+		c.Reject(owner.FieldProblem(object.CodeConflict, owner.route.Field, text,
+			requests, first.Name(), first.Location()))
 		return false
 	}
 	return true
 }
 
 // checkAuthSecret reports a problem if the Secret that lists an Ingress's authorized users is not declared.
-func (c *checker) checkAuthSecret(d decode.Located, ing *networkingv1.Ingress, unparsed *decode.Unparsed) {
+func checkAuthSecret(c *manifest.Compilation, d decode.Located, ing *networkingv1.Ingress) {
 	name, field := rules.BasicAuthSecret(ing)
-	id := decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: name}
-	_, declared := c.byIdentity[id]
-	if name != "" && !declared && !c.isFetched(id) && !unparsed.MayDeclare(id.Kind, name) {
-		c.addUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field,
+	id := manifest.SecretID(d.ID.Namespace, name)
+	if name != "" && c.IsMissing(id) && !c.IsFetched(id) {
+		c.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field,
 			"Secret %s is not declared in the repository: create it with %s",
-			id.String(), createCommand(id, authFlags)))
+			id.String(), manifest.CreateCommand(id, manifest.AuthFlags)))
 	}
 }
 
 // checkBackends reports a route's references to Services or ports that do not exist.
-func (c *checker) checkBackends(d decode.Located, route *rules.Route, unparsed *decode.Unparsed) {
+func checkBackends(c *manifest.Compilation, d decode.Located, route *rules.Route) {
 	for i := range route.Rule.Backends {
 		field := route.Field + ".backend.service"
 		if route.Field == "spec.defaultBackend" {
 			field = route.Field + ".service"
 		}
-		c.checkBackend(d, field, &route.Rule.Backends[i], unparsed)
+		Backend(c, d, field, &route.Rule.Backends[i])
 	}
 }
 
-// checkBackend reports a Service or a port that does not exist. field is the path of the backend reference.
-func (c *checker) checkBackend(d decode.Located, field string, b *ingress.Backend, unparsed *decode.Unparsed) {
+// Backend reports a Service or a port that does not exist. field is the path of the backend reference.
+func Backend(c *manifest.Compilation, d decode.Located, field string, b *ingress.Backend) {
 	id := decode.Identity{Kind: "Service", Namespace: b.Namespace, Name: b.Service}
-	target, declared := c.byIdentity[id]
+	target, declared := c.ByID[id]
 	switch {
 	case !declared &&
-		(unparsed.MayDeclare(id.Kind, b.Service) || kube.ReservedServiceReason(b.Namespace, b.Service) != ""):
+		(c.Unparsed.MayDeclare(id.Kind, b.Service) || kube.ReservedServiceReason(b.Namespace, b.Service) != ""):
 	case !declared:
 		const text = "Service %s is not declared in the repository: add it"
-		c.addUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field+".name", text, id.String()))
+		c.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field+".name", text, id.String()))
 	default:
 		if problem := backendProblem(target.Object.(*corev1.Service), b); problem != "" {
-			c.add(d.FieldProblem(object.CodeInvalidReference, field+".port",
-				"Service %s (%s) %s", id.String(), target.Location(), problem))
+			c.Reject(d.FieldProblem(object.CodeInvalidReference, field+".port",
+				"%s (%s) %s", target.Name(), target.Location(), problem))
 		}
 	}
 }
@@ -178,12 +170,35 @@ func backendProblem(svc *corev1.Service, b *ingress.Backend) string {
 			suggestedPort = cmp.Or(suggestedPort, port.Port)
 		}
 		if port.Name != "" {
-			name += " (" + object.Shorten(port.Name) + ")"
+			name += " (" + display.Shorten(port.Name) + ")"
 		}
 		available = append(available, name)
 	}
 	if suggestedPort != 0 {
 		return fmt.Sprintf("has no port %s (that is a targetPort): use Service port %d", requested, suggestedPort)
 	}
-	return fmt.Sprintf("has no port %s: it has %s", object.Shorten(requested), strings.Join(available, ", "))
+	return fmt.Sprintf("has no port %s: it has %s", display.Shorten(requested), strings.Join(available, ", "))
+}
+
+// routerPorts returns the ports on which routers serve an Ingress or an IngressRoute. Other objects have none.
+func routerPorts(obj object.Object, classes []*networkingv1.IngressClass) []int32 {
+	var class string
+	var usesTLS bool
+	switch o := obj.(type) {
+	case *networkingv1.Ingress:
+		class, _ = object.IngressClass(o)
+		usesTLS = len(rules.TLS(o)) > 0
+	case *traefikapi.IngressRoute:
+		class, _ = object.IngressRouteClass(o)
+		usesTLS = rules.RouteUsesTLS(o)
+	default:
+		return nil
+	}
+	switch {
+	case object.IngressController(class, classes) != object.IngressRouter:
+		return nil
+	case usesTLS:
+		return []int32{rules.HTTPPort, rules.HTTPSPort}
+	}
+	return []int32{rules.HTTPPort}
 }

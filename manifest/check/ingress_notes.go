@@ -9,30 +9,29 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // ingressNotes returns notes on Ingresses that will not be served as their manifests suggest, and on certificates that
 // clients will reject.
-func (c *checker) ingressNotes(all []decode.Located) (notes []object.Problem) {
-	classes := (&checker{}).ingressClasses(all)
-	hasCA := hasIssuer(all)
+func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
+	classes := c.IngressClasses()
+	hasCA := c.Settings.Certificates != nil
 	count := make(map[string]int)
 	var first []decode.Located
-	for _, d := range all {
-		ing, ok := d.Object.(*networkingv1.Ingress)
-		if !ok {
-			continue
-		}
+	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
 		class, _ := object.IngressClass(ing)
-		if count[class]++; count[class] == 1 {
+		count[class]++
+		if count[class] == 1 {
 			first = append(first, d)
 		}
 		if object.IngressController(class, classes) == object.IngressRouter {
-			notes = append(notes, c.certificateNotes(d, ing, hasCA)...)
+			notes = append(notes, certificateNotes(c, d, ing, hasCA)...)
 			for _, n := range rules.Notes(ing) {
 				notes = append(notes, d.FieldProblem(object.CodeSuspiciousValue, n.Field, "%s", n.Message))
 			}
@@ -40,7 +39,7 @@ func (c *checker) ingressNotes(all []decode.Located) (notes []object.Problem) {
 	}
 	for _, d := range first {
 		class, field := object.IngressClass(d.Object.(*networkingv1.Ingress))
-		if text := classNote(class, classes); text != "" {
+		if text := ClassNote("Ingress", class, classes); text != "" {
 			if more := count[class] - 1; more > 0 {
 				text += fmt.Sprintf(" (and %d more)", more)
 			}
@@ -50,20 +49,21 @@ func (c *checker) ingressNotes(all []decode.Located) (notes []object.Problem) {
 	return notes
 }
 
-// classNote returns a note on an Ingress's class, or "" if none is needed.
-func classNote(class string, classes []*networkingv1.IngressClass) string {
+// ClassNote returns a note on the class of an object of a kind, or "" if none is needed.
+func ClassNote(kind, class string, classes []*networkingv1.IngressClass) string {
 	declared := slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool { return c.Name == class })
 	controller := object.IngressController(class, classes)
 	switch {
 	case controller == object.IngressRouter && !declared && class != "" && class != object.DefaultIngressClass:
-		return "no IngressClass " + object.Shorten(class) + " is declared, so Mainstay's own routers serve this Ingress"
+		return "no IngressClass " + display.Shorten(class) + " is declared, so Mainstay's own routers serve this " +
+			kind
 	case controller == "":
-		return "this Ingress is not served: the class name " + object.Shorten(class) +
+		return "this " + kind + " is not served: the class name " + display.Shorten(class) +
 			" suggests an internal Ingress, but routers " +
 			"listen on all addresses of the nodes. To serve it, declare the class with the controller " +
 			object.IngressRouter
 	case controller != object.IngressRouter:
-		return "this Ingress is left to " + object.Shorten(controller) + ", the controller of its class; " +
+		return "this " + kind + " is left to " + display.Shorten(controller) + ", the controller of its class; " +
 			"Mainstay's own routers serve the class " + object.DefaultIngressClass
 	}
 	return ""
@@ -71,23 +71,25 @@ func classNote(class string, classes []*networkingv1.IngressClass) string {
 
 // certificateNotes returns notes on an Ingress's certificates that are missing or do not match its hosts. hasCA
 // indicates whether the cluster has a CA configured to issue certificates.
-func (c *checker) certificateNotes(d decode.Located, ing *networkingv1.Ingress, hasCA bool) (notes []object.Problem) {
+func certificateNotes(
+	c *manifest.Compilation, d decode.Located, ing *networkingv1.Ingress, hasCA bool,
+) (notes []object.Problem) {
 	for i, tls := range ing.Spec.TLS {
 		for j, host := range tls.Hosts {
 			if !servesHost(ing, host) {
 				const text = "no rule in this Ingress matches host %s, so the certificate is not used for that host"
 				field := fmt.Sprintf("spec.tls[%d].hosts[%d]", i, j)
-				notes = append(notes, d.FieldProblem(object.CodeNoEffect, field, text, object.Shorten(host)))
+				notes = append(notes, d.FieldProblem(object.CodeNoEffect, field, text, display.Shorten(host)))
 			}
 		}
 		if tls.SecretName == "" {
 			continue
 		}
 		field := fmt.Sprintf("spec.tls[%d].secretName", i)
-		id := decode.Identity{Kind: "Secret", Namespace: d.ID.Namespace, Name: tls.SecretName}
-		secret, declared := c.byIdentity[id]
+		id := manifest.SecretID(d.ID.Namespace, tls.SecretName)
+		secret, declared := c.ByID[id]
 		if !declared {
-			if text := whyNotIssued(id, tls.Hosts, hasCA); text != "" && !c.isFetched(id) && !c.isIssued(id) {
+			if text := WhyNotIssued(id, tls.Hosts, hasCA); text != "" && !c.IsCreated(id) {
 				notes = append(notes, d.FieldProblem(object.CodeInvalidCertificate, field,
 					"Secret %s is not declared, "+text, id.String()))
 			}
@@ -116,23 +118,17 @@ func servesHost(ing *networkingv1.Ingress, name string) bool {
 	})
 }
 
-// hasIssuer reports whether the Cluster configures a CA to issue certificates.
-func hasIssuer(all []decode.Located) bool {
-	return slices.ContainsFunc(all, func(d decode.Located) bool {
-		cluster, ok := d.Object.(*object.Cluster)
-		return ok && cluster.Spec.Certificates != nil
-	})
-}
-
-// whyNotIssued returns why no CA will issue a certificate for hosts whose TLS Secret is not declared. It returns "" if
+// WhyNotIssued returns why no CA will issue a certificate for hosts whose TLS Secret is not declared. It returns "" if
 // a CA will issue one.
-func whyNotIssued(secret decode.Identity, hosts []string, hasCA bool) string {
+func WhyNotIssued(secret decode.Identity, hosts []string, hasCA bool) string {
 	switch {
 	case !hasCA:
-		return "so browsers will warn about the certificate: create it with " + createCommand(secret, tlsFlags) +
+		return "so browsers will warn about the certificate: create it with " +
+			manifest.CreateCommand(secret, manifest.TLSFlags) +
 			", or configure a CA in the Cluster's spec.certificates"
 	case slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(host, "*") }):
-		return "and wildcard certificates require DNS-01: create it with " + createCommand(secret, tlsFlags) +
+		return "and wildcard certificates require DNS-01: create it with " +
+			manifest.CreateCommand(secret, manifest.TLSFlags) +
 			", or declare an issuer with a dns01 solver"
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/roles"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -31,16 +32,16 @@ func isKubernetesRole(id decode.Identity) bool {
 }
 
 // bindingNotes returns a note for each binding to a default Kubernetes role that Mainstay does not have.
-func (c *checker) bindingNotes(all []decode.Located) []object.Problem {
-	var found noteGroups
-	for _, d := range all {
-		ref, _ := bindingOf(d.Object)
+func bindingNotes(c *manifest.Compilation) []object.Problem {
+	var found manifest.NoteGroups
+	for _, d := range c.All {
+		ref, _ := manifest.BindingOf(d.Object)
 		id := roleIdentity(d, ref)
-		if _, declared := c.byIdentity[id]; !declared && isKubernetesRole(id) && !roles.IsBuiltIn(id.Kind, id.Name) {
-			found.addField(object.CodeNoEffect, d, "roleRef.name",
+		if _, declared := c.ByID[id]; !declared && isKubernetesRole(id) && !roles.IsBuiltIn(id.Kind, id.Name) {
+			found.AddField(object.CodeNoEffect, d, "roleRef.name",
 				"grants nothing: "+id.Kind+" "+id.String()+" belongs to a component of "+
 					"Kubernetes that Mainstay does not have; declare the role if the program needs it")
 		}
 	}
-	return found.notes()
+	return found.Notes()
 }

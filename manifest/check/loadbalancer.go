@@ -10,45 +10,39 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // checkLoadBalancerIP reports a loadBalancerIP that is outside the cluster's load balancer address ranges.
-func (c *checker) checkLoadBalancerIP(d decode.Located, claim decode.Claim) {
+func checkLoadBalancerIP(c *manifest.Compilation, d decode.Located, claim decode.Claim) {
 	ip, err := netip.ParseAddr(claim.LoadBalancerIP)
-	ranges, _ := kube.BalancerRanges(c.clusterSettings()) // validation reports invalid ranges
+	ranges, _ := kube.BalancerRanges(&object.Cluster{Spec: c.Settings}) // validation reports invalid ranges
 	if err == nil && slices.ContainsFunc(ranges, func(r object.AddressRange) bool { return r.Contains(ip) }) {
 		return
 	}
 	const text = "%s is not in spec.loadBalancer.addresses of %s: add it there, or remove it here"
-	c.add(d.ProblemAt(object.CodeInvalidValue, claim.Pos, claim.Field, text,
-		object.Shorten(claim.LoadBalancerIP), source.ClusterFile))
-}
-
-// clusterSettings returns the Cluster of the tree, nil if there is none.
-func (c *checker) clusterSettings() *object.Cluster {
-	if c.cluster == nil {
-		return nil
-	}
-	return c.cluster.Object.(*object.Cluster)
+	c.Reject(d.ProblemAt(object.CodeInvalidValue, claim.Pos, claim.Field, text,
+		display.Shorten(claim.LoadBalancerIP), source.ClusterFile))
 }
 
 // loadBalancerNotes returns notes on Services of type LoadBalancer that will not get all their ports on all nodes, or
 // that request an unknown load balancer class. Neither is a reason to reject a commit: the other ports still work, and
 // so do the Service's cluster IP and node ports.
-func (c *checker) loadBalancerNotes(all []decode.Located) (notes []object.Problem) {
-	services, others := nodePortUsers(all)
-	ranges, _ := kube.BalancerRanges(c.clusterSettings())
+func loadBalancerNotes(c *manifest.Compilation) (notes []object.Problem) {
+	services, others := nodePortUsers(c)
+	ranges, _ := kube.BalancerRanges(&object.Cluster{Spec: c.Settings})
 	taken := map[string]decode.Located{}
 	for _, d := range services {
 		svc := d.Object.(*corev1.Service)
 		if class := svc.Spec.LoadBalancerClass; class != nil && *class != object.BalancerOnNodes {
 			const text = "there is no load balancer of class %s here: the built-in one is used instead"
 			notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Facts.Class, "spec.loadBalancerClass", text,
-				object.Shorten(*class)))
+				display.Shorten(*class)))
 		}
 		if object.BalancedByNodes(svc, len(ranges) > 0) {
 			notes = append(notes, portNotes(d, taken, others)...)
@@ -59,10 +53,10 @@ func (c *checker) loadBalancerNotes(all []decode.Located) (notes []object.Proble
 
 // nodePortUsers returns the Services of type LoadBalancer, in the order in which the cluster assigns ports to them. It
 // also returns the other objects that open ports on nodes, keyed by port.
-func nodePortUsers(all []decode.Located) (services []decode.Located, others map[string]decode.Located) {
+func nodePortUsers(c *manifest.Compilation) (services []decode.Located, others map[string]decode.Located) {
 	others = map[string]decode.Located{}
-	classes := (&checker{}).ingressClasses(all)
-	for _, d := range all {
+	classes := c.IngressClasses()
+	for _, d := range c.All {
 		ports := d.Facts.Ports
 		for _, port := range listenerPorts(d.Object, classes) {
 			ports = append(ports, decode.HostPort{Port: fmt.Sprintf("%d/TCP", port)})
@@ -102,15 +96,23 @@ func portNotes(d decode.Located, taken, others map[string]decode.Located) (notes
 				"spec.loadBalancer.addresses in "+source.ClusterFile, "publish another port")
 			notes = append(notes,
 				d.ProblemAt(object.CodeConflict, port.Pos, port.Field, text,
-					port.Port, first.Title(), first.Location(), advice))
+					port.Port, first.Name(), first.Location(), advice))
 			continue
 		}
 		taken[port.Port] = d
 		if other, ok := others[port.Port]; ok {
 			const text = "port %s is not forwarded to this %s on nodes where %s at %s uses it"
 			notes = append(notes, d.ProblemAt(object.CodeConflict, port.Pos, port.Field, text,
-				port.Port, adviceFor(d, "Service", "service"), other.Title(), other.Location()))
+				port.Port, adviceFor(d, "Service", "service"), other.Name(), other.Location()))
 		}
 	}
 	return notes
+}
+
+// adviceFor returns the advice that suits the file in which an object is written.
+func adviceFor(d decode.Located, manifest, compose string) string {
+	if d.IsFromCompose() {
+		return compose
+	}
+	return manifest
 }

@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
 func TestNotesBeyondLimitAreCounted(t *testing.T) {
 	var documents []string
-	for i := range check.MaxNoteGroups + 3 {
+	for i := range manifest.MaxNoteGroups + 3 {
 		documents = append(documents, mountOf(fmt.Sprint("p", i), fmt.Sprint("key", i), "configMap: {name: c}"))
 	}
-	want := append(make([]string, check.MaxNoteGroups), "a.yaml: 3 more notes of this kind are not shown")
+	want := append(make([]string, manifest.MaxNoteGroups), "a.yaml: 3 more notes of this kind are not shown")
 	loadtest.OneFile(append(documents, loadtest.ConfigMap("c")), want...).Check(t)
 }

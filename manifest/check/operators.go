@@ -5,9 +5,17 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
+
+// apiClientNotes returns the notes on custom objects, and on the programs that would act on them.
+func apiClientNotes(c *manifest.Compilation) []object.Problem {
+	clients := apiClients(c)
+	notes := operatorNotes(c.Custom, clients) // writeNotes skips the clients that these name
+	return append(notes, writeNotes(clients)...)
+}
 
 // operatorNotes returns a note for each group of custom objects that nothing will act on. There is no note if a
 // declared program only reads the objects, since the API allows reads.
@@ -21,7 +29,7 @@ func operatorNotes(objects []decode.Located, clients []*apiClient) []object.Prob
 			readers[group] = append(readers[group], client)
 		}
 	}
-	var found noteGroups
+	var found manifest.NoteGroups
 	messages := map[string]string{} // by kind
 	for _, d := range objects {
 		message, known := messages[d.ID.Kind]
@@ -30,12 +38,12 @@ func operatorNotes(objects []decode.Located, clients []*apiClient) []object.Prob
 			messages[d.ID.Kind] = message
 		}
 		if message != "" {
-			found.add(message, func() object.Problem {
+			found.Add(message, func() object.Problem {
 				return d.ProblemAt(object.CodeNoEffect, d.Pos, "", "%s", message)
 			})
 		}
 	}
-	return found.notes()
+	return found.Notes()
 }
 
 // operatorMessage returns the note on objects of a kind, or "". It also marks each reader that expects to write, so
@@ -56,7 +64,7 @@ func operatorMessage(kind object.Kind, readers []*apiClient) string {
 	case effect != "":
 		return "is only stored: " + effect
 	case writer != nil:
-		return "is only stored: " + writer.workload.Title() + " can read objects of " + kind.Group +
+		return "is only stored: " + writer.workload.Name() + " can read objects of " + kind.Group +
 			", but the API rejects its writes, so it creates nothing and sets no status; commit what it would create"
 	case len(readers) == 0:
 		return "is only stored: Mainstay does not act on objects of " + kind.Group +

@@ -5,25 +5,24 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // checkProjectNodes reports Compose projects that must stay on one of several declared Nodes, and do not say which.
-func (c *checker) checkProjectNodes(all []decode.Located) {
+func checkProjectNodes(c *manifest.Compilation) {
 	nodes := 0
-	for _, d := range all {
-		if _, ok := d.Object.(*corev1.Node); ok {
-			nodes++
-		}
+	for range manifest.OfType[*corev1.Node](c.All) {
+		nodes++
 	}
-	for _, d := range all {
-		if namespace, ok := d.Object.(*corev1.Namespace); ok && nodes > 1 && object.LacksNode(namespace) {
+	for d, namespace := range manifest.OfType[*corev1.Namespace](c.All) {
+		if nodes > 1 && object.LacksNode(namespace) {
 			const text = "%s, and the repository declares %d: %s"
 			field := ""
 			if d.IsFromCompose() { // a manifest that declares the Namespace has no such field
 				field = decode.SingleNodeField
 			}
-			c.add(d.ProblemAt(object.CodeMissingField, d.Facts.SingleNode, field, text,
+			c.Reject(d.ProblemAt(object.CodeMissingField, d.Facts.SingleNode, field, text,
 				composeview.NeedsNode(namespace, d.IsFromCompose()), nodes, object.NodeAdvice("")))
 		}
 	}

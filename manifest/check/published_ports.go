@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -19,15 +20,15 @@ type portUser struct {
 
 // publishedPortNotes returns notes on the published ports of Compose services that another workload or the router also
 // needs. They do not reject the commit, because the cluster may have enough nodes.
-func (c *checker) publishedPortNotes(all []decode.Located) []object.Problem {
-	publishes := func(d decode.Located) bool { return len(d.Facts.Ports) > 0 && composeServiceOf(d) != "" }
-	if !slices.ContainsFunc(all, publishes) {
+func publishedPortNotes(c *manifest.Compilation) []object.Problem {
+	publishes := func(d decode.Located) bool { return len(d.Facts.Ports) > 0 && ComposeServiceOf(d) != "" }
+	if !slices.ContainsFunc(c.All, publishes) {
 		return nil
 	}
-	var found noteGroups
+	var found manifest.NoteGroups
 	users := map[string][]portUser{}
-	routes, nodes := c.routedPorts(all), nodesOfProjects(all)
-	for _, d := range all {
+	routes, nodes := routedPorts(c), nodesOfProjects(c.All)
+	for _, d := range c.All {
 		if d.ID.Kind == "Service" {
 			continue // see loadBalancerNotes
 		}
@@ -36,25 +37,25 @@ func (c *checker) publishedPortNotes(all []decode.Located) []object.Problem {
 			if route, ok := routes[port.Port]; ok && publishes(d) {
 				const text = "port %s is published, so the built-in router cannot serve %s on this service's node: " +
 					"publish another port, or give this service a host name with x-mainstay.host"
-				user.note(&found, "", text, port.Port, portUserTitle(route))
+				user.note(&found, "", text, port.Port, ServiceTitle(route))
 			}
 			if i := slices.IndexFunc(users[port.Port], user.conflictsWith); i >= 0 {
 				const text = "port %s is also published by %s, and only one of them can run on a node: " +
 					"publish another port"
 				other := users[port.Port][i]
-				user.note(&found, other.Title(), text, port.Port, portUserTitle(other.Located))
+				user.note(&found, other.Title(), text, port.Port, ServiceTitle(other.Located))
 			}
 			users[port.Port] = append(users[port.Port], user)
 		}
 	}
-	return found.notes()
+	return found.Notes()
 }
 
 // routedPorts returns, for each port of the built-in router, the first object that needs it.
-func (c *checker) routedPorts(all []decode.Located) map[string]decode.Located {
+func routedPorts(c *manifest.Compilation) map[string]decode.Located {
 	routes := map[string]decode.Located{}
-	classes := c.ingressClasses(all)
-	for _, d := range slices.Backward(all) {
+	classes := c.IngressClasses()
+	for _, d := range slices.Backward(c.All) {
 		for _, port := range listenerPorts(d.Object, classes) {
 			routes[fmt.Sprintf("%d/TCP", port)] = d
 		}
@@ -63,8 +64,8 @@ func (c *checker) routedPorts(all []decode.Located) map[string]decode.Located {
 }
 
 // note adds a note at the user's port. The ports of a range share one.
-func (u portUser) note(found *noteGroups, rival, format string, args ...any) {
-	found.add(u.Title()+" "+rival, func() object.Problem {
+func (u portUser) note(found *manifest.NoteGroups, rival, format string, args ...any) {
+	found.Add(u.Title()+" "+rival, func() object.Problem {
 		return u.ProblemAt(object.CodeConflict, u.port.Pos, u.port.Field, format, args...)
 	})
 }
@@ -72,8 +73,9 @@ func (u portUser) note(found *noteGroups, rival, format string, args ...any) {
 // conflictsWith reports whether two workloads, one of them from Compose, may need a port on the same node and address.
 func (u portUser) conflictsWith(other portUser) bool {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	isCompose := ComposeServiceOf(u.Located) != "" || ComposeServiceOf(other.Located) != ""
 	return u.Declaration != other.Declaration &&
-		composeServiceOf(u.Located)+composeServiceOf(other.Located) != "" &&
+		isCompose &&
 		!differ(u.port.IP, other.port.IP) &&
 		!differ(u.node, other.node)
 }
@@ -89,18 +91,19 @@ func nodesOfProjects(all []decode.Located) map[string]string {
 	return nodes
 }
 
-// composeServiceOf returns the name of the Compose service that an object was generated for, or "".
-func composeServiceOf(d decode.Located) string {
+// ComposeServiceOf returns the name of the Compose service that an object was generated for, or "".
+func ComposeServiceOf(d decode.Located) string {
 	if d.Object == nil {
 		return ""
 	}
 	return d.Object.GetLabels()[object.ComposeServiceLabel]
 }
 
-func portUserTitle(d decode.Located) string {
-	if service := composeServiceOf(d); service != "" {
+// ServiceTitle names an object and its place. An object of a Compose service is named after that.
+func ServiceTitle(d decode.Located) string {
+	if service := ComposeServiceOf(d); service != "" {
 		project := d.Object.GetLabels()[object.ComposeProjectLabel]
 		return fmt.Sprintf("service %s of project %s (%s)", service, project, d.Location())
 	}
-	return fmt.Sprintf("%s (%s)", d.Title(), d.Location())
+	return fmt.Sprintf("%s (%s)", d.Name(), d.Location())
 }

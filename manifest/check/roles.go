@@ -8,17 +8,19 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/roles"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // checkRole reports roles and bindings that would not grant what they seem to.
-func (c *checker) checkRole(d decode.Located, unparsed *decode.Unparsed) {
+func checkRole(c *manifest.Compilation, d decode.Located) {
 	if d.Kind.Group != rbacv1.GroupName {
 		return
 	}
 	if roles.IsBuiltIn(d.ID.Kind, d.ID.Name) && !roles.IsReplaceable(d.ID.Name) {
-		c.add(d.RawFieldProblem(object.CodeConflict, "metadata.name",
+		c.Reject(d.RawFieldProblem(object.CodeConflict, "metadata.name",
 			"is built in: choose another name; to add rules to view, edit or admin, "+
 				"give your ClusterRole a label such as rbac.authorization.k8s.io/aggregate-to-view: \"true\""))
 		return
@@ -26,28 +28,27 @@ func (c *checker) checkRole(d decode.Located, unparsed *decode.Unparsed) {
 	switch o := d.Object.(type) {
 	case *rbacv1.ClusterRole:
 		if o.AggregationRule != nil && len(o.Rules) > 0 {
-			c.add(d.RawFieldProblem(object.CodeNoEffect, "rules",
+			c.Reject(d.RawFieldProblem(object.CodeNoEffect, "rules",
 				"would be replaced by the rules that aggregationRule selects: "+
 					"move these rules to a ClusterRole whose labels match aggregationRule"))
 		}
 	case *rbacv1.RoleBinding:
-		c.checkRoleRef(d, o.RoleRef, unparsed)
+		checkRoleRef(c, d, o.RoleRef)
 	case *rbacv1.ClusterRoleBinding:
-		c.checkRoleRef(d, o.RoleRef, unparsed)
+		checkRoleRef(c, d, o.RoleRef)
 	}
 }
 
 // checkRoleRef reports a binding whose role is neither declared nor built in.
-func (c *checker) checkRoleRef(d decode.Located, ref rbacv1.RoleRef, unparsed *decode.Unparsed) {
+func checkRoleRef(c *manifest.Compilation, d decode.Located, ref rbacv1.RoleRef) {
 	if ref.Name == "" || ref.Kind != "ClusterRole" && (ref.Kind != "Role" || !d.Kind.Namespaced) {
 		return // validation reports this
 	}
 	id := roleIdentity(d, ref)
-	_, declared := c.byIdentity[id]
 	known := roles.IsBuiltIn(ref.Kind, ref.Name) || isKubernetesRole(id)
-	if !declared && !known && !unparsed.MayDeclare(ref.Kind, ref.Name) {
+	if !known && c.IsMissing(id) {
 		const text = "%s %s is not declared in the repository, so the binding would grant nothing: %s"
-		c.addUndeclared(id, d.RawFieldProblem(object.CodeUndeclaredReference, "roleRef.name", text,
+		c.RejectUndeclared(id, d.RawFieldProblem(object.CodeUndeclaredReference, "roleRef.name", text,
 			ref.Kind, id.String(), roleAdvice(ref)))
 	}
 }
@@ -65,7 +66,7 @@ func roleAdvice(ref rbacv1.RoleRef) string {
 	if roles.IsBuiltIn("ClusterRole", ref.Name) {
 		return "for the built-in role, write kind: ClusterRole"
 	}
-	if suggestion := object.Closest(ref.Name, []string{"view", "edit", "admin", "cluster-admin"}); suggestion != "" {
+	if suggestion := display.Closest(ref.Name, []string{"view", "edit", "admin", "cluster-admin"}); suggestion != "" {
 		return "did you mean the ClusterRole " + suggestion + "?"
 	}
 	return "add the role, or remove the binding"
@@ -75,8 +76,8 @@ func roleAdvice(ref rbacv1.RoleRef) string {
 const maxRuleNotes = 10
 
 // ruleNotes returns a note for each misspelled verb or resource of a role. Kubernetes accepts any word there.
-func ruleNotes(all []decode.Located) (notes []object.Problem) {
-	for _, d := range all {
+func ruleNotes(c *manifest.Compilation) (notes []object.Problem) {
+	for _, d := range c.All {
 		for i, rule := range rulesOf(d.Object) {
 			note := func(field string, words []string, suggest func(string) string) {
 				for j, word := range words {
@@ -115,7 +116,7 @@ func suggestVerb(verb string) string {
 	if verb == rbacv1.VerbAll || slices.Contains(verbs, verb) {
 		return ""
 	}
-	return object.Closest(verb, verbs)
+	return display.Closest(verb, verbs)
 }
 
 // suggestResource returns the resource name that a rule must use, or "" if name is already correct or is unknown.
@@ -135,5 +136,5 @@ func suggestResource(groups []string, name string) string {
 	if suggestion == name {
 		return ""
 	}
-	return object.Shorten(suggestion)
+	return display.Shorten(suggestion)
 }

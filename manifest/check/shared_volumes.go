@@ -9,7 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -23,12 +25,12 @@ type storageUse struct {
 
 // checkSharedVolumes reports storage that Compose would share between projects. A claim belongs to one namespace, so
 // each project would silently get data of its own.
-func (c *checker) checkSharedVolumes(all []decode.Located) {
-	volumes, directories := c.storageUses(all)
+func checkSharedVolumes(c *manifest.Compilation) {
+	volumes, directories := storageUses(c)
 	for i := 1; i < len(volumes); i++ {
 		a, b := volumes[i-1], volumes[i]
 		if a.name == b.name && a.claim.ID.Namespace != b.claim.ID.Namespace && !(a.isAdopted && b.isAdopted) {
-			c.addSharing(b, a, "mount one absolute path in both, or create the volume with Docker and mark it "+
+			addSharing(c, b, a, "mount one absolute path in both, or create the volume with Docker and mark it "+
 				"external in both")
 		}
 	}
@@ -42,26 +44,26 @@ func (c *checker) checkSharedVolumes(all []decode.Located) {
 				(strings.HasPrefix(a.name+"/", b.name+"/") || strings.HasPrefix(b.name, a.name+"/"))
 		}
 		if i := slices.IndexFunc(directories, overlaps); i >= 0 {
-			c.addSharing(a, directories[i], "mount one absolute path in both")
+			addSharing(c, a, directories[i], "mount one absolute path in both")
 		}
 	}
 }
 
-func (c *checker) addSharing(use, other storageUse, remedy string) {
+func addSharing(c *manifest.Compilation, use, other storageUse, remedy string) {
 	const text = "the project %s uses %s too, but projects can share only what is on the node: %s"
-	c.add(use.claim.ProblemAt(object.CodeConflict, use.claim.Pos, "", text,
-		other.claim.ID.Namespace, object.Printable(other.name), remedy))
+	c.Reject(use.claim.ProblemAt(object.CodeConflict, use.claim.Pos, "", text,
+		other.claim.ID.Namespace, display.Printable(other.name), remedy))
 }
 
 // storageUses returns the claims of Compose projects, sorted by what they stand for.
-func (c *checker) storageUses(all []decode.Located) (volumes, directories []storageUse) {
-	for _, d := range all {
+func storageUses(c *manifest.Compilation) (volumes, directories []storageUse) {
+	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *corev1.Namespace:
 			byClaim, _ := object.DockerVolumesOf(o) // it has been validated
 			for _, name := range slices.Sorted(maps.Keys(byClaim)) {
 				id := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: o.Name, Name: name}
-				if claim, ok := c.byIdentity[id]; ok {
+				if claim, ok := c.ByID[id]; ok {
 					isAdopted := byClaim[name].External || o.Annotations[object.AdoptAnnotation] == "true"
 					volumes = append(volumes, storageUse{claim: claim, name: byClaim[name].Name, isAdopted: isAdopted})
 				}

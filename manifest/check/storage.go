@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -10,64 +11,61 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // checkStorage reports undeclared claims, classes and volumes that d refers to. If d is a StorageClass, it also checks
 // that this cluster can provision its volumes.
-func (c *checker) checkStorage(d decode.Located, unparsed *decode.Unparsed) {
+func checkStorage(c *manifest.Compilation, d decode.Located) {
 	for _, ref := range d.Facts.Volumes {
 		namespace := ""
 		if ref.Kind == "PersistentVolumeClaim" {
 			namespace = d.ID.Namespace
 		}
 		id := decode.Identity{Kind: ref.Kind, Namespace: namespace, Name: ref.Name}
-		if _, declared := c.byIdentity[id]; declared || unparsed.MayDeclare(ref.Kind, ref.Name) {
+		if !c.IsMissing(id) {
 			continue
 		}
 		switch {
 		case ref.Kind == "StorageClass":
-			if !c.hasClass(ref.Name) && !c.hasVolumeOf(ref.Name) {
+			if !hasClass(c, ref.Name) && !hasVolumeOf(c, ref.Name) {
 				const text = "StorageClass %s is not declared in the repository: %s"
-				c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
-					object.Shorten(ref.Name), classMappingAdvice(ref.Name)))
+				c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
+					display.Shorten(ref.Name), classMappingAdvice(ref.Name)))
 			}
-		case ref.Kind == "PersistentVolumeClaim" && c.isStatefulSetClaim(id, unparsed):
+		case ref.Kind == "PersistentVolumeClaim" && isStatefulSetClaim(c, id):
 		default:
-			c.addUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field,
+			c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field,
 				"%s %s is not declared in the repository: add it", ref.Kind, id.String()))
 		}
 	}
-	if class, ok := d.Object.(*storagev1.StorageClass); ok && !c.hasClass(class.Name) {
+	if class, ok := d.Object.(*storagev1.StorageClass); ok && !hasClass(c, class.Name) {
 		const text = "%s provisions volumes only in other clusters: %s"
-		c.add(d.ProblemAt(object.CodeUnsupportedValue, d.Pos, "provisioner", text,
-			object.Shorten(class.Provisioner), classMappingAdvice(class.Name)))
+		c.Reject(d.ProblemAt(object.CodeUnsupportedValue, d.Pos, "provisioner", text,
+			display.Shorten(class.Provisioner), classMappingAdvice(class.Name)))
 	}
 }
 
 // classMappingAdvice returns the advice for a class that this cluster does not have.
 func classMappingAdvice(name string) string {
 	const text = "map it to another class in %s, such as spec.storageClasses: {%s: %s}"
-	return fmt.Sprintf(text, source.ClusterFile, object.Shorten(name), object.DefaultStorageClass)
+	return fmt.Sprintf(text, source.ClusterFile, display.Shorten(name), object.DefaultStorageClass)
 }
 
 // hasClass reports whether the cluster can provision volumes of a class, or maps the class to another one.
-func (c *checker) hasClass(name string) bool {
-	if c.cluster != nil {
-		if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[name]; to != "" {
-			return true // checkClassMappings checks the target of the mapping
-		}
-	}
-	return c.canProvision(name)
+func hasClass(c *manifest.Compilation, name string) bool {
+	return c.Settings.StorageClasses[name] != "" || canProvision(c, name) // checkClassMappings checks the mapping
 }
 
 // hasVolumeOf reports whether the repository declares a PersistentVolume of a class. As in Kubernetes, such a class
 // needs no StorageClass object, because the class name only matches volumes with claims.
-func (c *checker) hasVolumeOf(class string) bool {
-	for _, d := range c.byIdentity {
-		if volume, ok := d.Object.(*corev1.PersistentVolume); ok && object.VolumeClass(volume) == class {
+func hasVolumeOf(c *manifest.Compilation, class string) bool {
+	for _, volume := range manifest.OfType[*corev1.PersistentVolume](c.All) {
+		if object.VolumeClass(volume) == class {
 			return true
 		}
 	}
@@ -75,8 +73,8 @@ func (c *checker) hasVolumeOf(class string) bool {
 }
 
 // canProvision reports whether the cluster can provision volumes of a class without mapping it to another one.
-func (c *checker) canProvision(name string) bool {
-	d, declared := c.byIdentity[decode.Identity{Kind: "StorageClass", Name: name}]
+func canProvision(c *manifest.Compilation, name string) bool {
+	d, declared := c.ByID[decode.Identity{Kind: "StorageClass", Name: name}]
 	if !declared {
 		return name == object.DefaultStorageClass
 	}
@@ -85,20 +83,17 @@ func (c *checker) canProvision(name string) bool {
 
 // checkClassMappings reports entries in the Cluster's spec.storageClasses that map to a class the cluster cannot
 // provision.
-func (c *checker) checkClassMappings(unparsed *decode.Unparsed) {
-	if c.cluster == nil {
-		return
-	}
-	classes := c.cluster.Object.(*object.Cluster).Spec.StorageClasses
+func checkClassMappings(c *manifest.Compilation) {
+	classes := c.Settings.StorageClasses
 	for _, from := range slices.Sorted(maps.Keys(classes)) {
 		to := classes[from]
-		if c.canProvision(to) || unparsed.MayDeclare("StorageClass", to) {
+		if canProvision(c, to) || c.Unparsed.MayDeclare("StorageClass", to) {
 			continue
 		}
 		const text = "%s cannot replace %s: " +
 			"use %s, or a declared StorageClass that this cluster supports"
-		c.add(c.cluster.ProblemAt(object.CodeInvalidReference, c.cluster.Pos, "spec.storageClasses", text,
-			object.Shorten(to), object.Shorten(from), object.DefaultStorageClass))
+		c.Reject(c.Cluster.ProblemAt(object.CodeInvalidReference, c.Cluster.Pos, "spec.storageClasses", text,
+			display.Shorten(to), display.Shorten(from), object.DefaultStorageClass))
 	}
 }
 
@@ -106,7 +101,7 @@ var ordinalSuffix = regexp.MustCompile(`^(.+)-\d+$`)
 
 // isStatefulSetClaim reports whether a StatefulSet creates a claim with this name: <template>-<StatefulSet>-<ordinal>.
 // Both names may contain hyphens, so each hyphen is tried as the separator.
-func (c *checker) isStatefulSetClaim(id decode.Identity, unparsed *decode.Unparsed) bool {
+func isStatefulSetClaim(c *manifest.Compilation, id decode.Identity) bool {
 	match := ordinalSuffix.FindStringSubmatch(id.Name)
 	if match == nil {
 		return false
@@ -117,10 +112,10 @@ func (c *checker) isStatefulSetClaim(id decode.Identity, unparsed *decode.Unpars
 			continue
 		}
 		template, name := names[:i], names[i+1:]
-		if unparsed.MayDeclare("StatefulSet", name) {
+		if c.Unparsed.MayDeclare("StatefulSet", name) {
 			return true
 		}
-		d, ok := c.byIdentity[decode.Identity{Kind: "StatefulSet", Namespace: id.Namespace, Name: name}]
+		d, ok := c.ByID[decode.Identity{Kind: "StatefulSet", Namespace: id.Namespace, Name: name}]
 		if ok && slices.ContainsFunc(d.Object.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates,
 			func(claim corev1.PersistentVolumeClaim) bool { return claim.Name == template }) {
 			return true
@@ -130,8 +125,8 @@ func (c *checker) isStatefulSetClaim(id decode.Identity, unparsed *decode.Unpars
 }
 
 // storageNotes returns notes on classes whose parameters are ignored because this cluster replaces their provisioner.
-func (c *checker) storageNotes(all []decode.Located) (notes []object.Problem) {
-	for _, d := range all {
+func storageNotes(c *manifest.Compilation) (notes []object.Problem) {
+	for _, d := range c.All {
 		class, ok := d.Object.(*storagev1.StorageClass)
 		if !ok || len(class.Parameters)+len(class.MountOptions) == 0 {
 			continue
@@ -141,16 +136,11 @@ func (c *checker) storageNotes(all []decode.Located) (notes []object.Problem) {
 			provisioner == object.NoProvisioner {
 			continue
 		}
-		substitute := object.DefaultStorageClass
-		if c.cluster != nil {
-			if to := c.cluster.Object.(*object.Cluster).Spec.StorageClasses[class.Name]; to != "" {
-				substitute = to
-			}
-		}
+		substitute := cmp.Or(c.Settings.StorageClasses[class.Name], object.DefaultStorageClass)
 		const text = "parameters and mountOptions of %s have no effect here: " +
 			"its volumes are provisioned like those of class %s"
 		notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Pos, "", text,
-			object.Shorten(provisioner), object.Shorten(substitute)))
+			display.Shorten(provisioner), display.Shorten(substitute)))
 	}
 	return notes
 }

@@ -10,7 +10,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -25,9 +27,9 @@ type volumeFiles struct {
 
 // subPathNotes returns a note for each subPath that names no file of its volume. The container gets an empty directory
 // instead, as in Kubernetes.
-func (c *checker) subPathNotes(all []decode.Located) []object.Problem {
-	var found noteGroups
-	for _, d := range all {
+func subPathNotes(c *manifest.Compilation) []object.Problem {
+	var found manifest.NoteGroups
+	for _, d := range c.All {
 		spec, specPath := object.PodSpec(d.Object)
 		if spec == nil {
 			continue
@@ -35,8 +37,8 @@ func (c *checker) subPathNotes(all []decode.Located) []object.Problem {
 		check := func(list string, containers []corev1.Container) {
 			for i := range containers {
 				for j, m := range containers[i].VolumeMounts {
-					if message := c.missingSubPath(d.ID.Namespace, spec, m); message != "" {
-						found.addField(object.CodeSuspiciousValue, d,
+					if message := missingSubPath(c, d.ID.Namespace, spec, m); message != "" {
+						found.AddField(object.CodeSuspiciousValue, d,
 							fmt.Sprintf("%s.%s[%d].volumeMounts[%d].subPath", specPath, list, i, j), message)
 					}
 				}
@@ -45,11 +47,11 @@ func (c *checker) subPathNotes(all []decode.Located) []object.Problem {
 		check("initContainers", spec.InitContainers)
 		check("containers", spec.Containers)
 	}
-	return found.notes()
+	return found.Notes()
 }
 
 // missingSubPath returns the note on a mount whose subPath is not in its volume, or "".
-func (c *checker) missingSubPath(namespace string, spec *corev1.PodSpec, m corev1.VolumeMount) string {
+func missingSubPath(c *manifest.Compilation, namespace string, spec *corev1.PodSpec, m corev1.VolumeMount) string {
 	sub := path.Clean(m.SubPath)
 	if sub == "." || strings.HasPrefix(sub, "..") { // ..data is a link to the directory with all files
 		return ""
@@ -67,8 +69,8 @@ func (c *checker) missingSubPath(namespace string, spec *corev1.PodSpec, m corev
 		return ""
 	}
 	const text = "the volume of %s has no file %q, so the container gets an empty directory: %s"
-	from := object.Shorten(strings.Join(slices.Compact(files.sources), " and "))
-	return fmt.Sprintf(text, from, object.Shorten(sub), files.advice(sub, path.Base(m.MountPath)))
+	from := display.Shorten(strings.Join(slices.Compact(files.sources), " and "))
+	return fmt.Sprintf(text, from, display.Shorten(sub), files.advice(sub, path.Base(m.MountPath)))
 }
 
 // projections returns the sources of a volume as if it were a projected volume.
@@ -90,13 +92,13 @@ func projections(v *corev1.Volume) []corev1.VolumeProjection {
 	return nil
 }
 
-func (f *volumeFiles) add(c *checker, namespace string, s corev1.VolumeProjection) {
+func (f *volumeFiles) add(c *manifest.Compilation, namespace string, s corev1.VolumeProjection) {
 	switch {
 	case s.ConfigMap != nil:
 		f.addObject(c, decode.Identity{Kind: "ConfigMap", Namespace: namespace, Name: s.ConfigMap.Name},
 			s.ConfigMap.Items)
 	case s.Secret != nil:
-		f.addObject(c, decode.Identity{Kind: "Secret", Namespace: namespace, Name: s.Secret.Name}, s.Secret.Items)
+		f.addObject(c, manifest.SecretID(namespace, s.Secret.Name), s.Secret.Items)
 	case s.ServiceAccountToken != nil:
 		f.sources = append(f.sources, "a token")
 		f.paths = append(f.paths, path.Clean(s.ServiceAccountToken.Path))
@@ -108,7 +110,7 @@ func (f *volumeFiles) add(c *checker, namespace string, s corev1.VolumeProjectio
 	}
 }
 
-func (f *volumeFiles) addObject(c *checker, id decode.Identity, items []corev1.KeyToPath) {
+func (f *volumeFiles) addObject(c *manifest.Compilation, id decode.Identity, items []corev1.KeyToPath) {
 	f.sources = append(f.sources, id.Kind+" "+id.String())
 	for _, item := range items {
 		f.paths = append(f.paths, path.Clean(item.Path))
@@ -117,7 +119,7 @@ func (f *volumeFiles) addObject(c *checker, id decode.Identity, items []corev1.K
 	if len(items) > 0 {
 		return
 	}
-	d, declared := c.byIdentity[id]
+	d, declared := c.ByID[id]
 	if !declared {
 		f.isIncomplete = true
 		return
@@ -137,7 +139,7 @@ func (f *volumeFiles) advice(sub, mounted string) string {
 	const limit = 200 // the maximum number of files to compare
 	slices.Sort(f.paths)
 	paths := f.paths[:min(len(f.paths), limit)]
-	suggestion := cmp.Or(f.renamed[sub], object.Closest(sub, paths), object.Closest(path.Base(sub), paths))
+	suggestion := cmp.Or(f.renamed[sub], display.Closest(sub, paths), display.Closest(path.Base(sub), paths))
 	switch {
 	case suggestion != "":
 	case slices.Contains(f.paths, mounted):
@@ -149,5 +151,5 @@ func (f *volumeFiles) advice(sub, mounted string) string {
 	default:
 		return "use an existing key, or add this key"
 	}
-	return fmt.Sprintf("did you mean %q?", object.Shorten(suggestion))
+	return fmt.Sprintf("did you mean %q?", display.Shorten(suggestion))
 }

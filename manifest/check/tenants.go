@@ -10,6 +10,7 @@ import (
 	"k8s.io/component-helpers/auth/rbac/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -18,7 +19,8 @@ import (
 const maxDelegations = 8
 
 // checkTenants reports the objects that the limits of their applications do not allow; see source.Limit.
-func (c *checker) checkTenants(all []decode.Located, unparsed *decode.Unparsed) {
+func checkTenants(c *manifest.Compilation) {
+	all := c.Everything()
 	var pending []decode.Located
 	var granted tenantRights
 	for _, d := range all {
@@ -51,11 +53,11 @@ func (c *checker) checkTenants(all []decode.Located, unparsed *decode.Unparsed) 
 	}
 	for _, d := range pending {
 		limit := d.Application.EffectiveLimit()
-		if unparsed.All && limit.Refuse == nil { // the missing binding may be in what could not be read
+		if c.Unparsed.All && limit.Refuse == nil { // the missing binding may be in what could not be read
 			continue
 		}
 		if message := granted.refuse(d); message != "" {
-			c.add(d.ProblemAt(object.CodeAdmissionDenied, d.Pos, "", "%s", message))
+			c.Reject(d.ProblemAt(object.CodeAdmissionDenied, d.Pos, "", "%s", message))
 		}
 	}
 }
@@ -73,7 +75,7 @@ func generatedSecrets(objects []decode.Located) (secrets []decode.Located) {
 			secret := d
 			secret.Declaration = new(*d.Declaration)
 			secret.Kind = object.KindFor[*corev1.Secret]()
-			secret.ID = decode.Identity{Kind: "Secret", Namespace: release.Namespace, Name: release.Name}
+			secret.ID = manifest.SecretID(release.Namespace, release.Name)
 			secrets = append(secrets, secret)
 		}
 	}
@@ -99,7 +101,7 @@ func (t *tenantRights) add(d decode.Located) {
 	if role, ok := d.Object.(*rbacv1.ClusterRole); ok {
 		t.clusterRoles = append(t.clusterRoles, role)
 	}
-	_, subjects := bindingOf(d.Object)
+	_, subjects := manifest.BindingOf(d.Object)
 	for _, s := range subjects {
 		key := [2]string{d.ID.Namespace, subjectName(s, d.ID.Namespace)}
 		t.bindings[key] = append(t.bindings[key], d)
@@ -141,7 +143,7 @@ func (t *tenantRights) escalates(d decode.Located, held []rbacv1.PolicyRule) boo
 	if d.Kind.Group != rbacv1.GroupName {
 		return false
 	}
-	if ref, _ := bindingOf(d.Object); ref.Name != "" {
+	if ref, _ := manifest.BindingOf(d.Object); ref.Name != "" {
 		resource := map[string]string{"Role": "roles", "ClusterRole": "clusterroles"}[ref.Kind]
 		rules, known := t.rulesOfRole(roleIdentity(d, ref))
 		return !allows(held, "bind", rbacv1.GroupName, resource, ref.Name) && !(known && covers(held, rules))
@@ -189,7 +191,7 @@ func (t *tenantRights) rulesOf(account source.ID, namespace string) (held []rbac
 	for _, subject := range []string{user, group, group + ":" + account.Namespace, "Group system:authenticated"} {
 		for _, in := range slices.Compact([]string{"", namespace}) {
 			for _, binding := range t.bindings[[2]string{in, subject}] {
-				ref, _ := bindingOf(binding.Object)
+				ref, _ := manifest.BindingOf(binding.Object)
 				rules, _ := t.rulesOfRole(roleIdentity(binding, ref))
 				held = append(held, rules...)
 			}

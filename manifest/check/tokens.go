@@ -4,13 +4,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
 // tokenNotes returns a note for each empty Secret of type service-account-token. Kubernetes would fill in the token,
 // but Mainstay does not.
-func tokenNotes(all []decode.Located) (notes []object.Problem) {
-	for _, d := range all {
+func tokenNotes(c *manifest.Compilation) (notes []object.Problem) {
+	for _, d := range c.All {
 		secret, ok := d.Object.(*corev1.Secret)
 		if ok && secret.Type == corev1.SecretTypeServiceAccountToken && len(secret.Data) == 0 {
 			const text = "stays empty: Pods get their service account's token automatically; " +

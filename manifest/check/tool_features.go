@@ -6,7 +6,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -41,7 +43,8 @@ var toolFeatures = []toolFeature{
 		effect: "no certificate is issued or renewed; " +
 			"declare an issuer and name it here, or set spec.certificates in " + source.ClusterFile,
 		applies: func(m metadataEntry) bool {
-			return m.isEnabled() && !m.tree.hasCA && !m.tree.issuers[annotatedIssuer(m.Located)]
+			issuer := decode.Identity(certapi.AnnotatedIssuer(m.Object))
+			return m.isEnabled() && m.tree.Settings.Certificates == nil && !m.tree.IsDeclared(issuer)
 		},
 	}, {
 		keys: "service.beta.openshift.io/serving-cert-secret-name " +
@@ -73,7 +76,7 @@ var toolFeatures = []toolFeature{
 		keys: "backup.velero.io/backup-volumes pre.hook.backup.velero.io/ post.hook.backup.velero.io/ k8up.io/backup " +
 			"stash.appscode.com/ recurring-job.longhorn.io/ recurring-job-group.longhorn.io/",
 		effect:  "no backup is made; set spec.backups in " + source.ClusterFile,
-		applies: func(m metadataEntry) bool { return m.isEnabled() && !m.tree.hasBackups },
+		applies: func(m metadataEntry) bool { return m.isEnabled() && m.tree.Settings.Backups == nil },
 	}, {
 		keys:   "k8up.io/backupcommand",
 		effect: "no dump is made; annotate the claim with " + object.BackupDumpAnnotation,

@@ -9,7 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -32,24 +34,15 @@ type metadataEntry struct {
 
 // toolFacts records which features a tree provides in another way.
 type toolFacts struct {
-	hasCA          bool // the Cluster has a CA for its hosts
-	hasBackups     bool // the Cluster has spec.backups
+	*manifest.Objects
 	hasExternalDNS bool // external-dns runs in the cluster. It only reads the API, so it works
 
-	issuers          map[decode.Identity]bool // the declared Issuers and ClusterIssuers
-	stagedNamespaces map[string]bool          // the namespaces that have a Job with a hook or a sync wave
+	stagedNamespaces map[string]bool // the namespaces that have a Job with a hook or a sync wave
 }
 
-func toolFactsOf(all []decode.Located) *toolFacts {
-	tree := &toolFacts{hasCA: hasIssuer(all), stagedNamespaces: map[string]bool{}}
-	tree.issuers = map[decode.Identity]bool{}
-	for _, d := range all {
-		if object.AsIssuer(d.Object) != nil {
-			tree.issuers[d.ID] = true
-		}
-		if cluster, ok := d.Object.(*object.Cluster); ok && cluster.Spec.Backups != nil {
-			tree.hasBackups = true
-		}
+func toolFactsOf(c *manifest.Compilation) *toolFacts {
+	tree := &toolFacts{Objects: &c.Objects, stagedNamespaces: map[string]bool{}}
+	for _, d := range c.All {
 		tree.hasExternalDNS = tree.hasExternalDNS || runsExternalDNS(d)
 		if d.ID.Kind == "Job" && object.OrderOf(d.Object).Staged {
 			tree.stagedNamespaces[d.ID.Namespace] = true
@@ -101,29 +94,29 @@ func requestedFeature(m metadataEntry) *toolFeature {
 }
 
 // toolNotes returns a note for each unsupported feature that annotations or labels request.
-func toolNotes(all []decode.Located) []object.Problem {
-	tree := toolFactsOf(all)
-	var found noteGroups
-	for _, d := range all {
+func toolNotes(c *manifest.Compilation) []object.Problem {
+	tree := toolFactsOf(c)
+	var found manifest.NoteGroups
+	for _, d := range c.All {
 		var noted []*toolFeature
 		for fieldPath, entries := range metadataMaps(d) {
 			for _, key := range toolKeys(entries) {
 				feature := requestedFeature(metadataEntry{d, key, entries[key], tree})
 				if feature != nil && !slices.Contains(noted, feature) {
 					noted = append(noted, feature)
-					found.add(feature.effect, func() object.Problem { return featureNote(d, fieldPath, key, feature) })
+					found.Add(feature.effect, func() object.Problem { return featureNote(d, fieldPath, key, feature) })
 				}
 			}
 		}
 	}
-	return found.notes()
+	return found.Notes()
 }
 
 // featureNote returns the note on a key of the map at fieldPath. It names the key even in a Secret, since the key is
 // known to be a tool's.
 func featureNote(d decode.Located, fieldPath, key string, feature *toolFeature) object.Problem {
 	note := d.RawFieldProblem(object.CodeNoEffect, fieldPath+"["+key+"]", "has no effect: %s", feature.effect)
-	note.Field = fieldPath + "[" + object.Shorten(key) + "]"
+	note.Field = fieldPath + "[" + display.Shorten(key) + "]"
 	return note
 }
 

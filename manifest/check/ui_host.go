@@ -9,17 +9,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
-// checkUIHost reports objects that name the web UI's host. Routers would ignore their rules. host may be "".
-func (c *checker) checkUIHost(all []decode.Located, host string) {
-	if host == "" {
-		return
-	}
-	for _, d := range all {
+// UIHost reports objects that name the web UI's host. Routers would ignore their rules.
+func UIHost(c *manifest.Compilation, host string) {
+	for _, d := range c.All {
 		for _, field := range fieldsNamingHost(d.Object, host) {
-			c.add(d.FieldProblem(object.CodeUnsupportedValue, field,
+			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, field,
 				"the servers reserve %s for the web UI: use another host, or change --ui-url", host))
 		}
 	}
@@ -38,7 +35,7 @@ func fieldsNamingHost(obj object.Object, host string) (fields []string) {
 		for i, rule := range o.Spec.Rules {
 			add(rule.Host, "spec.rules[%d].host", i)
 		}
-	case *object.IngressRoute:
+	case *traefikapi.IngressRoute:
 		if slices.Contains(traefikapi.RouteHosts(o), host) {
 			fields = append(fields, "spec.routes")
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
@@ -157,5 +158,5 @@ func (f File) Open(key *agekey.Key) (*Key, []object.Problem) {
 }
 
 func (f File) problem(code object.ProblemCode, format string, args ...any) []object.Problem {
-	return []object.Problem{{Code: code, Path: f.path, Message: object.OneLine(fmt.Sprintf(format, args...))}}
+	return []object.Problem{{Code: code, Path: f.path, Message: display.OneLine(fmt.Sprintf(format, args...))}}
 }

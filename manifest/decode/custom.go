@@ -41,7 +41,7 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 	if !mayBeCustom(version, kind) {
 		return false
 	}
-	var undefined, defined Decoder
+	undefined, defined := Decoder{file: d.file}, Decoder{}
 	undefined.resolveKind(v)
 	obj := &object.Custom{}
 	obj.APIVersion, obj.Kind = version, kind

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
@@ -67,10 +68,7 @@ func (r *CustomResolver) Resolve(ctx context.Context, all []Located) ([]Located,
 			kind := schema.GroupKind{Group: crd.Spec.Group, Kind: crd.Spec.Names.Kind}
 			r.definitions[kind] = &definition{d, object.CustomKinds(crd), d.valid && r.compileRules(ctx, d, crd)}
 		}
-		r.Notes = append(r.Notes, webhookNotes(d)...)
-		r.Notes = append(r.Notes, definitionNotes(d)...)
 	}
-	r.leaveToTraefik(all)
 	others := slices.DeleteFunc(all, func(d Located) bool {
 		if d.candidate != nil {
 			r.resolveObject(ctx, d)
@@ -89,7 +87,7 @@ func (r *CustomResolver) checkNames(d Located, crd *object.Definition, taken map
 		if ok && name != "" && first.ID != d.ID {
 			const text = "the name %s is already used by %s at %s"
 			p := d.RawFieldProblem(object.CodeConflict, "spec.names", text,
-				object.Shorten(name), first.Title(), first.Location())
+				display.Shorten(name), first.Name(), first.Location())
 			r.Problems = append(r.Problems, p)
 			return
 		}
@@ -115,7 +113,11 @@ func (r *CustomResolver) resolveObject(ctx context.Context, d Located) {
 			def.Title(), def.Location(), def.versionAdvice()))
 		return
 	}
-	r.Notes = append(r.Notes, inertNotes(d)...)
+	if d.candidate.isAddon() {
+		for _, p := range d.candidate.problemsIfUndefined {
+			r.Notes = append(r.Notes, d.Relocate(OnlyStored(p)))
+		}
+	}
 	kind := def.kinds[i]
 	result := d.candidate.last.Load()
 	if result == nil || result.definition != kind.Definition {
@@ -150,7 +152,8 @@ func (r *CustomResolver) report(d Located, decodeProblems []object.Problem, resu
 
 // addSteps counts the work of checking a custom object.
 func (r *CustomResolver) addSteps(d Located, steps int) {
-	if r.steps += steps; r.steps > maxCustomSteps {
+	r.steps += steps
+	if r.steps > maxCustomSteps {
 		const text = "the custom resources up to this one take too much work to check: simplify their schemas"
 		r.Problems = append(r.Problems, d.ProblemAt(object.CodeLimitExceeded, d.Pos, "", text))
 	}
@@ -161,10 +164,7 @@ func (r *CustomResolver) reportUndefined(d Located) {
 	version, kind := d.candidate.gvk.ToAPIVersionAndKind()
 	r.Unparsed.Merge(d.candidate.unparsed)
 	for _, p := range d.candidate.problemsIfUndefined {
-		if d.File.Renderer != nil {
-			p.Message = withSkipAdvice(p.Message)
-		}
-		if isAlsoBuiltIn(d.candidate.gvk) {
+		if d.candidate.isAddon() {
 			r.Problems = append(r.Problems, d.Relocate(p))
 			continue
 		}
@@ -195,7 +195,7 @@ func (r *CustomResolver) suggestKind(gvk schema.GroupVersionKind) string {
 		}
 	}
 	slices.Sort(kinds)
-	return object.Shorten(object.Closest(gvk.Kind, kinds))
+	return display.Shorten(display.Closest(gvk.Kind, kinds))
 }
 
 func (def *definition) versionAdvice() string {
@@ -254,6 +254,6 @@ func (d Located) schemaProblem(err *field.Error) object.Problem {
 		code = object.CodeUnknownField
 	}
 	p := d.RawFieldProblem(code, fieldPath, "%s", kube.Message("", err))
-	p.Field = object.Printable(shown)
+	p.Field = display.Printable(shown)
 	return p
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
@@ -88,7 +89,7 @@ func (r *CustomResolver) runRules(
 func (r *CustomResolver) reportRules(d Located, errs []celrules.Error) {
 	for _, err := range errs {
 		p := d.RawFieldProblem(object.CodeInvalidValue, err.Field, "%s", err.Message)
-		p.Field = object.Printable(err.Field)
+		p.Field = display.Printable(err.Field)
 		r.Problems = append(r.Problems, p)
 	}
 }

@@ -38,13 +38,13 @@ type Declaration struct {
 	Remarks   []Remark
 	Admission AdmissionFacts
 
-	valid     bool           // the object has passed decoding and validation
-	candidate *candidate     // set while the object's kind is unknown
-	asCustom  *Declaration   // set for an object of Traefik, which may turn out to be a custom resource
-	stored    *storedForm    // set for a custom object
-	rules     *compiledRules // set for a CustomResourceDefinition
-	Hook      *UnusedHook    // set for a skipped hook; only Pos and File are set along with it
-	Sealed    *Sealed        // set for a SealedSecret
+	valid      bool           // the object has passed decoding and validation
+	candidate  *candidate     // set while the object's kind is unknown
+	asCustom   *Declaration   // set for an object of a foreign tool, which may turn out to be a custom resource
+	stored     *storedForm    // set for a custom object
+	rules      *compiledRules // set for a CustomResourceDefinition
+	Hook       *UnusedHook    // set for a skipped hook; only Pos and File are set along with it
+	Conversion *Conversion    // set for a custom resource that stands for another object
 
 	value       *yamltree.Value // see Value
 	undecrypted *undecrypted    // set if the object has placeholders

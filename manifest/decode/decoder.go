@@ -21,9 +21,11 @@ import (
 
 // Decoder turns the documents of one file or unit into declarations. The zero value is ready to use.
 type Decoder struct {
+	Addons   []Addon
+	Problems yamltree.Problems
+
 	file         *source.File
 	unparsed     Unparsed
-	Problems     yamltree.Problems
 	declarations []Declaration
 	hooks        []Declaration
 	rejected     []Rejected
@@ -94,7 +96,7 @@ func locateProblems(renderer source.Renderer, problems []object.Problem) {
 		p := &problems[i]
 		rendered := yamltree.Position{Line: p.Line, Column: p.Column}
 		path, pos := renderer.Locate(rendered)
-		p.Message = withSkipAdvice(p.Message) + source.RenderedBy(renderer, rendered)
+		p.Message += source.RenderedBy(renderer, rendered)
 		p.Path, p.Line = path, pos.Line
 	}
 }
@@ -128,7 +130,8 @@ func (d *Decoder) decodeDocument(v *yamltree.Value) {
 // decodeObject reads one object, unless it is an unused hook.
 func (d *Decoder) decodeObject(v *yamltree.Value) {
 	listed, omitted := len(d.Problems.List), d.Problems.Omitted
-	if v = withNamespace(v, d.namespace); !d.skipHook(v) {
+	v = withNamespace(v, d.namespace)
+	if !d.skipHook(v) {
 		d.declare(v)
 	}
 	if len(d.Problems.List) > listed || d.Problems.Omitted > omitted {
@@ -139,7 +142,9 @@ func (d *Decoder) decodeObject(v *yamltree.Value) {
 // declareObject decodes, completes, defaults and validates an object, and rejects what Mainstay does not support.
 func (d *Decoder) declareObject(v *yamltree.Value) {
 	d.remarks = nil
-	if !d.decodeExternal(v) && !d.decodeTraefik(v) && !d.decodeVerticalAutoscaler(v) && !d.decodeCustom(v) {
+	if kind, ok := object.AddonKind(kindOf(v)); ok {
+		d.declareAddon(kind, v)
+	} else if !d.decodeCustom(v) {
 		d.declareBuiltIn(v)
 	}
 }
@@ -160,7 +165,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	}
 	// ignored fields have no effect, so they are dropped
 	rejected, ignored := kube.Review(kind, v.Raw().(map[string]any))
-	known := withoutTraefikFields(kind, withoutOtherFields(kind, v, rejected, ignored), rejected, ignored)
+	known := withoutOtherFields(kind, v, rejected, ignored)
 	obj, invalidFields := d.decodeFields(kind, known, ignored)
 	for _, err := range dropConsequentErrors(rejected, invalidFields) {
 		d.reportFieldError(kind, v, err)

@@ -16,7 +16,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
-	"github.com/mainstay-cluster/mainstay/manifest/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -27,6 +26,7 @@ import (
 type undecrypted struct {
 	value        *yamltree.Value // never modified
 	placeholders encrypted.Placeholders
+	addons       []Addon
 }
 
 // HasPlaceholders reports whether the object has placeholders instead of the values of its Encrypted fields.
@@ -34,11 +34,14 @@ func (d *Declaration) HasPlaceholders() bool { return d.undecrypted != nil }
 
 // declare decodes an object that may have placeholders.
 func (d *Decoder) declare(v *yamltree.Value) {
-	if sealed.Is(v) {
-		d.declareSealed(v)
-		return
+	for _, a := range d.Addons {
+		if a.Convert != nil && d.declareConverted(a, v) {
+			return
+		}
+		if a.Trim != nil {
+			v = a.Trim(v)
+		}
 	}
-	v = sealed.TrimKey(v)
 	size := d.placeholders.SizeIn(v)
 	if size == 0 {
 		d.declareObject(v)
@@ -57,7 +60,7 @@ func (d *Decoder) declare(v *yamltree.Value) {
 		return
 	}
 	declared := &d.declarations[before]
-	declared.undecrypted = &undecrypted{value: v, placeholders: d.placeholders}
+	declared.undecrypted = &undecrypted{value: v, placeholders: d.placeholders, addons: d.Addons}
 	if setting != nil {
 		const text = "is encrypted, so its object is checked fully only when the commit is activated"
 		declared.Unverified = true
@@ -227,12 +230,14 @@ func (d *Declaration) decrypt(values encrypted.Plaintexts) (problems []object.Pr
 	if d.undecrypted == nil {
 		return nil
 	}
-	decoder := Decoder{file: d.File, madeOf: d.MadeOf, isDecrypting: true}
+	decoder := Decoder{Addons: d.undecrypted.addons, file: d.File, madeOf: d.MadeOf}
+	decoder.isDecrypting = true
 	defer func() {
 		if reason := recover(); reason != nil {
 			decoder.Problems.Addf(object.CodeInternalError, d.Pos, source.BugMessage, reason)
 		}
-		if problems = decoder.Problems.Finish(); d.File.Renderer != nil {
+		problems = decoder.Problems.Finish()
+		if d.File.Renderer != nil {
 			locateProblems(d.File.Renderer, problems)
 		}
 	}()

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -67,7 +68,7 @@ func (f *Facts) addLoadBalancer(svc *corev1.Service, v *yamltree.Value) {
 		const name = "spec.loadBalancerIP"
 		_, pos, _ := v.Lookup(name)
 		f.Claims = append(f.Claims, Claim{
-			Description:    "loadBalancerIP " + object.Shorten(ip),
+			Description:    "loadBalancerIP " + display.Shorten(ip),
 			Field:          name,
 			Pos:            pos,
 			LoadBalancerIP: ip,

@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
@@ -140,7 +141,7 @@ func (d *fieldDecoder) reportUnknownField(k yamltree.Key, known []string) {
 		known = nil // the problem will not be shown, so skip the search for a suggestion
 	}
 	field := d.field()
-	best := object.Closest(k.Name, known)
+	best := display.Closest(k.Name, known)
 	shown := !kube.IsSensitive(d.kind, field) && (best != "" || apifield.IsKnown(k.Name))
 	redacted := apifield.Redact(d.kind, field)
 	if !shown {
@@ -156,7 +157,7 @@ func (d *fieldDecoder) quoteValue(format, text string) string {
 	if kube.IsSensitive(d.kind, d.field()) {
 		return ""
 	}
-	return fmt.Sprintf(format, object.Shorten(text))
+	return fmt.Sprintf(format, display.Shorten(text))
 }
 
 func (d *fieldDecoder) decodeMap(v *yamltree.Value, dst reflect.Value) {
@@ -311,7 +312,7 @@ func intRange(bits int) string {
 func unknownFieldMessage(name, best string, shown bool) string {
 	text := "unknown field"
 	if shown {
-		text = fmt.Sprintf("unknown field %q", object.Shorten(name))
+		text = fmt.Sprintf("unknown field %q", display.Shorten(name))
 	}
 	if best != "" {
 		return fmt.Sprintf("%s (did you mean %q?)", text, best)

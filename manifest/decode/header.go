@@ -45,7 +45,7 @@ func (d Located) Titles() []string {
 		return []string{d.Title()}
 	}
 	h := d.Header()
-	titles := []string{h.Kind + " " + Identity{Namespace: h.Namespace, Name: h.Name}.String()}
+	titles := []string{d.CandidateTitle()}
 	for _, p := range d.candidate.problemsIfUndefined {
 		titles = append(titles, p.Object)
 	}
@@ -61,7 +61,7 @@ func (d Located) Place() source.Place {
 // recordRejected records an object that has problems.
 func (d *Decoder) recordRejected(v *yamltree.Value, firstProblem int) {
 	meta := v.Get("metadata")
-	gvk := schema.FromAPIVersionAndKind(yamltree.StringOf(v.Get("apiVersion")), yamltree.StringOf(v.Get("kind")))
+	gvk := kindOf(v)
 	r := Rejected{Title: TitleOf(v)}
 	if firstProblem < len(d.Problems.List) {
 		r.Title = cmp.Or(d.Problems.List[firstProblem].Object, r.Title)

@@ -42,7 +42,8 @@ func (d *Decoder) skipHook(v *yamltree.Value) bool {
 		return false
 	}
 	hook := &UnusedHook{Remark: note, Title: TitleOf(v)}
-	trial := Decoder{file: d.file, madeOf: d.madeOf, placeholders: d.placeholders}
+	trial := Decoder{Addons: d.Addons, file: d.file, madeOf: d.madeOf}
+	trial.placeholders = d.placeholders
 	trial.declare(v)
 	if len(trial.declarations) == 1 && len(trial.Problems.List) == 0 {
 		hook.Usable = &trial.declarations[0]

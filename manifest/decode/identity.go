@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -25,9 +26,9 @@ func identityOf(kind object.Kind, obj object.Object) Identity {
 // String returns namespace/name, shortened for messages.
 func (i Identity) String() string {
 	if i.Namespace == "" {
-		return object.Shorten(i.Name)
+		return display.Shorten(i.Name)
 	}
-	return object.Shorten(i.Namespace) + "/" + object.Shorten(i.Name)
+	return display.Shorten(i.Namespace) + "/" + display.Shorten(i.Name)
 }
 
 // TitleOf returns the display name of an object of any kind, from whatever kind and name its manifest has. It returns
@@ -61,9 +62,9 @@ func objectTitle(kind object.Kind, v *yamltree.Value) string {
 		namespace = corev1.NamespaceDefault
 	}
 	if kind.Namespaced {
-		return kind.Kind + " " + object.Shorten(namespace) + "/" + object.Shorten(name)
+		return kind.Kind + " " + display.Shorten(namespace) + "/" + display.Shorten(name)
 	}
-	return kind.Kind + " " + object.Shorten(name)
+	return kind.Kind + " " + display.Shorten(name)
 }
 
 // AttributeProblems fills in the Object of the problems found so far, which were reported before the file was split

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -35,7 +36,7 @@ func (d *Decoder) resolveKind(v *yamltree.Value) (object.Kind, bool) {
 	if suggestion.Kind != "" {
 		title = foreignTitle(suggestion.Kind, v)
 	}
-	code, message := kindProblem(version, name, suggestion)
+	code, message := d.kindProblem(version, name, suggestion)
 	subject := ""
 	if code == object.CodeUnsupportedKind {
 		subject = name
@@ -66,7 +67,7 @@ func (d *Decoder) markPossiblyDeclared(v *yamltree.Value, kind object.Kind) {
 
 // kindProblem returns why an object's kind is rejected, and what to write instead. suggestion is the kind that was
 // probably intended, or zero if that is unknown.
-func kindProblem(version, name string, suggestion object.Kind) (code object.ProblemCode, message string) {
+func (d *Decoder) kindProblem(version, name string, suggestion object.Kind) (code object.ProblemCode, message string) {
 	kind, known := object.ByGVK(schema.FromAPIVersionAndKind(version, name))
 	switch {
 	case known:
@@ -89,19 +90,19 @@ func kindProblem(version, name string, suggestion object.Kind) (code object.Prob
 		const text = "kind %s (%s) is not supported, even with its CustomResourceDefinition: %s"
 		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version, OperatorEffect(groupOf(version), name))
 	case mayBeCustom(version, name) && !strings.Contains(version, ".k8s.io/"):
-		const text = "kind %s (%s) is not supported: add its CustomResourceDefinition, remove the object, or " +
-			ignoreAdvice
-		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version)
+		const text = "kind %s (%s) is not supported: add its CustomResourceDefinition, remove the object, or %s"
+		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version, d.skipAdvice())
 	}
 	return object.CodeUnsupportedKind,
-		fmt.Sprintf("kind %s (%s) is not supported: remove it, or %s", name, version, ignoreAdvice)
+		fmt.Sprintf("kind %s (%s) is not supported: remove it, or %s", name, version, d.skipAdvice())
 }
 
-const ignoreAdvice = "list its file in " + source.IgnoreFile
-
-// withSkipAdvice adapts a message to an object of an application or a kustomization, whose file cannot be ignored.
-func withSkipAdvice(message string) string {
-	return strings.Replace(message, ignoreAdvice, "add it to spec.skip in "+source.ClusterFile, 1)
+// skipAdvice says how to keep an object from being deployed. The file of a rendered object cannot be ignored.
+func (d *Decoder) skipAdvice() string {
+	if d.file != nil && d.file.Renderer != nil {
+		return "add it to spec.skip in " + source.ClusterFile
+	}
+	return "list its file in " + source.IgnoreFile
 }
 
 // missingTypeMessage returns the message for an object that lacks apiVersion, kind or both.
@@ -133,7 +134,7 @@ func groupOf(version string) string { return schema.FromAPIVersionAndKind(versio
 func isForeignKind(version, name string, similar object.Kind) bool {
 	group := groupOf(version)
 	isMistake := strings.HasSuffix(group, ".k8s.io") || strings.HasPrefix(group, "mainstay.") ||
-		similar.Group != "" && object.Closest(group, []string{similar.Group}) != ""
+		similar.Group != "" && display.Closest(group, []string{similar.Group}) != ""
 	return mayBeCustom(version, name) && !isMistake
 }
 
@@ -142,7 +143,7 @@ func isForeignKind(version, name string, similar object.Kind) bool {
 func suggestKind(version, name string) object.Kind {
 	best := ""
 	if kindAlternatives()[name] == "" {
-		best = object.Closest(name, supportedKinds())
+		best = display.Closest(name, supportedKinds())
 	}
 	for _, k := range object.Kinds() {
 		if k.Declarable && (strings.EqualFold(k.Kind, name) || k.Kind == best) && !isForeignKind(version, name, k) {

@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -59,7 +60,7 @@ func (d *Decoder) decodeList(v *yamltree.Value) {
 			d.checkListMetadata(v.Items[i])
 		default:
 			d.Problems.Addf(object.CodeUnknownField, k.Position, "%s",
-				unknownFieldMessage(k.Name, object.Closest(k.Name, []string{"items"}), false))
+				unknownFieldMessage(k.Name, display.Closest(k.Name, []string{"items"}), false))
 		}
 	}
 	items := v.Get("items")

@@ -2,7 +2,9 @@ package decode
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -40,6 +42,8 @@ func (d Located) ProblemAt(
 		Object:  d.Title(),
 		Field:   field,
 		Message: fmt.Sprintf(format, args...),
+
+		Unverified: slices.ContainsFunc(args, isUnverified),
 	})
 }
 
@@ -58,10 +62,32 @@ func (d Located) Relocate(p object.Problem) object.Problem {
 // Title returns the kind and name, as in "Pod default/web".
 func (d Located) Title() string { return d.Kind.Kind + " " + d.ID.String() }
 
-// Location returns where the object begins, as path:line.
-func (d Located) Location() string {
+// Name returns what a message calls the object: its Title, or its part of a Compose project.
+func (d Located) Name() string {
+	if d.IsFromCompose() && composeview.PartOf(d.Object) != nil {
+		return composeview.PartOf(d.Object).String()
+	}
+	return d.Title()
+}
+
+// Location is where an object begins. A problem that has it as an argument depends on that object.
+type Location struct {
+	Path       string
+	Line       int
+	Unverified bool // see Declaration.Unverified
+}
+
+func (l Location) String() string { return fmt.Sprintf("%s:%d", l.Path, l.Line) }
+
+// Location returns where the object begins.
+func (d Located) Location() Location {
 	path, pos := d.Locate(d.Pos)
-	return fmt.Sprintf("%s:%d", path, pos.Line)
+	return Location{Path: path, Line: pos.Line, Unverified: d.Unverified}
+}
+
+func isUnverified(arg any) bool {
+	l, ok := arg.(Location)
+	return ok && l.Unverified
 }
 
 // FieldProblem returns a problem at a field whose position was not recorded. It may parse the manifest again to find

@@ -41,14 +41,6 @@ func (d *Declaration) SourceID() source.ID {
 	return source.ID{Group: gvk.Group, Kind: gvk.Kind, Namespace: namespace, Name: d.Object.GetName()}
 }
 
-// SealedSecret returns the Secret of a SealedSecret, with placeholders. It returns nil for other objects.
-func (d *Declaration) SealedSecret() *Declaration {
-	if d.Sealed == nil {
-		return nil
-	}
-	return d.Sealed.declaration
-}
-
 // SourceObject returns the object as sources see it. Its Value must not be nil.
 func (d Located) SourceObject() *source.Object {
 	o := &source.Object{ID: d.SourceID(), Owner: d.Application}
@@ -109,7 +101,7 @@ func withNamespace(v *yamltree.Value, namespace string) *yamltree.Value {
 	if declared := meta.Get("namespace"); declared != nil && declared.Type != yamltree.Null && declared.Text != "" {
 		return v
 	}
-	gvk := schema.FromAPIVersionAndKind(yamltree.StringOf(v.Get("apiVersion")), yamltree.StringOf(v.Get("kind")))
+	gvk := kindOf(v)
 	if kind, known := object.ByGVK(gvk); known && !kind.Namespaced {
 		return v
 	}

@@ -3,7 +3,9 @@ package decode
 import (
 	"bytes"
 	"iter"
+	"slices"
 
+	"github.com/mainstay-cluster/mainstay/addon"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -19,16 +21,26 @@ type Unparsed struct {
 }
 
 // referableKinds are the kinds of objects that others refer to.
-var referableKinds = []string{
+var referableKinds = append([]string{
 	"Namespace", "ConfigMap", "Secret",
 	"PersistentVolumeClaim", "PersistentVolume", "StorageClass", "StatefulSet",
-	"Service", "IngressClass", "Gateway", "ReferenceGrant", "Middleware", "TLSOption",
+	"Service", "IngressClass", "Gateway", "ReferenceGrant",
 	"Job", "Deployment", "DaemonSet", "ReplicaSet", "ReplicationController",
 	"PriorityClass", "RuntimeClass", "LimitRange", "HorizontalPodAutoscaler",
 	"Role", "ClusterRole",
 	"Cluster",
-	object.SecretStoreKind, object.ClusterSecretStoreKind,
-	object.IssuerKind, object.ClusterIssuerKind,
+}, addonKinds(func(k *addon.Kind) bool { return k.Referable })...)
+
+// secretKinds are the kinds of objects that become or create a Secret.
+var secretKinds = append(addonKinds(func(k *addon.Kind) bool { return len(k.SecretName) > 0 }), "SealedSecret")
+
+func addonKinds(matches func(*addon.Kind) bool) (names []string) {
+	for _, k := range object.Kinds() {
+		if k.Addon != nil && matches(k.Addon) {
+			names = append(names, k.Kind)
+		}
+	}
+	return names
 }
 
 // MayDeclare reports whether an unparsed part may declare an object, in any namespace.
@@ -71,10 +83,10 @@ func (u *Unparsed) Merge(other Unparsed) {
 // addWords adds the objects that a broken document may declare. The kinds and names of those objects must appear in the
 // text. So every word counts as a possible name, for every kind that the document mentions.
 func (u *Unparsed) addWords(document []byte) {
+	mentions := func(kind string) bool { return hasWord(document, kind) }
 	for _, kind := range referableKinds {
-		isTarget := kind == "Secret" && (hasWord(document, "ExternalSecret") || hasWord(document, "SealedSecret"))
-		isTarget = isTarget || kind == "Secret" && hasWord(document, object.CertificateKind)
-		if !isTarget && !hasWord(document, kind) && !hasWord(document, kind+"List") {
+		isCreated := kind == "Secret" && slices.ContainsFunc(secretKinds, mentions)
+		if !isCreated && !mentions(kind) && !mentions(kind+"List") {
 			continue
 		}
 		for word := range wordsIn(document) {

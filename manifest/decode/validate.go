@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
@@ -123,5 +124,5 @@ func isWithin(field, ancestor string) bool {
 // isMisspelling reports whether two fields belong to the same object and have nearly the same name.
 func isMisspelling(field, wanted string) bool {
 	i, j := strings.LastIndexByte(field, '.')+1, strings.LastIndexByte(wanted, '.')+1
-	return field[:i] == wanted[:j] && object.Closest(field[i:], []string{wanted[j:]}) != ""
+	return field[:i] == wanted[:j] && display.Closest(field[i:], []string{wanted[j:]}) != ""
 }

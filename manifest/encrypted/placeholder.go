@@ -102,9 +102,24 @@ func (p Placeholders) Mark(v *yamltree.Value) *yamltree.Value {
 	})
 }
 
-// BinaryMessage is the message of the problems that Fill reports.
-const BinaryMessage = "decrypts to binary data, but the field holds text: " +
-	"use a secretGenerator, or base64 in a Secret's data"
+// binarySubject is the Subject of the problems that Fill reports.
+const binarySubject = "binary data"
+
+// IsBinaryProblem reports whether Fill has reported a problem. Its message repeats nothing of the value.
+func IsBinaryProblem(p object.Problem) bool {
+	return p.Code == object.CodeInvalidCharacter && p.Subject == binarySubject
+}
+
+func binaryProblem(at yamltree.Position) object.Problem {
+	return object.Problem{
+		Code:    object.CodeInvalidCharacter,
+		Subject: binarySubject,
+		Line:    at.Line,
+		Column:  at.Column,
+		Message: "decrypts to binary data, but the field holds text: " +
+			"use a secretGenerator, or base64 in a Secret's data",
+	}
+}
 
 // Fill returns a deep copy of v with the real values in place of the placeholders.
 func (p Placeholders) Fill(v *yamltree.Value, values Plaintexts, problems *yamltree.Problems) *yamltree.Value {
@@ -114,7 +129,7 @@ func (p Placeholders) Fill(v *yamltree.Value, values Plaintexts, problems *yamlt
 		}
 		text.Text = p.replace(text.Text, func(placeholder string) string { return values[placeholder] })
 		if !utf8.ValidString(text.Text) || strings.ContainsRune(text.Text, 0) {
-			problems.Addf(object.CodeInvalidCharacter, text.Position, BinaryMessage)
+			problems.Add(binaryProblem(text.Position))
 			text.Text = ""
 		}
 	})

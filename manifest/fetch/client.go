@@ -16,6 +16,7 @@ import (
 
 	"github.com/Masterminds/semver/v3"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -90,7 +91,7 @@ func reasonOf(err error) string {
 		err = failed.Err
 	}
 	text := err.Error()
-	return object.OneLine(strings.ToValidUTF8(text[:min(len(text), maxLength)], ""))
+	return display.OneLine(strings.ToValidUTF8(text[:min(len(text), maxLength)], ""))
 }
 
 // newest returns the version that equals wanted, or else the highest one in that range. "" means any release.

@@ -19,6 +19,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -63,7 +64,7 @@ func missingSecretHint(ctx context.Context, request remote.Request) string {
 		if secret != nil && secret.Data(ctx) == nil {
 			const text = ". Secret %s/%s is not declared, or cannot be decrypted here: " +
 				"run `mainstay lock` or `mainstay secret create %[2]s -n %[1]s`"
-			return fmt.Sprintf(text, object.Printable(secret.Namespace), object.Printable(secret.Name))
+			return fmt.Sprintf(text, display.Printable(secret.Namespace), display.Printable(secret.Name))
 		}
 	}
 	return ""

@@ -11,6 +11,7 @@ import (
 
 	"oras.land/oras-go/v2/registry/remote/retry"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -137,7 +138,7 @@ func (s *session) statusError(status int, what string) error {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return s.denied()
 	case http.StatusNotFound, http.StatusGone:
-		return remote.Failf(object.CodeUndeclaredReference, "%s does not exist", object.Printable(what))
+		return remote.Failf(object.CodeUndeclaredReference, "%s does not exist", display.Printable(what))
 	}
 	return fmt.Errorf("status %d %s", status, http.StatusText(status))
 }

@@ -5,14 +5,14 @@ import (
 	"path"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // checkBackupKey adds a problem to t if the Cluster has spec.backups, but the tree has no cluster key.
-func (l *Loader) checkBackupKey(ctx context.Context, p *pass, tree Tree, t check.Tree) error {
+func (l *Loader) checkBackupKey(ctx context.Context, p *pass, tree Tree, t manifest.Decoded) error {
 	cluster, ok := clusterWithBackups(t)
 	if !ok || l.Part || l.Recorded != nil {
 		return nil
@@ -22,7 +22,7 @@ func (l *Loader) checkBackupKey(ctx context.Context, p *pass, tree Tree, t check
 			"run `mainstay key create`, and commit %s", clusterkey.Path))
 }
 
-func clusterWithBackups(t check.Tree) (decode.Located, bool) {
+func clusterWithBackups(t manifest.Decoded) (decode.Located, bool) {
 	for i, m := range t.Files {
 		if m == nil || t.Listing.Files[i].Path != source.ClusterFile {
 			continue

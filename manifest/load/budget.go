@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -42,7 +42,7 @@ func (l *Loader) withinBudget(
 	at := yamltree.Position{Line: exceeded.Line, Column: exceeded.Column}
 	problem := source.NewProblem(object.CodeLimitExceeded, exceeded.Path, at, exceeded.Message)
 	listing := &source.Listing{Problems: []object.Problem{problem}, Incomplete: true}
-	return l.finish(ctx, check.Tree{Prefix: tree.Prefix(), Listing: listing})
+	return l.finish(ctx, manifest.Decoded{Prefix: tree.Prefix(), Listing: listing})
 }
 
 // chargedAt returns the context for work that is declared at a place.

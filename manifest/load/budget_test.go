@@ -69,7 +69,7 @@ func multipliers() map[string]map[string]string {
 }
 
 func TestEverySourceIsChargedToTheBudget(t *testing.T) {
-	sources, err := os.ReadDir("source")
+	sources, err := os.ReadDir("../source")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func (p *pass) implicitCharts(ctx context.Context) (manifests []*decode.Manifest
 		}
 		text := fmt.Appendf(nil, chartApplication, name, namespace, path.Join(repository.Subdir(), dir))
 		at := chartRenderer(path.Join(p.prefix, dir, source.ChartFile))
-		var d decode.Decoder
+		d := newDecoder()
 		for _, v := range yamltree.ParseYAML(text, &d.Problems) {
 			file := &source.File{Text: text, Parse: yamltree.ParseYAML, Renderer: at}
 			d.Decode(source.Document{Value: v, File: file, MadeOf: []string{string(at)}})

@@ -10,15 +10,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
-	"github.com/mainstay-cluster/mainstay/manifest/sealed"
+	"github.com/mainstay-cluster/mainstay/manifest/resolve"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -46,11 +48,11 @@ func (l *Loader) loadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 		return Set{}, nil, err
 	}
 	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
-	if t.HasProblems() {
+	if resolve.HasProblems(t) {
 		return l.finish(ctx, t)
 	}
 	if !hasSecrets(t) {
-		t.Unseal = l.unseal
+		t.IsDecrypted = true
 		return l.finish(ctx, t)
 	}
 	if t.Listing.Problems, err = d.open(ctx, tree, t); err != nil {
@@ -64,14 +66,14 @@ func (l *Loader) loadDecrypted(ctx context.Context, tree Tree) (set Set, problem
 		return Set{}, nil, err
 	}
 	decrypted := withPublicApplications(second.tree(), t)
-	decrypted.Unseal = l.unseal
+	decrypted.IsDecrypted = true
 	l.plaintexts.Store(d.current)
 	return l.finishDecrypted(ctx, decrypted, t)
 }
 
 // hasSecrets reports whether the real objects of a tree may differ from those with placeholders. SealedSecrets count
-// only if an application may use them; otherwise package check opens them.
-func hasSecrets(t check.Tree) bool {
+// only if an application may use them; otherwise package resolve opens them.
+func hasSecrets(t manifest.Decoded) bool {
 	return slices.ContainsFunc(t.Manifests(), func(m *decode.Manifest) bool {
 		return involvesSecrets(m) || len(t.Applications) > 0 && hasSealed(m)
 	})
@@ -85,13 +87,13 @@ func isRenderedAgain(m *decode.Manifest) bool {
 }
 
 func hasSealed(m *decode.Manifest) bool {
-	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), func(d decode.Located) bool { return d.Sealed != nil })
+	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), sealed.IsSealed)
 }
 
 // checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key. Otherwise
 // the key becomes an input of t.
-func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t check.Tree) error {
-	var needy []check.Rendered
+func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t manifest.Decoded) error {
+	var needy []manifest.Rendered
 	for _, m := range t.Rendered {
 		if m.NeedsKey != nil {
 			needy = append(needy, m)
@@ -104,7 +106,7 @@ func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t check.Tree) erro
 }
 
 // requireKey makes the cluster key an input of t, so that a plan sends it along. Without a key, it adds a problem.
-func (p *pass) requireKey(ctx context.Context, tree Tree, t check.Tree, ifMissing object.Problem) error {
+func (p *pass) requireKey(ctx context.Context, tree Tree, t manifest.Decoded, ifMissing object.Problem) error {
 	file, err := clusterkey.Read(ctx, tree)
 	if err != nil {
 		return err
@@ -127,7 +129,7 @@ func noClusterKey(at source.Place, more int) object.Problem {
 	return problem
 }
 
-// unseal is a check.Unseal.
+// unseal is a sealed.Unseal.
 func (l *Loader) unseal(
 	ctx context.Context, secrets []*sealed.Secret, keys [][]byte,
 ) (encrypted.Plaintexts, []sealed.Failure, error) {
@@ -135,7 +137,7 @@ func (l *Loader) unseal(
 }
 
 // encryptedFiles returns the SOPS files of a tree, with their paths. A file that several units use is listed for each.
-func encryptedFiles(t check.Tree) (all []source.EncryptedFile) {
+func encryptedFiles(t manifest.Decoded) (all []source.EncryptedFile) {
 	for i, m := range t.Files {
 		if m != nil && len(m.Encrypted) > 0 {
 			name := path.Join(t.Prefix, t.Listing.Files[i].Path)
@@ -206,7 +208,7 @@ func listRecipients(recipients []string) string {
 }
 
 func showRecipient(recipient string) string {
-	return object.Printable(agekey.ShortRecipient(recipient))
+	return display.Printable(agekey.ShortRecipient(recipient))
 }
 
 // inParallel calls work for 0 to n-1, at most limit at once.
@@ -225,21 +227,21 @@ func inParallel(n, limit int, work func(i int)) {
 // finishDecrypted is like finish for a decrypted tree. Messages about Secrets never contain their values, but other
 // messages may. So it shows only the messages that also occur with placeholders.
 func (l *Loader) finishDecrypted(
-	ctx context.Context, decrypted, withPlaceholders check.Tree,
+	ctx context.Context, decrypted, withPlaceholders manifest.Decoded,
 ) (Set, []object.Problem, error) {
-	result, err := l.check(ctx, decrypted)
+	result, err := l.compile(ctx, decrypted)
 	if err != nil {
 		return Set{}, nil, err
 	}
 	if len(result.Problems) > 0 || len(decrypted.Applications) > 0 ||
 		slices.ContainsFunc(result.Objects, isEncryptedOutsideSecretData) {
-		public, err := l.check(ctx, withPlaceholders)
+		public, err := l.compile(ctx, withPlaceholders)
 		if err != nil {
 			return Set{}, nil, err
 		}
-		result.HideValues(public)
+		result.hideValues(public)
 	}
-	result.UseComposeTerms()
+	result.publish()
 	return setOf(decrypted, result), result.Problems, nil
 }
 

@@ -13,9 +13,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
+	"github.com/mainstay-cluster/mainstay/manifest/resolve"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -117,12 +118,12 @@ func (p *pass) isUnexpanded(id source.ID, manifest decode.Located) bool {
 }
 
 // match finds the deferrals that apply to a tree with placeholders.
-func (f *deferrer) match(t check.Tree) {
+func (f *deferrer) match(t manifest.Decoded) {
 	if len(f.previous) == 0 && !f.isActivated() {
 		return
 	}
 	byTitle := map[string][]decode.Located{}
-	for _, manifest := range t.Declarations() {
+	for _, manifest := range resolve.Declarations(t) {
 		title := manifest.Titles()[0]
 		byTitle[title] = append(byTitle[title], manifest)
 	}
@@ -143,7 +144,7 @@ func (f *deferrer) match(t check.Tree) {
 	}
 }
 
-// waive implements check.Tree.Waive.
+// waive implements manifest.Decoded.Waive.
 func (f *deferrer) waive(p object.Problem) bool {
 	d, waiver := f.current[p.Object], upgrade.WaiverFor(p)
 	if d == nil {

@@ -34,7 +34,7 @@ func (d definitions) next(declared []decode.Located, cluster object.ClusterSpec)
 	return next
 }
 
-// isSkipped reports whether package check will skip a definition.
+// isSkipped reports whether package resolve will skip a definition.
 func isSkipped(crd decode.Located, cluster object.ClusterSpec) bool {
 	spec := &crd.Object.(*object.Definition).Spec
 	if c := skip.ByDefinition(spec.Group, spec.Names.Kind, cluster); c != nil && (c.Tool || crd.Application != nil) {

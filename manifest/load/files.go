@@ -124,7 +124,7 @@ func unreadableManifest(format string, args ...any) *decode.Manifest {
 // The manifest is incomplete if ctx is done.
 func decodeFile(ctx context.Context, name string, data []byte) (m *decode.Manifest) {
 	defer child.MeterCaller(ctx)()
-	var d decode.Decoder
+	d := newDecoder()
 	var file *encrypted.File
 	defer func() {
 		if reason := recover(); reason != nil {

@@ -42,7 +42,7 @@ func (a indexed) isSame(b indexed) bool {
 // add adds the objects of a manifest. Of two with the same ID, the first stays.
 func (x *index) add(m *decode.Manifest, at decode.Located) {
 	for _, d := range m.Locate(nil, at) {
-		if d.SealedSecret() != nil {
+		if d.Converted() != nil {
 			d.Declaration = x.unseal(d)
 		}
 		if _, ok := d.Object.(*object.Definition); ok {

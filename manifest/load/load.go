@@ -12,23 +12,25 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/inventory"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
-	"github.com/mainstay-cluster/mainstay/manifest/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/argo"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
 // Set is what one tree declares. Everything in it is shared with later loads and must not be modified.
@@ -36,7 +38,7 @@ type Set struct {
 	Objects []Object        // all objects, sorted by kind (built-in, then custom), namespace and name
 	Cluster *object.Cluster // the Cluster in mainstay.yaml, with defaults; nil if the tree has none
 	// Inventories are stored together with Objects. There is one for each application.
-	Inventories []check.Inventory
+	Inventories []inventory.Declared
 	Files       int // how many manifests were read
 	// Notes are hints that do not reject the tree, such as skipped files that look like manifests, or parameters that
 	// have no effect. They are set even if there are problems.
@@ -49,7 +51,7 @@ type Set struct {
 	// Deferrals are those that still apply: see WithDeferrals. They are also set if there are problems.
 	Deferrals []upgrade.Deferral
 	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
-	Survey *check.Survey
+	Survey *survey.Survey
 }
 
 // Loader loads trees and caches the manifests that it has decoded, so that only changed files are decoded for the next
@@ -178,43 +180,24 @@ func (l *Loader) load(ctx context.Context, tree Tree) (set Set, problems []objec
 }
 
 // finish checks a tree, and returns the results of Load.
-func (l *Loader) finish(ctx context.Context, t check.Tree) (Set, []object.Problem, error) {
-	result, err := l.check(ctx, t)
+func (l *Loader) finish(ctx context.Context, t manifest.Decoded) (Set, []object.Problem, error) {
+	result, err := l.compile(ctx, t)
 	if err != nil {
 		return Set{}, nil, err
 	}
-	result.UseComposeTerms()
+	result.publish()
 	return setOf(t, result), result.Problems, nil
 }
 
-// check checks the manifests of a tree against each other. A decrypted tree must have no placeholder left.
-func (l *Loader) check(ctx context.Context, t check.Tree) (check.Result, error) {
-	t.Partial, t.Survey = l.Part, l.Survey
-	t.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
-	t.Policies = l.Policies()
-	t.UIHost = cmp.Or(l.Server, &Server{}).UIHost
-	result, err := check.Run(ctx, t)
-	isDecrypted := t.Unseal != nil
-	if err != nil || !isDecrypted || len(result.Problems) > 0 {
-		return result, err
-	}
-	if i := slices.IndexFunc(result.Objects, hasPlaceholders); i >= 0 {
-		d := result.Objects[i]
-		result.Problems = append(result.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
-			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
-	}
-	return result, nil
-}
-
 // setOf returns the Set of a checked tree. It sorts result.Objects in place.
-func setOf(t check.Tree, result check.Result) Set {
+func setOf(t manifest.Decoded, result *result) Set {
 	set := Set{Notes: append(t.Listing.Notes(t.Prefix), result.Notes...), Sources: t.Listing.Inputs}
-	set.Survey = result.Survey
+	set.Survey = result.survey
 	if len(result.Problems) > 0 {
 		return set
 	}
 	all := result.Objects
-	set.Inventories = result.Inventories
+	set.Inventories = result.resolved.Inventories
 	set.Files = len(t.Listing.Files) + len(t.Listing.Inputs)
 	set.Objects = make([]Object, len(all))
 	slices.SortFunc(all, func(a, b decode.Located) int {

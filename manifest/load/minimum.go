@@ -11,7 +11,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
@@ -56,7 +55,7 @@ func (f MinimumFlags) Read(ctx context.Context) (m *policy.Minimum, notes []obje
 		for i, o := range set.Objects {
 			objects[i] = decode.Located{Declaration: o.Declaration, Path: o.Path, LinesBefore: o.Line - o.Pos.Line}
 		}
-		problems, _ = check.PolicyProblems(m.SetObjects(objects))
+		problems, _ = policyProblems(m.SetObjects(objects))
 	}
 	if slices.ContainsFunc(problems, func(p object.Problem) bool { return p.Code == object.CodeNoObjects }) {
 		return nil, nil, fmt.Errorf("--policies: %s has no manifests (.yaml, .yml or .json)", f.Policies)

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
@@ -79,7 +79,7 @@ func TestReusedPartsOfALargeFileChangeNoResult(t *testing.T) {
 		}
 		walked := &source.Listing{Files: []load.Entry{{Path: "dir/all.yaml"}}}
 		whole := []*decode.Manifest{load.DecodeFile("dir/all.yaml", text)}
-		tree := check.Tree{Prefix: "repo", Listing: walked, Files: whole}
+		tree := manifest.Decoded{Prefix: "repo", Listing: walked, Files: whole}
 		want, wantProblems, _ := load.Finish(new(load.Loader), t.Context(), tree)
 		if diff := cmp.Diff(describeAll(want, wantProblems), describeAll(set, problems)); diff != "" {
 			t.Fatalf("round %d: -whole +parts:\n%s", round, diff)

@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -158,11 +158,11 @@ func (l *Loader) readSettings(ctx context.Context, tree Tree, listing *source.Li
 }
 
 // tree returns the result of the pass.
-func (p *pass) tree() check.Tree {
+func (p *pass) tree() manifest.Decoded {
 	listing := *p.listing
 	listing.Problems = slices.Concat(listing.Problems, p.problems)
 	listing.Incomplete = listing.Incomplete || len(p.problems) > 0
-	t := check.Tree{Prefix: p.prefix, Listing: &listing, Waive: p.deferrer.waive}
+	t := manifest.Decoded{Prefix: p.prefix, Listing: &listing, Waive: p.deferrer.waive}
 	claimed := p.claimed()
 	listing.Files = nil
 	for i, file := range p.listing.Files {
@@ -173,7 +173,7 @@ func (p *pass) tree() check.Tree {
 	for i, unit := range p.roots {
 		if !claimed[unit.root] {
 			charts := kustomize.Charts(p.rootUnits[i])
-			t.Rendered = append(t.Rendered, check.Rendered{Manifest: unit.Manifest, Charts: charts})
+			t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: unit.Manifest, Charts: charts})
 		}
 	}
 	for _, e := range p.sortedExpansions() {
@@ -186,9 +186,9 @@ func (p *pass) tree() check.Tree {
 }
 
 // addTo adds the applications of an expansion to a tree.
-func (e *expansion) addTo(t *check.Tree) {
+func (e *expansion) addTo(t *manifest.Decoded) {
 	add := func(app *source.Application, m *decode.Manifest) {
-		t.Rendered = append(t.Rendered, check.Rendered{Manifest: m, Application: app})
+		t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: m, Application: app})
 	}
 	if len(e.problems) > 0 { // it counts as an application that cannot run
 		app := &source.Application{ID: e.object.ID, Object: e.object}

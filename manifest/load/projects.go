@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -14,7 +14,7 @@ import (
 
 // projects are the Compose projects of a tree.
 type projects struct {
-	rendered []check.Rendered
+	rendered []manifest.Rendered
 	used     []Entry
 }
 
@@ -49,7 +49,7 @@ func (p *pass) readProjects(ctx context.Context, files []string) error {
 }
 
 func (p *pass) addProject(app *source.Application, m *decode.Manifest) {
-	p.projects.rendered = append(p.projects.rendered, check.Rendered{Manifest: m, Application: app})
+	p.projects.rendered = append(p.projects.rendered, manifest.Rendered{Manifest: m, Application: app})
 }
 
 // dropProjectFiles removes the files that belong to projects from the manifests.
@@ -87,7 +87,7 @@ func decodedAs(m *decode.Manifest) compose.Decoded {
 }
 
 // addTo adds the projects to a tree.
-func (p projects) addTo(t *check.Tree) {
+func (p projects) addTo(t *manifest.Decoded) {
 	for _, r := range p.rendered {
 		if t.Rendered = append(t.Rendered, r); r.Application != nil {
 			t.Applications = append(t.Applications, r.Application)

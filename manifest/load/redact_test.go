@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -119,7 +119,7 @@ func lookForMarker(t *testing.T, name, text string) int {
 	t.Helper()
 	m := load.DecodeFile(name, []byte(text))
 	listing := &source.Listing{Files: []load.Entry{{Path: name}}}
-	tree := check.Tree{Listing: listing, Files: []*decode.Manifest{m}}
+	tree := manifest.Decoded{Listing: listing, Files: []*decode.Manifest{m}}
 	_, problems, err := load.Finish(new(load.Loader), t.Context(), tree)
 	if err != nil {
 		t.Fatal(err)

@@ -8,15 +8,13 @@ import (
 	"slices"
 	"sync"
 
-	corev1 "k8s.io/api/core/v1"
-
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
-	"github.com/mainstay-cluster/mainstay/manifest/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -33,9 +31,9 @@ type decryption struct {
 	key               *agekey.Key
 	clusterKey        *clusterkey.Key // nil unless a chart needs it
 	previous, current *plaintextCache
-	first             map[unitID]renderedUnit                // the units of the first pass
-	unsealed          encrypted.Plaintexts                   // the values of all SealedSecrets, or nil
-	secrets           map[*decode.Sealed]*decode.Declaration // the results of secretOf
+	first             map[unitID]renderedUnit                    // the units of the first pass
+	unsealed          encrypted.Plaintexts                       // the values of all SealedSecrets, or nil
+	secrets           map[*decode.Conversion]*decode.Declaration // the results of secretOf
 }
 
 // unitID identifies a unit in both passes.
@@ -50,7 +48,7 @@ func (l *Loader) newDecryption() *decryption {
 		key:      cmp.Or(l.Server, &Server{}).Key,
 		previous: cmp.Or(l.plaintexts.Load(), &plaintextCache{}),
 		current:  &plaintextCache{},
-		secrets:  map[*decode.Sealed]*decode.Declaration{},
+		secrets:  map[*decode.Conversion]*decode.Declaration{},
 	}
 }
 
@@ -86,7 +84,7 @@ func (d *decryption) values(f *encrypted.File) encrypted.Plaintexts {
 }
 
 // open decrypts the SOPS files of a tree, and its cluster key if a chart needs it. It returns their problems.
-func (d *decryption) open(ctx context.Context, tree Tree, t check.Tree) (problems []object.Problem, err error) {
+func (d *decryption) open(ctx context.Context, tree Tree, t manifest.Decoded) (problems []object.Problem, err error) {
 	seen := map[string]bool{}
 	files := slices.DeleteFunc(encryptedFiles(t), func(f source.EncryptedFile) bool {
 		defer func() { seen[f.ID] = true }()
@@ -107,7 +105,7 @@ func (d *decryption) open(ctx context.Context, tree Tree, t check.Tree) (problem
 	if len(problems) > 0 || ctx.Err() != nil {
 		return problems, context.Cause(ctx)
 	}
-	if slices.ContainsFunc(t.Rendered, func(m check.Rendered) bool { return m.NeedsKey != nil || m.Hidden != "" }) {
+	if slices.ContainsFunc(t.Rendered, func(m manifest.Rendered) bool { return m.NeedsKey != nil || m.Hidden != "" }) {
 		file, err := clusterkey.Read(ctx, tree)
 		if err != nil {
 			return nil, err
@@ -120,23 +118,13 @@ func (d *decryption) open(ctx context.Context, tree Tree, t check.Tree) (problem
 	return problems, err
 }
 
-// unseal sets d.unsealed. Package check opens the SealedSecrets again, and reports their problems.
-func (d *decryption) unseal(ctx context.Context, t check.Tree) error {
-	var secrets []*sealed.Secret
-	var keys [][]byte
-	values := 0
+// unseal sets d.unsealed. Package resolve opens the SealedSecrets again, and reports their problems.
+func (d *decryption) unseal(ctx context.Context, t manifest.Decoded) error {
+	var objects []decode.Located
 	for _, m := range t.Manifests() {
-		for _, o := range d.decrypt(m).Locate(nil, decode.Located{}) {
-			if o.SealedSecret() != nil {
-				secrets, values = append(secrets, o.Sealed.Secret), values+o.Sealed.Values()
-			} else if sealed.IsKey(o.Object) {
-				keys = append(keys, o.Object.(*corev1.Secret).Data[corev1.TLSPrivateKeyKey])
-			}
-		}
+		objects = d.decrypt(m).Locate(objects, decode.Located{})
 	}
-	if attempts := values * len(keys); attempts > 0 && attempts <= sealed.MaxAttempts && len(keys) <= sealed.MaxKeys {
-		d.unsealed, _, _ = d.loader.unseal(ctx, secrets, keys)
-	}
+	d.unsealed = sealed.Unseal(d.loader.unseal).Values(ctx, objects)
 	return context.Cause(ctx)
 }
 
@@ -144,13 +132,13 @@ func (d *decryption) unseal(ctx context.Context, t check.Tree) error {
 func (p *pass) secretOf(o decode.Located) *decode.Declaration {
 	d := p.decryption
 	if d == nil || d.unsealed == nil {
-		return o.SealedSecret()
+		return o.Converted()
 	}
-	if d.secrets[o.Sealed] == nil {
-		secret, _ := o.AsSecret(d.unsealed) // package check reports the problems
-		d.secrets[o.Sealed] = secret.Declaration
+	if d.secrets[o.Conversion] == nil {
+		secret, _ := o.Convert(d.unsealed) // package resolve reports the problems
+		d.secrets[o.Conversion] = secret.Declaration
 	}
-	return d.secrets[o.Sealed]
+	return d.secrets[o.Conversion]
 }
 
 // decrypt returns a manifest with the real values in place of the placeholders of its SOPS files.
@@ -292,7 +280,7 @@ func secretName(at source.Place) object.Problem {
 
 // withPublicApplications returns a decrypted tree with the applications of the tree with placeholders. Those hold no
 // secret, so they may be shown and stored.
-func withPublicApplications(decrypted, public check.Tree) check.Tree {
+func withPublicApplications(decrypted, public manifest.Decoded) manifest.Decoded {
 	byID := map[source.ID]*source.Application{}
 	for _, app := range public.Applications {
 		byID[app.ID] = app

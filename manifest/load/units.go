@@ -81,7 +81,7 @@ func (p *pass) render(
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	var d decode.Decoder
+	d := newDecoder()
 	out, err := metered(ctx, func(ctx context.Context) (source.Output, error) {
 		return renderCharged(ctx, unit, &d.Problems, func(doc source.Document) {
 			if edit != nil {

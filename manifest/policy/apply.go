@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
@@ -181,7 +182,7 @@ func evaluationsFor(s subject, namespace *corev1.Namespace, bindings []*binding)
 		}
 		if len(params) == 0 && b.requiresParams() {
 			const text = "binding %s finds no %s with parameters for this object: declare one"
-			message := fmt.Sprintf(text, b.ID.Name, object.Shorten(b.policySpec.ParamKind.Kind))
+			message := fmt.Sprintf(text, b.ID.Name, display.Shorten(b.policySpec.ParamKind.Kind))
 			remark := b.remarkFor(s, kube.PolicyFailure{Message: message, IsError: true})
 			remark.IsNote = b.ignoresErrors() // as in Kubernetes, validationActions do not apply
 			missing = append(missing, remark)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
@@ -65,9 +66,9 @@ func (m *Minimum) unlistedHosts(d decode.Located) []Remark {
 	switch obj := d.Object.(type) {
 	case *object.Cluster:
 		return m.unlistedSettings(d, obj.Spec)
-	case *object.SecretStore, *object.ClusterSecretStore:
+	case *esapi.SecretStore, *esapi.ClusterSecretStore:
 		// The URL of a webhook is a template, so only its connections are checked.
-		vault, name := object.AsSecretStore(obj).Spec.Provider.KV()
+		vault, name := esapi.AsSecretStore(obj).Spec.Provider.KV()
 		field := "spec.provider." + name + ".server"
 		needsService := vault != nil && !m.listsStores
 		if needsService && (hasEncrypted(d, field) || !isService(vault.Server)) {

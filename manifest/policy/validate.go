@@ -10,6 +10,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -91,7 +92,7 @@ func (r *run) checkBindings(all []decode.Located) {
 				Code:    object.CodeUndeclaredReference,
 				Subject: subject,
 				Field:   "spec.policyName",
-				Message: object.Shorten(subject) + " is not declared in the repository: add it",
+				Message: display.Shorten(subject) + " is not declared in the repository: add it",
 			})
 		default:
 			r.add(d, note(object.CodeNoEffect, "", "has no effect: add a ValidatingAdmissionPolicyBinding"))

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -59,7 +60,7 @@ func PackMembers(members map[string]Member) ([]byte, error) {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		header := members[name].header(name)
 		if err := w.WriteHeader(header); err != nil {
-			return nil, Failf(object.CodeInvalidFile, "%s cannot be archived", object.Printable(name))
+			return nil, Failf(object.CodeInvalidFile, "%s cannot be archived", display.Printable(name))
 		}
 		_, _ = w.Write(members[name].Data[:header.Size]) // a buffer does not fail
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
@@ -113,7 +114,7 @@ func (l *Lock) findFiles(ctx context.Context, tree filetree.Tree, dir filetree.E
 }
 
 func (l *Lock) readFile(ctx context.Context, tree filetree.Tree, name string, limit int64) ([]byte, error) {
-	shown := object.Printable(name)
+	shown := display.Printable(name)
 	switch l.files[name].Mode {
 	case filetree.ModeFile:
 	case filetree.ModeIgnored:
@@ -140,7 +141,7 @@ func (l *Lock) open(ctx context.Context, tree filetree.Tree, pin *object.RemoteI
 		data, err := l.readFile(ctx, tree, name, MaxBytes)
 		if err == nil && DigestOf(data) != pin.Digest {
 			const text = "%s differs from its digest in %s: run `mainstay lock` to restore it"
-			return nil, Failf(object.CodeDigestMismatch, text, object.Printable(name), LockFile)
+			return nil, Failf(object.CodeDigestMismatch, text, display.Printable(name), LockFile)
 		}
 		return data, err
 	}

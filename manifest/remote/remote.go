@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
@@ -78,7 +79,7 @@ func (r Request) Input() object.RemoteInput {
 // String returns the Ref as messages show it.
 func (r Ref) String() string {
 	in := object.RemoteInput{URL: PublicURL(r.URL), Name: r.Name, Resolved: cmp.Or(r.Revision, r.Version)}
-	return object.Printable(in.String())
+	return display.Printable(in.String())
 }
 
 // Secret is a Secret with credentials.

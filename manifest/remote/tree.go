@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
@@ -81,7 +82,7 @@ func (t *archiveTree) member(ctx context.Context, name string) (Member, error) {
 		return Member{}, fs.ErrNotExist
 	case m.omitted:
 		const text = "%s/%s is not in the lock, which has only the files that were used: run `mainstay lock`"
-		return Member{}, Failf(object.CodeUndeclaredReference, text, t.name, object.Printable(name))
+		return Member{}, Failf(object.CodeUndeclaredReference, text, t.name, display.Printable(name))
 	case t.used != nil:
 		t.used[name] = true
 	}

@@ -167,3 +167,8 @@ func MayGuard(group, kind string) bool {
 	const harmless = "CiliumL2AnnouncementPolicy CiliumBGPPeeringPolicy SnapshotPolicy ImagePolicy"
 	return (guardKind.MatchString(kind) || strings.HasSuffix(group, "gatekeeper.sh")) && !matchesAny(harmless, kind)
 }
+
+// IsRuleNote reports whether a note says that an entry of spec.skip selects something.
+func IsRuleNote(p object.Problem) bool {
+	return p.Code == CodeRule && strings.HasPrefix(p.Subject, "spec.skip[")
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
@@ -49,7 +50,7 @@ func (l *Listing) recordSkipped(name string) {
 // Notes returns the notes on skipped files, with paths from the repository's root.
 func (l *Listing) Notes(prefix string) (notes []object.Problem) {
 	for _, name := range l.Skipped[:min(len(l.Skipped), maxSkippedNotes)] {
-		shown := path.Join(prefix, object.Printable(name))
+		shown := path.Join(prefix, display.Printable(name))
 		notes = append(notes, object.Problem{Code: object.CodeSkipped, Path: shown, Message: skippedFileMessage})
 	}
 	if more := len(l.Skipped) - len(notes); more > 0 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -39,7 +40,7 @@ func TestFilesThatOnlyLookLikeManifestsAreNoted(t *testing.T) {
 		if len(problems) > 0 || len(set.Objects) != 1 {
 			t.Errorf("%q: %d objects, problems %q", name, len(set.Objects), problems)
 		}
-		shown := object.Printable("apps/" + name)
+		shown := display.Printable("apps/" + name)
 		want := []object.Problem{{Code: object.CodeSkipped, Path: shown, Message: source.SkippedFileMessage}}
 		if !slices.Equal(set.Notes, want) {
 			t.Errorf("%q: notes %v", name, set.Notes)

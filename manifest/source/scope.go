@@ -68,6 +68,7 @@ func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*r
 	content, err := s.Remotes.Get(ctx, request)
 	if failure, ok := remote.AsFailure(err); ok {
 		problem := at.Problem(failure.Code, "%s", failure.Message)
+		problem.Prefixed = true
 		problem.Subject = failure.Subject
 		return nil, Problems{problem}
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -156,8 +157,8 @@ func (r *Report) decodeStruct(field string, v *yamltree.Value, dst reflect.Value
 
 // unknownField quotes the name only if it resembles a field: a badly indented password also parses as a key.
 func unknownField(name string, fields apifield.Fields) string {
-	if best := object.Closest(name, fields.Names); best != "" {
-		return fmt.Sprintf("unknown field %q (did you mean %q?)", object.Shorten(name), best)
+	if best := display.Closest(name, fields.Names); best != "" {
+		return fmt.Sprintf("unknown field %q (did you mean %q?)", display.Shorten(name), best)
 	}
 	if apifield.IsKnown(name) {
 		return fmt.Sprintf("unknown field %q: check its spelling and indentation", name)

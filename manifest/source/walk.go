@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -33,7 +34,7 @@ type Listing struct {
 
 func (l *Listing) addProblem(code object.ProblemCode, name, format string, args ...any) {
 	message := fmt.Sprintf(format, args...)
-	l.Problems = append(l.Problems, object.Problem{Code: code, Path: object.Printable(name), Message: message})
+	l.Problems = append(l.Problems, object.Problem{Code: code, Path: display.Printable(name), Message: message})
 }
 
 // Walk finds the manifests of a tree. It does not use go-git's walker, which has no limits.

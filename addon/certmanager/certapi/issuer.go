@@ -316,3 +316,24 @@ func (a *ACMEIssuer) CannotIssue(c *ManagedCertificate) (field, why string) {
 	}
 	return "", ""
 }
+
+// AnnotationPrefix begins the annotations with which an Ingress or Gateway requests a Certificate.
+const AnnotationPrefix = "cert-manager.io/"
+
+// IssuerID identifies an Issuer or a ClusterIssuer.
+type IssuerID struct{ Kind, Namespace, Name string }
+
+// AnnotatedIssuer returns the issuer that an Ingress or Gateway names. Its name is "" if there is none.
+func AnnotatedIssuer(obj addon.Object) IssuerID {
+	if kind := obj.GetObjectKind().GroupVersionKind().Kind; kind != "Ingress" && kind != "Gateway" {
+		return IssuerID{}
+	}
+	annotation := func(name string) string { return obj.GetAnnotations()[AnnotationPrefix+name] }
+	switch group := annotation("issuer-group"); {
+	case group != "" && group != Tool.Version.Group:
+		return IssuerID{}
+	case annotation("cluster-issuer") != "" || annotation("issuer-kind") == ClusterIssuerKind:
+		return IssuerID{Kind: ClusterIssuerKind, Name: cmp.Or(annotation("cluster-issuer"), annotation("issuer"))}
+	}
+	return IssuerID{Kind: IssuerKind, Namespace: obj.GetNamespace(), Name: annotation("issuer")}
+}

@@ -52,12 +52,13 @@ var IngressRoutes = addon.Kind{
 
 // Middlewares describes Middlewares.
 var Middlewares = addon.Kind{
-	Tool:     &Tool,
-	Name:     "Middleware",
-	Resource: "middlewares",
-	New:      func() addon.Object { return new(Middleware) },
-	Validate: validateMiddleware,
-	Cells:    middlewareCells,
+	Tool:      &Tool,
+	Name:      "Middleware",
+	Resource:  "middlewares",
+	Referable: true,
+	New:       func() addon.Object { return new(Middleware) },
+	Validate:  validateMiddleware,
+	Cells:     middlewareCells,
 	Columns: []addon.Column{
 		{Name: "Type", Description: "What it does with requests."},
 		addon.AgeColumn,
@@ -66,12 +67,13 @@ var Middlewares = addon.Kind{
 
 // TLSOptions describes TLSOptions.
 var TLSOptions = addon.Kind{
-	Tool:     &Tool,
-	Name:     "TLSOption",
-	Resource: "tlsoptions",
-	New:      func() addon.Object { return new(TLSOption) },
-	Cells:    ageCells,
-	Columns:  []addon.Column{addon.AgeColumn},
+	Tool:      &Tool,
+	Name:      "TLSOption",
+	Resource:  "tlsoptions",
+	Referable: true,
+	New:       func() addon.Object { return new(TLSOption) },
+	Cells:     ageCells,
+	Columns:   []addon.Column{addon.AgeColumn},
 }
 
 // TLSStores describes TLSStores.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -72,7 +73,7 @@ func (s Source) generate(
 			if id.Name == "" || names[id.Name] || len(names) == limits.Applications {
 				r.Addf(object.CodeInvalidValue, "spec.template.metadata.name",
 					"must give each of at most %d applications its own name, but yields %q", limits.Applications,
-					object.Shorten(id.Name))
+					display.Shorten(id.Name))
 				return nil, nil, r.Err()
 			}
 			names[id.Name] = true

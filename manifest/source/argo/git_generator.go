@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
@@ -79,7 +80,7 @@ func (g *generation) checkRepositories(name string) error {
 	for _, r := range g.repositories {
 		if !permitsRepository(spec.SourceRepos, r.url) {
 			return source.Problems{r.generator.Problem(object.CodeAdmissionDenied, "generator.git.repoURL",
-				forbiddenRepository, object.Shorten(name))}
+				forbiddenRepository, display.Shorten(name))}
 		}
 	}
 	return nil

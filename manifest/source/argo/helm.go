@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -149,7 +150,7 @@ func (b *builder) locateFile(
 	case strings.HasPrefix(first, "$"):
 		i := slices.IndexFunc(b.sources, func(s sourceSpec) bool { return s.Ref == first[1:] && s.Chart == "" })
 		if i < 0 {
-			return nil, "", &source.PathError{Message: "no Git source has ref: " + object.Shorten(first[1:])}
+			return nil, "", &source.PathError{Message: "no Git source has ref: " + display.Shorten(first[1:])}
 		}
 		if repository, err = b.repositoryOf(ctx, b.sources[i]); err != nil {
 			return nil, "", err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -95,7 +96,7 @@ func (b *builder) limit() *source.Limit {
 		limit.Project, limit.Refuse = project.ID, func(id source.ID) string { return spec.refuse(name, cluster, id) }
 		isTrusted = isTrusted || inherited.Account.Name == "" && permits(spec.SourceNamespaces, b.object.Namespace)
 	} else if name != defaultProject {
-		id := source.ID{Kind: "AppProject", Namespace: homeOf(b.object), Name: object.Shorten(name)}
+		id := source.ID{Kind: "AppProject", Namespace: homeOf(b.object), Name: display.Shorten(name)}
 		problem := b.object.Problem(object.CodeUndeclaredReference, "spec.project",
 			"%s is not declared, so its limits are unknown: add its manifest below --path", id)
 		problem.Subject = id.String()
@@ -125,7 +126,7 @@ func (b *builder) readProject(project *source.Object) (spec projectSpec) {
 		isImplicit := src.RepoURL == "" && !b.object.Owner.IsRestricted()
 		if !isImplicit && !permitsRepository(spec.SourceRepos, src.RepoURL) {
 			b.report.Addf(object.CodeAdmissionDenied, src.field+".repoURL",
-				forbiddenRepository, object.Shorten(project.Name))
+				forbiddenRepository, display.Shorten(project.Name))
 		}
 	}
 	return spec
@@ -184,9 +185,9 @@ func (p projectSpec) refuse(project, cluster string, id source.ID) string {
 		return ""
 	default:
 		const text = "the namespace %s is not among the destinations of the project %s"
-		return fmt.Sprintf(text, object.Shorten(id.Namespace), object.Shorten(project))
+		return fmt.Sprintf(text, display.Shorten(id.Namespace), display.Shorten(project))
 	}
-	return fmt.Sprintf("the kind %s is %s of the project %s", object.Shorten(id.Kind), list, object.Shorten(project))
+	return fmt.Sprintf("the kind %s is %s of the project %s", display.Shorten(id.Kind), list, display.Shorten(project))
 }
 
 // namespaces returns the patterns of the project's destinations in this cluster. It returns none if a destination

@@ -11,6 +11,7 @@ import (
 	"github.com/fluxcd/pkg/envsubst"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -207,8 +208,8 @@ func (s *substitution) text(v *yamltree.Value) *yamltree.Value {
 		s.fail(object.CodeLimitExceeded, v.Position, "grows too much when its variables are substituted")
 	case err != nil && missing != "":
 		const text = "variable %s is not set: add it to the postBuild of %s, give it a default as in ${%[1]s:=x}, "
-		s.fail(object.CodeUndeclaredReference, v.Position, fmt.Sprintf(text, object.Shorten(missing), s.owner)+escape)
-		s.problems[len(s.problems)-1].Subject = "variable " + object.Shorten(missing)
+		s.fail(object.CodeUndeclaredReference, v.Position, fmt.Sprintf(text, display.Shorten(missing), s.owner)+escape)
+		s.problems[len(s.problems)-1].Subject = "variable " + display.Shorten(missing)
 	case err != nil:
 		s.fail(object.CodeSyntaxError, v.Position, "has a ${ that does not begin a valid substitution: "+escape)
 	default:

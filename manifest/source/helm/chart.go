@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -73,11 +74,12 @@ func isMissing(err error) bool {
 // asProblem turns a mistake in a repository into Problems at a place. It returns other errors unchanged.
 func asProblem(err error, at source.Place, name string) error {
 	if bad, ok := errors.AsType[*source.PathError](err); ok {
-		name = object.Printable(filetree.OrDot(name))
+		name = display.Printable(filetree.OrDot(name))
 		return source.Problems{at.Problem(object.CodeInvalidFile, "%s: %s", name, bad.Message)}
 	}
 	if failure, ok := remote.AsFailure(err); ok {
 		problem := at.Problem(failure.Code, "%s", failure.Message)
+		problem.Prefixed = true
 		problem.Subject = failure.Subject
 		return source.Problems{problem}
 	}

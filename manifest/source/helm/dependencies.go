@@ -10,6 +10,7 @@ import (
 
 	"github.com/Masterminds/semver/v3"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
@@ -85,7 +86,7 @@ func (u *unit) addDependency(ctx context.Context, f folder, d dependency, name s
 	}
 	if !strings.Contains(d.repository, "://") {
 		const text = "the dependency %s is not in charts/: copy it there, or set its repository to a URL"
-		return source.Problems{d.at.Problem(object.CodeUndeclaredReference, text, object.Printable(d.name))}
+		return source.Problems{d.at.Problem(object.CodeUndeclaredReference, text, display.Printable(d.name))}
 	}
 	request := remote.Request{Ref: remote.Ref{Type: remote.Chart, URL: d.repository, Name: d.name, Version: d.version}}
 	if u.release.Request != nil {

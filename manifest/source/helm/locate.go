@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -58,7 +59,7 @@ func (r *rendering) Template(pos yamltree.Position) string {
 	if !ok || origin > 0 && r.templates[document] != "" {
 		return ""
 	}
-	name := cmp.Or(r.templates[document], object.Printable(r.response.Documents[document].Template.Name))
+	name := cmp.Or(r.templates[document], display.Printable(r.response.Documents[document].Template.Name))
 	if origin > 0 {
 		name += ":" + strconv.Itoa(int(origin))
 	}
@@ -184,7 +185,7 @@ func (l locator) problem(p job.Problem) object.Problem {
 	if p.Value != nil {
 		at = cmp.Or(l.value(*p.Value), at)
 	}
-	where := cmp.Or(template, object.Printable(p.Template.Name))
+	where := cmp.Or(template, display.Printable(p.Template.Name))
 	if p.Line > 0 {
 		where += ":" + strconv.Itoa(p.Line)
 	}

@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -105,7 +106,7 @@ func (r *repository) findChart(ctx context.Context, l *layer, chart library.Char
 		return helm.Chart{Repository: m.record, Path: inner}, nil
 	case chart.Repo == "":
 		const text = "has no repo, so the chart must be in %s (%s): add repo, or correct helmGlobals.chartHome"
-		message := fmt.Sprintf(text, object.Printable(chart.Dir), cmp.Or(problem, "that is a file"))
+		message := fmt.Sprintf(text, display.Printable(chart.Dir), cmp.Or(problem, "that is a file"))
 		return helm.Chart{}, &source.PathError{Message: message}
 	}
 	ref := remote.Ref{Type: remote.Chart, URL: chart.Repo, Name: chart.Name, Version: chart.Version}

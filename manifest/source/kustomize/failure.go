@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -73,7 +74,7 @@ func (b *build) explainFailure(origins *origins, err error) {
 	if found := unmatchedReplicasPattern.FindStringSubmatch(err.Error()); found != nil {
 		const text = "there is no workload %s to set replicas for: %s"
 		b.addProblemAt(b.locateReplicas(found[1], err), text,
-			object.Shorten(found[1]), replicasAdvice(origins, found[1]))
+			display.Shorten(found[1]), replicasAdvice(origins, found[1]))
 		return
 	}
 	for _, f := range knownErrors {
@@ -215,7 +216,7 @@ func replicasAdvice(origins *origins, name string) string {
 		}
 	}
 	if suggestion := suggestName(name, names); suggestion != "" {
-		return fmt.Sprintf("did you mean %s?", object.Shorten(suggestion))
+		return fmt.Sprintf("did you mean %s?", display.Shorten(suggestion))
 	}
 	return "correct the name, or remove the entry"
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -76,7 +77,7 @@ func (l *layer) addProblem(field, format string, args ...any) {
 // reject records a problem with a reference.
 func (l *layer) reject(use library.Use, problem string) {
 	if isForeign(l.positionOf(use.Field)) { // the path may not be written there
-		problem = object.Printable(strings.TrimPrefix(use.Path, "./")) + ": " + problem
+		problem = display.Printable(strings.TrimPrefix(use.Path, "./")) + ": " + problem
 	}
 	l.addProblem(use.Field, "%s", problem)
 }

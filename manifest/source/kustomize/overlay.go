@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -48,7 +49,7 @@ func (s *Source) Overlay(ctx context.Context, scope *source.Scope, overlay Overl
 	r.fetches, r.unrestricted = true, true
 	root, err := r.overlayLayer(ctx, overlay)
 	if problem, _ := splitError(err); problem != "" {
-		dir := object.Printable(filetree.OrDot(overlay.Dir))
+		dir := display.Printable(filetree.OrDot(overlay.Dir))
 		return nil, source.Problems{overlay.At.Problem(object.CodeInvalidKustomization, "%s: %s", dir, problem)}
 	}
 	if err != nil {

@@ -1,7 +1,5 @@
 package kustomize
 
-//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
-
 import (
 	"cmp"
 	"fmt"
@@ -11,7 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -201,17 +199,17 @@ func targetAdvice(t library.Target, candidates []library.Candidate) string {
 		return "remove its namespace, which the object does not have at this point"
 	}
 	if c, ok := matchesWithout(func(t *library.Target) { t.Group, t.Version = "", "" }); ok {
-		return "correct its group and version: the object has apiVersion " + object.Shorten(c.APIVersions[0])
+		return "correct its group and version: the object has apiVersion " + display.Shorten(c.APIVersions[0])
 	}
 	if _, ok := matchesWithout(func(t *library.Target) { t.LabelSelector, t.AnnotationSelector = "", "" }); ok {
 		return "no object has the labels or annotations that it selects"
 	}
 	if suggestion := suggestName(t.Name, namesOfKind(t, candidates)); suggestion != "" {
-		return fmt.Sprintf("did you mean the name %s?", object.Shorten(suggestion))
+		return fmt.Sprintf("did you mean the name %s?", display.Shorten(suggestion))
 	}
 	c, ok := matchesWithout(func(t *library.Target) { t.Gvk = library.Target{}.Gvk })
 	if ok && t.Name != "" {
-		return fmt.Sprintf("did you mean the kind %s?", object.Shorten(c.Kind))
+		return fmt.Sprintf("did you mean the kind %s?", display.Shorten(c.Kind))
 	}
 	return "correct its kind or name, or remove it"
 }
@@ -237,7 +235,7 @@ func suggestName(name string, names []string) string {
 	if name == "" || slices.Contains(names, name) {
 		return ""
 	}
-	if suggestion := object.Closest(name, names); suggestion != "" {
+	if suggestion := display.Closest(name, names); suggestion != "" {
 		return suggestion
 	}
 	suggestion := ""

@@ -1,7 +1,5 @@
 package kustomize
 
-//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
-
 import (
 	"cmp"
 	"fmt"
@@ -11,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 )
@@ -119,14 +117,14 @@ func (o *origins) applyImages(from *origin, entries map[*layer][]*imageEntry) {
 func (e *imageEntry) advice() string {
 	names := slices.Sorted(maps.Keys(e.seen))
 	sameBase := func(name string) bool { return path.Base(name) == path.Base(repositoryOf(e.Name)) }
-	suggestion := object.Closest(e.Name, names)
+	suggestion := display.Closest(e.Name, names)
 	if i := slices.IndexFunc(names, sameBase); i >= 0 {
 		suggestion = names[i]
 	}
 	if suggestion == "" || !imageName.MatchString(suggestion) {
 		return "name the image as the manifests do, with its registry and without its tag"
 	}
-	return fmt.Sprintf("did you mean %s?", object.Shorten(suggestion))
+	return fmt.Sprintf("did you mean %s?", display.Shorten(suggestion))
 }
 
 // imageName matches the names of images, but few other values that a patch may set.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -108,7 +109,7 @@ func isContent(e filetree.Entry) bool {
 
 // missingMount converts a relative path that Git does not have. entry is where the search has ended.
 func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, entry filetree.Entry) (mount, bool) {
-	name := object.Printable(m.git.displayPath(v.Source))
+	name := display.Printable(m.git.displayPath(v.Source))
 	switch {
 	case m.project.Settings().Directory != "":
 	case v.Bind != nil && !bool(v.Bind.CreateHostPath):

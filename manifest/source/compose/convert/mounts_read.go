@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -56,7 +57,7 @@ func (r *fileReader) listFiles(
 			err = &source.PathError{Message: "is a submodule, and submodules are not followed: copy what you need"}
 		case e.Mode == filetree.ModeIgnored:
 			r.note(object.CodeSuspiciousValue, key, "Git ignores some files in %s, so the service does not get them",
-				object.Printable(r.displayPath(root.Path)))
+				display.Printable(r.displayPath(root.Path)))
 		case e.Mode == filetree.ModeDir:
 			var entries []filetree.Entry
 			entries, err = r.listDir(ctx, e)
@@ -78,7 +79,7 @@ func (r *fileReader) listDir(ctx context.Context, dir filetree.Entry) (entries [
 			continue
 		}
 		if why := source.UnsafeName(name); why != "" && e.Mode != filetree.ModeIgnored {
-			return nil, &source.PathError{Message: fmt.Sprintf("%q %s: rename it", object.Shorten(name), why)}
+			return nil, &source.PathError{Message: fmt.Sprintf("%q %s: rename it", display.Shorten(name), why)}
 		}
 		entries = append(entries, e)
 	}
@@ -123,7 +124,7 @@ func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.E
 	} else if f.data, err = r.project.Repository.Read(ctx, e); err == nil && encrypted.IsEncrypted(f.data) {
 		isEncrypted = true
 		r.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
-			"by itself", object.Printable(f.display))
+			"by itself", display.Printable(f.display))
 	}
 	f.isSecret = f.isSecret || isEncrypted || secretFileName().MatchString(f.display) || hasCredentials(f.data)
 	if target := string(f.data); err == nil && f.isLink && (path.IsAbs(target) || leaves(path.Dir(f.path), target)) {
@@ -207,7 +208,7 @@ func (r *fileReader) isMountable(key project.Key, name string) bool {
 // failed reports whether reading a path has failed. A mistake in the repository is refused at key.
 func (r *fileReader) failed(key project.Key, name string, err error) bool {
 	if mistake, ok := errors.AsType[*source.PathError](err); ok {
-		r.refuse(object.CodeInvalidFile, key, "%s: %s", object.Printable(r.displayPath(name)), mistake.Message)
+		r.refuse(object.CodeInvalidFile, key, "%s: %s", display.Printable(r.displayPath(name)), mistake.Message)
 	} else if r.err == nil {
 		r.err = err
 	}

@@ -22,7 +22,9 @@ type report struct {
 // refuse rejects the project because of a key. The message follows the key, and says what to do.
 func (r *report) refuse(code object.ProblemCode, key project.Key, format string, args ...any) {
 	problem := r.project.Place(key).Problem(code, "%s: %s", key, fmt.Sprintf(format, args...))
-	r.problems, r.reported = append(r.problems, problem), append(r.reported, key)
+	problem.Prefixed = true
+	r.problems = append(r.problems, problem)
+	r.reported = append(r.reported, key)
 }
 
 // note tells the user about a key. Equal messages share one note.

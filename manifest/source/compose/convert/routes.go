@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -29,7 +30,7 @@ type routeBuilder struct {
 	middlewares   map[string]*traefikSection
 	namedServices map[string][]*traefikSection
 	ownServices   map[*service][]*traefikSection
-	backends      map[*traefikSection]object.TraefikService
+	backends      map[*traefikSection]traefikapi.TraefikService
 	ports         map[*service][]int32 // the ports that routers connect to
 	sites         []*site
 }
@@ -38,7 +39,7 @@ type routeBuilder struct {
 type site struct {
 	name    string
 	owner   *service
-	route   object.TraefikRoute
+	route   traefikapi.TraefikRoute
 	hosts   []string // sorted; ingress.AnyHost if the rule also matches hosts that it does not name
 	origins map[string]project.Key
 
@@ -57,7 +58,7 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 		middlewares:   map[string]*traefikSection{},
 		namedServices: map[string][]*traefikSection{},
 		ownServices:   map[*service][]*traefikSection{},
-		backends:      map[*traefikSection]object.TraefikService{},
+		backends:      map[*traefikSection]traefikapi.TraefikService{},
 		ports:         map[*service][]int32{},
 	}
 	r.addTraefikLabels()
@@ -147,8 +148,11 @@ func (r *routeBuilder) addHosts(s *service) {
 	} else if len(validation.IsValidPortNum(settings.Port)) > 0 {
 		r.refuse(object.CodeInvalidValue, s.key.Child(project.ExtensionKey, "port"), "must be from 1 to 65535")
 	}
-	backend := object.TraefikService{Name: r.backendFor(s, port), Port: intstr.FromInt32(port)}
-	site.route = object.TraefikRoute{Match: strings.Join(matchers, " || "), Services: []object.TraefikService{backend}}
+	backend := traefikapi.TraefikService{Name: r.backendFor(s, port), Port: intstr.FromInt32(port)}
+	site.route = traefikapi.TraefikRoute{
+		Match:    strings.Join(matchers, " || "),
+		Services: []traefikapi.TraefikService{backend},
+	}
 	site.hasTLS = r.cluster.Certificates != nil && !slices.ContainsFunc(site.hosts, isPrivateHost)
 	r.sites = append(r.sites, site)
 }
@@ -233,8 +237,8 @@ func (s *site) needsTLS() bool { return s.hasTLS || s.onHTTPS && !s.onHTTP }
 
 // addIngressRoute adds the route of a site. secure has the hosts for which the project has a site that needs TLS.
 func (r *routeBuilder) addIngressRoute(s *site, secure map[string]bool) {
-	route := &object.IngressRoute{TypeMeta: traefikType("IngressRoute"), ObjectMeta: r.ownedBy(s.owner, s.name)}
-	route.Spec.Routes = []object.TraefikRoute{s.route}
+	route := &traefikapi.IngressRoute{TypeMeta: traefikType("IngressRoute"), ObjectMeta: r.ownedBy(s.owner, s.name)}
+	route.Spec.Routes = []traefikapi.TraefikRoute{s.route}
 	// Most users turn TLS on for a whole entry point, so a router without tls labels gets HTTPS too. Beside a router
 	// for HTTPS, either choice may open the site: one that redirects would lead past the other's middlewares, and one
 	// that guards a path would be missing.
@@ -260,8 +264,8 @@ func (r *routeBuilder) addIngressRoute(s *site, secure map[string]bool) {
 }
 
 // tlsOf returns the TLS settings of a site. Sites that start with the same host share a certificate.
-func (r *routeBuilder) tlsOf(s *site) *object.TraefikTLS {
-	tls := &object.TraefikTLS{Options: s.tlsOptions}
+func (r *routeBuilder) tlsOf(s *site) *traefikapi.TraefikTLS {
+	tls := &traefikapi.TraefikTLS{Options: s.tlsOptions}
 	named := slices.DeleteFunc(slices.Clone(s.hosts), func(host string) bool { return strings.Contains(host, "*") })
 	switch {
 	case r.cluster.Certificates == nil && s.resolver != nil:
@@ -286,5 +290,5 @@ func isPrivateHost(host string) bool {
 }
 
 func traefikType(kind string) metav1.TypeMeta {
-	return metav1.TypeMeta{APIVersion: object.TraefikVersion.String(), Kind: kind}
+	return metav1.TypeMeta{APIVersion: traefikapi.Tool.Version.String(), Kind: kind}
 }

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
@@ -65,7 +66,7 @@ func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
 
 // addMiddleware adds the Middleware of a section, and its Secret.
 func (r *routeBuilder) addMiddleware(t *traefikSection) {
-	m := &object.Middleware{TypeMeta: traefikType("Middleware"), ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
+	m := &traefikapi.Middleware{TypeMeta: traefikType("Middleware"), ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
 	origins, problems := map[string]project.Key{"": t.key}, len(r.problems)
 	for _, option := range t.sorted() {
 		l, steps := t.options[option], strings.Split(option, ".")

@@ -29,7 +29,7 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 	site.route.Match, site.onlyRedirects = rule.value, r.onlyRedirects(t)
 	for _, t := range group {
 		for _, backend := range r.routerBackends(t) {
-			isSame := func(b object.TraefikService) bool { return b.Name == backend.Name && b.Port == backend.Port }
+			isSame := func(b traefikapi.TraefikService) bool { return b.Name == backend.Name && b.Port == backend.Port }
 			if !slices.ContainsFunc(site.route.Services, isSame) {
 				site.route.Services = append(site.route.Services, backend)
 			}
@@ -73,7 +73,7 @@ func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel
 		}
 	case option == "tls.options":
 		site.hasTLS = true
-		if name, _, _ := strings.Cut(l.value, "@"); name != "" && name != object.TraefikDefault {
+		if name, _, _ := strings.Cut(l.value, "@"); name != "" && name != traefikapi.TraefikDefault {
 			site.tlsOptions = &config.Ref{Namespace: "default", Name: objectName(name)}
 			site.origins["spec.tls.options"] = l.key
 		}
@@ -111,10 +111,10 @@ func (r *routeBuilder) matchesVariable(rule traefikLabel, c *ingress.Condition) 
 }
 
 // routerBackends returns the backends of a router. If there are none, it has said why.
-func (r *routeBuilder) routerBackends(router *traefikSection) (backends []object.TraefikService) {
+func (r *routeBuilder) routerBackends(router *traefikSection) (backends []traefikapi.TraefikService) {
 	l := router.options["service"]
 	if l.value == traefikapi.NoopService {
-		return []object.TraefikService{{Name: traefikapi.NoopService}}
+		return []traefikapi.TraefikService{{Name: traefikapi.NoopService}}
 	}
 	var services []*traefikSection
 	if !strings.HasSuffix(l.value, "@internal") {
@@ -126,7 +126,7 @@ func (r *routeBuilder) routerBackends(router *traefikSection) (backends []object
 	switch {
 	case len(services) > 0:
 	case r.onlyRedirects(router):
-		return []object.TraefikService{{Name: traefikapi.NoopService}}
+		return []traefikapi.TraefikService{{Name: traefikapi.NoopService}}
 	default:
 		r.note(object.CodeNoEffect, router.key, "the router is skipped: it leads to Traefik itself")
 	}
@@ -174,11 +174,11 @@ func (r *routeBuilder) servicesOf(router *traefikSection) []*traefikSection {
 }
 
 // backendOf returns the backend for a service's section.
-func (r *routeBuilder) backendOf(t *traefikSection) object.TraefikService {
+func (r *routeBuilder) backendOf(t *traefikSection) traefikapi.TraefikService {
 	if backend, isDone := r.backends[t]; isDone {
 		return backend
 	}
-	b := object.TraefikService{Scheme: ingress.HTTP}
+	b := traefikapi.TraefikService{Scheme: ingress.HTTP}
 	for _, option := range t.sorted() {
 		r.setServiceOption(&b, t.owner, option, t.options[option])
 	}
@@ -191,7 +191,7 @@ func (r *routeBuilder) backendOf(t *traefikSection) object.TraefikService {
 	return b
 }
 
-func (r *routeBuilder) setServiceOption(b *object.TraefikService, s *service, option string, l traefikLabel) {
+func (r *routeBuilder) setServiceOption(b *traefikapi.TraefikService, s *service, option string, l traefikLabel) {
 	setting, isBalancer := strings.CutPrefix(option, "loadbalancer.")
 	if !isBalancer {
 		setting = ""

@@ -15,6 +15,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -183,11 +184,11 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 		name, value := table+m[3], strings.Trim(m[5], "\"' \r")
 		switch {
 		case m[2] != "":
-			name, table = m[2], object.Shorten(m[2])+"."
+			name, table = m[2], display.Shorten(m[2])+"."
 		case m[4] == ":":
 			depth, _ := slices.BinarySearch(indents, len(m[1]))
 			depth = min(depth, maxDepth)
-			indents, parents = append(indents[:depth], len(m[1])), append(parents[:depth], object.Shorten(m[3]))
+			indents, parents = append(indents[:depth], len(m[1])), append(parents[:depth], display.Shorten(m[3]))
 			name = strings.Join(parents, ".")
 		}
 		t[strings.ToLower(name)] = traefikLabel{key, value}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -98,7 +99,7 @@ func (r *reader) checkReferences(s types.ServiceConfig, key Key) {
 // refuseReference reports a name that is not among the declared ones.
 func (r *reader) refuseReference(key Key, n *node, kind, name string, declared []string) {
 	remedy := fmt.Sprintf(": declare it in the top-level key %ss", kind)
-	if best := object.Closest(name, declared); best != "" {
+	if best := display.Closest(name, declared); best != "" {
 		remedy = fmt.Sprintf(" (did you mean %q?)", best)
 	} else if kind == "profile" || kind == "service" {
 		remedy = ": check its spelling"
@@ -114,7 +115,7 @@ func shown(n *node, name string) string {
 	if places := n.allVariables(); len(places) > 0 {
 		return fmt.Sprintf("from %s:%d", places[0].Path, places[0].Line)
 	}
-	return object.Printable(object.Shorten(name))
+	return display.Printable(display.Shorten(name))
 }
 
 // checkDependencies also removes the optional dependencies on disabled services.

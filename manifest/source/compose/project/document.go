@@ -14,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -109,7 +110,7 @@ func isForeign(parent Key, name string) bool {
 
 func isMisspelledExtension(parent Key, name string) bool {
 	return (len(parent) == 0 || parent.matches("services.*")) && strings.HasPrefix(strings.ToLower(name), "x-mains") &&
-		object.Closest(name, []string{ExtensionKey}) != ""
+		display.Closest(name, []string{ExtensionKey}) != ""
 }
 
 // serviceOf returns the service of the project that a value ends up in, or "".

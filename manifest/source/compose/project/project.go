@@ -13,7 +13,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -80,7 +80,7 @@ func (k Key) String() string {
 			text.WriteString(step)
 		}
 	}
-	return object.Printable(text.String())
+	return display.Printable(text.String())
 }
 
 // matches reports whether k has the steps of a pattern, in which * stands for any step.

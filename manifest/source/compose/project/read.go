@@ -16,6 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -269,11 +270,11 @@ func (r *reader) addProblem(problems ...object.Problem) {
 }
 
 func problemAt(code object.ProblemCode, key Key, n *node, format string, args ...any) object.Problem {
-	message := fmt.Sprintf(format, args...)
+	p := n.place.Problem(code, format, args...)
 	if len(key) > 0 {
-		message = key.String() + ": " + message
+		p.Message, p.Prefixed = key.String()+": "+p.Message, true
 	}
-	return n.place.Problem(code, "%s", message)
+	return p
 }
 
 func (r *reader) refuse(code object.ProblemCode, key Key, n *node, format string, args ...any) {
@@ -293,7 +294,7 @@ func (r *reader) checkFile(err error, key Key, n *node, name string) bool {
 	}
 	problem := problemAt(object.CodeInvalidFile, key, n, "%s", failure.Message)
 	if failure.NotExist && len(n.allVariables()) == 0 {
-		name = object.Printable(r.Repository.DisplayPath(name))
+		name = display.Printable(r.Repository.DisplayPath(name))
 		problem = problemAt(object.CodeInvalidFile, key, n, "%s: %s", name, failure.Message)
 		problem.Subject = "file " + name
 	}

@@ -13,6 +13,7 @@ import (
 
 	specification "github.com/compose-spec/compose-go/v2/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -241,11 +242,11 @@ func (v validator) checkObject(s *schema, n *node, key Key) bool {
 
 // unknownKey quotes a name only if it resembles a key: a badly indented password also parses as one.
 func (v validator) unknownKey(s *schema, name string) string {
-	switch best := object.Closest(name, slices.Sorted(maps.Keys(s.Properties))); {
+	switch best := display.Closest(name, slices.Sorted(maps.Keys(s.Properties))); {
 	case len(s.Properties) == 0:
 		return "this name may have only letters, digits, ., - and _"
 	case best != "":
-		return "unknown key " + strconv.Quote(object.Shorten(name)) + " (did you mean " + strconv.Quote(best) + "?)"
+		return "unknown key " + strconv.Quote(display.Shorten(name)) + " (did you mean " + strconv.Quote(best) + "?)"
 	case v.spec.names[name]:
 		return "unknown key " + strconv.Quote(name) + ": check its indentation"
 	}

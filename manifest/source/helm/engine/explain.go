@@ -11,6 +11,7 @@ import (
 
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
@@ -190,7 +191,7 @@ func (r *release) conceal(message string) string {
 		return "…"
 	})
 	message = strings.Join(strings.Fields(message), " ")
-	return object.Printable(strings.ToValidUTF8(message[:min(len(message), maxMessage)], ""))
+	return display.Printable(strings.ToValidUTF8(message[:min(len(message), maxMessage)], ""))
 }
 
 func writeChartNames(b *strings.Builder, c *chart.Chart) {

@@ -15,6 +15,7 @@ import (
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/strvals"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -43,7 +44,7 @@ type chartFile struct {
 }
 
 func failf(code object.ProblemCode, format string, args ...any) []job.Problem {
-	return []job.Problem{{Code: code, Message: object.Printable(fmt.Sprintf(format, args...))}}
+	return []job.Problem{{Code: code, Message: display.Printable(fmt.Sprintf(format, args...))}}
 }
 
 // prepare does what `helm template` does before it runs the templates.
@@ -192,7 +193,7 @@ func (r *release) parseLayer(layer job.Layer) (map[string]any, string) {
 		case layer.Optional:
 			return nil, ""
 		default:
-			return nil, "the chart has no values file " + object.Printable(layer.File)
+			return nil, "the chart has no values file " + display.Printable(layer.File)
 		}
 	}
 	values, err := loader.LoadValues(bytes.NewReader(withFinalNewline(layer.YAML)))

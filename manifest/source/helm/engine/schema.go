@@ -15,6 +15,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/common"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -63,7 +64,7 @@ func (r *release) checkSchema(c *chart.Chart, values map[string]any, prefix []st
 	}
 	for _, v := range (schemaCheck{files.hasForeign, r.HasPlaceholders}).violations(failure) {
 		path := slices.Concat(prefix, v.path)
-		message := object.Printable(cmp.Or(strings.Join(path, "."), "the values") + " " + v.message)
+		message := display.Printable(cmp.Or(strings.Join(path, "."), "the values") + " " + v.message)
 		p := job.Problem{Code: object.CodeInvalidValue, Message: message, Value: r.locate(path), Template: file}
 		if !slices.ContainsFunc(problems, func(other job.Problem) bool { return other.Message == message }) {
 			problems = append(problems, p)

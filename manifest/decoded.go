@@ -1,0 +1,59 @@
+package manifest
+
+import (
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// Decoded is the content of one tree after decoding.
+type Decoded struct {
+	Prefix  string // the tree's path in its repository; see filetree.Tree
+	Listing *source.Listing
+	// Files holds a manifest for each of Listing.Files. Once limits.TreeBytes is exceeded, the remaining entries are
+	// nil.
+	Files    []*decode.Manifest
+	Rendered []Rendered // a manifest for each unit
+	// Applications are all applications of the tree, including skipped ones, sorted by ID.
+	Applications []*source.Application
+	// Partial is set if the tree holds only some of the repository's files. References to undeclared objects are then
+	// not reported.
+	Partial bool
+	// IsDecrypted is set if the manifests have their real values.
+	IsDecrypted bool
+	// Waive reports whether a problem is ignored. It may be nil.
+	Waive func(object.Problem) bool
+}
+
+// Rendered is the manifest of a unit, or the problems that keep an application from having one.
+type Rendered struct {
+	*decode.Manifest
+	Application *source.Application   // nil for a kustomization below --path
+	Charts      []*source.Application // the helmCharts of a kustomization below --path
+}
+
+// Manifests returns the manifests of all files and units. Some may be nil; see Files.
+func (t Decoded) Manifests() []*decode.Manifest {
+	all := slices.Clone(t.Files)
+	for _, r := range t.Rendered {
+		all = append(all, r.Manifest)
+	}
+	return all
+}
+
+// isUnreadable reports whether a problem has kept a file or a unit from being decoded.
+func (t Decoded) isUnreadable() bool {
+	hasFailed := func(m *decode.Manifest) bool { return m == nil || m.HasFailed() }
+	return len(t.Listing.Problems) > 0 || slices.ContainsFunc(t.Manifests(), hasFailed)
+}
+
+// WithoutWaived removes the waived problems from a list. An unreadable tree keeps them all, because its missing objects
+// must not be deleted.
+func (t Decoded) WithoutWaived(problems []object.Problem) []object.Problem {
+	if len(problems) == 0 || t.Waive == nil || t.isUnreadable() {
+		return problems
+	}
+	return slices.DeleteFunc(problems, t.Waive)
+}

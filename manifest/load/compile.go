@@ -1,0 +1,113 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/celrules"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/resolve"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
+)
+
+// result is a tree after the last stage.
+type result struct {
+	Objects  []decode.Located // in no particular order
+	Problems []object.Problem // sorted by position
+	Notes    []object.Problem
+	// Doubtful holds the problems and notes that placeholders may have caused. They are not in the other lists.
+	Doubtful []object.Problem
+
+	resolved *resolve.Result
+	survey   *survey.Survey
+}
+
+// stages are the steps after decoding, including those of the addons.
+type stages struct {
+	resolver resolve.Resolver
+	checks   []check.Check
+	surveys  []survey.Addon
+}
+
+func (l *Loader) stagesFor(t manifest.Decoded) (s stages) {
+	s.resolver.KeepsStages = l.Survey
+	s.resolver.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
+	s.checks = check.Checks()
+	if l.Server != nil && l.Server.UIHost != "" {
+		s.checks = append(s.checks, func(c *manifest.Compilation) { check.UIHost(c, l.Server.UIHost) })
+	}
+	if l.Recorded == nil { // recorded declarations do not name their releases
+		s.checks = append(s.checks, check.HookPhases)
+	}
+	var unseal sealed.Unseal
+	if t.IsDecrypted {
+		unseal = l.unseal
+	}
+	for _, a := range addons(unseal) {
+		s.resolver.Addons = append(s.resolver.Addons, a.resolve)
+		if a.check != nil {
+			s.checks = append(s.checks, a.check)
+		}
+		if a.survey != nil {
+			s.surveys = append(s.surveys, a.survey)
+		}
+	}
+	return s
+}
+
+// compile resolves and checks a decoded tree. An error means that the tree could not be checked.
+func (l *Loader) compile(ctx context.Context, t manifest.Decoded) (*result, error) {
+	t.Partial = l.Part
+	stages := l.stagesFor(t)
+	resolved, err := stages.resolver.Run(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	c := &manifest.Compilation{Objects: resolved.Objects}
+	for _, check := range stages.checks {
+		check(c)
+	}
+	r := &result{
+		Objects:  c.Everything(),
+		Problems: append(c.Problems, resolved.Problems...),
+		Notes:    append(c.Notes, resolved.Notes...),
+		resolved: resolved,
+	}
+	r.setAside(resolved.Certain)
+	r.Problems = t.WithoutWaived(manifest.SortProblems(r.Problems))
+	if err := r.applyPolicies(ctx, t, l.Policies()); err != nil {
+		return nil, err
+	}
+	if l.Survey {
+		r.survey = survey.Of(t, resolved, r.Problems, stages.surveys)
+	}
+	if t.IsDecrypted && len(r.Problems) == 0 {
+		r.rejectPlaceholders()
+	}
+	return r, nil
+}
+
+// rejectPlaceholders reports the first object of a decrypted tree that still has a placeholder.
+func (r *result) rejectPlaceholders() {
+	if i := slices.IndexFunc(r.Objects, hasPlaceholders); i >= 0 {
+		d := r.Objects[i]
+		r.Problems = append(r.Problems, d.ProblemAt(object.CodeDecryptionFailed, d.Pos, "",
+			"uses a value from a Secret that cannot be decrypted: encrypt that Secret with `mainstay secret encrypt`"))
+	}
+}
+
+// publish puts the problems and notes into the form that leaves the loader.
+func (r *result) publish() {
+	for _, list := range [][]object.Problem{r.Problems, r.Notes} {
+		for i := range list {
+			list[i].Unverified, list[i].Prefixed = false, false
+		}
+	}
+	r.useComposeTerms()
+}
