@@ -114,7 +114,7 @@ func reportError(w io.Writer, err error, redact func(string) string) int {
 		}
 		return exitNegative
 	}
-	fmt.Fprintf(w, "%s %s\n", colorize(w, red, "error:"), wrapError(redact(err.Error()), widthOf(w)))
+	fmt.Fprintf(w, "%s %s\n", red.paint(w, "error:"), wrapError(redact(err.Error()), widthOf(w)))
 	return exitError
 }
 

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -118,39 +115,23 @@ type CustomResource struct {
 // to see them.
 func readCustomResources(ctx context.Context, c *client, query url.Values) (all []CustomResource, err error) {
 	err = c.get(ctx, request{path: "/mainstay/v1/custom-resources", query: query}, &all)
-	if isNotFound(err) || hasCode(err, http.StatusForbidden) {
-		return nil, nil
-	}
-	return all, err
+	return all, firstUnexpected(err)
 }
 
-// customResources returns the rows for the custom resources that have objects. Resources that no Pod can read come
-// first, and are omitted if Mainstay reads them itself.
-func (p *statusPrinter) customResources(all []CustomResource) [][]cell {
-	const maxRows, maxReaders = 5, 3
-	var unreadable, readable [][]cell
-	for _, r := range all {
+// customResourceCells describes the custom resources that have objects. Resources that no Pod can read come first, and
+// are omitted if Mainstay reads them itself.
+func customResourceCells(all []CustomResource) []cell {
+	isUnread := func(r CustomResource) bool { return len(r.Readers) == 0 }
+	all = without(all, func(r CustomResource) bool {
+		return r.Objects == 0 || isUnread(r) && decode.IsReadByMainstay(r.Name)
+	})
+	return cellsOf(preferring(all, isUnread), shownItems, "mainstay status -o yaml", func(r CustomResource) cell {
 		text := oneLine(r.Name) + ": " + plural(r.Objects, "object")
-		readers := strings.Join(r.Readers[:min(len(r.Readers), maxReaders)], ", ")
-		if more := len(r.Readers) - maxReaders; more > 0 {
-			readers += fmt.Sprintf(" and %d more", more)
+		if isUnread(r) {
+			return yellow.cell(text + " · not readable by any running Pod")
 		}
-		switch {
-		case r.Objects == 0, readers == "" && decode.IsReadByMainstay(r.Name):
-		case readers == "":
-			unreadable = append(unreadable, []cell{{"", ""}, {text + " · not readable by any running Pod", yellow}})
-		default:
-			readable = append(readable, plainCells("", text+" · readable by Pods of "+oneLine(readers)))
-		}
-	}
-	rows := append(unreadable, readable...)
-	if more := len(rows) - maxRows; more > 0 {
-		rows = append(rows[:maxRows], plainCells("", fmt.Sprintf("… and %d more: `mainstay status -o yaml`", more)))
-	}
-	if len(rows) > 0 {
-		rows[0][0] = cell{"Custom", cyan}
-	}
-	return rows
+		return plain(text + " · readable by Pods of " + oneLine(object.FirstFew(r.Readers)))
+	})
 }
 
 // compareKinds orders kinds as load.Set does: built-in kinds first, then custom kinds by name.

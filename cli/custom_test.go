@@ -87,7 +87,7 @@ func TestStatusDoesNotWarnOfKindsThatMainstayReads(t *testing.T) {
 		"alerts.notification.toolkit.fluxcd.io":     1,
 		"rollouts.argoproj.io":                      1,
 	} {
-		rows := new(statusPrinter).customResources([]CustomResource{{Name: name, Objects: 1}})
+		rows := customResourceCells([]CustomResource{{Name: name, Objects: 1}})
 		if len(rows) != wantRows {
 			t.Errorf("%s: got %v, want %d rows", name, rows, wantRows)
 		}

@@ -130,14 +130,7 @@ func (d *description) usedBy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var users []string
-	for _, pod := range pods {
-		for _, name := range object.Claims(pod) {
-			if name == claim.Name && !object.PodFinished(pod) && !slices.Contains(users, pod.Name) {
-				users = append(users, pod.Name)
-			}
-		}
-	}
+	users := podsUsingClaim(claim.Namespace, claim.Name, pods)
 	d.row("Used By", "%s", cmp.Or(strings.Join(users, ", "), "<none>"))
 	return nil
 }

@@ -101,7 +101,7 @@ func (o *diffOptions) run(cmd *cobra.Command, from, to string) error {
 	}
 	err = o.output.Write(cmd.OutOrStdout(), found, func(w io.Writer) error {
 		title := "From " + commitTitle(reader.repo, first.Hash) + " to " + commitTitle(reader.repo, second.Hash)
-		fmt.Fprintf(w, "%s\n\n", colorize(w, bold, title))
+		fmt.Fprintf(w, "%s\n\n", bold.paint(w, title))
 		return printDifference(w, found)
 	})
 	if err != nil || len(found.Objects) == 0 {
@@ -235,7 +235,7 @@ func parseManifest(declared []byte) (fields rawObject) {
 func printDifference(w io.Writer, found Difference) error {
 	if len(found.Objects) == 0 {
 		_, err := fmt.Fprintf(w,
-			"%s No differences in %s.\n", colorize(w, green, "✓"), plural(found.unchanged, "object"))
+			"%s No differences in %s.\n", green.paint(w, "✓"), plural(found.unchanged, "object"))
 		return err
 	}
 	var changes []plan.ObjectChange
@@ -269,6 +269,6 @@ func printDifference(w io.Writer, found Difference) error {
 		countText(counts[plan.Delete], "deleted"),
 	}
 	total := joinCounts(parts, fmt.Sprintf("%d unchanged", found.unchanged))
-	_, writeErr := fmt.Fprintf(w, "%s  %s\n", colorize(w, cyan, "Objects"), total)
+	_, writeErr := fmt.Fprintf(w, "%s  %s\n", cyan.paint(w, "Objects"), total)
 	return errors.Join(err, writeErr)
 }

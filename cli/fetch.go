@@ -137,14 +137,3 @@ func unlockedNames(inputs []object.RemoteInput) (names []string) {
 	}
 	return slices.Compact(names)
 }
-
-// unlockedRows returns the rows of `status` about the inputs that a rebuild would have to fetch.
-func (p *statusPrinter) unlockedRows(inputs []string) [][]cell {
-	if len(inputs) == 0 {
-		return nil
-	}
-	return [][]cell{
-		p.label("Unlocked", oneLine(object.FirstFew(inputs))),
-		plainCells("", "a rebuild would have to fetch them: run `mainstay lock`"),
-	}
-}

@@ -35,7 +35,7 @@ func (p *statusPrinter) stateLine(state health.State, since time.Time, rest stri
 		label += " for " + duration.HumanDuration(max(p.now.Sub(since), 0)) // the server's clock may be ahead
 	}
 	text := wrapIndented(label+rest, widthOf(p.w), "  ")
-	p.line(colorize(p.w, colour, mark) + " " + strings.Replace(text, label, colorize(p.w, bold, label), 1))
+	p.line(colour.paint(p.w, mark) + " " + strings.Replace(text, label, bold.paint(p.w, label), 1))
 }
 
 // healthy prints the first line for a report in which nothing is wrong. It names the namespaces if there may be others.
@@ -54,13 +54,13 @@ func (p *statusPrinter) healthy(report health.Report) {
 func (p *statusPrinter) finding(f health.Finding, output ...string) {
 	p.stateLine(f.State, f.Since, ": "+oneLine(f.Cause))
 	for _, line := range output {
-		p.line(colorize(p.w, faint, "  │ "+line))
+		p.line(faint.paint(p.w, "  │ "+line))
 	}
 	if others := otherSubjects(f); len(others) > 0 {
 		p.line("  " + wrapIndented("Also affects "+oneLine(object.FirstFew(others)), widthOf(p.w), "  "))
 	}
 	if f.Command != "" {
-		p.line("  Next: " + colorize(p.w, cyan, oneLine(f.Command))) // not wrapped, so that it can be copied
+		p.line("  Next: " + cyan.paint(p.w, oneLine(f.Command))) // not wrapped, so that it can be copied
 	}
 }
 
@@ -112,5 +112,5 @@ func (p *statusPrinter) limits(report health.Report) {
 }
 
 func (p *statusPrinter) note(text string) {
-	p.line(colorize(p.w, faint, wrapIndented(oneLine(text), widthOf(p.w), "  ")))
+	p.line(faint.paint(p.w, wrapIndented(oneLine(text), widthOf(p.w), "  ")))
 }

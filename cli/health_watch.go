@@ -129,7 +129,7 @@ func (w *healthWatch) print(report health.Report) error {
 
 // separator returns what precedes a report.
 func (w *healthWatch) separator(now time.Time) string {
-	stamp := colorize(w.out, faint, now.Format(time.DateTime)) + "\n"
+	stamp := faint.paint(w.out, now.Format(time.DateTime)) + "\n"
 	switch {
 	case w.options.output.value == "json":
 		return ""

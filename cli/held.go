@@ -51,8 +51,7 @@ func (p *statusPrinter) heldCommit(c *Commit) {
 	if c == nil {
 		return
 	}
-	commit := shortCommit(c.Commit) + " " + oneLine(c.Subject)
-	p.heading(fmt.Sprintf("Held: %s (%s, %s)", commit, authorName(c.Author), ago(c.Time.Time, p.now)))
+	p.commitHeading("Held", c)
 	p.err = cmp.Or(p.err, printHeld(p.w, *c))
 }
 

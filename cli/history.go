@@ -273,7 +273,7 @@ func shortDuration(d time.Duration) string {
 	return duration.HumanDuration(d)
 }
 
-func phaseColour(phase string) string {
+func phaseColour(phase string) Colour {
 	switch phase {
 	case object.RevisionConverged:
 		return green

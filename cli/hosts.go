@@ -116,7 +116,7 @@ func certificateText(c *ingress.CertificateState) string {
 	return "valid until " + c.NotAfter.UTC().Format("2006-01-02")
 }
 
-func certificateColour(c *ingress.CertificateState) string {
+func certificateColour(c *ingress.CertificateState) Colour {
 	if c != nil && c.Problem != "" {
 		return yellow
 	}

@@ -147,13 +147,13 @@ func (o *lintOptions) print(cmd *cobra.Command, report LintReport) error {
 	}
 	printNotes(stderr, report.Notes)
 	if n := len(report.Problems); n > 0 {
-		fmt.Fprintf(stderr, "%s\n", colorize(stderr, red, plural(n, "problem")))
+		fmt.Fprintf(stderr, "%s\n", red.paint(stderr, plural(n, "problem")))
 		if len(report.Applications) > 0 {
 			return printApplications(stderr, report.Applications)
 		}
 		return o.printSummary(stderr, report.Problems)
 	}
 	objects, files := plural(report.Objects, "object"), plural(report.Files, "file")
-	fmt.Fprintf(stderr, "%s %s in %s, no problems\n", colorize(stderr, green, "✓"), objects, files)
+	fmt.Fprintf(stderr, "%s %s in %s, no problems\n", green.paint(stderr, "✓"), objects, files)
 	return printApplications(stderr, report.Applications)
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -19,20 +18,4 @@ func AddMinimumFlags(f *pflag.FlagSet, flags *load.MinimumFlags) {
 		"`HOSTS` and backup directories that remote inputs and mainstay.yaml may use under a minimum policy")
 	f.StringSliceVar(&flags.SecretStoreHosts, "secret-store-hosts", nil,
 		"`HOSTS` from which ExternalSecrets may fetch: names, *.DOMAIN, addresses or CIDRs, each with an optional port")
-}
-
-// noteRows returns a heading and the first few notes, or nothing if there are no notes.
-func noteRows(heading string, notes []object.Problem) (rows [][]cell) {
-	const maxShown = 5
-	if len(notes) == 0 {
-		return nil
-	}
-	rows = append(rows, []cell{{"", ""}, {heading, yellow}})
-	for _, p := range notes[:min(len(notes), maxShown)] {
-		rows = append(rows, plainCells("", problemLine(p)))
-	}
-	if len(notes) > maxShown {
-		rows = append(rows, plainCells("", "and more; `mainstay plan` lists them all"))
-	}
-	return rows
 }

@@ -67,8 +67,26 @@ func (o *Output) write(w io.Writer, v any) error {
 	return err
 }
 
-// cell is the text of one cell of a grid. Its colour may be "".
-type cell struct{ text, colour string }
+// cell is the text of one cell of a grid.
+type cell struct {
+	text   string
+	colour Colour
+}
+
+// cell returns a cell in this colour.
+func (c Colour) cell(text string) cell { return cell{text: text, colour: c} }
+
+// plain returns a cell without colour.
+func plain(text string) cell { return cell{text: text} }
+
+// labeled returns a row for each cell. Only the first row has the label.
+func labeled(label string, cells ...cell) (rows [][]cell) {
+	for _, c := range cells {
+		rows = append(rows, []cell{cyan.cell(label), c})
+		label = ""
+	}
+	return rows
+}
 
 // plainCells returns cells without colour.
 func plainCells(texts ...string) []cell {
@@ -117,14 +135,14 @@ func gridLines(w io.Writer, indent string, rows [][]cell, fit func(text string, 
 		line, start := indent, len(indent)
 		for i, c := range row[:len(row)-1] {
 			padding := widths[i] - utf8.RuneCountInString(c.text) + columnGap
-			line += colorize(w, c.colour, c.text) + strings.Repeat(" ", padding)
+			line += c.colour.paint(w, c.text) + strings.Repeat(" ", padding)
 			start += widths[i] + columnGap
 		}
 		last := row[len(row)-1]
 		if width := widthOf(w); width > 0 {
 			last.text = fit(last.text, start, width)
 		}
-		lines = append(lines, strings.TrimRight(line+colorize(w, last.colour, last.text), " "))
+		lines = append(lines, strings.TrimRight(line+last.colour.paint(w, last.text), " "))
 	}
 	return lines
 }

@@ -318,7 +318,7 @@ func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, input planI
 		return o.output.write(cmd.OutOrStdout(), structuredReport(*report))
 	}
 	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "%s\n\n", colorize(out, bold, "Plan for "+input.title))
+	fmt.Fprintf(out, "%s\n\n", bold.paint(out, "Plan for "+input.title))
 	if err := printPlan(out, report); err != nil {
 		return err
 	}

@@ -149,5 +149,5 @@ func printRequestedDeletions(w io.Writer, r *plan.Report) {
 	if requested.ClaimCount > 0 {
 		text += " Reverting the commit does not restore the data."
 	}
-	fmt.Fprintf(w, "\n%s\n", colorize(w, red, text))
+	fmt.Fprintf(w, "\n%s\n", red.paint(w, text))
 }

@@ -22,7 +22,7 @@ func printPlan(w io.Writer, r *plan.Report) error {
 		return nil
 	case r.Empty():
 		untouched := plural(r.Counts.Untouched, "object") + " unchanged" + movedText(r.Counts)
-		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", colorize(w, green, "✓"), untouched)
+		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", green.paint(w, "✓"), untouched)
 		return err
 	}
 	changes := plan.Fold(r.Objects)
@@ -60,22 +60,26 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	if r.Held == nil {
 		return nil
 	}
-	_, err := fmt.Fprintf(w, "\n%s The commit would be held: %s.\n", colorize(w, red, "✗"), oneLine(r.Held.Reason()))
+	_, err := fmt.Fprintf(w, "\n%s The commit would be held: %s.\n", red.paint(w, "✗"), oneLine(r.Held.Reason()))
 	return cmp.Or(err, printConfirm(w, r.Held.Confirm))
 }
 
 // printPrivileges lists the changes that gain access to nodes or Secrets.
 func printPrivileges(w io.Writer, privileges []plan.ObjectPrivilege) {
 	if len(privileges) > 0 {
-		fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "New privileges"))
+		fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "New privileges"))
 	}
 	for _, p := range privileges {
-		fmt.Fprintf(w, "  %s %s\n", colorize(w, yellow, "!"), oneLine(p.String()))
+		fmt.Fprintf(w, "  %s %s\n", yellow.paint(w, "!"), oneLine(p.String()))
 	}
 }
 
 // actionStyle is how an action is shown: a sign, a colour and, if the sign alone may be misunderstood, an explanation.
-type actionStyle struct{ sign, colour, note string }
+type actionStyle struct {
+	sign   string
+	colour Colour
+	note   string
+}
 
 func styleOf(a plan.Action) actionStyle {
 	switch a {
@@ -135,16 +139,16 @@ func printFields(w io.Writer, c *plan.ObjectChange, rows [][]cell) error {
 			row[len(row)-1].text = "changes:"
 		}
 	}
-	colours := map[byte]string{'-': red, '+': green, '@': faint}
+	colours := map[byte]Colour{'-': red, '+': green, '@': faint}
 	var lines []string
 	for i, row := range gridLines(w, "    ", rows, wrapCell) {
 		lines = append(lines, row)
 		for _, line := range diffs[i] {
-			lines = append(lines, "      "+colorize(w, colours[line[0]], line))
+			lines = append(lines, "      "+colours[line[0]].paint(w, line))
 		}
 	}
 	if note := c.EncryptionNote(); note != "" {
-		lines = append(lines, "    "+colorize(w, yellow, "?")+" "+note)
+		lines = append(lines, "    "+yellow.paint(w, "?")+" "+note)
 	}
 	return writeLines(w, lines)
 }
@@ -266,10 +270,10 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
 	}
 	for _, text := range warnings {
-		fmt.Fprintf(w, "  %s %s\n", colorize(w, red, "!"), text)
+		fmt.Fprintf(w, "  %s %s\n", red.paint(w, "!"), text)
 	}
 	if pods.Unfinished != "" {
-		fmt.Fprintf(w, "  %s %s\n", colorize(w, yellow, "!"), oneLine(pods.Unfinished))
+		fmt.Fprintf(w, "  %s %s\n", yellow.paint(w, "!"), oneLine(pods.Unfinished))
 	}
 	return nil
 }

@@ -112,5 +112,5 @@ func printUnknownSecrets(w io.Writer, n int) {
 	const format = "%s It is unknown whether %s would change, and which Pods would then restart.\n" +
 		"  Secrets are compared with the cluster's active commit: run `git fetch`, " +
 		"and plan in a clone with that commit.\n"
-	fmt.Fprintf(w, format, colorize(w, yellow, "?"), plural(n, "Secret"))
+	fmt.Fprintf(w, format, yellow.paint(w, "?"), plural(n, "Secret"))
 }

@@ -23,12 +23,12 @@ func printTransfers(w io.Writer, r *plan.Report) {
 	if len(r.Transfers) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Volumes"))
+	fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "Volumes"))
 	for i := range r.Transfers {
 		t := &r.Transfers[i]
-		sign := colorize(w, yellow, "~")
+		sign := yellow.paint(w, "~")
 		if t.Obstacle != "" {
-			sign = colorize(w, red, "!")
+			sign = red.paint(w, "!")
 		}
 		fmt.Fprintf(w, "  %s %s\n", sign, oneLine(t.Name()+" "+t.Describe()))
 	}
@@ -43,10 +43,10 @@ func printTransfers(w io.Writer, r *plan.Report) {
 // printHostPaths prints the data that stays behind when Compose projects move.
 func printHostPaths(w io.Writer, projects []plan.LeftHostPaths) {
 	if len(projects) > 0 {
-		fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Host paths"))
+		fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "Host paths"))
 	}
 	for _, left := range projects {
-		fmt.Fprintf(w, "  %s %s\n", colorize(w, red, "!"), oneLine(left.String()))
+		fmt.Fprintf(w, "  %s %s\n", red.paint(w, "!"), oneLine(left.String()))
 	}
 }
 
@@ -55,9 +55,9 @@ func printOversized(w io.Writer, claims []plan.OversizedClaim) {
 	if len(claims) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, "Volumes larger than their disk"))
+	fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "Volumes larger than their disk"))
 	for _, claim := range claims {
-		fmt.Fprintf(w, "  %s %s\n", colorize(w, yellow, "!"), oneLine(claim.String()))
+		fmt.Fprintf(w, "  %s %s\n", yellow.paint(w, "!"), oneLine(claim.String()))
 	}
 }
 
@@ -71,11 +71,11 @@ func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 	if slices.ContainsFunc(volumes, func(v plan.VolumeChange) bool { return v.ComposeName == "" }) {
 		heading = "Volumes that lose their claim"
 	}
-	fmt.Fprintf(w, "\n%s\n", colorize(w, cyan, heading))
+	fmt.Fprintf(w, "\n%s\n", cyan.paint(w, heading))
 	var rows [][]cell
 	var kept []string
 	for _, v := range volumes {
-		claim, colour := oneLine(v.Name()), ""
+		claim, colour := oneLine(v.Name()), Colour("")
 		if v.Deleted {
 			colour = red
 		} else if v.Provisioned {

@@ -33,8 +33,7 @@ func (p *statusPrinter) rolledBack(s Status) {
 	if c == nil {
 		return
 	}
-	commit := shortCommit(c.Commit) + " " + oneLine(c.Subject)
-	p.heading(fmt.Sprintf("Rolled back: %s (%s, %s)", commit, authorName(c.Author), ago(c.Time.Time, p.now)))
+	p.commitHeading("Rolled back", c)
 	p.line("  " + wrapIndented(oneLine(c.Message), widthOf(p.w), "  "))
 	p.line("  `mainstay logs --commit " + shortCommit(c.Commit) + "` shows the logs of its Pods.")
 	p.line("  " + wrapIndented(retryAdvice, widthOf(p.w), "  "))

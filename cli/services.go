@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -19,36 +19,29 @@ type ServiceIssue struct {
 	Reason    string `json:"reason"`
 }
 
-// serviceIssues lists the Services of type LoadBalancer that lack a port or an address, by namespace and name.
+// serviceIssues lists the Services that are not exposed as declared.
 func serviceIssues(services []*corev1.Service) (issues []ServiceIssue) {
 	for _, svc := range services {
-		if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
-			issues = append(issues, ServiceIssue{svc.Namespace, svc.Name, oneLine(c.Message)})
+		if symptom := health.ServiceSymptom(svc); symptom != nil {
+			issues = append(issues, ServiceIssue{svc.Namespace, svc.Name, reasonOf(symptom)})
 		}
 	}
-	slices.SortFunc(issues, func(a, b ServiceIssue) int {
-		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(issues, func(a, b ServiceIssue) int { return a.ref().Compare(b.ref()) })
 	return issues
 }
 
-// shownServices is how many Services with issues fit on one screen.
-const shownServices = 5
+func (i ServiceIssue) ref() health.Ref {
+	return health.Ref{Kind: "Service", Namespace: i.Namespace, Name: i.Name}
+}
 
-func (p *statusPrinter) services(issues []ServiceIssue) [][]cell {
+func (p *statusPrinter) services(issues []ServiceIssue) []cell {
 	if len(issues) == 0 {
 		return nil
 	}
-	text := plural(len(issues), "Service") + " not exposed as declared"
-	rows := [][]cell{p.label("Services", text)}
-	for _, issue := range issues[:min(len(issues), shownServices)] {
-		name := knownAs[*corev1.Service](p.find, issue.Namespace+"/"+issue.Name)
-		rows = append(rows, []cell{{"", ""}, {name + ": " + issue.Reason, yellow}})
-	}
-	if more := len(issues) - shownServices; more > 0 {
-		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more", more)))
-	}
-	return rows
+	cells := cellsOf(issues, shownItems, "", func(i ServiceIssue) cell {
+		return yellow.cell(knownAs[*corev1.Service](p.find, i.Namespace+"/"+i.Name) + ": " + i.Reason)
+	})
+	return append(plainCells(plural(len(issues), "Service")+" not exposed as declared"), cells...)
 }
 
 // externalAccess says where clients outside the cluster reach a Service. It prints nothing for other kinds, and for

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
@@ -160,12 +161,11 @@ func (in *statusInput) status(now time.Time) Status {
 			Head:    cl.Head,
 			Error:   cl.Error,
 			ErrorAt: cl.ErrorAt,
-			Warning: repositoryWarning(cl),
 			Waiting: cl.Waiting,
 		},
 		Nodes:    nodeSummary(in.nodes, in.pods),
 		Pods:     podSummary(in.pods),
-		Volumes:  volumeSummary(in.volumes, in.nodes, in.pods),
+		Volumes:  in.volumeSummary(),
 		Services: serviceIssues(in.services),
 		Secrets:  in.secretIssues,
 		Hosts:    in.hosts,
@@ -174,32 +174,38 @@ func (in *statusInput) status(now time.Time) Status {
 		Paused:   pauseMessages(&in.cluster),
 		find:     in.finder(),
 	}
+	if c := apimeta.FindStatusCondition(cl.Conditions, object.RepositoryNearlyFull); c != nil {
+		s.Repository.Warning = c.Message
+	}
 	s.Projects = in.composeProjects(s.NotReady, s.find)
 	s.Backups, s.Transfers = in.backupSummary(), transfersOf(in.tasks)
-	for _, r := range in.revisions {
-		commit := commitOf(r, cl.Revision)
-		if commit.Active {
-			s.Revision = &commit
-			s.Repository.Unlocked = unlockedNames(r.Spec.Inputs)
-		}
-		if r.Spec.Commit == cl.Head && r.Status.Phase == object.RevisionRejected {
-			s.Rejected = &commit
-		}
-		if r.Spec.Commit == cl.Head && r.Status.Phase == object.RevisionHeld {
-			s.Held = &commit
-		}
-		if r.Spec.Commit == cl.Head && r.Status.RolledBack {
-			s.RolledBack = &commit
-		}
-	}
-	if s.Why = notConvergedReason(s); s.Why == "" {
-		s.Why = cmp.Or(missingVolumeReason(in.volumes), secretIssueReason(s.Secrets))
-	}
+	s.addCommits(in.revisions, cl.Revision)
+	s.Why = cmp.Or(notConvergedReason(s), missingVolumeReason(in.volumes), secretIssueReason(s.Secrets))
 	if s.Revision != nil && s.Revision.Phase == object.RevisionActive && object.IsRecovering(&in.cluster) {
 		s.Why = "the cluster is being rebuilt" // s.Paused has the details
 	}
 	s.Converged = s.Why == ""
 	return s
+}
+
+// addCommits adds the active revision, and the branch's head if the cluster does not run it.
+func (s *Status) addCommits(revisions []*object.Revision, active string) {
+	for _, r := range revisions {
+		commit := commitOf(r, active)
+		if commit.Active {
+			s.Revision = &commit
+			s.Repository.Unlocked = unlockedNames(r.Spec.Inputs)
+		}
+		switch {
+		case r.Spec.Commit != s.Repository.Head:
+		case r.Status.Phase == object.RevisionRejected:
+			s.Rejected = &commit
+		case r.Status.Phase == object.RevisionHeld:
+			s.Held = &commit
+		case r.Status.RolledBack:
+			s.RolledBack = &commit
+		}
+	}
 }
 
 // pauseMessages returns a message for each cluster activity that is paused, such as evictions.

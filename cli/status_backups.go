@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +17,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
-
-// shownBackups is how many backups, and how many transfers, `status` names.
-const shownBackups = 5
 
 // BackupSummary describes the backups of the claims that exist, and of the cluster itself.
 type BackupSummary struct {
@@ -54,7 +52,7 @@ type Transfer struct {
 
 // backupInput holds the objects that a status needs for backups and transfers.
 type backupInput struct {
-	claims  []*corev1.PersistentVolumeClaim
+	claims  map[string]*corev1.PersistentVolumeClaim // by namespace/name
 	backups []*object.Backup
 	tasks   []*object.VolumeTask
 
@@ -64,23 +62,27 @@ type backupInput struct {
 // readBackups records nothing as hidden, because most clusters have nothing to show here.
 func (r *statusReader) readBackups(ctx context.Context) error {
 	in, namespace := &r.input.backupInput, r.input.namespace
-	var errs [3]error
-	in.claims, _, errs[0] = list[*corev1.PersistentVolumeClaim](ctx, r.client, namespace, r.query)
-	in.backups, _, errs[1] = list[*object.Backup](ctx, r.client, namespace, r.query)
-	in.tasks, _, errs[2] = list[*object.VolumeTask](ctx, r.client, namespace, r.query)
-	in.hidesBackups = isForbidden(errs[0]) || isForbidden(errs[1])
-	return firstUnexpected(errs[:]...)
+	claims, _, claimsErr := list[*corev1.PersistentVolumeClaim](ctx, r.client, namespace, r.query)
+	backups, _, backupsErr := list[*object.Backup](ctx, r.client, namespace, r.query)
+	tasks, _, tasksErr := list[*object.VolumeTask](ctx, r.client, namespace, r.query)
+	in.claims = map[string]*corev1.PersistentVolumeClaim{}
+	for _, claim := range claims {
+		in.claims[claim.Namespace+"/"+claim.Name] = claim
+	}
+	in.backups, in.tasks = backups, tasks
+	in.hidesBackups = isForbidden(claimsErr) || isForbidden(backupsErr)
+	return firstUnexpected(claimsErr, backupsErr, tasksErr)
 }
 
 // firstUnexpected returns the first error that is due neither to a missing permission nor to an older server.
 func firstUnexpected(errs ...error) error {
-	return cmp.Or(without(errs, func(err error) bool { return isForbidden(err) || isNotFound(err) })...)
+	return cmp.Or(slices.DeleteFunc(errs, func(err error) bool { return isForbidden(err) || isNotFound(err) })...)
 }
 
 // backupSummary returns nil if there is nothing to say, or if the user may not see it.
 func (in *statusInput) backupSummary() *BackupSummary {
 	if in.cluster.Name != "" && in.cluster.Spec.Backups == nil {
-		if slices.ContainsFunc(in.claims, volumes.HasLastingData) {
+		if slices.ContainsFunc(slices.Collect(maps.Values(in.claims)), volumes.HasLastingData) {
 			return &BackupSummary{}
 		}
 		return nil
@@ -88,16 +90,12 @@ func (in *statusInput) backupSummary() *BackupSummary {
 	if in.hidesBackups || len(in.backups) == 0 {
 		return nil
 	}
-	exists := map[string]bool{}
-	for _, claim := range in.claims {
-		exists[claim.Namespace+"/"+claim.Name] = true
-	}
 	s := &BackupSummary{Configured: true}
 	for _, b := range in.backups {
 		switch summary := claimBackupOf(b); {
 		case b.IsOfCluster():
 			s.Cluster = &summary
-		case exists[summary.Claim]:
+		case in.claims[summary.Claim] != nil:
 			s.Claims = append(s.Claims, summary)
 		}
 	}
@@ -134,33 +132,26 @@ func transfersOf(tasks []*object.VolumeTask) (all []Transfer) {
 	return all
 }
 
-// backups returns the rows about backups. Claims with a problem come first, then those with the oldest backup.
-func (p *statusPrinter) backups(s *BackupSummary) [][]cell {
+// backups describes the backups. Claims with a problem come first, then those with the oldest backup.
+func (p *statusPrinter) backups(s *BackupSummary) []cell {
 	switch {
 	case s == nil:
 		return nil
 	case !s.Configured:
-		return [][]cell{p.label("Backups", "none: to back up the volumes, set spec.backups in mainstay.yaml")}
+		return plainCells("none: to back up the volumes, set spec.backups in mainstay.yaml")
 	}
 	claims := without(s.Claims, func(c ClaimBackup) bool { return c.Skipped != "" && c.Problem == "" })
-	rows := [][]cell{p.label("Backups", p.backupTotals(s, len(s.Claims)-len(claims)))}
-	slices.SortStableFunc(claims, func(a, b ClaimBackup) int {
-		return cmp.Or(
-			cmp.Compare(min(len(b.Problem), 1), min(len(a.Problem), 1)),
-			cmp.Or(a.LastBackup, &metav1.Time{}).Compare(cmp.Or(b.LastBackup, &metav1.Time{}).Time))
-	})
-	for _, c := range claims[:min(len(claims), shownBackups)] {
+	lastOf := func(c ClaimBackup) time.Time { return cmp.Or(c.LastBackup, &metav1.Time{}).Time }
+	slices.SortStableFunc(claims, func(a, b ClaimBackup) int { return lastOf(a).Compare(lastOf(b)) })
+	claims = preferring(claims, func(c ClaimBackup) bool { return c.Problem != "" })
+	cells := cellsOf(claims, shownItems, "mainstay get backups -A", func(c ClaimBackup) cell {
 		text := knownAs[*corev1.PersistentVolumeClaim](p.find, c.Claim) + ": " + backupText(c, p.now)
-		row := plainCells("", text)
 		if c.Problem != "" {
-			row[1] = cell{text + " · failing", yellow}
+			return yellow.cell(text + " · failing")
 		}
-		rows = append(rows, row)
-	}
-	if more := len(claims) - shownBackups; more > 0 {
-		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more: `mainstay get backups -A`", more)))
-	}
-	return rows
+		return plain(text)
+	})
+	return append(plainCells(p.backupTotals(s, len(s.Claims)-len(claims))), cells...)
 }
 
 func (p *statusPrinter) backupTotals(s *BackupSummary, skipped int) string {
@@ -189,22 +180,15 @@ func backupText(c ClaimBackup, now time.Time) string {
 		ago(c.LastBackup.Time, now), volumes.FormatBackupSize(c.Bytes, c.DumpBytes), c.Consistency, verified)
 }
 
-// transfers returns a row for each transfer that no printed finding describes.
-func (p *statusPrinter) transfers(all []Transfer) (rows [][]cell) {
+// transfers describes each transfer that no printed finding describes.
+func (p *statusPrinter) transfers(all []Transfer) []cell {
 	all = without(all, func(t Transfer) bool { return p.explained(health.RefOf(t.task)) })
-	for _, t := range all[:min(len(all), shownBackups)] {
+	return cellsOf(all, shownItems, "mainstay get volumetasks -A", func(t Transfer) cell {
 		claim := wording.Missing("claim", t.task.Namespace, t.task.Spec.Claim)
 		kind := object.KindFor[*corev1.PersistentVolumeClaim]()
 		if obj := p.find(kind, t.task.Namespace, t.task.Spec.Claim); obj != nil {
 			claim = wording.Name(obj)
 		}
-		rows = append(rows, plainCells("", oneLine(health.DescribeTask(claim, t.task))))
-	}
-	if more := len(all) - shownBackups; more > 0 {
-		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more: `mainstay get volumetasks -A`", more)))
-	}
-	if len(rows) > 0 {
-		rows[0][0] = cell{"Transfers", cyan}
-	}
-	return rows
+		return plain(oneLine(health.DescribeTask(claim, t.task)))
+	})
 }

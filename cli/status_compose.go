@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -79,22 +78,17 @@ func knownAs[T object.Object](find composeview.Finder, key string) string {
 	return key
 }
 
-// projects returns a row for each of the first projects. Those with services that are not ready come first.
-func (p *statusPrinter) projects(all []ComposeProject) (rows [][]cell) {
+// projectCells describes the first projects. Those with services that are not ready come first.
+func projectCells(all []ComposeProject) []cell {
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b ComposeProject) int { return len(b.NotReady) - len(a.NotReady) })
-	label := "Projects"
-	for _, project := range all[:min(len(all), shownNotReady)] {
+	return cellsOf(all, shownNotReady, "", func(project ComposeProject) cell {
 		names := slices.Clone(project.Services)
 		for i, name := range names {
 			if slices.Contains(project.NotReady, name) {
 				names[i] += " (not ready)"
 			}
 		}
-		rows, label = append(rows, p.label(label, oneLine(project.Name+": "+strings.Join(names, ", ")))), ""
-	}
-	if more := len(all) - shownNotReady; more > 0 {
-		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more", more)))
-	}
-	return rows
+		return plain(oneLine(project.Name + ": " + strings.Join(names, ", ")))
+	})
 }

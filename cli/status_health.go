@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -118,8 +119,7 @@ func (p *statusPrinter) withoutRepeats(s Status) Status {
 		return p.explained(health.Ref{Kind: "Node", Name: n.Name}) && p.quoted(n.Reason)
 	})
 	s.Services = without(s.Services, func(issue ServiceIssue) bool {
-		return p.explained(health.Ref{Kind: "Service", Namespace: issue.Namespace, Name: issue.Name}) &&
-			p.quoted(issue.Reason)
+		return p.explained(issue.ref()) && p.quoted(issue.Reason)
 	})
 	s.Secrets = without(s.Secrets, func(issue SecretIssue) bool {
 		return p.explained(health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}) &&
@@ -150,17 +150,12 @@ func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary, transfers []T
 	rest := *all
 	rest.Missing = without(all.Missing, func(v MissingVolume) bool {
 		isRestoring := slices.ContainsFunc(transfers, func(t Transfer) bool { return t.Claim == v.Claim })
-		return isRestoring || hasFinding(v.Claim, "VolumeMissing")
+		return isRestoring || hasFinding(v.Claim, health.ReasonVolumeMissing)
 	})
 	rest.Oversized = without(all.Oversized, func(v plan.OversizedClaim) bool {
-		return hasFinding(v.Claim, "VolumeOversized")
+		return hasFinding(v.Claim, health.ReasonVolumeOversized)
 	})
 	return &rest
-}
-
-// without is like slices.DeleteFunc, but does not modify items.
-func without[T any](items []T, omit func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(items), omit)
 }
 
 func (w Workload) ref() health.Ref {
@@ -177,4 +172,12 @@ func (p *statusPrinter) quoted(message string) bool {
 	return slices.ContainsFunc(p.findings, func(f health.Finding) bool {
 		return strings.Contains(oneLine(f.Cause), oneLine(message))
 	})
+}
+
+// reasonOf describes a symptom in a row that names its object.
+func reasonOf(s *health.Symptom) string {
+	if s.Advisory && s.Detail != "" { // the message of a warning does not say what it is about
+		return oneLine(s.Summary + ": " + s.Detail)
+	}
+	return oneLine(cmp.Or(s.Detail, s.Summary))
 }

@@ -41,13 +41,14 @@ func addLogTails(ctx context.Context, c *client, workloads []Workload, findings 
 			continue
 		}
 		g.Go(func() error {
-			log, err := c.getRaw(ctx, request{
+			log, _ := c.getRaw(ctx, request{
 				path:   apiPath(object.KindFor[*corev1.Pod](), w.Namespace, w.Pod) + "/log",
 				query:  url.Values{"container": {w.crashedContainer}, "tailLines": {strconv.Itoa(logTailLines)}},
 				accept: "*/*",
 			})
 			for line := range strings.Lines(string(log)) {
-				if line = oneLine(line); line != "" && err == nil {
+				line = oneLine(line)
+				if line != "" {
 					w.LogTail = append(w.LogTail, line)
 				}
 			}

@@ -125,7 +125,7 @@ func (s Status) notReadyText() string {
 }
 
 // workloadHeadline returns the headline for a user who may not see commits.
-func (s Status) workloadHeadline() (mark, colour, text string) {
+func (s Status) workloadHeadline() (mark string, colour Colour, text string) {
 	where := "All namespaces"
 	if s.Namespace != "" {
 		where = "Namespace " + s.Namespace
@@ -145,7 +145,8 @@ func (p *statusPrinter) hidden(s Status) {
 	if s.Namespace != "" {
 		parts = append(parts, "Pods outside namespace "+s.Namespace)
 	}
-	if parts = append(parts, s.Hidden...); len(parts) > 0 {
+	parts = append(parts, s.Hidden...)
+	if len(parts) > 0 {
 		text := fmt.Sprintf("Not shown, because you lack permission to list them: %s.", strings.Join(parts, ", "))
 		p.line("")
 		p.line(wrapIndented(text, widthOf(p.w), "  "))

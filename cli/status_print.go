@@ -20,8 +20,9 @@ import (
 
 // The number of items of each list that fit on one screen.
 const (
-	shownProblems = 5
+	shownItems    = 5
 	shownNotReady = 8
+	shownVolumes  = 3
 )
 
 // statusPrinter prints a Status. It stops printing after the first write error.
@@ -66,7 +67,7 @@ func (p *statusPrinter) grid(indent string, rows [][]cell) {
 
 func (p *statusPrinter) heading(text string) {
 	p.line("")
-	p.line(colorize(p.w, bold, wrapIndented(text, widthOf(p.w), "  ")))
+	p.line(bold.paint(p.w, wrapIndented(text, widthOf(p.w), "  ")))
 }
 
 // printHeadline prints whether the cluster has converged and, if it has not, the reason.
@@ -82,7 +83,7 @@ func (p *statusPrinter) printHeadline(s Status) {
 	case !s.Converged:
 		mark, colour, text = "●", yellow, "Not converged"+p.why(s)
 	}
-	p.line(colorize(p.w, colour, mark) + " " + colorize(p.w, bold, wrapIndented(text, widthOf(p.w), "  ")))
+	p.line(colour.paint(p.w, mark) + " " + bold.paint(p.w, wrapIndented(text, widthOf(p.w), "  ")))
 }
 
 // why returns ": " and the reason why the cluster has not converged, without what other lines say.
@@ -112,22 +113,45 @@ func needsAttention(s Status) bool {
 		s.Rejected != nil || s.Held != nil || s.RolledBack != nil || len(s.Secrets) > 0
 }
 
-// summary returns the rows with labels, from Branch to Pods.
+// summary returns the rows with labels.
 func (p *statusPrinter) summary(s Status) [][]cell {
-	rows := slices.Concat(p.commits(s), p.unlockedRows(s.Repository.Unlocked), p.servers(s))
-	if !s.hides("nodes") {
-		rows = append(rows, p.label("Nodes", nodesText(s.Nodes)))
-	}
+	return slices.Concat(
+		p.commits(s),
+		labeled("Unlocked", unlockedCells(s.Repository.Unlocked)...),
+		labeled("Servers", serverCells(s)...),
+		nodeRows(s),
+		labeled("Pods", plain(podsText(s.Pods))),
+		labeled("Projects", projectCells(s.Projects)...),
+		labeled("Services", p.services(s.Services)...),
+		labeled("Hosts", p.hosts(s.Hosts)...),
+		labeled("Volumes", volumeCells(s.Volumes)...),
+		labeled("Backups", p.backups(s.Backups)...),
+		labeled("Transfers", p.transfers(s.Transfers)...),
+		labeled("Secrets", secretCells(s.Secrets)...),
+		labeled("Custom", customResourceCells(s.CustomResources)...),
+	)
+}
+
+func nodeRows(s Status) [][]cell {
+	var issues []cell
 	for _, n := range s.Nodes.NotReady {
-		rows = append(rows, []cell{{"", ""}, {n.Name + ": " + n.Reason, yellow}})
+		issues = append(issues, yellow.cell(n.Name+": "+n.Reason))
 	}
 	for _, paused := range s.Paused {
-		rows = append(rows, []cell{{"", ""}, {oneLine(paused), yellow}})
+		issues = append(issues, yellow.cell(oneLine(paused)))
 	}
-	rows = append(rows, p.label("Pods", podsText(s.Pods)))
-	rows = slices.Concat(rows, p.projects(s.Projects), p.services(s.Services), p.hosts(s.Hosts), p.volumes(s.Volumes))
-	rows = slices.Concat(rows, p.backups(s.Backups), p.transfers(s.Transfers))
-	return slices.Concat(rows, p.secretIssues(s.Secrets), p.customResources(s.CustomResources))
+	if s.hides("nodes") {
+		return labeled("", issues...)
+	}
+	return labeled("Nodes", slices.Insert(issues, 0, plain(nodesText(s.Nodes)))...)
+}
+
+// unlockedCells names the inputs that a rebuild would have to fetch.
+func unlockedCells(inputs []string) []cell {
+	if len(inputs) == 0 {
+		return nil
+	}
+	return plainCells(oneLine(object.FirstFew(inputs)), "a rebuild would have to fetch them: run `mainstay lock`")
 }
 
 // commits returns the rows about the branch and the active commit.
@@ -135,57 +159,52 @@ func (p *statusPrinter) commits(s Status) [][]cell {
 	if s.hidesCommits() {
 		return nil
 	}
-	rows := [][]cell{p.label("Branch", p.branch(s))}
-	if s.Repository.Warning != "" {
-		rows = append(rows, []cell{{"", ""}, {oneLine(s.Repository.Warning), yellow}})
-	}
-	if s.Repository.Error != "" && s.Repository.Head != "" {
-		rows = append(rows, []cell{{"", ""}, {oneLine(s.Repository.Error), red}})
-		if s.Repository.ErrorAt != nil {
-			age := ageText(s.Repository.ErrorAt, p.now)
-			rows = append(rows, plainCells("", "failing for "+age+"; running workloads are not affected"))
-		}
-	}
-	if r := s.Revision; r != nil {
-		rows = append(rows, p.label("Active", fmt.Sprintf("%s %s", shortCommit(r.Commit), oneLine(r.Subject))))
-		rows = append(rows, plainCells("", p.commitDetails(*r)))
-		if r.Requested != nil {
-			rows = append(rows, []cell{{"", ""}, {"it " + oneLine(r.Requested.String()), red}})
-		}
-		const violated = "it stays active, but the next commit must fix its policy violations"
-		rows = append(rows, noteRows(violated, r.Violations)...)
-		rows = append(rows, noteRows(upgrade.Advice, r.Deferred)...)
-	} else {
-		rows = append(rows, p.label("Active", "none yet"))
-	}
-	return rows
+	return append(labeled("Branch", p.branch(s.Repository)...), labeled("Active", p.activeCommit(s.Revision)...)...)
 }
 
-// servers returns the rows about servers. There are none for a single healthy server.
-func (p *statusPrinter) servers(s Status) (rows [][]cell) {
-	text, warnings := serversText(s)
-	if len(s.Servers) == 0 || len(s.Servers) == 1 && s.NoQuorum == "" {
+func (p *statusPrinter) activeCommit(c *Commit) []cell {
+	if c == nil {
+		return plainCells("none yet")
+	}
+	cells := plainCells(shortCommit(c.Commit)+" "+oneLine(c.Subject), p.commitDetails(*c))
+	if c.Requested != nil {
+		cells = append(cells, red.cell("it "+oneLine(c.Requested.String())))
+	}
+	const violated = "it stays active, but the next commit must fix its policy violations"
+	return slices.Concat(cells, noteCells(violated, c.Violations), noteCells(upgrade.Advice, c.Deferred))
+}
+
+// noteCells returns a heading and the first few notes, or nothing if there are no notes.
+func noteCells(heading string, notes []object.Problem) []cell {
+	if len(notes) == 0 {
 		return nil
 	}
-	rows = append(rows, p.label("Servers", text))
-	for _, line := range warnings {
-		rows = append(rows, []cell{{"", ""}, {line, yellow}})
+	cells := []cell{yellow.cell(heading)}
+	for _, p := range notes[:min(len(notes), shownItems)] {
+		cells = append(cells, plain(p.Text()))
 	}
-	if s.NoQuorum != "" {
-		rows = append(rows,
-			[]cell{{"", ""}, {s.NoQuorum, red}},
-			plainCells("", "showing the local state of "+s.Server+", which may be stale"),
-		)
+	if len(notes) > shownItems {
+		cells = append(cells, plain("and more; `mainstay plan` lists them all"))
 	}
-	return rows
+	return cells
 }
 
-func (p *statusPrinter) label(name, value string) []cell {
-	return []cell{{name, cyan}, {value, ""}}
+func (p *statusPrinter) branch(r Repository) []cell {
+	cells := plainCells(branchText(r))
+	if r.Warning != "" {
+		cells = append(cells, yellow.cell(oneLine(r.Warning)))
+	}
+	if r.Error == "" || r.Head == "" {
+		return cells
+	}
+	cells = append(cells, red.cell(oneLine(r.Error)))
+	if r.ErrorAt != nil {
+		cells = append(cells, plain("failing for "+ageText(r.ErrorAt, p.now)+"; running workloads are not affected"))
+	}
+	return cells
 }
 
-func (p *statusPrinter) branch(s Status) string {
-	r := s.Repository
+func branchText(r Repository) string {
 	if r.URL == "" {
 		return "unknown"
 	}
@@ -261,11 +280,10 @@ func (p *statusPrinter) problems(s Status) {
 		return
 	}
 	r := s.Rejected
-	commit := shortCommit(r.Commit) + " " + oneLine(r.Subject)
-	p.heading(fmt.Sprintf("Rejected: %s (%s, %s)", commit, authorName(r.Author), ago(r.Time.Time, p.now)))
+	p.commitHeading("Rejected", r)
 	remaining := r.ProblemCount
 	for i, group := range groupProblems(r.Problems) {
-		if i == shownProblems {
+		if i == shownItems {
 			break
 		}
 		p.line("  " + wrapIndented(group.line(), widthOf(p.w), "    "))
@@ -307,4 +325,35 @@ func (p *statusPrinter) warnings(events []EventSummary) {
 	if p.err == nil {
 		p.err = writeList(p.w, "  ", rows) // `mainstay events` shows the full messages
 	}
+}
+
+// cellsOf describes the first items of a list, and counts the others. command lists them all; it may be "".
+func cellsOf[T any](items []T, limit int, command string, describe func(T) cell) (cells []cell) {
+	for _, item := range items[:min(len(items), limit)] {
+		cells = append(cells, describe(item))
+	}
+	if len(items) <= limit {
+		return cells
+	}
+	more := fmt.Sprintf("… and %d more", len(items)-limit)
+	if command != "" {
+		more += ": `" + command + "`"
+	}
+	return append(cells, plain(more))
+}
+
+// preferring returns the items for which isFirst is true, and then the others.
+func preferring[T any](items []T, isFirst func(T) bool) []T {
+	return append(without(items, func(item T) bool { return !isFirst(item) }), without(items, isFirst)...)
+}
+
+// without is like slices.DeleteFunc, but does not modify items.
+func without[T any](items []T, omit func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), omit)
+}
+
+// commitHeading begins the section about a commit that the cluster does not run.
+func (p *statusPrinter) commitHeading(outcome string, c *Commit) {
+	commit := shortCommit(c.Commit) + " " + oneLine(c.Subject)
+	p.heading(fmt.Sprintf("%s: %s (%s, %s)", outcome, commit, authorName(c.Author), ago(c.Time.Time, p.now)))
 }

@@ -112,18 +112,22 @@ func (s *Status) setNoQuorum(reason string) {
 	s.Why = "the cluster is read-only; running workloads are not affected"
 }
 
-// serversText returns "s1 is the leader · s2 is up to date · s3 is 12 entries behind", and a line for each server that
-// has a problem.
-func serversText(s Status) (text string, warnings []string) {
+// serverCells returns "s1 is the leader · s2 is up to date · s3 is 12 entries behind", and a cell for each problem. It
+// returns nothing for a single healthy server.
+func serverCells(s Status) []cell {
+	if len(s.Servers) == 0 || len(s.Servers) == 1 && s.NoQuorum == "" {
+		return nil
+	}
+	var warnings []cell
 	leader, others := "no leader", []string{}
 	for _, m := range s.Servers {
 		switch {
 		case m.Role == "Pending":
-			warnings = append(warnings, fmt.Sprintf("%s at %s is joining", m.Name, m.Address))
+			warnings = append(warnings, yellow.cell(fmt.Sprintf("%s at %s is joining", m.Name, m.Address)))
 		case !m.Reachable:
-			warnings = append(warnings, fmt.Sprintf("%s at %s is unreachable", m.Name, m.Address))
+			warnings = append(warnings, yellow.cell(fmt.Sprintf("%s at %s is unreachable", m.Name, m.Address)))
 		case m.Problem != "" && s.NoQuorum == "":
-			warnings = append(warnings, m.problemText())
+			warnings = append(warnings, yellow.cell(m.problemText()))
 		case m.Leader:
 			leader = m.Name + " is the leader"
 		case m.Lag > 0:
@@ -132,5 +136,9 @@ func serversText(s Status) (text string, warnings []string) {
 			others = append(others, m.Name+" is up to date")
 		}
 	}
-	return strings.Join(append([]string{leader}, others...), " · "), warnings
+	if s.NoQuorum != "" {
+		stale := "showing the local state of " + s.Server + ", which may be stale"
+		warnings = append(warnings, red.cell(s.NoQuorum), plain(stale))
+	}
+	return append(plainCells(strings.Join(append([]string{leader}, others...), " · ")), warnings...)
 }

@@ -3,17 +3,17 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
-
-// shownVolumes is how many released volumes `status` names.
-const shownVolumes = 3
 
 // VolumeSummary counts volumes and lists the volumes that need attention.
 type VolumeSummary struct {
@@ -42,8 +42,8 @@ func (v MissingVolume) String() string {
 }
 
 // missingVolumeReason names a claim whose data is missing, or returns "".
-func missingVolumeReason(volumes []*corev1.PersistentVolume) string {
-	for _, v := range volumes {
+func missingVolumeReason(all []*corev1.PersistentVolume) string {
+	for _, v := range all {
 		if ref := v.Spec.ClaimRef; ref != nil && v.Status.Phase == corev1.VolumeFailed {
 			return "the volume of claim " + ref.Namespace + "/" + ref.Name + " is missing"
 		}
@@ -53,13 +53,13 @@ func missingVolumeReason(volumes []*corev1.PersistentVolume) string {
 
 // missingVolumes returns the volumes that their node reports as missing, and the claims that scheduled Pods use but
 // that have no PersistentVolume. Such claims occur if the cluster was rebuilt from Git after a node lost its volumes.
-func missingVolumes(volumes []*corev1.PersistentVolume, pods []*corev1.Pod) (missing []MissingVolume) {
+func missingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing []MissingVolume) {
 	known := map[string]bool{}
-	for _, v := range volumes {
+	for _, v := range all {
 		if ref := v.Spec.ClaimRef; ref != nil {
 			claim := ref.Namespace + "/" + ref.Name
 			known[claim] = true
-			if v.Annotations[object.MissingAnnotation] == "true" {
+			if volumes.IsMissing(v) {
 				missing = append(missing, MissingVolume{claim, v.Name, object.VolumeNode(v)})
 			}
 		}
@@ -96,14 +96,14 @@ type ReleasedVolume struct {
 }
 
 // volumeSummary summarises the volumes. It returns nil if there are none.
-func volumeSummary(volumes []*corev1.PersistentVolume, nodes []*corev1.Node, pods []*corev1.Pod) *VolumeSummary {
-	s := &VolumeSummary{Nodes: map[string]int{}, Missing: missingVolumes(volumes, pods)}
-	if len(volumes)+len(s.Missing) == 0 {
+func (in *statusInput) volumeSummary() *VolumeSummary {
+	s := &VolumeSummary{Nodes: map[string]int{}, Missing: missingVolumes(in.volumes, in.pods)}
+	if len(in.volumes) == 0 && len(s.Missing) == 0 {
 		return nil
 	}
-	for _, v := range volumes {
+	for _, v := range in.volumes {
 		node := object.VolumeNode(v)
-		s.recordIssues(v, nodes, pods)
+		s.recordIssues(v, in)
 		switch v.Status.Phase {
 		case corev1.VolumeBound:
 			s.Bound++
@@ -111,7 +111,7 @@ func volumeSummary(volumes []*corev1.PersistentVolume, nodes []*corev1.Node, pod
 				s.Nodes[node]++
 			}
 		case corev1.VolumeReleased:
-			if v.Annotations[object.MissingAnnotation] == "true" {
+			if volumes.IsMissing(v) {
 				continue
 			}
 			s.Released = append(s.Released, ReleasedVolume{
@@ -132,8 +132,8 @@ func volumeSummary(volumes []*corev1.PersistentVolume, nodes []*corev1.Node, pod
 	return s
 }
 
-// volumes returns the rows about volumes, none if there are no volumes.
-func (p *statusPrinter) volumes(s *VolumeSummary) [][]cell {
+// volumeCells returns nothing if there are no volumes.
+func volumeCells(s *VolumeSummary) []cell {
 	if s == nil {
 		return nil
 	}
@@ -147,37 +147,34 @@ func (p *statusPrinter) volumes(s *VolumeSummary) [][]cell {
 	if len(s.Missing) > 0 {
 		text += fmt.Sprintf(" · %d missing", len(s.Missing))
 	}
-	rows := [][]cell{p.label("Volumes", text)}
+	cells := plainCells(text)
 	for _, v := range s.Missing {
-		rows = append(rows, []cell{{"", ""}, {oneLine(v.String()), red}})
+		cells = append(cells, red.cell(oneLine(v.String())))
 	}
-	for _, v := range s.Released[:min(len(s.Released), shownVolumes)] {
-		rows = append(rows, plainCells("", v.String()))
-	}
-	if more := len(s.Released) - shownVolumes; more > 0 {
-		rows = append(rows, plainCells("", fmt.Sprintf("… and %d more: `mainstay get pv`", more)))
-	}
+	released := func(v ReleasedVolume) cell { return plain(v.String()) }
+	cells = append(cells, cellsOf(s.Released, shownVolumes, "mainstay get pv", released)...)
 	for _, v := range s.PendingDeletion[:min(len(s.PendingDeletion), shownVolumes)] {
-		rows = append(rows, []cell{{"", ""}, {v.String(), yellow}})
+		cells = append(cells, yellow.cell(v.String()))
 	}
 	for _, claim := range s.Oversized[:min(len(s.Oversized), shownVolumes)] {
-		rows = append(rows, []cell{{"", ""}, {oneLine(claim.String()), yellow}})
+		cells = append(cells, yellow.cell(oneLine(claim.String())))
 	}
-	return rows
+	return cells
 }
 
 // recordIssues records a volume in PendingDeletion or Oversized if it belongs there.
-func (s *VolumeSummary) recordIssues(v *corev1.PersistentVolume, nodes []*corev1.Node, pods []*corev1.Pod) {
+func (s *VolumeSummary) recordIssues(v *corev1.PersistentVolume, in *statusInput) {
 	ref := v.Spec.ClaimRef
 	if ref == nil {
 		return
 	}
 	claim, size := ref.Namespace+"/"+ref.Name, v.Spec.Capacity.Storage().String()
-	if users := podsUsingClaim(ref, pods); v.Annotations[object.PendingDeletionAnnotation] != "" && len(users) > 0 {
+	users := podsUsingClaim(ref.Namespace, ref.Name, in.pods)
+	if v.Annotations[object.PendingDeletionAnnotation] != "" && len(users) > 0 {
 		s.PendingDeletion = append(s.PendingDeletion, DeletingVolume{claim, size, object.VolumeNode(v), users})
 	}
-	for _, node := range nodes {
-		if disk, exceeds := object.ExceedsDisk(v, node); exceeds {
+	for _, node := range in.nodes {
+		if disk, isOversized := health.IsOversized(in.claims[claim], v, node); isOversized {
 			s.Oversized = append(s.Oversized, plan.OversizedClaim{
 				Claim: claim,
 				Size:  size,
@@ -189,15 +186,15 @@ func (s *VolumeSummary) recordIssues(v *corev1.PersistentVolume, nodes []*corev1
 }
 
 // podsUsingClaim returns the Pods that use a claim.
-func podsUsingClaim(claim *corev1.ObjectReference, pods []*corev1.Pod) (names []string) {
+func podsUsingClaim(namespace, claim string, pods []*corev1.Pod) (names []string) {
 	for _, pod := range pods {
 		for _, used := range object.Claims(pod) {
-			if pod.Namespace == claim.Namespace && used == claim.Name && !object.PodFinished(pod) {
+			if pod.Namespace == namespace && used == claim && !object.PodFinished(pod) {
 				names = append(names, pod.Name)
 			}
 		}
 	}
-	return names
+	return slices.Compact(names)
 }
 
 func (v DeletingVolume) String() string {
@@ -210,11 +207,7 @@ func (v DeletingVolume) String() string {
 
 // countsByNode says how many volumes each node holds, for up to shownVolumes nodes.
 func (s *VolumeSummary) countsByNode() string {
-	var nodes []string
-	for node := range s.Nodes {
-		nodes = append(nodes, node)
-	}
-	slices.SortFunc(nodes, func(a, b string) int {
+	nodes := slices.SortedFunc(maps.Keys(s.Nodes), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.Nodes[b], s.Nodes[a]), cmp.Compare(a, b))
 	})
 	var parts []string

@@ -26,7 +26,7 @@ func volumeFor(claim, node string, phase corev1.PersistentVolumePhase, until str
 }
 
 func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
-	summary := volumeSummary([]*corev1.PersistentVolume{
+	summary := (&statusInput{volumes: []*corev1.PersistentVolume{
 		volumeFor("a", "n1", corev1.VolumeBound, ""),
 		volumeFor("b", "n2", corev1.VolumeBound, ""),
 		volumeFor("c", "n2", corev1.VolumeBound, ""),
@@ -35,10 +35,10 @@ func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 		volumeFor("late", "n1", corev1.VolumeReleased, "2027-02-01T08:00:00Z"),
 		volumeFor("soon", "n1", corev1.VolumeReleased, "2027-01-01T08:00:00Z"),
 		volumeFor("last", "n1", corev1.VolumeReleased, "2027-03-01T08:00:00Z"),
-	}, nil, nil)
+	}}).volumeSummary()
 	var out strings.Builder
 	p := &statusPrinter{w: &out}
-	p.grid("", p.volumes(summary))
+	p.grid("", labeled("Volumes", volumeCells(summary)...))
 	const want = `Volumes   4 bound (2 on n2, 1 on n1) · 4 released (data retained)
           shop/soon 2Gi on n1 until 2027-01-01
           shop/late 2Gi on n1 until 2027-02-01
@@ -47,7 +47,7 @@ func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
 	}
-	if rows := p.volumes(volumeSummary(nil, nil, nil)); len(rows) > 0 {
+	if rows := volumeCells((&statusInput{}).volumeSummary()); len(rows) > 0 {
 		t.Errorf("a cluster without volumes has rows about them: %v", rows)
 	}
 }
@@ -65,7 +65,8 @@ func TestStatusShowsVolumeWarnings(t *testing.T) {
 	volumes := []*corev1.PersistentVolume{unwanted, huge}
 	var out strings.Builder
 	p := &statusPrinter{w: &out}
-	p.grid("", p.volumes(volumeSummary(volumes, []*corev1.Node{small, node("n2")}, []*corev1.Pod{db})))
+	in := &statusInput{volumes: volumes, nodes: []*corev1.Node{small, node("n2")}, pods: []*corev1.Pod{db}}
+	p.grid("", labeled("Volumes", volumeCells(in.volumeSummary())...))
 	const want = `Volumes   2 bound (2 on n1)
           shop/data-db-0 2Gi on n1 will be deleted once Pod db-0 has stopped
           shop/huge requests 2Gi, but the disk of node n1 is only 1Gi
@@ -81,7 +82,8 @@ func TestStatusShowsNodeOfDeclaredVolume(t *testing.T) {
 	v.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
 		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{host}}},
 	}}
-	if got := volumeSummary([]*corev1.PersistentVolume{v}, nil, nil).countsByNode(); got != "1 on n1" {
+	in := &statusInput{volumes: []*corev1.PersistentVolume{v}}
+	if got := in.volumeSummary().countsByNode(); got != "1 on n1" {
 		t.Errorf("got %q, want 1 on n1", got)
 	}
 }
@@ -96,7 +98,8 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 	volumes := []*corev1.PersistentVolume{pruned}
 	var out strings.Builder
 	p := &statusPrinter{w: &out}
-	p.grid("", p.volumes(volumeSummary(volumes, nil, []*corev1.Pod{db})))
+	p.grid("", labeled("Volumes", volumeCells((&statusInput{volumes: volumes,
+		pods: []*corev1.Pod{db}}).volumeSummary())...))
 	const want = `Volumes   0 bound · 2 missing
           shop/pruned is missing on n1: copy volume v-pruned back, or discard it with Delete-Volume: shop/pruned
           shop/forgotten is missing on n2: copy its volume back, or change the claim's Pod to get an empty volume
@@ -106,5 +109,22 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 	}
 	if why := missingVolumeReason(volumes); !strings.Contains(why, "shop/pruned") {
 		t.Errorf("the cluster has not converged because %q, want the claim's name", why)
+	}
+}
+
+// A volume keeps its size when its claim requests less again.
+func TestStatusOmitsAnOversizedRequestThatWasTakenBack(t *testing.T) {
+	volume := volumeFor("huge", "n1", corev1.VolumeBound, "")
+	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	small := node("n1")
+	small.Status.Capacity = corev1.ResourceList{object.VolumesDisk: resource.MustParse("1Gi")}
+	in := &statusInput{volumes: []*corev1.PersistentVolume{volume}, nodes: []*corev1.Node{small}}
+	for request, want := range map[string]int{"2Gi": 1, "1Gi": 0} {
+		claim := &corev1.PersistentVolumeClaim{}
+		claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(request)}
+		in.claims = map[string]*corev1.PersistentVolumeClaim{"shop/huge": claim}
+		if got := in.volumeSummary().Oversized; len(got) != want {
+			t.Errorf("a request of %s: oversized: %v", request, got)
+		}
 	}
 }

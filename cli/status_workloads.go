@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/resource"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -19,9 +20,8 @@ import (
 func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
 	s := NodeSummary{Total: len(nodes)}
 	for _, n := range nodes {
-		reason := nodeIssue(n)
-		if reason != "" {
-			s.NotReady = append(s.NotReady, NodeIssue{n.Name, reason})
+		if symptom := health.NodeSymptom(n); symptom != nil {
+			s.NotReady = append(s.NotReady, NodeIssue{n.Name, reasonOf(symptom)})
 		}
 		if object.NodeReady(n) {
 			s.Ready++
@@ -40,35 +40,6 @@ func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
 		s.Pods.Requested++
 	}
 	return s
-}
-
-// conditionEngine is the node condition that says whether the container engine responds.
-const conditionEngine = "EngineResponsive"
-
-// nodeIssue says what is wrong with the node. It returns "" for a healthy node.
-func nodeIssue(n *corev1.Node) string {
-	for _, cond := range n.Status.Conditions {
-		if cond.Type == corev1.NodeReady && cond.Status != corev1.ConditionTrue {
-			return oneLine(cmp.Or(cond.Message, cond.Reason, "not ready"))
-		}
-	}
-	for _, cond := range n.Status.Conditions {
-		if cond.Type == conditionEngine && cond.Status != corev1.ConditionTrue {
-			return "its container engine is not responding: " + oneLine(cmp.Or(cond.Message, cond.Reason))
-		}
-	}
-	for _, cond := range n.Status.Conditions {
-		if cond.Type == corev1.NodeNetworkUnavailable && cond.Status == corev1.ConditionTrue {
-			return oneLine(cmp.Or(cond.Message, cond.Reason))
-		}
-	}
-	switch {
-	case !object.NodeReady(n):
-		return "has not reported yet"
-	case n.Spec.Unschedulable:
-		return "cordoned (unschedulable)"
-	}
-	return ""
 }
 
 func podSummary(pods []*corev1.Pod) PodSummary {
@@ -231,7 +202,7 @@ func (p *statusPrinter) notReady(workloads []Workload) {
 	for i, line := range gridLines(p.w, "  ", rows, wrapCell) {
 		p.line(line)
 		for _, logged := range workloads[i].LogTail {
-			p.line(colorize(p.w, faint, "      │ "+logged))
+			p.line(faint.paint(p.w, "      │ "+logged))
 		}
 	}
 	if remaining := len(workloads) - shownNotReady; remaining > 0 {

@@ -13,22 +13,25 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// The colours, as ANSI codes. These use the terminal's own palette, so they suit its background.
+// Colour is an ANSI code, or "" for none.
+type Colour string
+
+// The colours use the terminal's own palette, so they suit its background.
 const (
-	bold   = "1"
-	faint  = "2"
-	red    = "31"
-	green  = "32"
-	yellow = "33"
-	cyan   = "36"
+	bold   Colour = "1"
+	faint  Colour = "2"
+	red    Colour = "31"
+	green  Colour = "32"
+	yellow Colour = "33"
+	cyan   Colour = "36"
 )
 
-// colorize colours text if w is a terminal and NO_COLOR is not set.
-func colorize(w io.Writer, colour, text string) string {
-	if text == "" || colour == "" || !isTerminal(w) || os.Getenv("NO_COLOR") != "" {
+// paint colours text if w is a terminal and NO_COLOR is not set.
+func (c Colour) paint(w io.Writer, text string) string {
+	if text == "" || c == "" || !isTerminal(w) || os.Getenv("NO_COLOR") != "" {
 		return text
 	}
-	return "\x1b[" + colour + "m" + text + "\x1b[0m"
+	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
 }
 
 // isTerminal reports whether w is a terminal that supports ANSI escape sequences.

@@ -23,6 +23,6 @@ func (w *waiter) printHealth(ctx context.Context, c *client, out io.Writer) {
 		text = fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, oneLine(report.Cause))
 	}
 	if text != "" {
-		fmt.Fprintf(out, "%s %s\n", colorize(out, yellow, "!"), wrapIndented(text, widthOf(out), "  "))
+		fmt.Fprintf(out, "%s %s\n", yellow.paint(out, "!"), wrapIndented(text, widthOf(out), "  "))
 	}
 }

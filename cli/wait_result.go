@@ -11,8 +11,8 @@ import (
 
 // printResult prints the commit's outcome.
 func (w *waiter) printResult(out io.Writer, now time.Time) error {
-	printLine := func(colour, mark, text string) {
-		fmt.Fprintf(out, "%s %s\n", colorize(out, colour, mark), wrapIndented(text, widthOf(out), "  "))
+	printLine := func(colour Colour, mark, text string) {
+		fmt.Fprintf(out, "%s %s\n", colour.paint(out, mark), wrapIndented(text, widthOf(out), "  "))
 	}
 	found := w.matches()
 	if len(found) == 0 {

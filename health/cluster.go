@@ -133,14 +133,19 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 
 // judgeExternalSecret checks the last refresh. Pods keep working if an earlier one has succeeded.
 func judgeExternalSecret(in *inputs, e *object.ExternalSecret) verdict {
-	ready := e.Ready()
-	if ready.Status != metav1.ConditionFalse {
+	symptom := ExternalSecretSymptom(e)
+	if symptom == nil {
 		return verdict{}
 	}
-	subject := RefOf(e)
-	text := withDetail(subject.String()+" cannot be refreshed", ready.Message)
-	v := newVerdict(subject, Degraded, reasonRefreshFailed, text, describeCommand(subject))
-	v.Since = ready.LastTransitionTime.Time
+	v := symptom.verdict(RefOf(e), RefOf(e).String())
 	v.Advisory = tables.SecretPending(in.view, state.Key{Namespace: e.Namespace, Name: e.TargetName()}) == ""
 	return v
+}
+
+// ExternalSecretSymptom returns nil unless the last refresh has failed.
+func ExternalSecretSymptom(e *object.ExternalSecret) *Symptom {
+	if ready := e.Ready(); ready.Status == metav1.ConditionFalse {
+		return degradedBy(&ready, reasonRefreshFailed, "cannot be refreshed")
+	}
+	return nil
 }

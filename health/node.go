@@ -17,7 +17,7 @@ const (
 	reasonCordoned     = "Cordoned"
 )
 
-// nodeProblem is a condition that says that a Ready node has a problem.
+// nodeProblem is a condition that says that a node has a problem.
 type nodeProblem struct {
 	condition corev1.NodeConditionType
 	status    corev1.ConditionStatus
@@ -39,44 +39,60 @@ var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 })
 
-// judgeNode checks a node. One that Git has taken out of service may be down: that is maintenance.
+// judgeNode checks a node.
 func judgeNode(in *inputs, node *corev1.Node) verdict {
-	subject := RefOf(node)
-	name := "node " + node.Name
-	command := describeCommand(subject)
-	ready := object.NodeCondition(node, corev1.NodeReady)
-	isDrained := slices.ContainsFunc(node.Spec.Taints, isDrainTaint)
-	switch {
-	case len(node.Status.Conditions) == 0:
-		return newVerdict(subject, Suspended, reasonNotJoined, name+" has not joined", command)
-	case slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == object.ScaleDownTaint }):
-		return newVerdict(subject, Suspended, reasonScalingDown, name+" is leaving its pool", "mainstay get machines")
-	case !object.NodeReady(node) && (isDrained && node.Spec.Unschedulable || isOutOfService(node)):
-		return nodeInMaintenance(in.view, node, reasonDrained, name+" is drained and not Ready")
-	case !object.NodeReady(node):
-		v := newVerdict(subject, Down, reasonNodeNotReady, withDetail(name+" is NotReady", ready.Message), command)
-		v.Since, v.Claims = ready.LastTransitionTime.Time, claimsOn(in, node)
-		return v
+	symptom := NodeSymptom(node)
+	if symptom == nil {
+		return verdict{}
 	}
-	if problem := firstProblem(node, nodeProblems); problem != nil {
-		c := object.NodeCondition(node, problem.condition)
-		v := newVerdict(subject, Degraded, string(c.Type), withDetail(name+" "+problem.text, c.Message), command)
-		v.Since, v.Advisory = c.LastTransitionTime.Time, problem.advisory
-		return v
+	v := symptom.verdict(RefOf(node), "node "+node.Name)
+	switch step := &v.Steps[0]; v.Reason {
+	case reasonScalingDown:
+		step.Command = "mainstay get machines"
+	case reasonDrained, reasonCordoned:
+		step.Command, step.Commit = "mainstay blame node/"+node.Name, commitOf(in.view, node)
+	case reasonNodeNotReady:
+		v.Claims = claimsOn(in, node)
 	}
-	switch {
-	case isDrained:
-		return nodeInMaintenance(in.view, node, reasonDrained, name+" is drained")
-	case node.Spec.Unschedulable:
-		return nodeInMaintenance(in.view, node, reasonCordoned, name+" is cordoned")
-	}
-	return verdict{}
+	return v
 }
 
-func nodeInMaintenance(view state.Reader, node *corev1.Node, reason, text string) verdict {
-	v := newVerdict(RefOf(node), Suspended, reason, text, "mainstay blame node/"+node.Name)
-	v.Steps[0].Commit = commitOf(view, node)
-	return v
+// NodeSymptom returns nil for a healthy node. One that Git has taken out of service may be down: that is maintenance.
+func NodeSymptom(node *corev1.Node) *Symptom {
+	suspended := func(reason, summary string) *Symptom {
+		return &Symptom{State: Suspended, Reason: reason, Summary: summary}
+	}
+	isDrained := slices.ContainsFunc(node.Spec.Taints, isDrainTaint)
+	mayBeDown := isDrained && node.Spec.Unschedulable || isOutOfService(node)
+	switch problem := firstProblem(node, nodeProblems); {
+	case len(node.Status.Conditions) == 0:
+		return suspended(reasonNotJoined, "has not joined")
+	case slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == object.ScaleDownTaint }):
+		return suspended(reasonScalingDown, "is leaving its pool")
+	case !object.NodeReady(node) && mayBeDown:
+		return suspended(reasonDrained, "is drained and not Ready")
+	case !object.NodeReady(node):
+		return nodeProblem{condition: corev1.NodeReady, text: "is NotReady"}.symptom(node, Down, reasonNodeNotReady)
+	case problem != nil:
+		return problem.symptom(node, Degraded, string(problem.condition))
+	case isDrained:
+		return suspended(reasonDrained, "is drained")
+	case node.Spec.Unschedulable:
+		return suspended(reasonCordoned, "is cordoned")
+	}
+	return nil
+}
+
+func (p nodeProblem) symptom(node *corev1.Node, s State, reason string) *Symptom {
+	c := object.NodeCondition(node, p.condition)
+	return &Symptom{
+		State:    s,
+		Reason:   reason,
+		Summary:  p.text,
+		Detail:   c.Message,
+		Since:    c.LastTransitionTime.Time,
+		Advisory: p.advisory,
+	}
 }
 
 // pressureOf returns a resource that a node is low on, or nil.

@@ -38,13 +38,18 @@ func judgeService(in *inputs, svc *corev1.Service) verdict {
 	case in.past.state() == Down && areAllDown(in, in.past.check.DependsOn):
 		return verdict{Check: asFlapping(in.past.check)}
 	}
-	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
-		text := withDetail(wording.Name(svc).String()+" is not exposed as declared", c.Message)
-		v := newVerdict(subject, Degraded, reasonNotExposed, text, describeCommand(subject))
-		v.Since = c.LastTransitionTime.Time
-		return v
+	if symptom := ServiceSymptom(svc); symptom != nil {
+		return symptom.verdict(subject, subject.String())
 	}
 	return verdict{}
+}
+
+// ServiceSymptom returns nil unless a Service of type LoadBalancer lacks a port or an address.
+func ServiceSymptom(svc *corev1.Service) *Symptom {
+	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
+		return degradedBy(c, reasonNotExposed, "is not exposed as declared")
+	}
+	return nil
 }
 
 // areAllDown reports whether some workloads all count as Down. One that is flapping does, even with a ready Pod.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -17,9 +18,9 @@ import (
 
 // The reasons of a claim's Check. Package volumes has two more, for a resize that is stuck.
 const (
-	reasonVolumeMissing    = "VolumeMissing"
+	ReasonVolumeMissing    = "VolumeMissing"
 	reasonVolumeUnbound    = "VolumeUnbound"
-	reasonVolumeOversized  = "VolumeOversized"
+	ReasonVolumeOversized  = "VolumeOversized"
 	reasonVolumeResizing   = "Resizing"
 	reasonVolumeNearlyFull = "VolumeNearlyFull"
 	reasonVolumeFull       = "VolumeFull"
@@ -59,14 +60,14 @@ func claimCheck(c *corev1.PersistentVolumeClaim, s State, reason, problem string
 // lostClaim describes a claim whose data is gone. volume is nil if the PersistentVolume is gone, too.
 func lostClaim(view state.Reader, c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
 	if task := tables.Transfer(view, state.KeyOf(c)); task != nil {
-		check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
+		check := claimCheck(c, Down, ReasonVolumeMissing, "has lost its data")
 		check.DependsOn = []Ref{RefOf(task)}
 		return check
 	}
 	if volume == nil {
-		return claimCheck(c, Down, reasonVolumeMissing, "has lost its volume "+c.Spec.VolumeName)
+		return claimCheck(c, Down, ReasonVolumeMissing, "has lost its volume "+c.Spec.VolumeName)
 	}
-	check := claimCheck(c, Down, reasonVolumeMissing, "has lost its data")
+	check := claimCheck(c, Down, ReasonVolumeMissing, "has lost its data")
 	remedy := fmt.Sprintf(`discard it with the line "Delete-Volume: %s"`, state.KeyOf(c))
 	if volumes.IsLocal(volume) && volumes.BackupSkipped(view, c) == "" {
 		remedy = fmt.Sprintf(`go back to the last backup with the line "Restore-Volume: %s@latest"`, state.KeyOf(c))
@@ -113,7 +114,7 @@ func unboundClaim(in *inputs, c *corev1.PersistentVolumeClaim) Check {
 	// The scheduler binds a Pod and its claims together, so this Pod was adopted from a node that has lost the data.
 	if len(pods) > 0 && pods[0].Spec.NodeName != "" {
 		const format = "has lost its volume: copy it back to its node, or change its %s to get an empty volume"
-		return claimCheck(c, Down, reasonVolumeMissing, wording.For(c).Sprintf(format, wording.Pod))
+		return claimCheck(c, Down, ReasonVolumeMissing, wording.For(c).Sprintf(format, wording.Pod))
 	}
 	return healthyClaim(c)
 }
@@ -161,16 +162,24 @@ func oversizedClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.
 	if node == nil {
 		return healthyClaim(c)
 	}
-	disk, exceeds := object.ExceedsDisk(volume, node)
-	// A volume keeps its size when its claim requests less again, and that is the only way to take the request back.
-	requested := c.Spec.Resources.Requests.Storage()
-	if !exceeds || requested.Cmp(disk) <= 0 {
+	disk, isOversized := IsOversized(c, volume, node)
+	if !isOversized {
 		return healthyClaim(c)
 	}
-	check := claimCheck(c, Degraded, reasonVolumeOversized, "requests "+requested.String()+", more than its disk has")
+	requested := c.Spec.Resources.Requests.Storage()
+	check := claimCheck(c, Degraded, ReasonVolumeOversized, "requests "+requested.String()+", more than its disk has")
 	text := fmt.Sprintf("node %s has %s for volumes", node.Name, &disk)
 	check.Steps = append(check.Steps, Step{Ref: RefOf(node), Text: text})
 	return check
+}
+
+// IsOversized reports whether a claim requests more than the disk of its volume has. c is nil if it is unknown.
+func IsOversized(
+	c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, node *corev1.Node,
+) (disk resource.Quantity, isOversized bool) {
+	disk, exceeds := object.ExceedsDisk(volume, node)
+	// A volume keeps its size when its claim requests less again, and that is the only way to take the request back.
+	return disk, exceeds && (c == nil || c.Spec.Resources.Requests.Storage().Cmp(disk) > 0)
 }
 
 // resizeTimeout is how long a node may take to enlarge a volume. Older agents do not report that they cannot.
