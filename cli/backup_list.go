@@ -70,7 +70,7 @@ func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 	case err != nil || len(listed) > 0:
 		return err
 	case len(args) > 0:
-		return negativef("No backups of %s found: see `mainstay get backups -A`.", args[0])
+		return Negativef("No backups of %s found: see `mainstay get backups -A`.", args[0])
 	}
 	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No backups found.")
 	return err

@@ -51,7 +51,7 @@ Exit codes:
 			return err
 		}
 		if result.Backup == nil {
-			return negativef("%s was not backed up: %s", args[0], oneLine(result.Failure))
+			return Negativef("%s was not backed up: %s", args[0], oneLine(result.Failure))
 		}
 		backup := ListedBackup{Claim: namespace + "/" + claim, BackupSnapshot: *result.Backup, Current: true}
 		return output.Write(cmd.OutOrStdout(), backup, func(w io.Writer) error {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
@@ -59,9 +57,8 @@ The command reads the local repository, at the cluster's active commit or at the
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], append(args, "")[1]) },
 	}
-	o.addFlags(cmd)
+	o.addCloneFlags(cmd)
 	o.addNamespace(cmd)
-	o.addPath(cmd)
 	o.output = AddOutput(cmd)
 	cmd.Flags().StringVar(&o.at, "at", "", "`COMMIT` to read (default: the active commit)")
 	return cmd
@@ -101,7 +98,7 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 	if err != nil {
 		return err
 	}
-	if err := reader.blame(cmd.Context(), commit, fields); err != nil {
+	if err := blameFields(cmd.Context(), reader, commit, fields); err != nil {
 		return err
 	}
 	return o.output.Write(cmd.OutOrStdout(), fields, func(w io.Writer) error { return printBlame(w, fields) })
@@ -113,18 +110,18 @@ func (o *cloneOptions) undeclaredError(ctx context.Context, ref objectRef, commi
 	text := fmt.Sprintf("commit %s does not declare %s", commit, ref.text())
 	c, err := o.open()
 	if err != nil {
-		return negativef("%s", text)
+		return Negativef("%s", text)
 	}
 	source, err := originOf(ctx, c, ref)
 	if err != nil || source == nil || len(source.Chain) < 2 {
-		return negativef("%s", text)
+		return Negativef("%s", text)
 	}
 	declared := source.Chain[len(source.Chain)-1]
 	owner := strings.ToLower(declared.Kind) + "/" + declared.Name
 	if source.Latest == "" || source.Commit == "" {
-		return negativef("%s: it is owned by %s", text, owner)
+		return Negativef("%s: it is owned by %s", text, owner)
 	}
-	return negativef("%s: it is owned by %s, as of commit %s: blame that object with --at %[3]s",
+	return Negativef("%s: it is owned by %s, as of commit %s: blame that object with --at %[3]s",
 		text, owner, shortCommit(source.Commit))
 }
 
@@ -173,22 +170,19 @@ func isDefaultedNamespace(o *load.Object, f BlamedField) bool {
 // that exists, and the error lists its children.
 func unknownFieldError(o *load.Object, field, ancestorPath string, ancestor any) error {
 	name := o.Kind.Singular() + "/" + o.Object.GetName()
-	var defaulted rawObject
-	if text, err := json.Marshal(o.Object); err == nil && utiljson.Unmarshal(text, &defaulted) == nil {
-		if _, _, hasDefault := findField(defaulted, field); hasDefault {
-			return negativef("no commit sets %s of %s: it has its default value", field, name)
-		}
+	if _, _, hasDefault := findField(fieldsOf(o.Object), field); hasDefault {
+		return Negativef("no commit sets %s of %s: it has its default value", field, name)
 	}
 	siblings := childPaths("", ancestor)
 	if len(siblings) == 0 {
-		return negativef("%s has no field %s: %s is a single value", name, field, ancestorPath)
+		return Negativef("%s has no field %s: %s is a single value", name, field, ancestorPath)
 	}
 	text := fmt.Sprintf("%s does not set field %s", name, field)
 	steps := splitFieldPath(field)
 	if missing := steps[len(splitFieldPath(ancestorPath))]; len(similarNames(missing, siblings)) > 0 {
 		text += fmt.Sprintf("; did you mean %s?", joinField(ancestorPath, similarNames(missing, siblings)[0]))
 	}
-	return negativef("%s\n%s has %s", text, cmp.Or(ancestorPath, "It"), oneLine(strings.Join(siblings, ", ")))
+	return Negativef("%s\n%s has %s", text, cmp.Or(ancestorPath, "It"), oneLine(strings.Join(siblings, ", ")))
 }
 
 func printBlame(w io.Writer, fields []BlamedField) error {

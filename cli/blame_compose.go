@@ -28,7 +28,7 @@ func composeFields(o *load.Object, name, field string) ([]BlamedField, error) {
 		return !isKeyWithin(s.Key, wanted)
 	})
 	if len(settings) == 0 {
-		return nil, negativef("no file of the project sets %s", oneLine(wanted))
+		return nil, Negativef("no file of the project sets %s", oneLine(wanted))
 	}
 	slices.SortStableFunc(settings, func(a, b source.Setting) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Line, b.Line))

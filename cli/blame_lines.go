@@ -18,9 +18,9 @@ import (
 // maxBlameTime limits the time spent walking file history. Thousands of commits take seconds.
 const maxBlameTime = time.Minute
 
-// blame fills in the commit, author and time of each field. For a field that spans several lines, it uses the most
-// recently changed line.
-func (r *commitReader) blame(ctx context.Context, commit *gitobject.Commit, fields []BlamedField) error {
+// blameFields fills in the commit, author and time of each field. For a field that spans several lines, it uses the
+// most recently changed line.
+func blameFields(ctx context.Context, r *commitReader, commit *gitobject.Commit, fields []BlamedField) error {
 	timeout := fmt.Errorf("reading the history timed out after %s", maxBlameTime)
 	ctx, cancel := context.WithTimeoutCause(ctx, maxBlameTime, timeout)
 	defer cancel()
@@ -61,7 +61,7 @@ func blameFile(ctx context.Context, commit *gitobject.Commit, path string) ([]*g
 		return nil, fmt.Errorf("blame %s: %w", path, context.Cause(ctx))
 	case errors.Is(err, plumbing.ErrObjectNotFound):
 		const text = "blame %s: the local repository has an incomplete history: run `git fetch --unshallow`"
-		return nil, userError{fmt.Sprintf(text, path), err}
+		return nil, explain(err, text, path)
 	case err != nil:
 		return nil, fmt.Errorf("blame %s: %w", path, err)
 	}

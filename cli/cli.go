@@ -41,14 +41,14 @@ func Groups() []*cobra.Group {
 
 // Commands returns the client commands.
 func Commands() []*cobra.Command {
-	return withFetchers([]*cobra.Command{
+	return []*cobra.Command{
 		statusCommand(), getCommand(), describeCommand(), logsCommand(), eventsCommand(), hostsCommand(),
 		historyCommand(), waitCommand(), lintCommand(), planCommand(), diffCommand(), blameCommand(), versionCommand(),
 		healthCommand(), initCommand(), renderCommand(),
 		topCommand(), openCommand(), execCommand(), portForwardCommand(), keyCommand(), secretCommand(),
 		restartCommand(), runCommand(), setCommand(),
 		lockCommand(), backupCommand(),
-	})
+	}
 }
 
 // negativeResult is a negative result, not a failure: the command exits with exitNegative. Execute prints its text, if
@@ -57,17 +57,13 @@ type negativeResult struct{ text string }
 
 func (n negativeResult) Error() string { return n.text }
 
-// negativef returns a negative result with a formatted message.
-func negativef(format string, args ...any) error { return negativeResult{fmt.Sprintf(format, args...)} }
-
-// Negative returns an error that makes a command print text and exit with 1.
-func Negative(text string) error { return negativeResult{text} }
+// Negativef returns a negative result with a formatted message.
+func Negativef(format string, args ...any) error { return negativeResult{fmt.Sprintf(format, args...)} }
 
 // errNegative is the negative result of a command that has already printed the reason.
-var errNegative = negativeResult{}
+var errNegative error = negativeResult{}
 
-// userError is an error whose text tells the user what to do. The wrapped error is not printed; it is kept for
-// errors.Is and errors.As.
+// userError is the result of explain.
 type userError struct {
 	text string
 	err  error
@@ -75,6 +71,11 @@ type userError struct {
 
 func (e userError) Error() string { return e.text }
 func (e userError) Unwrap() error { return e.err }
+
+// explain returns an error with a text for the user in place of that of err. errors.Is and errors.As still find err.
+func explain(err error, format string, args ...any) error {
+	return userError{fmt.Sprintf(format, args...), err}
+}
 
 // Execute runs root with args and returns the exit code: 0 for success, 1 for a negative result, 2 for an error, 130 if
 // ctx was canceled first. It prints errors to root's error stream.
@@ -198,3 +199,6 @@ func unknownCommandError(parent *cobra.Command, word string) error {
 	}
 	return fmt.Errorf("unknown command %q; see `%s --help`", shown, parent.CommandPath())
 }
+
+// isNegative reports whether err is a negative result.
+func isNegative(err error) bool { return errors.As(err, &negativeResult{}) }

@@ -18,6 +18,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	k8sversion "k8s.io/apimachinery/pkg/version"
 	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -106,6 +107,9 @@ func (c *client) getRaw(ctx context.Context, r request) ([]byte, error) {
 // server returns the address of the server that requests go to now.
 func (c *client) server() *url.URL { return c.servers[int(c.current.Load())%len(c.servers)] }
 
+// useNextServer sends the next request to another server, if there is one.
+func (c *client) useNextServer() { c.current.Add(1) }
+
 // stream sends r and returns the response's body, which may be an unbounded stream. The caller must close the body. If
 // a server does not respond, or is unavailable, stream tries the others. If all fail, it returns the first server's
 // error.
@@ -135,7 +139,7 @@ func (c *client) stream(ctx context.Context, r request) (io.ReadCloser, error) {
 		c.current.CompareAndSwap(index, index+1)
 	}
 	if len(c.servers) > 1 {
-		firstErr = userError{fmt.Sprintf("%s\nThe cluster's other servers are also unreachable.", firstErr), firstErr}
+		firstErr = explain(firstErr, "%s\nThe cluster's other servers are also unreachable.", firstErr)
 	}
 	return nil, firstErr
 }
@@ -151,9 +155,7 @@ func (c *client) checkMainstay(ctx context.Context) error {
 		return context.Cause(ctx) // nil unless ctx is done: the next request reports other errors better
 	}
 	defer body.Close()
-	var version struct {
-		GitVersion string `json:"gitVersion"`
-	}
+	var version k8sversion.Info
 	if json.NewDecoder(body).Decode(&version) != nil {
 		return context.Cause(ctx) // if the response was cut short, the check has to be repeated
 	}
@@ -258,12 +260,12 @@ func (c *client) transportError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.As(err, &unknownCA):
-		text := "the server at %s does not match %s: its certificate was issued by another CA\n" +
+		const text = "the server at %s does not match %s: its certificate was issued by another CA\n" +
 			"If its data directory was recreated, use the new kubeconfig from that directory."
-		return userError{fmt.Sprintf(text, c.server().Host, c.kubeconfig), err}
+		return explain(err, text, c.server().Host, c.kubeconfig)
 	case errors.As(err, &hostnameErr):
-		text := "the server's certificate is not valid for %s: %s"
-		return userError{fmt.Sprintf(text, c.server().Host, hostnameErr.Error()), err}
+		const text = "the server's certificate is not valid for %s: %s"
+		return explain(err, text, c.server().Host, hostnameErr.Error())
 	}
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
@@ -272,8 +274,8 @@ func (c *client) transportError(ctx context.Context, err error) error {
 	if pluginErr := c.pluginFailure(err); pluginErr != nil {
 		return pluginErr
 	}
-	text := "cannot connect to the server at %s: %s\nIs `mainstay up` running there? The address is from %s."
-	return userError{fmt.Sprintf(text, c.server().Host, err, c.kubeconfig), err}
+	const text = "cannot connect to the server at %s: %s\nIs `mainstay up` running there? The address is from %s."
+	return explain(err, text, c.server().Host, err, c.kubeconfig)
 }
 
 // apiPath returns the API path of an object of kind k. Without a name, the path lists the objects in the namespace, or
@@ -307,20 +309,23 @@ func list[T object.Object](ctx context.Context, c *client, namespace string, que
 // getList is like get for a list. The list is empty if the cluster does not serve the kind yet. That happens while some
 // servers have not been upgraded.
 func (c *client) getList(ctx context.Context, r request, response any) error {
-	err := c.get(ctx, r, response)
-	if apiErr := (apiError{}); errors.As(err, &apiErr) && apiErr.code == http.StatusNotFound {
-		return nil
+	if err := c.get(ctx, r, response); !isNotFound(err) {
+		return err
 	}
-	return err
+	return nil
+}
+
+// rawList is a list whose items have not been decoded.
+type rawList struct {
+	metav1.ListMeta `json:"metadata"`
+	Items           []json.RawMessage `json:"items"`
 }
 
 // listKind is like list for a kind known only at run time.
 func listKind(
 	ctx context.Context, c *client, kind object.Kind, namespace string, query url.Values,
 ) ([]object.Object, error) {
-	var response struct {
-		Items []json.RawMessage `json:"items"`
-	}
+	var response rawList
 	if err := c.getList(ctx, request{path: apiPath(kind, namespace, ""), query: query}, &response); err != nil {
 		return nil, err
 	}
@@ -344,9 +349,7 @@ func getObject[T object.Object](ctx context.Context, c *client, namespace, name 
 // exists reports whether any namespace has an object of kind k that matches query, which may be nil. It reports false
 // if the user lacks permission to list across namespaces.
 func (c *client) exists(ctx context.Context, k object.Kind, query url.Values) (bool, error) {
-	var response struct {
-		Items []json.RawMessage `json:"items"`
-	}
+	var response rawList
 	params := url.Values{"limit": {"1"}}
 	maps.Copy(params, query)
 	err := c.get(withOptionalReads(ctx), request{path: apiPath(k, "", ""), query: params}, &response)
@@ -361,7 +364,7 @@ func (c *client) checkNamespace(ctx context.Context) error {
 	}
 	_, err := getObject[*corev1.Namespace](withOptionalReads(ctx), c, "", c.namespace)
 	if isNotFound(err) {
-		return negativef("namespace %q not found", c.namespace)
+		return Negativef("namespace %q not found", c.namespace)
 	}
 	return ignoreForbidden(err)
 }

@@ -103,7 +103,7 @@ func TestEventsRowsAlign(t *testing.T) {
 	often.Count = 12
 	once := event("e2", "db", corev1.EventTypeNormal, 0)
 	once.LastTimestamp.Time = testNow
-	o := &eventsOptions{allNamespaces: true}
+	o := &eventsOptions{connection: connection{allNamespaces: true}}
 	rows := eventRows([]*corev1.Event{often, once}, testNow, o.columns())
 	var b strings.Builder
 	if err := (&tableWriter{w: &b}).writeCells(rows); err != nil {

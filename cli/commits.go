@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -25,10 +26,14 @@ import (
 // therefore reveal nothing that the user could not read anyway, and work on commits that no cluster has seen.
 type cloneOptions struct {
 	connection
-	path string // the directory of the manifests; "" for the cluster's own --path
+	path    string // the directory of the manifests; "" for the cluster's own --path
+	fetcher *fetch.User
 }
 
-func (o *cloneOptions) addPath(cmd *cobra.Command) {
+// addCloneFlags adds --kubeconfig, --path and --offline.
+func (o *cloneOptions) addCloneFlags(cmd *cobra.Command) {
+	o.addFlags(cmd)
+	o.fetcher = addFetcher(cmd)
 	const usage = "`DIRECTORY` in the repository that contains the manifests (default: the cluster's --path)"
 	cmd.Flags().StringVar(&o.path, "path", "", usage)
 }
@@ -38,7 +43,13 @@ type commitReader struct {
 	repo      *git.Repository
 	dir       string // the manifest directory; "" for the repository's root
 	namespace string
+	fetcher   *fetch.User
 	loader    load.Loader
+}
+
+// newCommitReader returns a commitReader for the manifests in a directory of repo.
+func newCommitReader(repo *git.Repository, dir string, fetcher *fetch.User) *commitReader {
+	return &commitReader{repo: repo, dir: cleanDir(dir), fetcher: fetcher}
 }
 
 // openCommits opens the local repository and resolves ref. An empty ref means the cluster's active commit.
@@ -51,12 +62,9 @@ func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commitRead
 	if err != nil {
 		return nil, nil, err
 	}
-	reader := &commitReader{
-		repo:      repo,
-		dir:       cleanDir(o.path),
-		namespace: cmp.Or(composeview.NameOf(o.namespace), metav1.NamespaceDefault),
-		loader:    load.Loader{OwnURLs: remoteURLs(".")},
-	}
+	reader := newCommitReader(repo, o.path, o.fetcher)
+	reader.namespace = cmp.Or(composeview.NameOf(o.namespace), metav1.NamespaceDefault)
+	reader.loader.OwnURLs = remoteURLs(".")
 	if ref != "" { // report a bad ref even if there is no cluster
 		if _, err := reader.commit(ref); err != nil {
 			return nil, nil, err
@@ -69,7 +77,7 @@ func (o *cloneOptions) openCommits(ctx context.Context, ref string) (*commitRead
 	if ref == "" || o.path == "" {
 		if err != nil {
 			const text = "%s\nTo run without a cluster, specify the commit and the manifest directory (--path)."
-			return nil, nil, userError{fmt.Sprintf(text, err), err}
+			return nil, nil, explain(err, text, err)
 		}
 		if ref, err = reader.fillFromCluster(ctx, c, ref, o.path); err != nil {
 			return nil, nil, err
@@ -96,7 +104,7 @@ func (r *commitReader) fillFromCluster(ctx context.Context, c *client, ref, dir 
 		return ref, nil
 	}
 	if cluster.Status.Revision == "" {
-		return "", negativef("the cluster has no active commit yet; see `mainstay status`")
+		return "", Negativef("the cluster has no active commit yet; see `mainstay status`")
 	}
 	revision, err := getObject[*object.Revision](ctx, c, "", cluster.Status.Revision)
 	if err != nil {
@@ -128,9 +136,9 @@ func (r *commitReader) commit(ref string) (*gitobject.Commit, error) {
 // commitError explains why a commit cannot be read, with advice for shallow clones.
 func commitError(hash plumbing.Hash, err error) error {
 	if errors.Is(err, plumbing.ErrObjectNotFound) {
-		text := "commit %s is missing or incomplete in the local repository: run `git fetch`, " +
+		const text = "commit %s is missing or incomplete in the local repository: run `git fetch`, " +
 			"or `git fetch --unshallow` in a shallow clone"
-		return userError{fmt.Sprintf(text, shortCommit(hash.String())), err}
+		return explain(err, text, shortCommit(hash.String()))
 	}
 	return fmt.Errorf("read commit %s: %w", shortCommit(hash.String()), err)
 }
@@ -142,22 +150,22 @@ func (r *commitReader) load(ctx context.Context, c *gitobject.Commit) (load.Set,
 	if err != nil {
 		return load.Set{}, nil, err
 	}
-	return r.loader.Load(ctx, load.Lenient(remote.WithFetcher(tree, fetcherOf(ctx))))
+	return r.loader.Load(ctx, load.Lenient(remote.WithFetcher(tree, r.fetcher)))
 }
 
 // objects returns the objects that a commit declares. It fails if a cluster would reject the commit.
 func (r *commitReader) objects(ctx context.Context, c *gitobject.Commit) ([]load.Object, error) {
 	set, problems, err := r.load(ctx, c)
 	if errors.Is(err, load.ErrNoPath) {
-		text := "commit %s has no directory %q; specify the manifest directory with --path"
-		return nil, userError{fmt.Sprintf(text, shortCommit(c.Hash.String()), r.dir), err}
+		const text = "commit %s has no directory %q; specify the manifest directory with --path"
+		return nil, explain(err, text, shortCommit(c.Hash.String()), r.dir)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(problems) > 0 {
 		return nil, fmt.Errorf("commit %s is invalid: a cluster would reject it with %s, starting with:\n%s",
-			shortCommit(c.Hash.String()), plural(len(problems), "problem"), problemLine(problems[0]))
+			shortCommit(c.Hash.String()), plural(len(problems), "problem"), problems[0].Text())
 	}
 	return set.Objects, nil
 }

@@ -85,7 +85,7 @@ func findVolumeOrProject(objects []object.Object, arg string) (found object.Obje
 
 // findService returns the Compose service that arg names, and makes its namespace the client's. It finds none if a Pod
 // has that name, or if the user may not list workloads.
-func (c *client) findService(ctx context.Context, arg string) (composeService, error) {
+func findService(ctx context.Context, c *client, arg string) (composeService, error) {
 	name, ok := parseServiceName(arg)
 	ctx = withOptionalReads(ctx)
 	if ok && name.project == "" {
@@ -95,9 +95,9 @@ func (c *client) findService(ctx context.Context, arg string) (composeService, e
 	if !ok {
 		return composeService{}, nil
 	}
-	workloads, err := c.composeWorkloads(ctx, "")
+	workloads, err := composeWorkloads(ctx, c, "")
 	if isForbidden(err) {
-		workloads, err = c.composeWorkloads(ctx, cmp.Or(name.project, c.namespace))
+		workloads, err = composeWorkloads(ctx, c, cmp.Or(name.project, c.namespace))
 	}
 	if err != nil && !isForbidden(err) {
 		return composeService{}, err
@@ -112,28 +112,18 @@ func (c *client) findService(ctx context.Context, arg string) (composeService, e
 	return found, err
 }
 
-func (c *client) composeWorkloads(ctx context.Context, namespace string) ([]object.Object, error) {
+func composeWorkloads(ctx context.Context, c *client, namespace string) ([]object.Object, error) {
 	query := url.Values{"labelSelector": {object.ComposeServiceLabel}}
-	deployments, err1 := listObjects[*appsv1.Deployment](ctx, c, namespace, query)
-	daemonSets, err2 := listObjects[*appsv1.DaemonSet](ctx, c, namespace, query)
-	jobs, err3 := listObjects[*batchv1.Job](ctx, c, namespace, query)
+	deployments, err1 := listKind(ctx, c, object.KindFor[*appsv1.Deployment](), namespace, query)
+	daemonSets, err2 := listKind(ctx, c, object.KindFor[*appsv1.DaemonSet](), namespace, query)
+	jobs, err3 := listKind(ctx, c, object.KindFor[*batchv1.Job](), namespace, query)
 	return slices.Concat(deployments, daemonSets, jobs), cmp.Or(err1, err2, err3)
-}
-
-func listObjects[T object.Object](
-	ctx context.Context, c *client, namespace string, query url.Values,
-) (objects []object.Object, err error) {
-	items, _, err := list[T](ctx, c, namespace, query)
-	for _, item := range items {
-		objects = append(objects, item)
-	}
-	return objects, err
 }
 
 // resolveService returns the workload and the container of the Compose service that arg names, or else arg itself and
 // no container.
-func (c *client) resolveService(ctx context.Context, arg string) (workload, container string, err error) {
-	s, err := c.findService(ctx, arg)
+func resolveService(ctx context.Context, c *client, arg string) (workload, container string, err error) {
+	s, err := findService(ctx, c, arg)
 	if s.project != "" {
 		err = fmt.Errorf("%s is a project: specify one of its services, as %[1]s/SERVICE", s.project)
 	}

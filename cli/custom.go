@@ -39,7 +39,7 @@ const acceptDiscovery = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroup
 
 // servedKinds returns a function that asks the cluster for its custom kinds, the preferred versions first. It uses API
 // discovery, so the user needs no permission to read CustomResourceDefinitions.
-func (o *connection) servedKinds(ctx context.Context) func() ([]object.Kind, error) {
+func servedKinds(ctx context.Context, o *connection) func() ([]object.Kind, error) {
 	return func() (kinds []object.Kind, err error) {
 		c, err := o.open()
 		if err != nil {
@@ -99,7 +99,7 @@ func (o *getOptions) customKinds(ctx context.Context) func() ([]object.Kind, err
 	if o.at != "" {
 		return o.declaredKinds(ctx, o.at)
 	}
-	return o.servedKinds(ctx)
+	return servedKinds(ctx, &o.connection)
 }
 
 // CustomResource says whether anything in the cluster reads a custom resource.

@@ -49,12 +49,12 @@ found.`,
 	o.addNamespace(cmd)
 	f := cmd.Flags()
 	f.StringVarP(&o.selection.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
-	f.BoolVarP(&o.selection.allNamespaces, "all-namespaces", "A", false, "show objects in all namespaces")
+	o.selection.addAllNamespaces(cmd, "objects")
 	return cmd
 }
 
 func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
-	targets, err := withCustomKinds(parseTargets, args, o.servedKinds(cmd.Context()))
+	targets, err := withCustomKinds(parseTargets, args, servedKinds(cmd.Context(), &o.connection))
 	if err != nil {
 		return o.describeService(cmd, args, err)
 	}
@@ -100,7 +100,7 @@ func (o *describeOptions) describeService(cmd *cobra.Command, args []string, not
 	if err != nil || len(args) != 1 {
 		return notAKind
 	}
-	s, err := c.findService(cmd.Context(), args[0])
+	s, err := findService(cmd.Context(), c, args[0])
 	if s.workload == nil {
 		return cmp.Or(err, notAKind)
 	}
@@ -143,11 +143,8 @@ func (o *describeOptions) refs(ctx context.Context, c *client, t target) ([]obje
 
 func describeOne(ctx context.Context, c *client, w io.Writer, ref objectRef) error {
 	text, err := describeText(ctx, c, ref)
-	if isNotFound(err) {
-		return negativef("%s", c.notFoundText(ctx, ref.kind, ref.name))
-	}
 	if err != nil {
-		return err
+		return c.explainNotFound(ctx, ref.kind, ref.name, err)
 	}
 	if err := describeOrigin(ctx, c, w, ref, valueColumn(text)); err != nil {
 		return err

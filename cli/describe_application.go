@@ -12,9 +12,8 @@ func (d *description) application(ctx context.Context) error {
 	if group := d.ref.kind.Group; group != "argoproj.io" && !strings.HasSuffix(group, ".toolkit.fluxcd.io") {
 		return nil
 	}
-	var inventory object.Inventory
 	name := object.InventoryName(d.ref.kind.Kind, d.ref.name)
-	err := d.client.get(ctx, request{path: apiPath(object.KindOf(&inventory), d.ref.namespace, name)}, &inventory)
+	inventory, err := getObject[*object.Inventory](ctx, d.client, d.ref.namespace, name)
 	if isNotFound(err) {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -72,7 +73,7 @@ func describeRevision(r *object.Revision, now time.Time) string {
 	if notes := r.Notes(); len(notes) > 0 {
 		s.row("Notes", "%d", len(notes))
 		for _, n := range notes {
-			fmt.Fprintf(&s, "  %s\n", problemLine(n))
+			fmt.Fprintf(&s, "  %s\n", n.Text())
 		}
 	}
 	if r.Status.Phase == object.RevisionHeld {
@@ -132,9 +133,4 @@ func describeCluster(c *object.Cluster, now time.Time) string {
 	return b.String()
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func orDash(text string) string { return cmp.Or(text, "-") }

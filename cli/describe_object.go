@@ -173,13 +173,8 @@ func (d *description) fields() error {
 // table prints rows below a title. The first row is the header.
 func (d *description) table(title string, rows [][]string) error {
 	fmt.Fprintf(d, "%s:\n", title)
-	return (&tableWriter{w: &indentWriter{d}}).writeCells(rows)
+	return (&tableWriter{w: d, indent: "  "}).writeCells(rows)
 }
-
-// indentWriter indents each line by two spaces. Each Write must be a whole line.
-type indentWriter struct{ d *description }
-
-func (w *indentWriter) Write(line []byte) (int, error) { return fmt.Fprintf(w.d, "  %s", line) }
 
 // relation prints a table of the objects that belong to the described object.
 func (d *description) relation(ctx context.Context, r relation) error {
@@ -196,7 +191,7 @@ func (d *description) relation(ctx context.Context, r relation) error {
 		return nil
 	}
 	fmt.Fprintf(d, "%s:\n", r.title)
-	out := &tableWriter{w: &indentWriter{d}, columns: columns{namespace: !d.ref.kind.Namespaced}}
+	out := &tableWriter{w: d, indent: "  ", columns: columns{namespace: !d.ref.kind.Namespaced}}
 	return out.write(&table)
 }
 

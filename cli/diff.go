@@ -3,7 +3,7 @@ package cli
 import (
 	"bytes"
 	"cmp"
-	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +12,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -56,8 +57,7 @@ Exit codes:
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1]) },
 	}
-	o.addFlags(cmd)
-	o.addPath(cmd)
+	o.addCloneFlags(cmd)
 	o.output = AddOutput(cmd)
 	return cmd
 }
@@ -95,12 +95,18 @@ func (o *diffOptions) run(cmd *cobra.Command, from, to string) error {
 	if err != nil {
 		return err
 	}
-	found, err := reader.compare(cmd.Context(), first.Hash.String(), second.Hash.String())
+	before, err := reader.objects(cmd.Context(), first)
 	if err != nil {
 		return err
 	}
+	after, err := reader.objects(cmd.Context(), second)
+	if err != nil {
+		return err
+	}
+	found := Difference{From: first.Hash.String(), To: second.Hash.String()}
+	found.Objects, found.unchanged = diffObjects(before, after)
 	err = o.output.Write(cmd.OutOrStdout(), found, func(w io.Writer) error {
-		title := "From " + commitTitle(reader.repo, first.Hash) + " to " + commitTitle(reader.repo, second.Hash)
+		title := "From " + commitTitle(first) + " to " + commitTitle(second)
 		fmt.Fprintf(w, "%s\n\n", bold.paint(w, title))
 		return printDifference(w, found)
 	})
@@ -110,29 +116,12 @@ func (o *diffOptions) run(cmd *cobra.Command, from, to string) error {
 	return errNegative
 }
 
-// compare returns the differences between two commits. from and to are commit hashes.
-func (r *commitReader) compare(ctx context.Context, from, to string) (Difference, error) {
-	found := Difference{From: from, To: to, Objects: []ObjectDifference{}}
-	sides := make([][]load.Object, 2)
-	for i, hash := range []string{from, to} {
-		c, err := r.commit(hash)
-		if err != nil {
-			return found, err
-		}
-		if sides[i], err = r.objects(ctx, c); err != nil {
-			return found, err
-		}
-	}
-	found.Objects, found.unchanged = diffObjects(sides[0], sides[1])
-	return found, nil
-}
-
 // diffObjects compares two lists of objects, which must be in the order of load.Set. It also counts the unchanged
 // objects.
 func diffObjects(before, after []load.Object) (diffs []ObjectDifference, unchanged int) {
 	diffs = []ObjectDifference{}
 	projects := projectsOf(before, after)
-	for len(before)+len(after) > 0 {
+	for len(before) > 0 || len(after) > 0 {
 		order := 0
 		switch {
 		case len(before) == 0:
@@ -194,14 +183,14 @@ func diffObject(before, after *load.Object, projects plan.Projects) (d ObjectDif
 		v.Before = before.Object
 		d.Action, d.Compose = plan.Delete, projects.ChangeOf(v)
 		return d, true
-	case bytes.Equal(before.Declared, after.Declared) && len(before.Encrypted)+len(after.Encrypted) == 0:
+	case bytes.Equal(before.Declared, after.Declared) && len(before.Encrypted) == 0 && len(after.Encrypted) == 0:
 		return d, false
 	}
 	d.Action = plan.Update
 	v.Before, v.After = before.Object, after.Object
 	v.Fields = plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
 	v.IsManifest = v.IsManifest || !before.IsFromCompose()
-	v.IsEncrypted = len(before.Encrypted)+len(after.Encrypted) > 0
+	v.IsEncrypted = len(before.Encrypted) > 0 || len(after.Encrypted) > 0
 	d.Compose = projects.ChangeOf(v)
 	for _, f := range v.Fields {
 		declaration := after
@@ -232,6 +221,12 @@ func parseManifest(declared []byte) (fields rawObject) {
 	return fields
 }
 
+// fieldsOf returns all fields of a loaded object, including its defaults.
+func fieldsOf(obj object.Object) rawObject {
+	text, _ := json.Marshal(obj) // parseManifest reports a failure
+	return parseManifest(text)
+}
+
 func printDifference(w io.Writer, found Difference) error {
 	if len(found.Objects) == 0 {
 		_, err := fmt.Fprintf(w,
@@ -242,11 +237,7 @@ func printDifference(w io.Writer, found Difference) error {
 	counts, located := map[plan.Action]int{}, map[string][]FieldDifference{}
 	for _, o := range found.Objects {
 		located[o.APIVersion+o.Title()] = o.Fields
-		change := o.ObjectChange
-		for _, f := range o.Fields {
-			change.Fields = append(change.Fields, f.FieldChange)
-		}
-		changes = append(changes, change)
+		changes = append(changes, o.change())
 		counts[o.Action]++
 	}
 	changes = plan.Fold(changes)
@@ -263,12 +254,21 @@ func printDifference(w io.Writer, found Difference) error {
 		}
 		return rows
 	})
-	parts := []string{
+	total := joinCounts(
 		countText(counts[plan.Create], "created"),
 		countText(counts[plan.Update], "changed"),
 		countText(counts[plan.Delete], "deleted"),
-	}
-	total := joinCounts(parts, fmt.Sprintf("%d unchanged", found.unchanged))
+		fmt.Sprintf("%d unchanged", found.unchanged),
+	)
 	_, writeErr := fmt.Fprintf(w, "%s  %s\n", cyan.paint(w, "Objects"), total)
 	return errors.Join(err, writeErr)
+}
+
+// change returns the difference as a plan would have it.
+func (d ObjectDifference) change() plan.ObjectChange {
+	change := d.ObjectChange
+	for _, f := range d.Fields {
+		change.Fields = append(change.Fields, f.FieldChange)
+	}
+	return change
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,6 +27,7 @@ Exit codes:
   2  error; no file was changed`
 
 func restartCommand() *cobra.Command {
+	e := &editSession{}
 	cmd := &cobra.Command{
 		Use:     "restart KIND/NAME... | [PROJECT/]SERVICE...",
 		GroupID: GroupGit,
@@ -40,19 +40,20 @@ replaces its Pods. A Job runs again. For a Compose service, the timestamp is x-m
   # Restart a service of a Compose project
   mainstay restart shop/web`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := editTargets(cmd, args, edit.CheckRestartable)
+			targets, err := e.parseTargets(cmd, args, edit.CheckRestartable)
 			if err != nil {
 				return err
 			}
-			restart := func(ctx context.Context, e *editSession) error { return e.Restart(ctx, e.targets, time.Now()) }
-			return runEdit(cmd, "Restart", targets, restart)
+			restart := func() error { return e.Restart(cmd.Context(), e.targets, time.Now()) }
+			return e.run(cmd, "Restart", targets, restart)
 		},
 	}
-	addEditFlags(cmd)
+	e.addFlags(cmd)
 	return cmd
 }
 
 func runCommand() *cobra.Command {
+	e := &editSession{}
 	cmd := &cobra.Command{
 		Use:     "run cronjob/NAME...",
 		GroupID: GroupGit,
@@ -61,7 +62,7 @@ func runCommand() *cobra.Command {
 The commit must reach the cluster within a day.` + editHelp,
 		Example: `  mainstay run cronjob/backup -n shop`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := editTargets(cmd, args, checkRunnable)
+			targets, err := e.parseTargets(cmd, args, checkRunnable)
 			if err != nil {
 				return err
 			}
@@ -70,12 +71,12 @@ The commit must reach the cluster within a day.` + editHelp,
 					"use `mainstay exec %s -- COMMAND`, or `mainstay restart %[1]s` to run it again"
 				return fmt.Errorf(text, oneLine(targets[i].Name))
 			}
-			return runEdit(cmd, "Run", targets, func(ctx context.Context, e *editSession) error {
-				return e.Run(ctx, e.targets, time.Now(), e.isCommitted)
+			return e.run(cmd, "Run", targets, func() error {
+				return e.Run(cmd.Context(), e.targets, time.Now(), e.isCommitted)
 			})
 		},
 	}
-	addEditFlags(cmd)
+	e.addFlags(cmd)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // for `kubectl run NAME --image IMAGE`
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "image" {
 			return checkRunnable(edit.Target{Kind: "Pod"})
@@ -102,7 +103,7 @@ func setCommand() *cobra.Command {
 		Short:   "Edit the images in a workload's manifest",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := NoArgs(cmd, args); err != nil {
-				return fmt.Errorf("%w\nFor other fields, %s", err, editManifest.hintFor(leadingWords(args)))
+				return fmt.Errorf("%w\nFor other fields, %s", err, editManifestHint(args))
 			}
 			return nil
 		},
@@ -113,6 +114,7 @@ func setCommand() *cobra.Command {
 }
 
 func setImageCommand() *cobra.Command {
+	e := &editSession{}
 	cmd := &cobra.Command{
 		Use:   "image KIND/NAME... CONTAINER=IMAGE... | SERVICE=IMAGE...",
 		Short: "Edit the images in a workload's manifest",
@@ -134,15 +136,15 @@ init containers. If the images are already set, the command prints nothing and s
 			if len(names) == 0 { // the containers are Compose services
 				names = slices.Sorted(maps.Keys(images))
 			}
-			targets, err := editTargets(cmd, names, func(edit.Target) error { return nil })
+			targets, err := e.parseTargets(cmd, names, func(edit.Target) error { return nil })
 			if err != nil {
 				return err
 			}
-			set := func(ctx context.Context, e *editSession) error { return e.SetImages(ctx, e.targets, images) }
-			return runEdit(cmd, "Update the images of", targets, set)
+			set := func() error { return e.SetImages(cmd.Context(), e.targets, images) }
+			return e.run(cmd, "Update the images of", targets, set)
 		},
 	}
-	addEditFlags(cmd)
+	e.addFlags(cmd)
 	return cmd
 }
 

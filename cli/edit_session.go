@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,15 +14,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/edit"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 )
 
-func addEditFlags(cmd *cobra.Command) {
-	cmd.Flags().StringP("namespace", "n", "", "the object's `NAMESPACE` (default: the only one that has the object)")
+func (e *editSession) addFlags(cmd *cobra.Command) {
+	const usage = "the object's `NAMESPACE` (default: the only one that has the object)"
+	cmd.Flags().StringVarP(&e.namespace, "namespace", "n", "", usage)
 	addClusterPathFlag(cmd)
+	e.fetcher = addFetcher(cmd)
 }
 
-// editTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
-func editTargets(cmd *cobra.Command, args []string, check func(edit.Target) error) (targets []edit.Target, err error) {
+// parseTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
+func (e *editSession) parseTargets(
+	cmd *cobra.Command, args []string, check func(edit.Target) error,
+) (targets []edit.Target, err error) {
 	if len(args) == 0 {
 		return nil, usageError(cmd, errors.New("an object is required, as KIND/NAME"))
 	}
@@ -31,17 +35,16 @@ func editTargets(cmd *cobra.Command, args []string, check func(edit.Target) erro
 	if _, err := kindNamed(args[0], nil); err == nil && len(args) > 1 {
 		kind, args = args[0]+"/", args[1:]
 	}
-	namespace, _ := cmd.Flags().GetString("namespace") // addEditFlags has defined it
 	for _, arg := range args {
 		if _, isService := parseServiceName(kind + arg); isService {
-			targets = append(targets, edit.Target{Namespace: namespace, Name: arg})
+			targets = append(targets, edit.Target{Namespace: e.namespace, Name: arg})
 			continue
 		}
 		parsed, err := parseKindName(kind + arg)
 		if err != nil {
 			return nil, usageError(cmd, err)
 		}
-		target := edit.Target{Kind: parsed.kind.Kind, Namespace: namespace, Name: parsed.names[0]}
+		target := edit.Target{Kind: parsed.kind.Kind, Namespace: e.namespace, Name: parsed.names[0]}
 		if err := check(target); err != nil {
 			return nil, err
 		}
@@ -52,18 +55,20 @@ func editTargets(cmd *cobra.Command, args []string, check func(edit.Target) erro
 
 // editSession is an Editor for the cluster that the current directory or --path selects.
 type editSession struct {
+	namespace string
+	fetcher   *fetch.User
+
+	// These are set by open.
 	*edit.Editor
 	root    string // the top directory of the repository
 	targets []edit.Target
 }
 
-// runEdit edits the working tree, and says what to commit. action begins the subject of the commit.
-func runEdit(
-	cmd *cobra.Command, action string, targets []edit.Target, change func(context.Context, *editSession) error,
-) error {
-	e, err := openEditSession(cmd, targets)
+// run edits the working tree, and says what to commit. action begins the subject of the commit.
+func (e *editSession) run(cmd *cobra.Command, action string, targets []edit.Target, change func() error) error {
+	err := e.open(cmd, targets)
 	if err == nil {
-		err = change(cmd.Context(), e)
+		err = change()
 	}
 	if err != nil {
 		return editError(cmd, err)
@@ -83,30 +88,30 @@ func runEdit(
 	return nil
 }
 
-func openEditSession(cmd *cobra.Command, targets []edit.Target) (*editSession, error) {
+func (e *editSession) open(cmd *cobra.Command, targets []edit.Target) error {
 	root, dir, err := workspaceOf(cmd).Manifests()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	prefix, err := relativePath(root, dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	tree, err := worktree(dir, prefix)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	e := &editSession{root: root}
-	if e.Editor, err = edit.Open(cmd.Context(), root, tree, newLoader(cmd.Context(), dir)); err != nil {
-		return nil, err
+	e.root = root
+	if e.Editor, err = edit.Open(cmd.Context(), root, tree, newLoader(e.fetcher, dir)); err != nil {
+		return err
 	}
 	for _, target := range targets {
 		if target, err = e.find(target); err != nil {
-			return nil, err
+			return err
 		}
 		e.targets = append(e.targets, target)
 	}
-	return e, nil
+	return nil
 }
 
 // find is like Find, but also finds the workload of a Compose service.
@@ -129,10 +134,10 @@ func editError(cmd *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*edit.InvalidTreeError](err); ok {
 		const shown = 10
 		printProblems(cmd.ErrOrStderr(), invalid.Problems[:min(shown, len(invalid.Problems))], len(invalid.Problems))
-		return negativef("No file was changed. Fix the manifests first, or select the cluster's directory with --path.")
+		return Negativef("No file was changed. Fix the manifests first, or select the cluster's directory with --path.")
 	}
 	if _, ok := errors.AsType[*edit.NotFoundError](err); ok {
-		return negativef("%s", err)
+		return Negativef("%s", err)
 	}
 	return err
 }
@@ -143,11 +148,7 @@ func (e *editSession) isCommitted(text string, files []string) bool {
 	if err != nil {
 		return false
 	}
-	head, err := c.Head()
-	if err != nil {
-		return false
-	}
-	commit, err := c.CommitObject(head.Hash())
+	commit, err := headCommit(c.Repository)
 	return err == nil && slices.ContainsFunc(files, func(name string) bool {
 		file, err := commit.File(name)
 		if err != nil {

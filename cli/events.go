@@ -22,11 +22,10 @@ import (
 // eventsOptions are the flags of `events`.
 type eventsOptions struct {
 	connection
-	output        *Output
-	allNamespaces bool
-	forObject     string
-	warnings      bool
-	watch         bool
+	output    *Output
+	forObject string
+	warnings  bool
+	watch     bool
 }
 
 func eventsCommand() *cobra.Command {
@@ -54,7 +53,7 @@ func eventsCommand() *cobra.Command {
 	o.addNamespace(cmd)
 	o.output = AddOutput(cmd)
 	f := cmd.Flags()
-	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "show events in all namespaces")
+	o.addAllNamespaces(cmd, "events")
 	f.StringVar(&o.forObject, "for", "", "show only the events of the object `KIND/NAME`")
 	f.BoolVar(&o.warnings, "warnings", false, "show only warnings")
 	f.BoolVarP(&o.watch, "watch", "w", false, "after listing, watch for new events")
@@ -73,10 +72,7 @@ func (o *eventsOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	namespace := c.namespace
-	if o.allNamespaces {
-		namespace = ""
-	}
+	namespace := o.namespaceFor(c)
 	events, version, err := list[*corev1.Event](cmd.Context(), c, namespace, nil)
 	if err != nil {
 		return err
@@ -84,7 +80,7 @@ func (o *eventsOptions) run(cmd *cobra.Command) error {
 	events = slices.DeleteFunc(events, func(e *corev1.Event) bool { return !matches(e) })
 	slices.SortStableFunc(events, compareEvents)
 	if o.output.isStructured() {
-		return o.output.write(cmd.OutOrStdout(), eventList(events))
+		return o.output.encode(cmd.OutOrStdout(), eventList(events))
 	}
 	out := &tableWriter{w: cmd.OutOrStdout()}
 	if err := o.print(cmd, c, out, events); err != nil || !o.watch {
@@ -156,10 +152,7 @@ func (o *eventsOptions) filter() (eventFilter, error) {
 func (o *eventsOptions) follow(
 	cmd *cobra.Command, c *client, out *tableWriter, version string, matches eventFilter,
 ) error {
-	namespace := c.namespace
-	if o.allNamespaces {
-		namespace = ""
-	}
+	namespace := o.namespaceFor(c)
 	r := request{path: apiPath(object.KindFor[*corev1.Event](), namespace, "")}
 	for {
 		err := c.watchFrom(cmd.Context(), r, version, func(changeType string, raw []byte) error {
@@ -269,9 +262,6 @@ func eventList(events []*corev1.Event) corev1.EventList {
 
 // versionOf returns the event's resource version, or 0 if it is unknown.
 func versionOf(e *corev1.Event) uint64 {
-	version, err := strconv.ParseUint(e.ResourceVersion, 10, 64)
-	if err != nil {
-		return 0
-	}
+	version, _ := strconv.ParseUint(e.ResourceVersion, 10, 64)
 	return version
 }

@@ -73,15 +73,15 @@ func (o *execOptions) run(cmd *cobra.Command, target string, command []string) e
 	if err != nil {
 		return err
 	}
-	target, container, err := c.resolveService(cmd.Context(), target)
+	target, container, err := resolveService(cmd.Context(), c, target)
 	if err != nil {
 		return err
 	}
-	pod, err := c.findSessionPod(cmd.Context(), target, "exec")
+	pod, err := findSessionPod(cmd.Context(), c, target, "exec")
 	if err != nil {
 		return err
 	}
-	container, err = (&logsOptions{container: cmp.Or(o.container, container)}).selectContainer(cmd.ErrOrStderr(), pod)
+	container, err = selectContainer(cmd.ErrOrStderr(), pod, cmp.Or(o.container, container))
 	if err != nil {
 		return err
 	}

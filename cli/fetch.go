@@ -8,7 +8,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -20,58 +19,24 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
-// fetcherKey is the context key of a command's fetcher.
-type fetcherKey struct{}
-
-// loadingCommands are the commands that load manifests.
-var loadingCommands = strings.Fields("blame diff get history init lint lock plan render restart run set")
-
-func withFetchers(commands []*cobra.Command) []*cobra.Command {
-	for _, cmd := range commands {
-		if slices.Contains(loadingCommands, cmd.Name()) {
-			addFetcher(cmd)
-		}
+// addFetcher adds --offline to a command that loads manifests, and returns the fetcher that the flag configures.
+func addFetcher(cmd *cobra.Command) *fetch.User {
+	var printing sync.Mutex
+	fetcher := &fetch.User{Progress: func(ref remote.Ref) {
+		printing.Lock()
+		defer printing.Unlock()
+		fmt.Fprintf(cmd.ErrOrStderr(), "Fetching %s\n", ref)
+	}}
+	if dir, err := os.UserCacheDir(); err == nil {
+		fetcher.Dir = filepath.Join(dir, "mainstay", "remote")
 	}
-	return commands
-}
-
-// addFetcher adds --offline to a command that loads manifests, and to its subcommands. They get their fetcher from
-// fetcherOf.
-func addFetcher(cmd *cobra.Command) {
-	for _, sub := range cmd.Commands() {
-		addFetcher(sub)
-	}
-	run := cmd.RunE
-	if run == nil || cmd.HasSubCommands() {
-		return
-	}
-	offline := cmd.Flags().Bool("offline", false, "do not fetch charts and other remote inputs")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var printing sync.Mutex
-		fetcher := &fetch.User{Offline: *offline, Progress: func(ref remote.Ref) {
-			printing.Lock()
-			defer printing.Unlock()
-			fmt.Fprintf(cmd.ErrOrStderr(), "Fetching %s\n", ref)
-		}}
-		if dir, err := os.UserCacheDir(); err == nil {
-			fetcher.Dir = filepath.Join(dir, "mainstay", "remote")
-		}
-		cmd.SetContext(context.WithValue(cmd.Context(), fetcherKey{}, fetcher))
-		return run(cmd, args)
-	}
-}
-
-// fetcherOf returns the fetcher of the running command. Only loadingCommands fetch anything.
-func fetcherOf(ctx context.Context) *fetch.User {
-	if fetcher, ok := ctx.Value(fetcherKey{}).(*fetch.User); ok {
-		return fetcher
-	}
-	return &fetch.User{Offline: true}
+	cmd.Flags().BoolVar(&fetcher.Offline, "offline", false, "do not fetch charts and other remote inputs")
+	return fetcher
 }
 
 // newLoader returns a Loader for the manifests in dir. It takes the clone's remotes for the servers' --repo.
-func newLoader(ctx context.Context, dir string) *load.Loader {
-	return &load.Loader{Fetcher: fetcherOf(ctx), OwnURLs: remoteURLs(dir)}
+func newLoader(fetcher *fetch.User, dir string) *load.Loader {
+	return &load.Loader{Fetcher: fetcher, OwnURLs: remoteURLs(dir)}
 }
 
 // remoteURLs returns the addresses of the remotes of the clone that holds dir, if there is one.

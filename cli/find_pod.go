@@ -33,20 +33,14 @@ func findPod(ctx context.Context, c *client, arg string) (*corev1.Pod, error) {
 	name := t.names[0]
 	if t.kind.Kind == "Pod" {
 		pod, err := getObject[*corev1.Pod](ctx, c, c.namespace, name)
-		if isNotFound(err) {
-			return nil, negativef("%s", c.notFoundText(ctx, t.kind, name))
-		}
-		return pod, err
+		return pod, c.explainNotFound(ctx, t.kind, name, err)
 	}
 	if t.kind.Kind == "CronJob" {
 		return podOfNewestJob(ctx, c, name)
 	}
 	selector, err := selectorOf(ctx, c, t.kind, name)
-	if isNotFound(err) {
-		return nil, negativef("%s", c.notFoundText(ctx, t.kind, name))
-	}
 	if err != nil {
-		return nil, err
+		return nil, c.explainNotFound(ctx, t.kind, name, err)
 	}
 	pods, _, err := list[*corev1.Pod](ctx, c, c.namespace, url.Values{"labelSelector": {selector.String()}})
 	if err != nil {
@@ -56,7 +50,7 @@ func findPod(ctx context.Context, c *client, arg string) (*corev1.Pod, error) {
 		pods = slices.DeleteFunc(pods, func(p *corev1.Pod) bool { return !belongsTo(p, name) })
 	}
 	if len(pods) == 0 {
-		return nil, negativef("%s %q has no Pods", strings.ToLower(t.kind.Kind), name)
+		return nil, Negativef("%s %q has no Pods", strings.ToLower(t.kind.Kind), name)
 	}
 	return slices.MinFunc(pods, compareForLogs), nil
 }
@@ -79,7 +73,7 @@ func selectorOf(ctx context.Context, c *client, k object.Kind, name string) (lab
 		return nil, err
 	}
 	if len(obj.Spec.Selector) == 0 {
-		return nil, negativef("%s %q has no Pod selector; specify a pod, a service, or a workload such as a deployment",
+		return nil, Negativef("%s %q has no Pod selector; specify a pod, a service, or a workload such as a deployment",
 			strings.ToLower(k.Kind), name)
 	}
 	var plain map[string]string

@@ -21,12 +21,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/spf13/cobra"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
@@ -323,4 +323,10 @@ func replicaSet(name string) *appsv1.ReplicaSet {
 	}
 	set.UID = "uid-rs"
 	return set
+}
+
+// currentCommit returns the HEAD of the local repository.
+func currentCommit() plumbing.Hash {
+	_, head := localCommit("HEAD")
+	return head.Hash
 }

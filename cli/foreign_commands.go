@@ -211,7 +211,7 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	}
 	clusterWide := cmd.Flags().Lookup("namespace") == nil || cmd.Name() == "status" // -n is only a fallback there
 	if clusterWide && slices.Contains([]string{"A", "n", "all-namespaces", "namespace"}, unknown.GetSpecifiedName()) {
-		return userError{fmt.Sprintf("%s: `%s` always covers all namespaces", err, cmd.CommandPath()), err}
+		return explain(err, "%s: `%s` always covers all namespaces", err, cmd.CommandPath())
 	}
 	if unknown.GetSpecifiedShortnames() != "" {
 		return err
@@ -226,5 +226,8 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	if len(similar) == 0 {
 		return err
 	}
-	return userError{fmt.Sprintf("%s; did you mean --%s?", err, strings.Join(similar, " or --")), err}
+	return explain(err, "%s; did you mean --%s?", err, strings.Join(similar, " or --"))
 }
+
+// editManifestHint says how to change the object that args name.
+func editManifestHint(args []string) string { return editManifest.hintFor(leadingWords(args)) }

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/url"
 	"slices"
@@ -20,7 +22,6 @@ import (
 type getOptions struct {
 	cloneOptions
 	output        *Output
-	allNamespaces bool
 	selector      string
 	fieldSelector string
 	showLabels    bool
@@ -60,17 +61,16 @@ only a cluster can fill, such as the number of ready Pods, are empty.`,
 		ValidArgsFunction: completeKinds,
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd, args) },
 	}
-	o.addFlags(cmd)
+	o.addCloneFlags(cmd)
 	o.addNamespace(cmd)
 	o.output = AddOutput(cmd, "wide", "name")
 	f := cmd.Flags()
-	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "show objects in all namespaces")
+	o.addAllNamespaces(cmd, "objects")
 	f.StringVarP(&o.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web,tier!=db")
 	f.StringVar(&o.fieldSelector, "field-selector", "", "field `SELECTOR` to filter on, such as spec.nodeName=n1")
 	f.BoolVar(&o.showLabels, "show-labels", false, "show labels as the last column")
 	f.BoolVarP(&o.watch, "watch", "w", false, "after listing, watch for changes")
 	f.StringVar(&o.at, "at", "", "show objects as declared in `COMMIT`")
-	o.addPath(cmd)
 	return cmd
 }
 
@@ -97,8 +97,6 @@ func (o *getOptions) run(cmd *cobra.Command, args []string) error {
 		return o.watchTable(cmd, c, targets[0])
 	case o.output.isStructured():
 		return o.printData(cmd, c, targets)
-	case o.output.value == "name":
-		return o.printNames(cmd, c, targets)
 	}
 	return o.printTables(cmd, c, targets)
 }
@@ -118,19 +116,12 @@ func (o *getOptions) validate(targets []target) error {
 		return errors.New("names cannot be combined with --all-namespaces")
 	case o.watch && (len(targets) > 1 || len(targets[0].names) > 1):
 		return errors.New("--watch supports only one kind or one object")
-	case o.watch && (o.output.isStructured() || o.output.value == "name"):
+	case o.watch && (o.output.isStructured() || o.output.String() == "name"):
 		return errors.New("--watch supports only table output: omit --output, or use -o wide")
 	case o.at != "" && (o.watch || o.fieldSelector != ""):
 		return errors.New("--at cannot be combined with --watch or --field-selector")
 	}
 	return nil
-}
-
-func (o *getOptions) namespaceFor(c *client) string {
-	if o.allNamespaces {
-		return ""
-	}
-	return c.namespace
 }
 
 func (o *getOptions) query() url.Values {
@@ -144,43 +135,68 @@ func (o *getOptions) query() url.Values {
 	return q
 }
 
-// printTables prints a table per kind, with an empty line between them.
+// printTables prints a table per kind or, with -o name, the names in these tables.
 func (o *getOptions) printTables(cmd *cobra.Command, c *client, targets []target) error {
-	printed := 0
-	var missing []error
 	targets = mergeTargets(targets)
+	p := &tablePrinter{options: o, w: cmd.OutOrStdout(), kinds: len(targets)}
+	var missing []error
 	for _, t := range targets {
 		table, notFound, err := o.table(cmd.Context(), c, t)
 		if err != nil {
 			return err
 		}
-		missing = append(missing, notFound...)
-		if len(table.Rows) == 0 {
-			continue
-		}
-		if isNode(t.kind) {
+		if isNode(t.kind) && len(table.Rows) > 0 && o.output.String() != "name" {
 			if err := addNodeColumns(cmd.Context(), c, table); err != nil {
 				return err
 			}
 		}
-		if printed > 0 {
-			fmt.Fprintln(cmd.OutOrStdout())
-		}
-		dropEmptyColumns(table)
-		w := &tableWriter{w: cmd.OutOrStdout(), columns: o.columns(t.kind)}
-		if len(targets) > 1 {
-			w.columns.prefix = typedName(t.kind, "")
-		}
-		if err := w.write(table); err != nil {
+		if err := p.print(t.kind, table); err != nil {
 			return err
 		}
-		printed++
+		missing = append(missing, notFound...)
 	}
 	if len(missing) > 0 {
-		return negativef("%s", errors.Join(missing...).Error())
+		return Negativef("%s", errors.Join(missing...))
 	}
-	if printed == 0 {
+	if !p.hasPrinted && o.output.String() != "name" {
 		return o.printNotFound(cmd, c, targets)
+	}
+	return nil
+}
+
+// tablePrinter prints the tables of one command, with an empty line between them.
+type tablePrinter struct {
+	options    *getOptions
+	w          io.Writer
+	kinds      int
+	hasPrinted bool
+}
+
+func (p *tablePrinter) print(k object.Kind, table *metav1.Table) error {
+	switch {
+	case len(table.Rows) == 0:
+		return nil
+	case p.options.output.String() == "name":
+		return printNames(p.w, k, table)
+	case p.hasPrinted:
+		fmt.Fprintln(p.w)
+	}
+	p.hasPrinted = true
+	dropEmptyColumns(table)
+	out := &tableWriter{w: p.w, columns: p.options.columns(k)}
+	if p.kinds > 1 {
+		out.columns.prefix = typedName(k, "")
+	}
+	return out.write(table)
+}
+
+func printNames(w io.Writer, k object.Kind, table *metav1.Table) error {
+	for _, row := range table.Rows {
+		var meta metav1.PartialObjectMetadata
+		if err := json.Unmarshal(row.Object.Raw, &meta); err != nil {
+			return fmt.Errorf("read a table row's object: %w", err)
+		}
+		fmt.Fprintln(w, typedName(k, meta.Name))
 	}
 	return nil
 }
@@ -202,7 +218,7 @@ func mergeTargets(targets []target) []target {
 func (o *getOptions) columns(k object.Kind) columns {
 	return columns{
 		namespace: o.allNamespaces && k.Namespaced,
-		wide:      o.output.value == "wide",
+		wide:      o.output.String() == "wide",
 		labels:    o.showLabels,
 	}
 }
@@ -294,4 +310,12 @@ func (c *client) notFoundText(ctx context.Context, k object.Kind, name string) s
 		}
 	}
 	return text
+}
+
+// explainNotFound turns a 404 for an object into a negative result. It returns other errors unchanged.
+func (c *client) explainNotFound(ctx context.Context, k object.Kind, name string, err error) error {
+	if isNotFound(err) {
+		return Negativef("%s", c.notFoundText(ctx, k, name))
+	}
+	return err
 }

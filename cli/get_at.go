@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
@@ -58,7 +57,7 @@ func (o *getOptions) printDeclared(cmd *cobra.Command, targets []target) error {
 	}
 	switch {
 	case len(missing) > 0:
-		return negativef("%s", strings.Join(missing, "\n"))
+		return Negativef("%s", strings.Join(missing, "\n"))
 	case total == 0 && !o.output.isStructured() && o.allNamespaces:
 		fmt.Fprintf(cmd.ErrOrStderr(), "No resources found in commit %s.\n", shortID)
 	case total == 0 && !o.output.isStructured():
@@ -98,36 +97,20 @@ func (o *getOptions) selectDeclared(
 }
 
 func (o *getOptions) printFound(cmd *cobra.Command, targets []target, found [][]load.Object) error {
-	switch {
-	case o.output.isStructured():
+	if o.output.isStructured() {
 		items := []rawObject{}
 		for _, obj := range slices.Concat(found...) {
 			items = append(items, redactedManifest(&obj))
 		}
 		return o.writeItems(cmd.OutOrStdout(), targets, items)
-	case o.output.value == "name":
-		for _, obj := range slices.Concat(found...) {
-			fmt.Fprintln(cmd.OutOrStdout(), typedName(obj.Kind, obj.Object.GetName()))
-		}
-		return nil
 	}
-	printed := 0
+	p := &tablePrinter{options: o, w: cmd.OutOrStdout(), kinds: len(targets)}
 	for i, t := range targets {
-		if len(found[i]) == 0 {
-			continue
-		}
-		if printed++; printed > 1 {
-			fmt.Fprintln(cmd.OutOrStdout())
-		}
-		w := &tableWriter{w: cmd.OutOrStdout(), columns: o.columns(t.kind)}
-		if len(targets) > 1 {
-			w.columns.prefix = typedName(t.kind, "")
-		}
 		table, err := declaredTable(t.kind, found[i])
 		if err != nil {
 			return err
 		}
-		if err := w.write(table); err != nil {
+		if err := p.print(t.kind, table); err != nil {
 			return err
 		}
 	}
@@ -140,14 +123,7 @@ func redactedManifest(o *load.Object) rawObject {
 	if o.Kind.Redact == nil {
 		return fields
 	}
-	var redacted rawObject
-	text, err := json.Marshal(o.Kind.Redact(withoutPlaceholders(o)))
-	if err == nil {
-		err = utiljson.Unmarshal(text, &redacted)
-	}
-	if err != nil {
-		panic(fmt.Sprintf("cli: a loaded object is not JSON: %s", err))
-	}
+	redacted := fieldsOf(o.Kind.Redact(withoutPlaceholders(o)))
 	for key := range fields { // copy only declared keys; redacted also has defaults
 		fields[key] = redacted[key]
 	}
@@ -168,6 +144,7 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 	for i := range table.Rows {
 		row := &table.Rows[i]
 		raw, err := json.Marshal(metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
+			Name:      objs[i].GetName(),
 			Namespace: objs[i].GetNamespace(),
 			Labels:    objs[i].GetLabels(),
 		}})
@@ -181,7 +158,6 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 			}
 		}
 	}
-	dropEmptyColumns(table)
 	return table, nil
 }
 

@@ -2,13 +2,10 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 )
 
@@ -30,9 +27,9 @@ func (o *getOptions) printData(cmd *cobra.Command, c *client, targets []target) 
 
 func (o *getOptions) writeItems(w io.Writer, targets []target, items []rawObject) error {
 	if len(targets) == 1 && len(targets[0].names) == 1 {
-		return o.output.write(w, items[0])
+		return o.output.encode(w, items[0])
 	}
-	return o.output.write(w, rawObject{
+	return o.output.encode(w, rawObject{
 		"apiVersion": "v1",
 		"kind":       "List",
 		"metadata":   rawObject{},
@@ -47,11 +44,8 @@ func (o *getOptions) objects(ctx context.Context, c *client, t target) ([]rawObj
 	var objs []rawObject
 	for _, name := range t.names {
 		raw, err := c.getRaw(ctx, request{path: apiPath(t.kind, c.namespace, name)})
-		if isNotFound(err) {
-			return nil, negativef("%s", c.notFoundText(ctx, t.kind, name))
-		}
 		if err != nil {
-			return nil, err
+			return nil, c.explainNotFound(ctx, t.kind, name, err)
 		}
 		var obj rawObject
 		if err := utiljson.Unmarshal(raw, &obj); err != nil {
@@ -64,15 +58,10 @@ func (o *getOptions) objects(ctx context.Context, c *client, t target) ([]rawObj
 
 // listData returns the objects that t selects. It sets their apiVersion and kind, which the items of a list lack.
 func (o *getOptions) listData(ctx context.Context, c *client, t target) ([]rawObject, error) {
-	raw, err := c.getRaw(ctx, request{path: apiPath(t.kind, o.namespaceFor(c), ""), query: o.query()})
-	if err != nil {
+	var response rawList
+	if err := c.get(ctx, request{path: apiPath(t.kind, o.namespaceFor(c), ""), query: o.query()},
+		&response); err != nil {
 		return nil, err
-	}
-	var response struct {
-		Items []json.RawMessage `json:"items"`
-	}
-	if err := json.Unmarshal(raw, &response); err != nil {
-		return nil, fmt.Errorf("read the list of %s: %w", t.kind.Resource, err)
 	}
 	var objs []rawObject
 	for _, item := range response.Items {
@@ -85,26 +74,4 @@ func (o *getOptions) listData(ctx context.Context, c *client, t target) ([]rawOb
 		objs = append(objs, obj)
 	}
 	return objs, nil
-}
-
-func (o *getOptions) printNames(cmd *cobra.Command, c *client, targets []target) error {
-	var missing []error
-	for _, t := range targets {
-		table, notFound, err := o.table(cmd.Context(), c, t)
-		if err != nil {
-			return err
-		}
-		missing = append(missing, notFound...)
-		for _, row := range table.Rows {
-			var meta metav1.PartialObjectMetadata
-			if err := json.Unmarshal(row.Object.Raw, &meta); err != nil {
-				return fmt.Errorf("read a table row's object: %w", err)
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), typedName(t.kind, meta.Name))
-		}
-	}
-	if len(missing) > 0 {
-		return negativef("%s", errors.Join(missing...).Error())
-	}
-	return nil
 }

@@ -57,13 +57,9 @@ func (g *gitIndex) add(e *index.Entry) {
 
 // addHead adds the files of the clone's HEAD commit, if there is one.
 func (g *gitIndex) addHead(c *clone) error {
-	head, err := c.Head()
+	commit, err := headCommit(c.Repository)
 	if errors.Is(err, plumbing.ErrReferenceNotFound) {
 		return nil
-	}
-	var commit *gitobject.Commit
-	if err == nil {
-		commit, err = c.CommitObject(head.Hash())
 	}
 	var tree *gitobject.Tree
 	if err == nil {

@@ -51,10 +51,10 @@ func (c *client) explainHealthError(err error) error {
 	case !errors.As(err, &apiErr):
 		return err
 	case isNotFound(err) && apiErr.status.Details != nil && apiErr.status.Details.Name != "":
-		return negativef("namespace %q not found", apiErr.status.Details.Name)
+		return Negativef("namespace %q not found", apiErr.status.Details.Name)
 	case isNotFound(err), isForbidden(err) && forbiddenCause(apiErr.status).Type == cause.RequestDenied:
 		const text = "the server %s is too old to report health: upgrade it, or use `mainstay status`"
-		return userError{fmt.Sprintf(text, c.server().Host), errHealthUnsupported}
+		return explain(errHealthUnsupported, text, c.server().Host)
 	}
 	return err
 }

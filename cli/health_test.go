@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
@@ -247,9 +247,10 @@ func TestHealthWatchLeavesASilentServer(t *testing.T) {
 			return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
 		})
 		w := &healthWatch{options: &healthOptions{output: &Output{}}, out: io.Discard, errOut: io.Discard}
-		w.client = &client{
-			httpClient: &http.Client{Transport: silent},
-			servers:    []*url.URL{{Scheme: "https", Host: "s1"}, {Scheme: "https", Host: "s2"}},
+		var err error
+		w.client, err = newClient(&rest.Config{Host: "https://s1", Transport: silent}, "", "", "https://s2")
+		if err != nil {
+			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*silenceTimeout)
 		defer cancel()

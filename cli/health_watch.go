@@ -43,12 +43,13 @@ func (w *healthWatch) run(ctx context.Context, first health.Report) error {
 			return err
 		}
 		// The first failure is only the end of a connection, and another server may take over.
-		if w.failures++; w.failures == 2 {
+		w.failures++
+		if w.failures == 2 {
 			reason, _, _ := strings.Cut(lost.Error(), "\n") // the other lines are advice
 			fmt.Fprintf(w.errOut, "The health is unknown; retrying: %s\n", oneLine(reason))
 			w.last = ""
 		}
-		w.client.current.Add(1)
+		w.client.useNextServer()
 		if !backoff.Sleep(ctx, rewatchDelay) {
 			return context.Cause(ctx)
 		}
@@ -131,9 +132,9 @@ func (w *healthWatch) print(report health.Report) error {
 func (w *healthWatch) separator(now time.Time) string {
 	stamp := faint.paint(w.out, now.Format(time.DateTime)) + "\n"
 	switch {
-	case w.options.output.value == "json":
+	case w.options.output.String() == "json":
 		return ""
-	case w.options.output.value == "yaml":
+	case w.options.output.String() == "yaml":
 		return "---\n"
 	case w.printed:
 		return "\n" + stamp
@@ -143,7 +144,7 @@ func (w *healthWatch) separator(now time.Time) string {
 
 // write prints a report in the chosen format. JSON takes one line, so that a script can read it line by line.
 func (w *healthWatch) write(out io.Writer, report health.Report, now time.Time) error {
-	if w.options.output.value == "json" {
+	if w.options.output.String() == "json" {
 		return json.NewEncoder(out).Encode(report)
 	}
 	return w.options.output.Write(out, report, func(out io.Writer) error { return printHealth(out, report, now) })

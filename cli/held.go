@@ -59,7 +59,7 @@ func (p *statusPrinter) heldCommit(c *Commit) {
 func describeDeletions(s *describeWriter, r *object.Revision) {
 	s.row("Deletions", "%d", problemCount(r))
 	for _, p := range r.Status.Problems {
-		fmt.Fprintf(s, "  %s\n", problemLine(p))
+		fmt.Fprintf(s, "  %s\n", p.Text())
 	}
 	if remaining := problemCount(r) - len(r.Status.Problems); remaining > 0 && len(r.Status.Problems) == 0 {
 		fmt.Fprintf(s, "  %s\n", hiddenDeletions(remaining))

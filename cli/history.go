@@ -54,9 +54,8 @@ with --at. Commits that a cluster would reject are skipped.`,
 			return explainCommitPermissions(o.run(cmd, append(args, "")[0]))
 		},
 	}
-	o.addFlags(cmd)
+	o.addCloneFlags(cmd)
 	o.addNamespace(cmd)
-	o.addPath(cmd)
 	o.output = AddOutput(cmd)
 	cmd.Flags().StringVar(&o.at, "at", "", "with KIND/NAME, the `COMMIT` to start at (default: the active commit)")
 	cmd.Flags().IntVar(&o.limit, "limit", 0, "show only the newest `N` commits; 0 means no limit")
@@ -159,7 +158,7 @@ func (o *historyOptions) run(cmd *cobra.Command, name string) error {
 		commits = append(commits, commitOf(r, cluster.Status.Revision))
 	}
 	if o.output.isStructured() {
-		return o.output.write(cmd.OutOrStdout(), commits)
+		return o.output.encode(cmd.OutOrStdout(), commits)
 	}
 	if len(commits) == 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "No commits have been synced yet; see `mainstay status`.")

@@ -71,15 +71,13 @@ func changeText(d ObjectDifference) string {
 	case plan.Delete:
 		return fmt.Sprintf("deleted from %s:%d", oneLine(d.Path), d.Line)
 	}
-	var parts []string
+	fields := d.change().Fields
 	if d.Compose != nil {
-		for _, f := range d.Compose.Fields {
-			parts = append(parts, oneLine(f.Path)+" "+fieldText(f))
-		}
-		return cmp.Or(strings.Join(parts, "; "), "changes with other keys of the project")
+		fields = d.Compose.Fields
 	}
-	for _, f := range d.Fields {
-		parts = append(parts, oneLine(f.FieldChange.Path)+" "+fieldText(f.FieldChange))
+	var parts []string
+	for _, f := range fields {
+		parts = append(parts, oneLine(f.Path)+" "+fieldText(f))
 	}
-	return strings.Join(parts, "; ")
+	return cmp.Or(strings.Join(parts, "; "), "changes with other keys of the project")
 }

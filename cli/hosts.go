@@ -64,11 +64,11 @@ func (o *hostsOptions) run(cmd *cobra.Command) error {
 	w := cmd.OutOrStdout()
 	switch {
 	case o.output.isStructured():
-		return o.output.write(w, names)
-	case o.output.value == zoneFormat:
+		return o.output.encode(w, names)
+	case o.output.String() == zoneFormat:
 		return writeZone(w, names)
-	case o.output.value == endpointFormat:
-		return (&Output{value: "yaml"}).write(w, endpointsOf(names))
+	case o.output.String() == endpointFormat:
+		return writeYAML(w, endpointsOf(names))
 	case len(names) == 0:
 		_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No hostnames found in Ingresses, Gateways or LoadBalancer Services.")
 		return err

@@ -27,7 +27,7 @@ import (
 const maxInitRounds = 5
 
 func initCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "init [PATH]",
 		GroupID: GroupGit,
 		Short:   "Set up a repository for Mainstay",
@@ -48,6 +48,8 @@ manifests, it also writes a small example.`,
 		Args: AtMostOneArg("the directory to set up"),
 		RunE: func(cmd *cobra.Command, args []string) error { return runInit(cmd, append(args, ".")[0]) },
 	}
+	addFetcher(cmd) // scripts may pass --offline, although the command fetches nothing
+	return cmd
 }
 
 // initializer sets up one directory.
@@ -115,7 +117,7 @@ func choosePath(cmd *cobra.Command, found *setup.Repository, onDisk func(string)
 			return found.Paths[n-1], nil
 		}
 	}
-	return "", negativef("%s Choose one:%s", intro, commands)
+	return "", Negativef("%s Choose one:%s", intro, commands)
 }
 
 // shellWord quotes a name from the repository for a command that the user may copy.

@@ -67,7 +67,8 @@ func (in *initializer) problemSteps() (steps []string) {
 	for _, app := range in.set.Survey.Applications {
 		names = append(names, app.FileMiddlewares...)
 	}
-	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > 0 {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Mainstay does not read Traefik's own configuration. Write a Middleware "+
 			"manifest in the namespace default for each NAME@file (%s).", listSome(names, 3, ", ")))
 	}
@@ -96,7 +97,8 @@ func (in *initializer) projectSteps() (steps []string) {
 		steps = append(steps, "If Compose runs a project today, take over its volumes. Add this to its Compose file, "+
 			"and stop its containers when `mainstay status` asks for it:\nx-mainstay: {adopt: true}")
 	}
-	if slices.Sort(lackNode); len(lackNode) > 0 {
+	slices.Sort(lackNode)
+	if len(lackNode) > 0 {
 		steps = append(steps, fmt.Sprintf("A project with host paths stays on one node (%s). If the cluster gets "+
 			"several, name it in the Compose file:\nx-mainstay: {node: NAME}", listSome(lackNode, 3, ", ")))
 	}

@@ -37,8 +37,9 @@ func DefaultDataDir() string {
 
 // connection holds the flags that select a command's cluster and namespace.
 type connection struct {
-	kubeconfig string
-	namespace  string
+	kubeconfig    string
+	namespace     string
+	allNamespaces bool
 
 	printNote func(text string) // prints a note to stderr, at most once: some commands connect twice
 }
@@ -67,8 +68,8 @@ func (c *connection) open() (*client, error) {
 	loader := clientcmd.NewDefaultClientConfig(*found.Config, overrides)
 	config, err := loader.ClientConfig()
 	if clientcmd.IsEmptyConfig(err) {
-		text := "kubeconfig %s defines no cluster: use a server's <data-dir>/kubeconfig"
-		return nil, userError{fmt.Sprintf(text, found.name), err}
+		const text = "kubeconfig %s defines no cluster: use a server's <data-dir>/kubeconfig"
+		return nil, explain(err, text, found.name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("kubeconfig %s: %w", found.name, err)
@@ -127,4 +128,17 @@ func newClient(config *rest.Config, path, namespace string, others ...string) (*
 		c.servers = append(c.servers, serverURL)
 	}
 	return c, nil
+}
+
+// addAllNamespaces adds --all-namespaces to a command that lists what, such as "events".
+func (c *connection) addAllNamespaces(cmd *cobra.Command, what string) {
+	cmd.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "show "+what+" in all namespaces")
+}
+
+// namespaceFor returns the namespace to list with a client that open has returned, or "" for all of them.
+func (c *connection) namespaceFor(opened *client) string {
+	if c.allNamespaces {
+		return ""
+	}
+	return opened.namespace
 }

@@ -68,8 +68,7 @@ func (c *connection) findKubeconfig() (kubeconfig, error) {
 			return rootConfig, err
 		}
 	}
-	text := fmt.Sprintf("no cluster found (%s does not exist)\n%s", localPath, noClusterHint())
-	return kubeconfig{}, userError{text, localErr}
+	return kubeconfig{}, explain(localErr, "no cluster found (%s does not exist)\n%s", localPath, noClusterHint())
 }
 
 // shadowsEnvKubeconfig reports whether $KUBECONFIG also points to a Mainstay cluster, but with a different server, user
@@ -138,18 +137,17 @@ func readKubeconfig(path string) (kubeconfig, error) {
 func kubeconfigError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		text := fmt.Sprintf("kubeconfig %s not found: a server writes one to <data-dir>/kubeconfig", path)
-		return userError{text, err}
+		return explain(err, "kubeconfig %s not found: a server writes one to <data-dir>/kubeconfig", path)
 	case errors.Is(err, fs.ErrPermission) && canRunCluster:
-		text := "cannot read kubeconfig %s: permission denied. To make a copy for your user, run:\n\n  %s\n"
-		return userError{fmt.Sprintf(text, path, copyCommand(path)), err}
+		const text = "cannot read kubeconfig %s: permission denied. To make a copy for your user, run:\n\n  %s\n"
+		return explain(err, text, path, copyCommand(path))
 	}
 	var pathErr *fs.PathError
 	if errors.As(err, &pathErr) {
 		return fmt.Errorf("kubeconfig %s: %w", path, err)
 	}
-	return userError{fmt.Sprintf("kubeconfig %s is invalid: it must be YAML with clusters, users and contexts, "+
-		"like a server's <data-dir>/kubeconfig", path), err}
+	return explain(err, "kubeconfig %s is invalid: it must be YAML with clusters, users and contexts, "+
+		"like a server's <data-dir>/kubeconfig", path)
 }
 
 // copyCommand returns a shell command that uses sudo or su to copy the kubeconfig at path to the user's own data

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -17,6 +18,7 @@ import (
 // lintOptions are the flags of `lint`.
 type lintOptions struct {
 	output  *Output
+	fetcher *fetch.User
 	minimum load.MinimumFlags
 }
 
@@ -56,6 +58,7 @@ Exit codes:
 		Args: AtMostOneArg("the directory to check"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, ".")[0]) },
 	}
+	o.fetcher = addFetcher(cmd)
 	o.output = AddOutput(cmd)
 	AddMinimumFlags(cmd.Flags(), &o.minimum)
 	return cmd
@@ -82,8 +85,8 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	fetcherOf(cmd.Context()).Rule = minimum.Network()
-	loader := newLoader(cmd.Context(), path)
+	o.fetcher.Rule = minimum.Network()
+	loader := newLoader(o.fetcher, path)
 	loader.Minimum, loader.Survey = minimum, true
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
@@ -97,7 +100,8 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if len(problems) == 0 {
 		report.Files, report.Objects = set.Files, len(set.Objects)
 	}
-	if report.Applications = applicationsOf(set.Survey); len(report.Applications) > 0 {
+	report.Applications = applicationsOf(set.Survey)
+	if len(report.Applications) > 0 {
 		report.Declared = declaredObjects(set.Survey)
 	}
 	if err := o.print(cmd, report); err != nil {
@@ -105,7 +109,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	}
 	if len(problems) > 0 {
 		if hint := initHint(cmd.Context(), tree, path); hint != "" && !o.output.isStructured() {
-			return negativef("%s", hint)
+			return Negativef("%s", hint)
 		}
 		return errNegative
 	}
@@ -138,7 +142,7 @@ func supportedKinds() string {
 func (o *lintOptions) print(cmd *cobra.Command, report LintReport) error {
 	out, stderr := cmd.OutOrStdout(), cmd.ErrOrStderr()
 	if o.output.isStructured() {
-		return o.output.write(out, report)
+		return o.output.encode(out, report)
 	}
 	if len(report.Applications) > 0 {
 		printCauses(out, report.Problems)

@@ -116,7 +116,8 @@ func countApplications(apps []LintApplication) string {
 	var counts []string
 	n := 0
 	for i, app := range apps {
-		if n++; i+1 == len(apps) || apps[i+1].Status != app.Status {
+		n++
+		if i+1 == len(apps) || apps[i+1].Status != app.Status {
 			counts, n = append(counts, fmt.Sprintf("%s %d", statusTexts[app.Status].text, n)), 0
 		}
 	}
@@ -129,25 +130,6 @@ func listSome(items []string, limit int, separator string) string {
 		return strings.Join(items, separator)
 	}
 	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:limit], separator), separator, len(items)-limit)
-}
-
-// printCauses prints one line for each cause of problems, at its first location.
-func printCauses(w io.Writer, problems []object.Problem) {
-	var groups []problemGroup
-	index := map[string]int{}
-	for _, p := range problems {
-		cause := listIndex.ReplaceAllString(p.Field, "[]") + " " + withoutTemplate(p.Message)
-		if p.Subject != "" && p.Code != object.CodePodSecurity { // a standard has many rules
-			cause = string(p.Code) + " " + p.Subject
-		}
-		if _, known := index[cause]; !known {
-			index[cause], groups = len(groups), append(groups, nil)
-		}
-		groups[index[cause]] = append(groups[index[cause]], p)
-	}
-	for _, group := range groups {
-		fmt.Fprintln(w, group.line())
-	}
 }
 
 // initHint returns advice for a repository of Flux or Argo CD in which dir is not set up, and otherwise "".

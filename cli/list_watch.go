@@ -30,12 +30,7 @@ func (c *client) listAndWatch(ctx context.Context, k object.Kind, changes chan<-
 		}
 	}
 	for {
-		var response struct {
-			Metadata struct {
-				ResourceVersion string `json:"resourceVersion"`
-			} `json:"metadata"`
-			Items []json.RawMessage `json:"items"`
-		}
+		var response rawList
 		if err := c.get(ctx, request{path: apiPath(k, "", "")}, &response); err != nil {
 			return err
 		}
@@ -54,7 +49,7 @@ func (c *client) listAndWatch(ctx context.Context, k object.Kind, changes chan<-
 		if err := send(watchEvent{synced: true}); err != nil {
 			return err
 		}
-		err := c.watchFrom(ctx, request{path: apiPath(k, "", "")}, response.Metadata.ResourceVersion, handle)
+		err := c.watchFrom(ctx, request{path: apiPath(k, "", "")}, response.ResourceVersion, handle)
 		if !errors.Is(err, errRelist) {
 			return err
 		}

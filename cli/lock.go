@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -23,6 +24,7 @@ var lockSettings = map[string]string{".gitignore": "!*\n", ".gitattributes": "* 
 
 func lockCommand() *cobra.Command {
 	var relock remote.Relock
+	var fetcher *fetch.User
 	cmd := &cobra.Command{
 		Use:     "lock [PATH] [--update [NAME...]]",
 		GroupID: GroupGit,
@@ -55,10 +57,11 @@ Exit codes:
 				return usageError(cmd, errors.New("names of inputs need --update"))
 			}
 			relock.Names = args
-			return runLock(cmd, dir, &relock)
+			return runLock(cmd, dir, &relock, fetcher)
 		},
 	}
 	cmd.Flags().BoolVar(&relock.Update, "update", false, "move the named inputs, or all, to their newest versions")
+	fetcher = addFetcher(cmd)
 	addKeyFileFlag(cmd)
 	return cmd
 }
@@ -69,7 +72,7 @@ func isLockPath(arg string) bool {
 	return err == nil || isDirectory(arg) && (arg == "." || strings.ContainsAny(arg, `/\`))
 }
 
-func runLock(cmd *cobra.Command, dir string, relock *remote.Relock) error {
+func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fetch.User) error {
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
 	tree, err := worktree(dir, dir)
 	if err != nil {
@@ -83,7 +86,7 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock) error {
 	if err != nil {
 		return err
 	}
-	fetcher, loader := fetcherOf(ctx), newLoader(ctx, dir)
+	loader := newLoader(fetcher, dir)
 	fetcher.Refresh = !fetcher.Offline
 	loadTree := loader.Load
 	if key != nil {
@@ -110,7 +113,8 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock) error {
 	printLockChanges(cmd.OutOrStdout(), old, lock)
 	fmt.Fprintf(stderr, "%s locked\n", plural(len(lock.Inputs), "input"))
 	failed := slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !relock.Caused(p) })
-	if failed = remote.OnePerHost(failed); len(failed) > 0 {
+	failed = remote.OnePerHost(failed)
+	if len(failed) > 0 {
 		printProblems(stderr, failed, len(failed))
 		return errNegative
 	}

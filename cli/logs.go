@@ -115,7 +115,7 @@ func (o *logsOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("--container cannot be combined with --all-containers")
 	case o.follow && o.asksForList():
 		return errors.New("--follow cannot be combined with --deleted, --commit or --list")
-	case cmd.Flags().Changed("commit") && !hashPattern().MatchString(o.commit):
+	case cmd.Flags().Changed("commit") && !isHash(o.commit):
 		return errors.New("--commit must be a commit hash of at least 4 digits")
 	case o.tail < -1 || o.since < 0:
 		return errors.New("--tail and --since cannot be negative")
@@ -140,7 +140,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	if len(pods) == 1 && pods[0].Spec.NodeName == "" {
 		reason, _ := podProblem(pods[0])
-		return negativef("pod %q has no logs: it is not scheduled yet: %s", pods[0].Name, reason)
+		return Negativef("pod %q has no logs: it is not scheduled yet: %s", pods[0].Name, reason)
 	}
 	containers, err := o.containers(cmd.ErrOrStderr(), pods)
 	if err != nil {
@@ -158,7 +158,7 @@ func (o *logsOptions) resolveCompose(ctx context.Context, c *client, args []stri
 	if len(args) == 0 {
 		return nil, nil
 	}
-	s, err := c.findService(ctx, args[0])
+	s, err := findService(ctx, c, args[0])
 	switch {
 	case s.workload != nil:
 		o.container = cmp.Or(o.container, s.container)
@@ -221,25 +221,25 @@ func (o *logsOptions) query(container string) url.Values {
 	return q
 }
 
-// selectContainer returns the name of the container to use. If it defaults to the first of several containers, it
-// prints a note to w.
-func (o *logsOptions) selectContainer(w io.Writer, pod *corev1.Pod) (string, error) {
+// selectContainer returns the name of the container to use. wanted may be "". If it defaults to the first of several
+// containers, it prints a note to w.
+func selectContainer(w io.Writer, pod *corev1.Pod, wanted string) (string, error) {
 	names := containerNames(pod)
-	if o.container != "" {
+	if wanted != "" {
 		for _, c := range pod.Spec.EphemeralContainers {
 			names = append(names, c.Name)
 		}
-		if !slices.Contains(names, o.container) {
-			return "", negativef("pod %q has no container %q; it has %s",
-				pod.Name, o.container, strings.Join(names, ", "))
+		if !slices.Contains(names, wanted) {
+			return "", Negativef("pod %q has no container %q; it has %s",
+				pod.Name, wanted, strings.Join(names, ", "))
 		}
-		return o.container, nil
+		return wanted, nil
 	}
 	if name := pod.Annotations[podlog.DefaultContainerAnnotation]; slices.Contains(names, name) {
 		return name, nil
 	}
 	if len(pod.Spec.Containers) == 0 {
-		return "", negativef("pod %q has no containers", pod.Name)
+		return "", Negativef("pod %q has no containers", pod.Name)
 	}
 	name := pod.Spec.Containers[0].Name
 	if len(pod.Spec.Containers) > 1 {

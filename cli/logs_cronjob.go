@@ -14,11 +14,8 @@ import (
 // podOfNewestJob returns a Pod of the newest Job of a CronJob.
 func podOfNewestJob(ctx context.Context, c *client, name string) (*corev1.Pod, error) {
 	cron, err := getObject[*batchv1.CronJob](ctx, c, c.namespace, name)
-	if isNotFound(err) {
-		return nil, negativef("%s", c.notFoundText(ctx, object.KindFor[*batchv1.CronJob](), name))
-	}
 	if err != nil {
-		return nil, err
+		return nil, c.explainNotFound(ctx, object.KindFor[*batchv1.CronJob](), name, err)
 	}
 	jobs, _, err := list[*batchv1.Job](ctx, c, c.namespace, nil)
 	if err != nil {
@@ -32,5 +29,5 @@ func podOfNewestJob(ctx context.Context, c *client, name string) (*corev1.Pod, e
 			return findPod(ctx, c, "job/"+job.Name)
 		}
 	}
-	return nil, negativef("cronjob %q has no Jobs", name)
+	return nil, Negativef("cronjob %q has no Jobs", name)
 }

@@ -83,7 +83,7 @@ func (o *logsOptions) findPodOrDeleted(
 	pod, err := findPod(ctx, c, arg)
 	// A Pod that has replaced another of its name has no previous container: the one that is meant was deleted.
 	replaced := err == nil && o.previous && strings.HasSuffix("/"+arg, "/"+pod.Name) && !hasRestarted(pod)
-	if !errors.As(err, &negativeResult{}) && !replaced {
+	if !isNegative(err) && !replaced {
 		return pod, err
 	}
 	o.deleted = true
@@ -134,11 +134,11 @@ func (o *logsOptions) noPodsError(c *client) error {
 		podlog.Retention/time.Hour, podlog.FailedRetention/day)
 	switch {
 	case o.commit != "":
-		return negativef("found no Pod that was created while commit %s was active; %s", shortCommit(o.commit), kept)
+		return Negativef("found no Pod that was created while commit %s was active; %s", shortCommit(o.commit), kept)
 	case o.deleted:
-		return negativef("no deleted Pod in namespace %s matches; %s", c.namespace, kept)
+		return Negativef("no deleted Pod in namespace %s matches; %s", c.namespace, kept)
 	}
-	return negativef("no Pod in namespace %s matches; %s", c.namespace, kept)
+	return Negativef("no Pod in namespace %s matches; %s", c.namespace, kept)
 }
 
 func printPodList(cmd *cobra.Command, list podlog.List) error {
@@ -165,7 +165,7 @@ func (o *logsOptions) printLogsOf(cmd *cobra.Command, c *client, list podlog.Lis
 	if omitted := list.Omitted + len(list.Pods) - len(pods); omitted > 0 {
 		fmt.Fprintf(hints, "%d older Pods are left out; --list shows their names.\n", omitted)
 	}
-	var result error = errNegative
+	result := errNegative
 	for _, p := range slices.Backward(pods) {
 		fmt.Fprintln(hints, podNote(p))
 		for _, one := range o.logsOf(p) {

@@ -29,7 +29,7 @@ func (o *logsOptions) pods(ctx context.Context, c *client, args []string, hints 
 	}
 	pods, _, err := list[*corev1.Pod](ctx, c, c.namespace, url.Values{"labelSelector": {o.selector}})
 	if err == nil && len(pods) == 0 {
-		err = negativef("no Pod in namespace %s matches %s", c.namespace, o.selector)
+		err = Negativef("no Pod in namespace %s matches %s", c.namespace, o.selector)
 	}
 	return pods, err
 }
@@ -49,7 +49,7 @@ func (o *logsOptions) containers(hints io.Writer, pods []*corev1.Pod) ([]podCont
 			}
 		}
 		if !o.allContainers {
-			name, err := o.selectContainer(hints, pod)
+			name, err := selectContainer(hints, pod, o.container)
 			if err != nil {
 				return nil, err
 			}

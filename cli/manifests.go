@@ -50,37 +50,25 @@ type subtree struct {
 // Whole implements load.Tree.
 func (t *subtree) Whole() (load.Tree, string) { return t.whole, t.dir }
 
-// collectSources returns the files that kustomizations use, by their path in the repository.
-func collectSources(ctx context.Context, tree load.Tree, sources []load.Entry) (map[string][]byte, error) {
-	if len(sources) == 0 {
-		return nil, nil
-	}
-	whole, _ := tree.Whole()
-	files := make(map[string][]byte, len(sources))
-	for _, e := range sources {
-		text, err := whole.Read(ctx, e, load.MaxFileBytes)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", e.Path, err)
-		}
-		files[e.Path] = text
-	}
-	return files, nil
-}
-
-// collectInputs returns the files that a server needs for a plan, keyed by their path in the tree. The files that
-// kustomizations use come from collectSources instead.
-func collectInputs(ctx context.Context, tree load.Tree) (map[string][]byte, error) {
-	inputs, err := load.Inputs(ctx, tree)
-	if err != nil {
-		return nil, fmt.Errorf("collect the manifests: %w", err)
-	}
-	files := make(map[string][]byte, len(inputs))
-	for _, e := range inputs {
+// readEntries returns the contents of files by their paths.
+func readEntries(ctx context.Context, tree load.Tree, entries []load.Entry) (files map[string][]byte, err error) {
+	files = make(map[string][]byte, len(entries))
+	for _, e := range entries {
 		if files[e.Path], err = tree.Read(ctx, e, load.MaxFileBytes); err != nil {
 			return nil, fmt.Errorf("read %s: %w", e.Path, err)
 		}
 	}
 	return files, nil
+}
+
+// collectInputs returns the files that a server needs for a plan, keyed by their path in the tree. The files that
+// kustomizations use are sent separately.
+func collectInputs(ctx context.Context, tree load.Tree) (map[string][]byte, error) {
+	inputs, err := load.Inputs(ctx, tree)
+	if err != nil {
+		return nil, fmt.Errorf("collect the manifests: %w", err)
+	}
+	return readEntries(ctx, tree, inputs)
 }
 
 // isDirectory reports whether name is a local directory.

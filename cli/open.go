@@ -86,7 +86,7 @@ func (o *openOptions) run(cmd *cobra.Command) error {
 	var link signInLink
 	err = c.get(cmd.Context(), request{method: http.MethodPost, path: "/mainstay/v1/page-link"}, &link)
 	if isNotFound(err) {
-		return userError{fmt.Sprintf("server %s has no web UI: upgrade it", c.server().Host), err}
+		return explain(err, "server %s has no web UI: upgrade it", c.server().Host)
 	}
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (o *openOptions) run(cmd *cobra.Command) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "\nIf that address does not respond, run `mainstay open --local`.")
 		return nil
 	}
-	state, err := c.handshake(cmd.Context())
+	state, err := c.handshake(cmd.Context(), uiPath)
 	if err != nil {
 		return err
 	}
@@ -113,11 +113,11 @@ func (o *openOptions) run(cmd *cobra.Command) error {
 	return nil
 }
 
-// handshake returns the state of a TLS connection to the current server.
-func (c *client) handshake(ctx context.Context) (*tls.ConnectionState, error) {
+// handshake returns the state of a TLS connection to the current server. It asks for the headers of path.
+func (c *client) handshake(ctx context.Context, path string) (*tls.ConnectionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	req, err := c.newRequest(ctx, request{method: http.MethodHead, path: uiPath})
+	req, err := c.newRequest(ctx, request{method: http.MethodHead, path: path})
 	if err != nil {
 		return nil, err
 	}

@@ -15,12 +15,8 @@ import (
 // shortHashLength is the length of an abbreviated commit, in characters.
 const shortHashLength = 7
 
-func shortCommit(commit string) string {
-	if len(commit) > shortHashLength {
-		return commit[:shortHashLength]
-	}
-	return commit
-}
+// shortCommit abbreviates a hash.
+func shortCommit(commit string) string { return commit[:min(len(commit), shortHashLength)] }
 
 // authorName returns the name from "name <address>".
 func authorName(author string) string {

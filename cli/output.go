@@ -44,13 +44,13 @@ func AddOutput(cmd *cobra.Command, extra ...string) *Output {
 // Write prints v as JSON or YAML if --output asks for that. Otherwise it calls printText.
 func (o *Output) Write(w io.Writer, v any, printText func(io.Writer) error) error {
 	if o.isStructured() {
-		return o.write(w, v)
+		return o.encode(w, v)
 	}
 	return printText(w)
 }
 
-// write prints v as JSON or YAML.
-func (o *Output) write(w io.Writer, v any) error {
+// encode prints v as JSON or YAML.
+func (o *Output) encode(w io.Writer, v any) error {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false) // keeps authors readable: Ada <ada@example.org>
@@ -169,3 +169,6 @@ func wrapCell(text string, start, width int) string {
 	below := "\n" + strings.Repeat(" ", overflowIndent)
 	return below + strings.Join(wrap(text, width-overflowIndent), below)
 }
+
+// writeYAML prints v as YAML, whatever --output says.
+func writeYAML(w io.Writer, v any) error { return (&Output{value: "yaml"}).encode(w, v) }

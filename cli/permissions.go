@@ -78,7 +78,7 @@ func explainCommitPermissions(err error) error {
 	const text = "you do not have permission to see the cluster's commits: %s\n" +
 		"That needs a ClusterRoleBinding in Git for get, list and watch on revisions and clusters in the API group " +
 		"mainstay.dev. `mainstay status` shows whether your own workloads are ready."
-	return userError{fmt.Sprintf(text, forbiddenReason(err)), err}
+	return explain(err, text, forbiddenReason(err))
 }
 
 // explainPlanPermissions replaces a 403 with an error that suggests alternatives to `plan`.
@@ -86,8 +86,8 @@ func explainPlanPermissions(err error) error {
 	if !isForbidden(err) {
 		return err
 	}
-	return userError{"plan requires permission to list everything in the whole cluster; " +
-		"use `mainstay lint` or `kubectl diff`", err}
+	return explain(err, "plan requires permission to list everything in the whole cluster; "+
+		"use `mainstay lint` or `kubectl diff`")
 }
 
 // hiddenProblems returns the text that replaces a commit's problems when the server sends only a count.

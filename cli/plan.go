@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -28,9 +29,8 @@ const planPath = "/mainstay/v1/plan"
 
 // planOptions are the flags of `plan`.
 type planOptions struct {
-	connection
+	cloneOptions
 	output *Output
-	path   string
 }
 
 func planCommand() *cobra.Command {
@@ -77,10 +77,8 @@ Exit codes:
 			return explainPlanPermissions(o.run(cmd, append(args, "")[0]))
 		},
 	}
-	o.addFlags(cmd)
+	o.addCloneFlags(cmd)
 	o.output = AddOutput(cmd)
-	const usage = "`DIRECTORY` in the repository that contains the manifests (default: the cluster's --path)"
-	cmd.Flags().StringVar(&o.path, "path", "", usage)
 	return cmd
 }
 
@@ -102,11 +100,11 @@ func planArgs(cmd *cobra.Command, args []string) error {
 type planInput struct {
 	tree      load.Tree
 	title     string            // shown in the plan's heading
-	commit    *plumbing.Hash    // the planned commit; nil for a worktree or directory
 	repo      *git.Repository   // the repository that contains the tree; nil if there is none
 	head      *gitobject.Commit // the planned commit, or the HEAD of repo; nil if there is none
-	history   plumbing.Hash     // the planned commit, or the worktree's HEAD; zero if there is none
-	unrelated string            // the active revision, if it has no common ancestor with history
+	isCommit  bool              // head is planned, not a worktree or a directory
+	unrelated string            // the active revision, if it has no common ancestor with head
+	fetcher   *fetch.User
 }
 
 // treeReader reads the manifests in a directory of the repository, "" for its root.
@@ -132,7 +130,7 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 			return err
 		}
 	}
-	input, err := readTree(o.manifestDir(cluster.Status.Path))
+	input, err := readTree(cleanDir(cmp.Or(o.path, cluster.Status.Path)))
 	if err != nil {
 		return err
 	}
@@ -140,8 +138,12 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	input.unrelated = unrelatedRevision(input.history, cluster.Status.Revision, revisions)
-	report, err := o.requestPlan(ctx, c, input, &planTarget{cluster, revisions})
+	target := &planTarget{cluster, revisions}
+	input.fetcher = o.fetcher
+	if !isDirectory(arg) {
+		input.unrelated = input.unrelatedRevision(target)
+	}
+	report, err := requestPlan(ctx, c, input, target)
 	if err != nil {
 		return err
 	}
@@ -160,12 +162,6 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 
 // errRejected is the error of a plan that a cluster would reject. The problems have already been printed.
 var errRejected = errors.New("the cluster would reject this commit")
-
-// manifestDir returns the directory of the repository that holds the manifests, "" for its root. It defaults to
-// clusterPath if --path is not set.
-func (o *planOptions) manifestDir(clusterPath string) string {
-	return cleanDir(cmp.Or(o.path, clusterPath))
-}
 
 // findTree returns the reader for the directory or commit that arg names. An empty arg means the worktree.
 func findTree(arg string) (treeReader, error) {
@@ -203,7 +199,7 @@ func readWorktree(manifestDir string) (planInput, error) {
 			"Run this command in a clone of that repository, or specify a PATH", dir, manifestDir)
 	}
 	tree, err := worktree(dir, manifestDir)
-	return planInput{tree: tree, title: title, history: currentCommit()}.withHead(root), err
+	return planInput{tree: tree, title: title}.withHead(root), err
 }
 
 // findCommit returns the reader for the commit that ref names in the local repository.
@@ -214,7 +210,11 @@ func findCommit(ref string) (treeReader, error) {
 	}
 	hash, err := resolveCommit(repo, ref)
 	if errors.Is(err, plumbing.ErrReferenceNotFound) {
-		return nil, userError{fmt.Sprintf("%q is neither a directory nor a commit in the local repository", ref), err}
+		return nil, explain(err, "%q is neither a directory nor a commit in the local repository", ref)
+	}
+	var head *gitobject.Commit
+	if err == nil {
+		head, err = repo.CommitObject(hash)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%q is not a directory, and %w", ref, err)
@@ -228,94 +228,101 @@ func findCommit(ref string) (treeReader, error) {
 		if err != nil {
 			return planInput{}, err
 		}
-		head, err := repo.CommitObject(hash)
 		return planInput{
-			tree:    tree,
-			title:   commitTitle(repo, hash),
-			commit:  &hash,
-			repo:    repo,
-			head:    head,
-			history: hash,
-		}, err
+			tree:     tree,
+			title:    commitTitle(head),
+			isCommit: true,
+			repo:     repo,
+			head:     head,
+		}, nil
 	}, nil
 }
 
-func commitTitle(repo *git.Repository, hash plumbing.Hash) string {
-	commit, err := repo.CommitObject(hash)
-	if err != nil {
-		return shortCommit(hash.String())
-	}
+// commitTitle returns the abbreviated hash and the subject of a commit.
+func commitTitle(commit *gitobject.Commit) string {
 	subject, _, _ := strings.Cut(commit.Message, "\n")
-	return shortCommit(hash.String()) + " " + quoted(subject)
+	return shortCommit(commit.Hash.String()) + " " + quoted(subject)
 }
 
 // requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
 // only names and contents, and so cannot see symbolic links, for example.
-func (o *planOptions) requestPlan(
-	ctx context.Context, c *client, input planInput, target *planTarget,
-) (*plan.Report, error) {
-	report := &plan.Report{}
-	fetcher := fetcherOf(ctx)
-	fetcher.Pins = target.unlockedInputs()
-	loader := load.Loader{Fetcher: fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
-	accepted := upgrade.Accepted(input.newMessage(target))
-	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), accepted)
+func requestPlan(ctx context.Context, c *client, input planInput, target *planTarget) (*plan.Report, error) {
+	input.fetcher.Pins = target.unlockedInputs()
+	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
+	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))
 	set, problems, err := loader.Load(ctx, load.WithDeferrals(input.tree, deferrals))
 	set.Notes = append(notes, set.Notes...)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
 	}
+	report := &plan.Report{Problems: remote.OnePerHost(problems)}
+	if err == nil && len(problems) == 0 {
+		report, err = upload(ctx, c, input, target, &set)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if len(problems) == 0 {
-		files, err := collectInputs(ctx, input.tree)
-		if err != nil {
-			return nil, err
-		}
-		sources, err := collectSources(ctx, input.tree, set.Sources)
-		if err != nil {
-			return nil, err
-		}
-		if err := addInputs(ctx, files, sources, set.Inputs, fetcher.Pins); err != nil {
-			return nil, err
-		}
-		_, subdir := input.tree.Whole()
-		secrets := compareSecrets(ctx, input, target, set.Objects)
-		body := struct {
-			Path      string              `json:"path,omitempty"`
-			Files     map[string][]byte   `json:"files"`
-			Below     string              `json:"below,omitempty"`
-			Sources   map[string][]byte   `json:"sources,omitempty"`
-			Deletes   []string            `json:"deletes,omitempty"`
-			Unrelated string              `json:"unrelated,omitempty"`
-			Secrets   map[string][]string `json:"changedSecrets,omitempty"`
-			Transfers []string            `json:"transfers,omitempty"`
-			Accepted  []string            `json:"acceptUpgrade,omitempty"`
-			load.Modes
-		}{
-			input.tree.Prefix(), files, subdir, sources, input.claimsToDelete(target), input.unrelated, secrets.keys,
-			input.transfers(target), accepted, load.ModesOf(set.Sources),
-		}
-		if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
-			return nil, err
-		}
-		secrets.addTo(report)
-	} else {
-		report.Problems = remote.OnePerHost(problems)
 	}
 	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
 	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own
 	input.applyTrailers(ctx, report, target, set.Objects)
-	if input.commit != nil {
-		report.Commit = input.commit.String()
+	if input.isCommit {
+		report.Commit = input.head.Hash.String()
 	}
+	return report, nil
+}
+
+// planRequest is the client's side of apiserver.PlanRequest.
+type planRequest struct {
+	Path      string              `json:"path,omitempty"`
+	Files     map[string][]byte   `json:"files"`
+	Below     string              `json:"below,omitempty"`
+	Sources   map[string][]byte   `json:"sources,omitempty"`
+	Deletes   []string            `json:"deletes,omitempty"`
+	Unrelated string              `json:"unrelated,omitempty"`
+	Secrets   map[string][]string `json:"changedSecrets,omitempty"`
+	Transfers []string            `json:"transfers,omitempty"`
+	Accepted  []string            `json:"acceptUpgrade,omitempty"`
+	load.Modes
+}
+
+// upload sends a valid tree to the server, and returns its plan.
+func upload(ctx context.Context, c *client, input planInput, target *planTarget, set *load.Set) (*plan.Report, error) {
+	files, err := collectInputs(ctx, input.tree)
+	if err != nil {
+		return nil, err
+	}
+	whole, subdir := input.tree.Whole()
+	sources, err := readEntries(ctx, whole, set.Sources)
+	if err != nil {
+		return nil, err
+	}
+	if err := addInputs(ctx, files, sources, set.Inputs, input.fetcher.Pins); err != nil {
+		return nil, err
+	}
+	secrets, message := compareSecrets(ctx, input, target, set.Objects), input.newMessage(target)
+	body := planRequest{
+		Path:      input.tree.Prefix(),
+		Files:     files,
+		Below:     subdir,
+		Sources:   sources,
+		Deletes:   plan.DeletedVolumes(message),
+		Unrelated: input.unrelated,
+		Secrets:   secrets.keys,
+		Transfers: plan.TransferTrailers(message),
+		Accepted:  upgrade.Accepted(message),
+		Modes:     load.ModesOf(set.Sources),
+	}
+	report := &plan.Report{}
+	if err := c.get(ctx, request{method: http.MethodPost, path: planPath, body: body}, report); err != nil {
+		return nil, err
+	}
+	secrets.addTo(report)
 	return report, nil
 }
 
 func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, input planInput, cluster object.Cluster) error {
 	if o.output.isStructured() {
-		return o.output.write(cmd.OutOrStdout(), structuredReport(*report))
+		return o.output.encode(cmd.OutOrStdout(), structuredReport(*report))
 	}
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "%s\n\n", bold.paint(out, "Plan for "+input.title))

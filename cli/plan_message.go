@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-git/go-git/v5"
-	gitobject "github.com/go-git/go-git/v5/plumbing/object"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -37,15 +34,20 @@ func (t *planTarget) active() *object.Revision {
 // withHead sets repo to the repository that contains dir, and head to its HEAD commit. Each stays nil if it does not
 // exist.
 func (in planInput) withHead(dir string) planInput {
-	repo, err := openClone(dir)
-	if err != nil {
-		return in
-	}
-	in.repo = repo.Repository
-	if head, err := repo.Head(); err == nil {
-		in.head, _ = repo.CommitObject(head.Hash()) // on error, the commit message is ignored
+	if c, err := openClone(dir); err == nil {
+		in.repo = c.Repository
+		in.head, _ = headCommit(in.repo) // on error, the commit message is ignored
 	}
 	return in
+}
+
+// unrelatedRevision returns the name of the active revision if it has no common ancestor with in.head, or else "".
+func (in planInput) unrelatedRevision(target *planTarget) string {
+	if active := target.active(); active != nil && in.head != nil &&
+		areUnrelated(in.repo, in.head, active.Spec.Commit) {
+		return active.Name
+	}
+	return ""
 }
 
 // message returns the commit message of in.head, or "".
@@ -54,17 +56,6 @@ func (in planInput) message() string {
 		return ""
 	}
 	return in.head.Message
-}
-
-// claimsToDelete returns the claims whose data would be deleted by the commit message of in.head, as namespace/name.
-// Uncommitted changes do not cancel the deletion, because those changes would not be pushed.
-func (in planInput) claimsToDelete(target *planTarget) []string {
-	return plan.DeletedVolumes(in.newMessage(target))
-}
-
-// transfers returns the lines in the commit message of in.head that would restore or rename volumes.
-func (in planInput) transfers(target *planTarget) []string {
-	return plan.TransferTrailers(in.newMessage(target))
 }
 
 // newMessage returns the commit message of in.head, or "" if it may have taken effect before.
@@ -90,7 +81,8 @@ func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, targ
 		report.Held = nil
 	}
 	report.Stopped = plan.StoppedWorkloads(&target.cluster, in.head.Message)
-	deletes := in.claimsToDelete(target)
+	// Uncommitted changes do not cancel a deletion, because those changes would not be pushed.
+	deletes := plan.DeletedVolumes(in.newMessage(target))
 	markDeleted(report.Volumes, deletes)
 	requested := report.RequestedDeletions()
 	for _, claim := range deletes {
@@ -108,21 +100,16 @@ func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, targ
 // isCommitted reports whether in.head declares exactly these objects. Uncommitted changes will go into a new commit
 // with its own message, so the message of in.head does not apply to them.
 func (in planInput) isCommitted(ctx context.Context, objects []load.Object) bool {
-	if in.commit != nil {
+	if in.isCommit {
 		return true
 	}
 	_, dir := in.tree.Whole()
-	committed, err := objectsAt(ctx, in.repo, in.head, dir)
+	committed, err := newCommitReader(in.repo, dir, in.fetcher).objects(ctx, in.head)
 	if err != nil {
 		return false
 	}
 	differing, _ := diffObjects(committed, objects)
 	return len(differing) == 0
-}
-
-// objectsAt returns the objects that a commit declares in a directory.
-func objectsAt(ctx context.Context, repo *git.Repository, c *gitobject.Commit, dir string) ([]load.Object, error) {
-	return (&commitReader{repo: repo, dir: dir}).objects(ctx, c)
 }
 
 // structuredReport returns the report as JSON and YAML show it: see plan.Hold.Requested.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -48,10 +49,10 @@ func printPlan(w io.Writer, r *plan.Report) error {
 		fmt.Fprintln(w)
 		printUnknownSecrets(w, r.Counts.NotCompared)
 	}
-	printPrivileges(w, r.Privileges())
+	printWarnings(w, "New privileges", yellow, r.Privileges())
 	printTransfers(w, r)
-	printHostPaths(w, r.HostPaths)
-	printOversized(w, r.Oversized)
+	printWarnings(w, "Host paths", red, r.HostPaths)
+	printWarnings(w, "Volumes larger than their disk", yellow, r.Oversized)
 	if err := printVolumes(w, r.Volumes); err != nil {
 		return err
 	}
@@ -64,13 +65,13 @@ func printPlan(w io.Writer, r *plan.Report) error {
 	return cmp.Or(err, printConfirm(w, r.Held.Confirm))
 }
 
-// printPrivileges lists the changes that gain access to nodes or Secrets.
-func printPrivileges(w io.Writer, privileges []plan.ObjectPrivilege) {
-	if len(privileges) > 0 {
-		fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "New privileges"))
+// printWarnings prints a section with a line for each item, or nothing if there are none.
+func printWarnings[T fmt.Stringer](w io.Writer, heading string, colour Colour, items []T) {
+	if len(items) > 0 {
+		fmt.Fprintf(w, "\n%s\n", cyan.paint(w, heading))
 	}
-	for _, p := range privileges {
-		fmt.Fprintf(w, "  %s %s\n", yellow.paint(w, "!"), oneLine(p.String()))
+	for _, item := range items {
+		fmt.Fprintf(w, "  %s %s\n", colour.paint(w, "!"), oneLine(item.String()))
 	}
 }
 
@@ -135,7 +136,8 @@ func printChanges(w io.Writer, changes []plan.ObjectChange, rowsOf func(i int) [
 func printFields(w io.Writer, c *plan.ObjectChange, rows [][]cell) error {
 	diffs := make([][]string, len(rows))
 	for i, row := range rows {
-		if diffs[i] = c.DiffOf(c.Fields[i]); diffs[i] != nil {
+		diffs[i] = c.DiffOf(c.Fields[i])
+		if diffs[i] != nil {
 			row[len(row)-1].text = "changes:"
 		}
 	}
@@ -187,13 +189,13 @@ func fieldText(f plan.FieldChange) string {
 }
 
 func objectCounts(c plan.Counts) string {
-	parts := []string{
+	return joinCounts(
 		countText(c.Created, "to create"),
 		countText(c.Changed, "to change"),
 		countText(c.Replaced, "to replace"),
 		countText(c.Deleted, "to delete"),
-	}
-	return joinCounts(parts, fmt.Sprintf("%d unchanged%s", c.Untouched, movedText(c)+notComparedText(c)))
+		fmt.Sprintf("%d unchanged%s", c.Untouched, movedText(c)+notComparedText(c)),
+	)
 }
 
 func notComparedText(c plan.Counts) string {
@@ -211,8 +213,7 @@ func movedText(c plan.Counts) string {
 }
 
 func podCounts(p plan.PodReport) string {
-	parts := []string{countText(p.Created, "new"), countText(p.Replaced, "replaced"), countText(p.Deleted, "removed")}
-	text := joinCounts(parts, fmt.Sprintf("%d kept", p.Kept))
+	text := joinCounts(changedPods(p.Created, p.Replaced, p.Deleted), fmt.Sprintf("%d kept", p.Kept))
 	if p.Unschedulable > 0 {
 		text += fmt.Sprintf("; %d would be unschedulable", p.Unschedulable)
 	}
@@ -230,15 +231,9 @@ func countText(n int, what string) string {
 	return fmt.Sprintf("%d %s", n, what)
 }
 
-// joinCounts joins parts and rest with commas. It skips empty strings.
-func joinCounts(parts []string, rest string) string {
-	var nonEmpty []string
-	for _, p := range append(parts, rest) {
-		if p != "" {
-			nonEmpty = append(nonEmpty, p)
-		}
-	}
-	return strings.Join(nonEmpty, ", ")
+// joinCounts joins parts with commas. It skips empty strings.
+func joinCounts(parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ", ")
 }
 
 // printPods prints for each workload how many Pods are new, replaced, removed and kept, where new Pods would be
@@ -248,12 +243,8 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 	var warnings []string
 	for _, wl := range pods.Workloads {
 		name := wl.Title()
-		parts := []string{
-			countText(wl.Created, "new"),
-			countText(wl.Replaced, "replaced"),
-			countText(wl.Deleted, "removed"),
-		}
-		rows = append(rows, plainCells(name, joinCounts(parts, countText(wl.Kept, "kept")), placementText(&wl)))
+		counts := joinCounts(changedPods(wl.Created, wl.Replaced, wl.Deleted), countText(wl.Kept, "kept"))
+		rows = append(rows, plainCells(name, counts, placementText(&wl)))
 		for _, u := range wl.Unschedulable {
 			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
 				name, plural(u.Pods, wl.Noun()), oneLine(u.Reason)))
@@ -278,19 +269,18 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 	return nil
 }
 
-// placementText says where a workload's new Pods would be scheduled.
-func placementText(w *plan.Workload) string {
-	parts := []string{nodeCountsText(w.Nodes), countText(w.Gated, "held by scheduling gates")}
-	return joinCounts(parts, oneLine(w.Waits))
+func changedPods(created, replaced, deleted int) string {
+	return joinCounts(countText(created, "new"), countText(replaced, "replaced"), countText(deleted, "removed"))
 }
 
-func nodeCountsText(nodes []plan.NodePodCount) string {
+// placementText says where a workload's new Pods would be scheduled.
+func placementText(w *plan.Workload) string {
 	var parts []string
-	for _, n := range nodes {
+	for _, n := range w.Nodes {
 		parts = append(parts, fmt.Sprintf("%s ×%d", n.Node, n.Pods))
 	}
-	if len(parts) == 0 {
-		return ""
+	if len(parts) > 0 {
+		parts[0] = "on " + parts[0]
 	}
-	return "on " + strings.Join(parts, ", ")
+	return joinCounts(append(parts, countText(w.Gated, "held by scheduling gates"), oneLine(w.Waits))...)
 }

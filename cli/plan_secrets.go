@@ -45,10 +45,7 @@ func compareSecrets(ctx context.Context, in planInput, target *planTarget, objec
 			s.numUnchanged++
 			continue
 		}
-		for _, f := range d.Fields {
-			d.ObjectChange.Fields = append(d.ObjectChange.Fields, f.FieldChange)
-		}
-		s.changed = append(s.changed, d.ObjectChange)
+		s.changed = append(s.changed, d.change())
 		s.keys[name] = plan.ChangedKeys(before.Object.(*corev1.Secret), o.Object.(*corev1.Secret))
 	}
 	return s
@@ -79,7 +76,8 @@ func activeObjects(ctx context.Context, in planInput, target *planTarget) []load
 		if err != nil {
 			continue
 		}
-		if objects, err := objectsAt(ctx, repo, commit, cleanDir(target.cluster.Status.Path)); err == nil {
+		reader := newCommitReader(repo, target.cluster.Status.Path, in.fetcher)
+		if objects, err := reader.objects(ctx, commit); err == nil {
 			return objects
 		}
 	}

@@ -40,27 +40,6 @@ func printTransfers(w io.Writer, r *plan.Report) {
 	}
 }
 
-// printHostPaths prints the data that stays behind when Compose projects move.
-func printHostPaths(w io.Writer, projects []plan.LeftHostPaths) {
-	if len(projects) > 0 {
-		fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "Host paths"))
-	}
-	for _, left := range projects {
-		fmt.Fprintf(w, "  %s %s\n", red.paint(w, "!"), oneLine(left.String()))
-	}
-}
-
-// printOversized prints the claims whose volume would be larger than its disk.
-func printOversized(w io.Writer, claims []plan.OversizedClaim) {
-	if len(claims) == 0 {
-		return
-	}
-	fmt.Fprintf(w, "\n%s\n", cyan.paint(w, "Volumes larger than their disk"))
-	for _, claim := range claims {
-		fmt.Fprintf(w, "  %s %s\n", yellow.paint(w, "!"), oneLine(claim.String()))
-	}
-}
-
 // printVolumes prints the volumes that lose their claim, and the commit message lines that would delete their data
 // immediately.
 func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {

@@ -62,10 +62,10 @@ func (o *forwardOptions) run(cmd *cobra.Command, target string, ports []string) 
 	if err != nil {
 		return err
 	}
-	if target, _, err = c.resolveService(ctx, target); err != nil {
+	if target, _, err = resolveService(ctx, c, target); err != nil {
 		return err
 	}
-	pod, err := c.findSessionPod(ctx, target, "portforward")
+	pod, err := findSessionPod(ctx, c, target, "portforward")
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func servicePortFor(service *corev1.Service, port intstr.IntOrString) (corev1.Se
 		ports = append(ports, portLabel(p.Port, p.Name))
 	}
 	available := cmp.Or(strings.Join(ports, ", "), "none")
-	return corev1.ServicePort{}, negativef("service %q has no TCP port %q; it has %s",
+	return corev1.ServicePort{}, Negativef("service %q has no TCP port %q; it has %s",
 		service.Name, port.String(), available)
 }
 
@@ -178,7 +178,7 @@ func podPortFor(pod *corev1.Pod, port intstr.IntOrString) (int32, error) {
 		}
 	}
 	available := cmp.Or(strings.Join(ports, ", "), "none")
-	return 0, negativef("pod %q has no port named %q; it declares %s", pod.Name, port.StrVal, available)
+	return 0, Negativef("pod %q has no port named %q; it declares %s", pod.Name, port.StrVal, available)
 }
 
 func portLabel(number int32, name string) string {

@@ -23,17 +23,22 @@ func withoutTemplate(message string) string { return templateSuffix.ReplaceAllSt
 
 // groupProblems groups problems with the same message about the same field, in order of first occurrence.
 func groupProblems(problems []object.Problem) []problemGroup {
-	var all []problemGroup
-	known := map[[2]string]int{}
+	return groupBy(problems, fieldAndMessage)
+}
+
+func fieldAndMessage(p object.Problem) string {
+	return listIndex.ReplaceAllString(p.Field, "[]") + "\x00" + withoutTemplate(p.Message)
+}
+
+func groupBy(problems []object.Problem, keyOf func(object.Problem) string) (all []problemGroup) {
+	known := map[string]int{}
 	for _, p := range problems {
-		key := [2]string{listIndex.ReplaceAllString(p.Field, "[]"), withoutTemplate(p.Message)}
-		i, ok := known[key]
-		if !ok {
-			i = len(all)
-			known[key] = i
+		key := keyOf(p)
+		if _, ok := known[key]; !ok {
+			known[key] = len(all)
 			all = append(all, nil)
 		}
-		all[i] = append(all[i], p)
+		all[known[key]] = append(all[known[key]], p)
 	}
 	return all
 }
@@ -49,14 +54,13 @@ func (g problemGroup) field() string {
 // line returns the group as one line, with its first location.
 func (g problemGroup) line() string {
 	if len(g) == 1 {
-		return problemLine(g[0])
+		return g[0].Text()
 	}
-	return fmt.Sprintf("%s, and %d more like it", problemLine(g[0]), len(g)-1)
+	return fmt.Sprintf("%s, and %d more like it", g[0].Text(), len(g)-1)
 }
 
-// cause returns the root cause of the group's problems: an undeclared object, a kind, or a field with its value.
-func (g problemGroup) cause() string {
-	p := withLegacyCode(g[0])
+// causeOf returns the root cause of a problem: an undeclared object, a kind, or a field with its value.
+func causeOf(p object.Problem) string {
 	field := listIndex.ReplaceAllString(p.Field, "[]")
 	field = strings.TrimPrefix(strings.TrimPrefix(field, "spec.template."), "spec.")
 	switch {
@@ -72,28 +76,6 @@ func (g problemGroup) cause() string {
 	return cmp.Or(field, message)
 }
 
-// These patterns match the messages of servers that send no codes. Those messages no longer change.
-var (
-	legacyUndeclared       = regexp.MustCompile(`^(\w+ [^ ]+|namespace "[^"]+") is not declared`)
-	legacyUnsupportedKind  = regexp.MustCompile(`^kind ([A-Z]\w*)`)
-	legacyUnsupportedValue = regexp.MustCompile(`^this value is not carried out.* \(got "?(.*?)"?\)$`)
-)
-
-// withLegacyCode fills in a missing code and subject by parsing the problem's message, where possible.
-func withLegacyCode(p object.Problem) object.Problem {
-	if p.Code != "" {
-		return p
-	}
-	if m := legacyUndeclared.FindStringSubmatch(p.Message); m != nil {
-		p.Code, p.Subject = object.CodeUndeclaredReference, m[1]
-	} else if m := legacyUnsupportedKind.FindStringSubmatch(p.Message); m != nil {
-		p.Code, p.Subject = object.CodeUnsupportedKind, m[1]
-	} else if m := legacyUnsupportedValue.FindStringSubmatch(p.Message); m != nil {
-		p.Code, p.Subject = object.CodeUnsupportedValue, m[1]
-	}
-	return p
-}
-
 // printProblems prints problems as a compiler does, one per line. A problem that occurs at several locations is
 // explained only once; on a terminal, those locations are listed together. If total is more than the number of
 // problems, the last line says how many are missing.
@@ -104,7 +86,7 @@ func printProblems(w io.Writer, problems []object.Problem, total int) {
 		}
 	} else {
 		for _, p := range explainedOnce(problems) {
-			fmt.Fprintln(w, problemLine(p))
+			fmt.Fprintln(w, p.Text())
 		}
 	}
 	if total > len(problems) {
@@ -142,15 +124,15 @@ func terminalProblemLines(width int, problems []object.Problem) (lines []string)
 			lines = append(lines, wrapIndented(group.line(), width, indent))
 			continue
 		}
-		head := problemLine(object.Problem{Field: group.field(), Message: withoutTemplate(group[0].Message)})
+		head := object.Problem{Field: group.field(), Message: withoutTemplate(group[0].Message)}.Text()
 		lines = append(lines, wrap(fmt.Sprintf("%d × %s", len(group), head), width)...)
 		for _, p := range group {
-			location := problemLine(object.Problem{
+			location := object.Problem{
 				Path:    p.Path,
 				Line:    p.Line,
 				Column:  p.Column,
 				Message: p.Object,
-			})
+			}.Text()
 			lines = append(lines, indent+strings.TrimSuffix(location, ": "))
 		}
 	}
@@ -165,19 +147,11 @@ func summary(problems []object.Problem) [][]cell {
 	if len(problems) <= maxProblemsWithoutSummary {
 		return nil
 	}
-	counts := map[string]int{}
-	var order []string
-	for _, group := range groupProblems(problems) {
-		cause := group.cause()
-		if counts[cause] == 0 {
-			order = append(order, cause)
-		}
-		counts[cause] += len(group)
-	}
-	slices.SortStableFunc(order, func(a, b string) int { return cmp.Compare(counts[b], counts[a]) })
+	groups := groupBy(problems, causeOf)
+	slices.SortStableFunc(groups, func(a, b problemGroup) int { return len(b) - len(a) })
 	var rows [][]cell
-	for _, cause := range order {
-		rows = append(rows, plainCells(fmt.Sprintf("%4d", counts[cause]), oneLine(cause)))
+	for _, group := range groups {
+		rows = append(rows, plainCells(fmt.Sprintf("%4d", len(group)), oneLine(causeOf(group[0]))))
 	}
 	return rows
 }
@@ -186,9 +160,19 @@ func summary(problems []object.Problem) [][]cell {
 func printNotes(w io.Writer, notes []object.Problem) {
 	for _, n := range notes {
 		n.Field = strings.TrimSuffix("note: "+n.Field, ": ")
-		fmt.Fprintln(w, problemLine(n))
+		fmt.Fprintln(w, n.Text())
 	}
 }
 
-// problemLine returns a problem as a compiler prints it: "file:line:column: field: message (object)".
-func problemLine(p object.Problem) string { return p.Text() }
+// printCauses prints one line for each cause of problems, at its first location.
+func printCauses(w io.Writer, problems []object.Problem) {
+	keyOf := func(p object.Problem) string {
+		if p.Subject != "" && p.Code != object.CodePodSecurity { // a standard has many rules
+			return string(p.Code) + " " + p.Subject
+		}
+		return fieldAndMessage(p)
+	}
+	for _, group := range groupBy(problems, keyOf) {
+		fmt.Fprintln(w, group.line())
+	}
+}

@@ -58,14 +58,17 @@ b.yaml:5:3: spec.replica: unknown field "replica" (did you mean
 	}
 }
 
-// These problems have no codes, like those of an older server.
 func TestProblemSummaryCountsCauses(t *testing.T) {
 	problems := append(similarProblems(),
 		object.Problem{
+			Code:    object.CodeUndeclaredReference,
+			Subject: `namespace "shop"`,
 			Field:   "metadata.namespace",
 			Message: `namespace "shop" is not declared in the repository: add it`,
 		},
 		object.Problem{
+			Code:    object.CodeUndeclaredReference,
+			Subject: "Secret shop/db",
 			Field:   "spec.containers[0].envFrom[1].secretRef",
 			Message: "Secret shop/db is not declared in the repository",
 		},
@@ -73,6 +76,11 @@ func TestProblemSummaryCountsCauses(t *testing.T) {
 		object.Problem{Message: "is not YAML: look at it"},
 		object.Problem{Message: "kind is missing"},
 	)
+	for i := range problems {
+		if strings.HasPrefix(problems[i].Object, "ServiceAccount") {
+			problems[i].Code, problems[i].Subject = object.CodeUnsupportedKind, "ServiceAccount"
+		}
+	}
 	var got []string
 	for _, row := range summary(problems) {
 		got = append(got, strings.TrimSpace(row[0].text)+" "+row[1].text)
@@ -104,7 +112,7 @@ func TestProblemCauseComesFromCodeNotMessage(t *testing.T) {
 		"containers[].ports[].protocol":        {Code: "FromALaterVersion", Subject: "x"},
 	} {
 		p.Field, p.Message = field, "Service a is not declared"
-		if got := (problemGroup{p}).cause(); got != want {
+		if got := causeOf(p); got != want {
 			t.Errorf("%s: cause = %q, want %q", p.Code, got, want)
 		}
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -102,15 +101,15 @@ func redactFlagError(err error) error {
 	var syntax *pflag.InvalidSyntaxError
 	switch {
 	case errors.As(err, &invalid):
-		return userError{"--" + invalid.GetFlag().Name + " " + invalidValueText(invalid), err}
+		return explain(err, "--%s %s", invalid.GetFlag().Name, invalidValueText(invalid))
 	case errors.As(err, &syntax):
-		return userError{"bad flag syntax: expected -f or --flag", err}
+		return explain(err, "bad flag syntax: expected -f or --flag")
 	case !errors.As(err, &unknown):
 		return err
 	case unknown.GetSpecifiedShortnames() != "": // the remaining letters may be the flag's value
-		return userError{fmt.Sprintf("unknown flag: -%.1s", unknown.GetSpecifiedName()), err}
+		return explain(err, "unknown flag: -%.1s", unknown.GetSpecifiedName())
 	}
-	return userError{"unknown flag: --" + redactedName(unknown.GetSpecifiedName()), err}
+	return explain(err, "unknown flag: --%s", redactedName(unknown.GetSpecifiedName()))
 }
 
 // invalidValueText says which values a flag takes.

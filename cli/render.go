@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -23,6 +24,7 @@ const hiddenValue = "(hidden)"
 // renderOptions are the flags of `render`.
 type renderOptions struct {
 	output       *Output
+	fetcher      *fetch.User
 	applications []string
 	objects      []string
 }
@@ -49,6 +51,7 @@ problems, they are printed too, some objects may be missing, and the exit code i
 		Args: AtMostOneArg("the directory to render"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, ".")[0]) },
 	}
+	o.fetcher = addFetcher(cmd)
 	o.output = AddOutput(cmd)
 	cmd.Flags().StringArrayVar(&o.applications, "application", nil,
 		"print only the objects of this application, as [NAMESPACE/]NAME")
@@ -61,7 +64,7 @@ func (o *renderOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	loader := newLoader(cmd.Context(), dir)
+	loader := newLoader(o.fetcher, dir)
 	loader.Survey = true
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err != nil {
@@ -71,11 +74,12 @@ func (o *renderOptions) run(cmd *cobra.Command, dir string) error {
 	if err := o.print(cmd.OutOrStdout(), selected); err != nil {
 		return err
 	}
-	if printCauses(cmd.ErrOrStderr(), problems); len(problems) > 0 {
-		return negativef("%s", plural(len(problems), "problem"))
+	printCauses(cmd.ErrOrStderr(), problems)
+	if len(problems) > 0 {
+		return Negativef("%s", plural(len(problems), "problem"))
 	}
-	if len(selected) == 0 && len(o.applications)+len(o.objects) > 0 {
-		return negativef("no object matches: `mainstay lint -o json` lists the applications and objects")
+	if isFiltered := o.applications != nil || o.objects != nil; isFiltered && len(selected) == 0 {
+		return Negativef("no object matches: `mainstay lint -o json` lists the applications and objects")
 	}
 	return nil
 }
@@ -111,17 +115,18 @@ func (o *renderOptions) print(w io.Writer, objects []decode.Located) error {
 		if manifest == nil {
 			continue
 		}
-		if items = append(items, manifest); o.output.value != "json" {
+		items = append(items, manifest)
+		if o.output.String() != "json" {
 			fmt.Fprintf(w, "---\n# Source: %s\n", oneLine(d.Location().String()))
-			if err := (&Output{value: "yaml"}).write(w, manifest); err != nil {
+			if err := writeYAML(w, manifest); err != nil {
 				return err
 			}
 		}
 	}
-	if o.output.value != "json" {
+	if o.output.String() != "json" {
 		return nil
 	}
-	return o.output.write(w, map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
+	return o.output.encode(w, map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
 }
 
 // renderedManifest returns an object as it is declared, without secret values. It returns nil if the object is so

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/go-git/go-git/v5"
@@ -35,16 +36,29 @@ func checkRepository(ctx context.Context, c *client, hint string) error {
 		return nil
 	}
 	known, err := knownCommits(ctx, c)
-	if err != nil || len(known) == 0 {
+	isLocal := func(commit string) bool { return hasCommit(repo, commit) }
+	if err != nil || len(known) == 0 || slices.ContainsFunc(known, isLocal) {
 		return nil
-	}
-	for commit := range known {
-		if hasCommit(repo, commit) {
-			return nil
-		}
 	}
 	return fmt.Errorf("the local Git repository is not the one that the cluster syncs, %s: "+
 		"they have no commit in common\n%s", oneLine(cluster.Status.Repo), hint)
+}
+
+// knownCommits returns the commits that the cluster knows: the commit of each Revision, and the commits that last
+// changed the declared objects.
+func knownCommits(ctx context.Context, c *client) (known []string, err error) {
+	revisions, _, err := list[*object.Revision](ctx, c, "", nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range revisions {
+		known = append(known, r.Spec.Commit)
+	}
+	sources, _, err := list[*object.Source](ctx, c, "", url.Values{"limit": {maxSources}})
+	for _, s := range sources {
+		known = append(known, s.Spec.Commit)
+	}
+	return known, err
 }
 
 func hasCommit(repo *git.Repository, commit string) bool {
@@ -65,24 +79,6 @@ func hasFullHistory(repo *git.Repository) bool {
 	}
 	_, err = storage.Filesystem().Stat("objects/info/alternates")
 	return err != nil
-}
-
-// knownCommits returns the commits that the cluster knows: the commit of each Revision, and the commits that last
-// changed the declared objects.
-func knownCommits(ctx context.Context, c *client) (map[string]bool, error) {
-	known := map[string]bool{}
-	revisions, _, err := list[*object.Revision](ctx, c, "", nil)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range revisions {
-		known[r.Spec.Commit] = true
-	}
-	sources, _, err := list[*object.Source](ctx, c, "", url.Values{"limit": {maxSources}})
-	for _, s := range sources {
-		known[s.Spec.Commit] = true
-	}
-	return known, err
 }
 
 // hasAddress reports whether repo or one of its remotes has the given address.

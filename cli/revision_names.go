@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"iter"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -10,44 +13,32 @@ import (
 // expandRevisions lets users name a Revision by its commit, in full or abbreviated: a name that matches the commit of
 // exactly one revision is replaced with that revision's name. Other names are left unchanged.
 func expandRevisions(ctx context.Context, c *client, targets []target) error {
-	revisionKind := object.KindFor[*object.Revision]().GroupKind()
-	var revisions []*object.Revision
-	for i, t := range targets {
-		if t.kind.GroupKind() != revisionKind || len(t.names) == 0 {
+	for _, t := range targets {
+		if t.kind.GroupKind() != object.KindFor[*object.Revision]().GroupKind() || len(t.names) == 0 {
 			continue
 		}
-		if revisions == nil {
-			var err error
-			if revisions, _, err = list[*object.Revision](ctx, c, "", nil); err != nil {
-				return err
+		revisions, _, err := list[*object.Revision](ctx, c, "", nil)
+		if err != nil {
+			return err
+		}
+		for i, name := range t.names {
+			if found := revisionsOfCommit(slices.Values(revisions), name); isHash(name) && len(found) == 1 {
+				t.names[i] = found[0].Name
 			}
 		}
-		names := make([]string, len(t.names))
-		for j, name := range t.names {
-			names[j] = revisionName(revisions, name)
-		}
-		targets[i].names = names
 	}
 	return nil
 }
 
-// revisionName returns the name of the revision whose commit starts with name. If there is not exactly one such
-// revision, it returns name unchanged.
-func revisionName(revisions []*object.Revision, name string) string {
-	if !hashPattern().MatchString(name) {
-		return name
-	}
-	found := ""
-	for _, r := range revisions {
-		if strings.HasPrefix(r.Spec.Commit, strings.ToLower(name)) {
-			if found != "" {
-				return name
-			}
-			found = r.Name
-		}
-	}
-	if found == "" {
-		return name
-	}
-	return found
+// revisionsOfCommit returns the revisions whose commit begins with a hash, sorted by name.
+func revisionsOfCommit(revisions iter.Seq[*object.Revision], hash string) []*object.Revision {
+	all := slices.SortedFunc(revisions, func(a, b *object.Revision) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(all, func(r *object.Revision) bool {
+		return !strings.HasPrefix(r.Spec.Commit, strings.ToLower(hash))
+	})
+}
+
+// isHash reports whether text is a full or abbreviated commit hash.
+func isHash(text string) bool {
+	return len(text) >= 4 && len(text) <= 64 && strings.Trim(text, "0123456789abcdefABCDEF") == ""
 }

@@ -58,13 +58,9 @@ func (d *description) externalAccess() {
 		}
 	}
 	balancer := object.BalancerOf(svc)
-	label := "External Access"
-	line := func(text string) {
-		d.row(label, "%s", text)
-		label = ""
-	}
+	var lines []string
 	if balancer.Address != "" {
-		line(balancer.Address + ", all ports")
+		lines = append(lines, balancer.Address+", all ports")
 	}
 	nodes := "any node's address"
 	if apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError) != nil {
@@ -72,12 +68,13 @@ func (d *description) externalAccess() {
 	}
 	served := len(balancer.Ports) > 0 && len(svc.Status.LoadBalancer.Ingress) > 0
 	if served {
-		line(nodes + ", port " + strings.Join(balancer.Ports, ", "))
+		lines = append(lines, nodes+", port "+strings.Join(balancer.Ports, ", "))
 	}
 	if len(nodePorts) > 0 {
-		line("any node's address, port " + strings.Join(nodePorts, ", "))
+		lines = append(lines, "any node's address, port "+strings.Join(nodePorts, ", "))
 	}
 	if served {
-		line("use the node's address even on the node itself: 127.0.0.1 serves only node ports")
+		lines = append(lines, "use the node's address even on the node itself: 127.0.0.1 serves only node ports")
 	}
+	d.lines("External Access", lines)
 }

@@ -31,9 +31,9 @@ func (c *client) sessionURL(pod *corev1.Pod, subresource string) *url.URL {
 
 // findSessionPod is like findPod. If the user may neither read a Pod nor open a session in it, it returns the denial of
 // the session, which has the binding to commit.
-func (c *client) findSessionPod(ctx context.Context, target, subresource string) (*corev1.Pod, error) {
+func findSessionPod(ctx context.Context, c *client, target, subresource string) (*corev1.Pod, error) {
 	pod, err := findPod(ctx, c, target)
-	if !hasCode(err, http.StatusForbidden) || strings.Contains(target, "/") {
+	if !isForbidden(err) || strings.Contains(target, "/") {
 		return pod, err
 	}
 	if allowed, reviewErr := c.mayOpenSession(ctx, target, subresource); allowed || reviewErr != nil {
@@ -92,7 +92,7 @@ func (c *client) disconnectReason(ctx context.Context, pod *corev1.Pod, subresou
 	var apiErr apiError
 	switch {
 	case errors.As(err, &apiErr) && apiErr.code == http.StatusUnauthorized && apiErr.status.Message != "":
-		return userError{oneLine(apiErr.status.Message), err}
+		return explain(err, "%s", oneLine(apiErr.status.Message))
 	case err != nil:
 		return err
 	case !allowed:

@@ -305,7 +305,7 @@ func (p *statusPrinter) notes(s Status) {
 	}
 	p.heading("Notes")
 	for _, n := range head.Notes {
-		p.line("  " + wrapIndented(problemLine(n), widthOf(p.w), "    "))
+		p.line("  " + wrapIndented(n.Text(), widthOf(p.w), "    "))
 	}
 }
 

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 )
 
 // columns selects which columns of a server's table are shown.
@@ -25,6 +25,7 @@ type columns struct {
 // earlier rows.
 type tableWriter struct {
 	w       io.Writer
+	indent  string
 	columns columns
 	widths  []int
 	started bool
@@ -59,7 +60,7 @@ func (t *tableWriter) writeCells(rows [][]string) error {
 		}
 	}
 	for _, row := range rows {
-		if _, err := fmt.Fprintln(t.w, alignRow(row, t.widths)); err != nil {
+		if _, err := fmt.Fprintln(t.w, t.indent+alignRow(row, t.widths)); err != nil {
 			return err
 		}
 	}
@@ -115,7 +116,7 @@ func (c columns) cells(defs []metav1.TableColumnDefinition, row metav1.TableRow)
 		}
 	}
 	if c.labels {
-		cells = append(cells, labelText(meta.Labels))
+		cells = append(cells, labels.FormatLabels(meta.Labels))
 	}
 	return cells, nil
 }
@@ -140,15 +141,4 @@ func cellText(v any) string {
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
 	return fmt.Sprint(v)
-}
-
-func labelText(labels map[string]string) string {
-	if len(labels) == 0 {
-		return "<none>"
-	}
-	var pairs []string
-	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		pairs = append(pairs, k+"="+labels[k])
-	}
-	return strings.Join(pairs, ",")
 }

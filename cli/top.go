@@ -21,12 +21,11 @@ const metricsPath = "/apis/metrics.k8s.io/v1beta1/"
 // topOptions are the flags of `top`.
 type topOptions struct {
 	connection
-	output        *Output
-	allNamespaces bool
-	containers    bool
-	recommend     bool
-	selector      string
-	sortBy        string
+	output     *Output
+	containers bool
+	recommend  bool
+	selector   string
+	sortBy     string
 }
 
 // usageRow is the resource usage of one node, Pod or container.
@@ -80,7 +79,7 @@ They are the 90th percentile of its usage plus 15%, and more after an OOM kill.`
 	o.addNamespace(cmd)
 	o.output = AddOutput(cmd)
 	f := cmd.Flags()
-	f.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "show Pods in all namespaces")
+	o.addAllNamespaces(cmd, "Pods")
 	f.BoolVar(&o.containers, "containers", false, "show the usage of each container")
 	f.BoolVar(&o.recommend, "recommend", false, "print the requests to commit for each workload")
 	f.StringVarP(&o.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
@@ -120,7 +119,7 @@ func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]strin
 	if err != nil {
 		return args, nil // parse reports the unknown resource
 	}
-	s, err := c.findService(ctx, args[0])
+	s, err := findService(ctx, c, args[0])
 	switch {
 	case s.workload != nil:
 		o.selector = object.ComposeServiceLabel + "=" + composeview.PartOf(s.workload).Name
@@ -154,15 +153,15 @@ func (o *topOptions) run(cmd *cobra.Command, args []string) error {
 	rows, err := read(cmd.Context(), c, query)
 	switch {
 	case isNotFound(err):
-		return userError{"the servers are too old to report resource usage: upgrade all of them", err}
+		return explain(err, "the servers are too old to report resource usage: upgrade all of them")
 	case err != nil:
 		return err
 	case len(rows) == 0 && len(args) == 2:
-		return negativef("no metrics available for %s %q: it must exist and have run for 20 seconds", args[0], args[1])
+		return Negativef("no metrics available for %s %q: it must exist and have run for 20 seconds", args[0], args[1])
 	}
 	o.sort(rows)
 	if o.output.isStructured() {
-		return o.output.write(cmd.OutOrStdout(), rows)
+		return o.output.encode(cmd.OutOrStdout(), rows)
 	}
 	if len(rows) == 0 {
 		const text = "No %s found with metrics. The first metrics take 20 seconds.\n"

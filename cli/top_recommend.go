@@ -52,7 +52,7 @@ func (o *topOptions) runRecommend(cmd *cobra.Command, args []string) error {
 	}
 	isWanted := func(measuredNeed) bool { return true }
 	if len(args) == 1 {
-		if isWanted, err = c.needsOf(cmd.Context(), args[0]); err != nil {
+		if isWanted, err = needsOf(cmd.Context(), c, args[0]); err != nil {
 			return err
 		}
 	}
@@ -61,9 +61,9 @@ func (o *topOptions) runRecommend(cmd *cobra.Command, args []string) error {
 	case err != nil:
 		return err
 	case len(all) == 0 && len(args) == 1:
-		return negativef("no recommendation for %s: it must exist and have run for 30 seconds", args[0])
+		return Negativef("no recommendation for %s: it must exist and have run for 30 seconds", args[0])
 	case o.output.isStructured():
-		return o.output.write(cmd.OutOrStdout(), all)
+		return o.output.encode(cmd.OutOrStdout(), all)
 	case len(all) == 0:
 		_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No workloads found with metrics. The first metrics take 30 seconds.")
 		return err
@@ -78,8 +78,8 @@ func (o *topOptions) runRecommend(cmd *cobra.Command, args []string) error {
 
 // needsOf returns a filter for the workload, Compose service or Compose project that arg names. A plain name that is
 // none of the latter matches workloads of any kind.
-func (c *client) needsOf(ctx context.Context, arg string) (func(measuredNeed) bool, error) {
-	s, err := c.findService(ctx, arg)
+func needsOf(ctx context.Context, c *client, arg string) (func(measuredNeed) bool, error) {
+	s, err := findService(ctx, c, arg)
 	kindName, name, hasKind := strings.Cut(arg, "/")
 	switch {
 	case err != nil:
@@ -100,9 +100,8 @@ func (c *client) needsOf(ctx context.Context, arg string) (func(measuredNeed) bo
 func (o *topOptions) readRecommendations(
 	ctx context.Context, c *client, isWanted func(measuredNeed) bool,
 ) ([]recommendation, error) {
-	namespace := ""
+	namespace := o.namespaceFor(c)
 	if !o.allNamespaces {
-		namespace = c.namespace
 		if err := c.checkNamespace(ctx); err != nil {
 			return nil, err
 		}
@@ -110,7 +109,7 @@ func (o *topOptions) readRecommendations(
 	var needs []measuredNeed
 	err := c.get(ctx, request{path: recommendationsPath, query: url.Values{"namespace": {namespace}}}, &needs)
 	if isNotFound(err) {
-		return nil, userError{"the servers are too old to recommend requests: upgrade all of them", err}
+		return nil, explain(err, "the servers are too old to recommend requests: upgrade all of them")
 	} else if err != nil {
 		return nil, err
 	}

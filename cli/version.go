@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	k8sversion "k8s.io/apimachinery/pkg/version"
 )
 
 // versionOptions are the flags of `version`.
@@ -92,7 +93,7 @@ func (o *versionOptions) run(cmd *cobra.Command) error {
 	server, serverErr := o.server(cmd.Context())
 	v.Server = server
 	if o.output.isStructured() {
-		return o.output.write(cmd.OutOrStdout(), v)
+		return o.output.encode(cmd.OutOrStdout(), v)
 	}
 	rows := [][]cell{versionRow("Client", v.Client)}
 	if server != nil {
@@ -123,12 +124,7 @@ func (o *versionOptions) server(ctx context.Context) (*BuildInfo, error) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, versionTimeout, errors.New("the server did not respond"))
 	defer cancel()
-	var response struct {
-		GitVersion string `json:"gitVersion"`
-		GitCommit  string `json:"gitCommit"`
-		GoVersion  string `json:"goVersion"`
-		Platform   string `json:"platform"`
-	}
+	var response k8sversion.Info
 	if err := c.get(ctx, request{path: "/version"}, &response); err != nil {
 		return nil, fmt.Errorf("get the server version: %w", err)
 	}

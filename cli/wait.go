@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/go-git/go-git/v5"
@@ -75,7 +72,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	ctx := cmd.Context()
-	isLocal := hash != "" && !hashPattern().MatchString(o.commit) // found in the local repository
+	isLocal := hash != "" && !isHash(o.commit) // found in the local repository
 	if hash == "" {
 		if hash, err = headOfCluster(ctx, c); err != nil {
 			return err
@@ -118,24 +115,25 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 var (
 	errTimeout = errors.New("timed out")
 	errDecided = errors.New("the commit's outcome is known")
-
-	hashPattern = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^[0-9a-fA-F]{4,64}$`)
-	})
 )
 
 // hash returns the hash of the commit to wait for, abbreviated if the user abbreviated it. The default is the HEAD of
 // the local repository, not the cluster's head: just after a push, the cluster may still be at the previous commit.
 // hash returns "" if there is no local repository; the caller then asks the cluster for the head.
 func (o *waitOptions) hash() (string, error) {
-	if hashPattern().MatchString(o.commit) {
+	if isHash(o.commit) {
 		return strings.ToLower(o.commit), nil
 	}
-	hash, err := resolveRef(cmp.Or(o.commit, "HEAD"))
+	ref := cmp.Or(o.commit, "HEAD")
+	repo, err := openRepository()
 	if o.commit == "" && errors.Is(err, git.ErrRepositoryNotExists) {
 		return "", nil
 	}
-	return hash, err
+	if err != nil {
+		return "", fmt.Errorf("%q is not a commit hash, and %w", ref, err)
+	}
+	hash, err := resolveCommit(repo, ref)
+	return hash.String(), err
 }
 
 // headOfCluster returns the head of the branch as the cluster knows it.
@@ -281,23 +279,12 @@ func (w *waiter) wasSkipped() bool {
 }
 
 func (w *waiter) hasRevision(commit string) bool {
-	for _, r := range w.revisions {
-		if r.Spec.Commit == commit {
-			return true
-		}
-	}
-	return false
+	return commit != "" && len(revisionsOfCommit(maps.Values(w.revisions), commit)) > 0
 }
 
 // matches returns the revisions whose commit begins with the hash.
 func (w *waiter) matches() []*object.Revision {
-	var found []*object.Revision
-	for _, name := range slices.Sorted(maps.Keys(w.revisions)) {
-		if strings.HasPrefix(w.revisions[name].Spec.Commit, w.hash) {
-			found = append(found, w.revisions[name])
-		}
-	}
-	return found
+	return revisionsOfCommit(maps.Values(w.revisions), w.hash)
 }
 
 func hashes(revisions []*object.Revision) []string {

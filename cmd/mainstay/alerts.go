@@ -120,5 +120,5 @@ func failedTests(results []alerts.TestResult) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return cli.Negative("the test alert did not reach " + strings.Join(failed, ", "))
+	return cli.Negativef("the test alert did not reach %s", strings.Join(failed, ", "))
 }

@@ -28,7 +28,7 @@ func runDrill(cmd *cobra.Command, cfg server.Config, logs logOptions) error {
 		fmt.Fprintln(stderr, "error:", err)
 	}
 	if err == nil && !report.Passed() {
-		return cli.Negative("")
+		return cli.Negativef("")
 	}
 	return err
 }
