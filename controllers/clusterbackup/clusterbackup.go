@@ -1,6 +1,6 @@
 // Package clusterbackup saves snapshots of the cluster itself to the target in spec.backups, prunes them, and verifies
 // them. Only the leader runs it. Each store has a history of its own, so a rebuilt cluster never prunes the snapshots
-// of its predecessor. Start at Run.
+// of its predecessor. Start at Operator.
 package clusterbackup
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
@@ -21,13 +22,13 @@ import (
 )
 
 const (
-	// retryInterval is how soon a run that cannot start, or a failed write to the store, is tried again.
+	// retryInterval is how soon a run that cannot start is tried again.
 	retryInterval = 5 * time.Second
 	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
 	runTimeout = time.Hour
 )
 
-// Config is what Run needs from its server.
+// Config is what the Operator needs from its server.
 type Config struct {
 	Server   string      // the server's name
 	Version  string      // of Mainstay
@@ -39,28 +40,19 @@ type Config struct {
 	Simulator restic.Simulator // nil, except in tests
 }
 
-// Run follows the schedules until ctx is done, and returns the cause.
-func Run(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) error {
-	for ctx.Err() == nil {
-		cluster, requests := tables.Cluster(store.View()), requestsMade(store.View())
-		wait, err := runIfDue(ctx, store, cfg, log)
-		if err != nil {
-			log.Debug("record the cluster's backup", "err", err)
-			wait = retryInterval
-		}
-		hasChanged := func(r state.Reader) bool { return tables.Cluster(r) != cluster || requestsMade(r) != requests }
-		if err := store.AwaitFor(ctx, wait, hasChanged); err != nil {
-			return err
-		}
+// Operator returns the controller that follows the schedules.
+func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator {
+	task := engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return runIfDue(ctx, store, cfg, log) }}
+	return engine.Operator{
+		Name: "clusterbackup",
+		Triggers: []engine.Trigger{
+			engine.Each(engine.FixedKey[*object.Cluster](controller.ClusterKey)),
+			engine.Each(func(b *object.Backup) (state.Key, bool) { // it has the requests of users
+				return controller.ClusterKey, state.KeyOf(b) == controller.ClusterKey
+			}),
+		},
+		Next: func(state.Reader, state.Key, time.Time) engine.Task { return task },
 	}
-	return context.Cause(ctx)
-}
-
-func requestsMade(r state.Reader) int64 {
-	if backup, ok := state.Get[*object.Backup](r, controller.ClusterKey); ok {
-		return backup.Status.Requests.Made
-	}
-	return 0
 }
 
 // runIfDue performs at most one run, and returns when to call it again. The error is that of a write to the store.
@@ -90,19 +82,19 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 		due.record(tx, message, time.Now())
 		return nil
 	})
-	return 0, err
+	return engine.Soon, err
 }
 
-// nextRun updates the Backup, and returns the run that is due, or else how long to wait.
+// nextRun updates the Backup, and returns the run that is due, or else how long to wait: 0 means until
+// something changes.
 func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Duration) {
-	const untilChanged = 24 * time.Hour
 	editor := controller.Edit(tx, controller.ClusterKey, now)
 	if tables.Backups(tx) == nil || tables.Level(tx) < object.BackupsLevel {
 		if editor.UID != "" {
 			editor.Skip("mainstay.yaml has no spec.backups")
 			editor.Save()
 		}
-		return nil, untilChanged
+		return nil, 0
 	}
 	defer editor.Save()
 	cluster := tables.Cluster(tx)

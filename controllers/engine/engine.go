@@ -1,6 +1,6 @@
 // Package engine runs controllers: a queue of keys, workers that call a pure Reconcile function inside a transaction,
 // and watchers that learn from the store's feeds which keys to reconcile again. It is independent of any kind and
-// contains no policy. Start at Controller.
+// contains no policy. Start at Controller, or at Operator for a controller that has side effects.
 package engine
 
 import (
@@ -59,9 +59,7 @@ func (c Controller) Run(ctx context.Context, store *state.Store, log *slog.Logge
 	m := metrics.forController(c.Name)
 	q := newQueue(m.depth)
 	defer context.AfterFunc(ctx, q.close)()
-	for _, trigger := range c.Triggers {
-		g.Go(func() error { return c.watch(ctx, store, trigger, q.add) })
-	}
+	watchAll(ctx, g, store, c.Triggers, q.add)
 	w := worker{
 		Controller: c,
 		store:      store,
@@ -75,20 +73,35 @@ func (c Controller) Run(ctx context.Context, store *state.Store, log *slog.Logge
 	return g.Wait()
 }
 
-// watch adds the keys that trigger finds for all objects, then the keys for each change.
-func (c Controller) watch(ctx context.Context, store *state.Store, trigger Trigger, add func(state.Key)) error {
+// watchAll starts a watcher for each trigger. All begin at one snapshot, so that a trigger without a list misses no
+// change that follows another one's list.
+func watchAll(ctx context.Context, g *errgroup.Group, store *state.Store, triggers []Trigger, add func(state.Key)) {
 	snap := store.View()
-	trigger.list(snap, add)
+	for _, trigger := range triggers {
+		w := watcher{store: store, all: triggers, add: add}
+		g.Go(func() error { return w.watch(ctx, snap, trigger) })
+	}
+}
+
+type watcher struct {
+	store *state.Store
+	all   []Trigger
+	add   func(state.Key)
+}
+
+// watch adds the keys that trigger finds for all objects, then the keys for each change.
+func (w watcher) watch(ctx context.Context, snap *state.Snapshot, trigger Trigger) error {
+	trigger.list(snap, w.add)
 	limiter := rate.NewLimiter(rate.Every(readInterval), readBurst)
 	for {
-		err := readChanges(ctx, trigger.watch(store, snap.Version), limiter, add)
+		err := readChanges(ctx, trigger.watch(w.store, snap.Version), limiter, w.add)
 		if !errors.Is(err, state.ErrCompacted) {
 			return err
 		}
 		// Changes were missed. An object may have been both created and deleted during the gap. Then only a trigger on
 		// its owner can produce the key. So list all triggers, not just this one.
-		snap = store.View()
-		c.list(snap, add)
+		snap = w.store.View()
+		listAll(snap, w.all, w.add)
 	}
 }
 
@@ -108,8 +121,8 @@ func readChanges(ctx context.Context, next nextChanges, limiter *rate.Limiter, a
 	}
 }
 
-func (c Controller) list(r state.Reader, add func(state.Key)) {
-	for _, trigger := range c.Triggers {
+func listAll(r state.Reader, triggers []Trigger, add func(state.Key)) {
+	for _, trigger := range triggers {
 		trigger.list(r, add)
 	}
 }
@@ -136,7 +149,8 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		retry := w.queue.failed(key)
 		if ctx.Err() == nil {
-			w.logFailure(key, err, retry)
+			w.metrics.errors.Inc()
+			logFailure(w.log, key, err, retry)
 		}
 	}
 }
@@ -163,11 +177,10 @@ func cooldownAfter(took time.Duration) time.Duration {
 }
 
 // logFailure logs that a key failed. Conflicts and loss of leadership are transient, so they are logged at debug level.
-func (w *worker) logFailure(key state.Key, err error, retry time.Duration) {
-	w.metrics.errors.Inc()
+func logFailure(log *slog.Logger, key state.Key, err error, retry time.Duration) {
 	level := slog.LevelWarn
 	if errors.Is(err, state.ErrConflict) || errors.Is(err, state.ErrNotLeader) {
 		level = slog.LevelDebug
 	}
-	w.log.Log(context.Background(), level, "reconcile failed", "key", key.String(), "err", err, "retry", retry)
+	log.Log(context.Background(), level, "reconcile failed", "key", key.String(), "err", err, "retry", retry)
 }

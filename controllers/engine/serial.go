@@ -98,7 +98,7 @@ func newControllerRunner(store *state.Store, c Controller) *controllerRunner {
 func (s *controllerRunner) relist() {
 	snap := s.store.View()
 	s.watchFrom(snap)
-	s.list(snap, s.add)
+	listAll(snap, s.Triggers, s.add)
 }
 
 // watchFrom forgets the pending keys and follows the changes after snap.

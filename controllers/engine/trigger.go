@@ -48,24 +48,34 @@ func EachIgnoreStatus[T object.Object](keyOf func(T) (state.Key, bool)) Trigger 
 
 // EachManyIgnoreStatus is like EachIgnoreStatus for any number of keys per object.
 func EachManyIgnoreStatus[T object.Object](keys KeysOf[T]) Trigger {
-	trigger := EachMany(keys)
-	trigger.watch = func(s *state.Store, after state.Version) nextChanges {
-		return readFeed(s, state.Changes[T](s, after), keys, visitUnlessStatus)
-	}
-	return trigger
+	return Trigger{list: listOf(keys), watch: watchOf(keys, visitUnlessStatus)}
 }
 
 // EachMany is like Each for any number of keys per object.
 func EachMany[T object.Object](keys KeysOf[T]) Trigger {
-	return Trigger{
-		list: func(r state.Reader, add func(state.Key)) {
-			for o := range state.List[T](r, "") {
-				keys(r, o, add)
-			}
-		},
-		watch: func(s *state.Store, after state.Version) nextChanges {
-			return readFeed(s, state.Changes[T](s, after), keys, visitBoth)
-		},
+	return Trigger{list: listOf(keys), watch: watchOf(keys, visitBoth)}
+}
+
+// OnChange is like EachMany, but adds no keys at the start. Another trigger must list them.
+func OnChange[T object.Object](keys KeysOf[T]) Trigger {
+	return Trigger{list: listNothing, watch: watchOf(keys, visitBoth)}
+}
+
+func listOf[T object.Object](keys KeysOf[T]) func(state.Reader, func(state.Key)) {
+	return func(r state.Reader, add func(state.Key)) {
+		for o := range state.List[T](r, "") {
+			keys(r, o, add)
+		}
+	}
+}
+
+func listNothing(state.Reader, func(state.Key)) {}
+
+func watchOf[T object.Object](
+	keys KeysOf[T], visit func(state.Change[T], func(T)),
+) func(*state.Store, state.Version) nextChanges {
+	return func(s *state.Store, after state.Version) nextChanges {
+		return readFeed(s, state.Changes[T](s, after), keys, visit)
 	}
 }
 
@@ -86,7 +96,7 @@ func EachKind(kind object.Kind, keys KeysOf[object.Object]) Trigger {
 // Any returns a trigger that calls keys once for each batch of changes of a kind, and not at the start.
 func Any[T object.Object](keys func(r state.Reader, add func(state.Key))) Trigger {
 	return Trigger{
-		list: func(state.Reader, func(state.Key)) {},
+		list: listNothing,
 		watch: func(s *state.Store, after state.Version) nextChanges {
 			next := readFeed(s, state.Changes[T](s, after), nil, func(state.Change[T], func(T)) {})
 			return func(ctx context.Context, add func(state.Key)) (more bool, err error) {
@@ -102,18 +112,13 @@ func Any[T object.Object](keys func(r state.Reader, add func(state.Key))) Trigge
 // OnDelete adds keys only when an object is deleted, and none at the start. Another trigger must list the keys that
 // depend on objects that were deleted earlier.
 func OnDelete[T object.Object](keys KeysOf[T]) Trigger {
-	return Trigger{
-		list: func(state.Reader, func(state.Key)) {},
-		watch: func(s *state.Store, after state.Version) nextChanges {
-			return readFeed(s, state.Changes[T](s, after), keys, visitDeleted)
-		},
-	}
+	return Trigger{list: listNothing, watch: watchOf(keys, visitDeleted)}
 }
 
 // OnDeleteKind is OnDelete for a kind that is known only at run time.
 func OnDeleteKind(kind object.Kind, keys KeysOf[object.Object]) Trigger {
 	return Trigger{
-		list: func(state.Reader, func(state.Key)) {},
+		list: listNothing,
 		watch: func(s *state.Store, after state.Version) nextChanges {
 			return readFeed(s, state.ChangesOf(s, kind, after), keys, visitDeleted)
 		},

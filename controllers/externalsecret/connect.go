@@ -123,7 +123,7 @@ func (m *manager) newProvider(ctx context.Context, t *task, client *secretstore.
 		return &secretstore.Vault{
 			Client:  client,
 			Spec:    spec,
-			Session: t.session,
+			Session: m.session(t),
 			Secret: func(ref *object.SecretKeyRef) string {
 				return strings.TrimSpace(string(t.referencedSecret(ref).Data[ref.Key]))
 			},

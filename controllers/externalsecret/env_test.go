@@ -126,7 +126,7 @@ func (e *env) lead() {
 	ctx, cancel := context.WithCancel(e.Context())
 	var wg sync.WaitGroup
 	log := slog.New(slog.NewTextHandler(&e.log, nil))
-	wg.Go(func() { _ = Run(ctx, e.store, Config{Render: substitute, Dial: e.dial}, log) })
+	wg.Go(func() { _ = Operator(e.store, Config{Render: substitute, Dial: e.dial}, log).Run(ctx, e.store, log) })
 	e.stop = func() { cancel(); wg.Wait() }
 }
 

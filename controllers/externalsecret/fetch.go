@@ -72,7 +72,8 @@ func (c *collector) add(values map[string][]byte, err error) error {
 	if errors.Is(err, secretstore.ErrNotFound) && c.deletionPolicy != object.DeletionRetain {
 		return nil
 	}
-	if c.size += sizeOf(values); c.size > secretstore.MaxBytes {
+	c.size += sizeOf(values)
+	if c.size > secretstore.MaxBytes {
 		return fmt.Errorf("the values are larger than %d MiB", secretstore.MaxBytes>>20)
 	}
 	maps.Copy(c.values, values)

@@ -94,7 +94,8 @@ func (m *manager) render(ctx context.Context, requests []gotemplate.Request) (ou
 			size += sizeOf(group)
 		}
 		for _, t := range request.Templates {
-			if size += len(t.Text); size > maxRenderInput {
+			size += len(t.Text)
+			if size > maxRenderInput {
 				return nil, fmt.Errorf("the templates and their data are larger than %d MiB", maxRenderInput>>20)
 			}
 			isLiteral = isLiteral && gotemplate.IsLiteral(t.Text)
@@ -104,9 +105,9 @@ func (m *manager) render(ctx context.Context, requests []gotemplate.Request) (ou
 	if isLiteral {
 		return outputs, nil
 	}
-	err = withToken(ctx, m.renders, func() (err error) {
-		outputs, err = m.Render(ctx, requests)
-		return err
-	})
-	return outputs, err
+	if m.renders.Acquire(ctx, 1) != nil {
+		return nil, context.Cause(ctx)
+	}
+	defer m.renders.Release(1)
+	return m.Render(ctx, requests)
 }

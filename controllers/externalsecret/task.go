@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,8 +25,6 @@ type task struct {
 
 	// version and storeVersion are digests of names and version numbers, never of values.
 	version, storeVersion string
-
-	session *secretstore.Session
 }
 
 // storeKey returns the key of an ExternalSecret's store. It has no namespace for a ClusterSecretStore.

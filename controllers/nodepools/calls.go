@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -22,84 +23,63 @@ const (
 // retryBackoff is the delay before a list or a deletion is repeated. A creation is not: its pool backs off.
 var retryBackoff = backoff.Exponential{First: 5 * time.Second, Max: 5 * time.Minute}
 
-// call identifies what the provider is asked for.
-type call struct{ verb, machine string }
-
 const (
 	verbCreate = "create"
 	verbDelete = "delete"
+	verbList   = "list"
 )
 
-var list = call{verb: "list"}
-
-// attempts is what has become of a call.
+// attempts is what has become of a call that is repeated.
 type attempts struct {
-	running   bool
 	count     int // failed lists in a row, or deletions so far
 	notBefore time.Time
 }
 
-type result struct {
-	call
-	started  time.Time
-	machines []provider.Machine // of a list
-	err      error
+func (a attempts) next() attempts {
+	return attempts{count: a.count + 1, notBefore: time.Now().Add(retryBackoff.Delay(a.count + 1))}
 }
 
-// startCalls starts the calls that the phases of the machines ask for.
-func (l *loop) startCalls(ctx context.Context) {
-	if l.Provider == nil {
-		return
+// nextCall returns the list, or the call that the phase of a Machine asks for. The calls for one Machine share a key,
+// so a creation cannot finish after a deletion.
+func (l *loop) nextCall(r state.Reader, key state.Key) engine.Task {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	cluster := tables.Cluster(r)
+	call := func(verb string, at time.Time, do func(context.Context) error) engine.Task {
+		return engine.Task{At: at, Group: state.Key{Name: verb}, Do: func(ctx context.Context) (time.Duration, error) {
+			l.observe(ctx, verb, key.Name, do)
+			return engine.Soon, nil
+		}}
 	}
-	view := l.store.View()
-	cluster := tables.Cluster(view)
-	for m := range state.List[*object.Machine](view, "") {
-		create := call{verbCreate, m.Name}
-		_, hasEnded := l.heard.Created[m.Name]
-		switch {
-		case m.Status.Store != cluster.Status.Store: // the phase is from a snapshot
-		case l.calls[create] != nil && l.calls[create].running: // it might finish after a deletion
-		case m.Status.Phase == object.MachineCreating && !hasEnded:
-			l.start(ctx, create, func() ([]provider.Machine, error) { return nil, l.create(ctx, view, m) })
-		case m.Status.Phase == object.MachineDeleting && l.mayExist(m.Name):
-			l.start(ctx, call{verbDelete, m.Name}, func() ([]provider.Machine, error) {
-				return nil, l.Provider.Delete(ctx, provider.DeleteRequest{Cluster: cluster.Name, Name: m.Name})
-			})
-		}
+	m, exists := state.Get[*object.Machine](r, key)
+	_, isCreated := l.heard.Created[key.Name]
+	switch {
+	case key == listKey:
+		return call(verbList, l.attempts[key].notBefore, l.list)
+	case !exists:
+		delete(l.heard.Created, key.Name)
+		delete(l.heard.DeleteErrors, key.Name)
+		delete(l.deletedAt, key.Name)
+		delete(l.attempts, key)
+	case m.Status.Store != cluster.Status.Store: // the phase is from a snapshot
+	case m.Status.Phase == object.MachineCreating && !isCreated:
+		return call(verbCreate, time.Time{}, func(ctx context.Context) error { return l.create(ctx, r, m) })
+	case m.Status.Phase == object.MachineDeleting:
+		return call(verbDelete, l.deletionTime(key), func(ctx context.Context) error {
+			return l.Provider.Delete(ctx, provider.DeleteRequest{Cluster: cluster.Name, Name: m.Name})
+		})
 	}
-	l.start(ctx, list, func() ([]provider.Machine, error) {
-		return l.Provider.List(ctx, provider.ListRequest{Cluster: cluster.Name})
-	})
+	return engine.Task{}
 }
 
-// mayExist is false from a successful deletion until a later list still has the machine.
-func (l *loop) mayExist(machine string) bool {
-	_, isListed := l.heard.Listed[machine]
-	deletedAt, wasDeleted := l.deletedAt[machine]
-	return !wasDeleted || isListed && deletedAt.Before(l.heard.ListedAt)
-}
-
-// start runs a call in the background, unless it is running or must wait.
-func (l *loop) start(ctx context.Context, c call, run func() ([]provider.Machine, error)) {
-	if l.calls[c] == nil {
-		l.calls[c] = &attempts{}
+// deletionTime returns when to delete a machine. A successful deletion is repeated only if a later list still has it.
+func (l *loop) deletionTime(machine state.Key) time.Time {
+	_, isListed := l.heard.Listed[machine.Name]
+	deletedAt, wasDeleted := l.deletedAt[machine.Name]
+	if !wasDeleted || isListed && deletedAt.Before(l.heard.ListedAt) {
+		return l.attempts[machine].notBefore
 	}
-	a, now := l.calls[c], time.Now()
-	if a.running || now.Before(a.notBefore) || l.inFlight[c.verb] >= maxCalls {
-		return
-	}
-	a.running = true
-	l.inFlight[c.verb]++
-	l.running.Go(func() {
-		r := result{call: c, started: now}
-		if r.machines, r.err = run(); ctx.Err() != nil {
-			return // the next leader repeats it
-		}
-		select {
-		case l.results <- r:
-		case <-ctx.Done():
-		}
-	})
+	return engine.Never
 }
 
 func (l *loop) create(ctx context.Context, view state.Reader, m *object.Machine) error {
@@ -122,53 +102,67 @@ func (l *loop) create(ctx context.Context, view state.Reader, m *object.Machine)
 	})
 }
 
-// record keeps the result of a call for the next pass.
-func (l *loop) record(r result) {
-	a := l.calls[r.call]
-	a.running = false
-	l.inFlight[r.verb]--
-	a.count++
-	a.notBefore = time.Now().Add(retryBackoff.Delay(a.count))
-	message, outcome := "", "success"
-	if r.err != nil {
-		message, outcome = object.OneLine(r.err.Error()), "error"
-		l.log.Warn("node provider failed", "verb", r.verb, "machine", r.machine, "err", r.err)
-	} else if r.call != list {
-		l.log.Info("machine "+r.verb+"d", "machine", r.machine, "took", time.Since(r.started))
+func (l *loop) list(ctx context.Context) error {
+	started := time.Now()
+	machines, err := l.Provider.List(ctx, provider.ListRequest{Cluster: tables.Cluster(l.store.View()).Name})
+	if err != nil {
+		return err
 	}
-	l.metrics.calls.WithLabelValues(r.verb, outcome).Inc()
-	switch r.verb {
-	case verbCreate:
-		l.heard.Created[r.machine] = message
-	case verbDelete:
-		if l.heard.DeleteErrors[r.machine] = message; r.err == nil {
-			l.deletedAt[r.machine] = time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts[listKey] = attempts{notBefore: time.Now().Add(listInterval)}
+	l.heard.ListError = ""
+	l.heard.ListedAt = started
+	l.heard.Listed, l.heard.Deleted = map[string]string{}, map[string]bool{}
+	for _, m := range machines {
+		l.heard.Listed[m.Name] = m.Pool
+	}
+	for name, at := range l.deletedAt {
+		l.heard.Deleted[name] = at.Before(started)
+		if !l.heard.Deleted[name] {
 			l.listSoon()
 		}
-	default:
-		if l.heard.ListError = message; r.err == nil {
-			a.count, a.notBefore = 0, time.Now().Add(listInterval)
-			l.recordList(r)
+	}
+	return nil
+}
+
+// observe makes a call, and keeps its result for the next pass.
+func (l *loop) observe(ctx context.Context, verb, machine string, call func(context.Context) error) {
+	started := time.Now()
+	err := call(ctx)
+	if ctx.Err() != nil {
+		return // the next leader repeats it
+	}
+	message, outcome := "", "success"
+	if err != nil {
+		message, outcome = object.OneLine(err.Error()), "error"
+		l.log.Warn("node provider failed", "verb", verb, "machine", machine, "err", err)
+	} else if verb != verbList {
+		l.log.Info("machine "+verb+"d", "machine", machine, "took", time.Since(started))
+	}
+	l.metrics.calls.WithLabelValues(verb, outcome).Inc()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch key := (state.Key{Name: machine}); {
+	case verb == verbCreate:
+		l.heard.Created[machine] = message
+	case verb == verbDelete:
+		l.attempts[key] = l.attempts[key].next()
+		l.heard.DeleteErrors[machine] = message
+		if err == nil {
+			l.deletedAt[machine] = time.Now()
+			l.listSoon()
 		}
+	case err != nil:
+		l.attempts[listKey] = l.attempts[listKey].next()
+		l.heard.ListError = message
 	}
 }
 
 // listSoon asks for a list that can confirm a deletion. Deletions that end together share one.
 func (l *loop) listSoon() {
-	if a, soon := l.calls[list], time.Now().Add(activeInterval); a.count == 0 && a.notBefore.After(soon) {
-		a.notBefore = soon
-	}
-}
-
-func (l *loop) recordList(r result) {
-	l.heard.ListedAt = r.started
-	l.heard.Listed, l.heard.Deleted = map[string]string{}, map[string]bool{}
-	for _, m := range r.machines {
-		l.heard.Listed[m.Name] = m.Pool
-	}
-	for name, at := range l.deletedAt {
-		if l.heard.Deleted[name] = at.Before(r.started); !l.heard.Deleted[name] {
-			l.listSoon()
-		}
+	soon := time.Now().Add(activeInterval)
+	if a := l.attempts[listKey]; a.count == 0 && a.notBefore.After(soon) {
+		l.attempts[listKey] = attempts{notBefore: soon}
 	}
 }

@@ -29,6 +29,9 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 	return m
 }
 
+// Reset removes the numbers of machines at the end of a term.
+func (m *Metrics) Reset() { m.machines.Reset() }
+
 // count sets the numbers of machines. It returns the series that it has set, and deletes the others of last.
 func (m *Metrics) count(r state.Reader, last map[series]int) map[series]int {
 	counts := map[series]int{}

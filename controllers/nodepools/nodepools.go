@@ -1,13 +1,12 @@
 // Package nodepools creates and deletes the machines of node pools, on the leader. Package sched/nodepool decides, and
 // stores each decision as the phase of a Machine before the provider hears of it. This package only makes the calls
-// that the phases ask for. Every call may be repeated, so a new leader just continues. Start at Run.
+// that the phases ask for. Every call may be repeated, so a new leader just continues. Start at Operator.
 package nodepools
 
 import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool"
@@ -33,7 +33,7 @@ const (
 	restFactor = 10
 )
 
-// Config configures Run.
+// Config configures the Operator.
 type Config struct {
 	Provider provider.Provider // nil if the server has none
 	// NewToken creates a join token that admits one agent, under the name of a node.
@@ -42,69 +42,89 @@ type Config struct {
 	CAPin func() string
 }
 
-// loop is the state of one term. Only the goroutine of Run uses it.
+// poolsKey and listKey are the keys of the passes and of the lists. All other keys are those of Machines.
+var (
+	poolsKey = state.Key{Namespace: "pools"}
+	listKey  = state.Key{Namespace: verbList}
+)
+
+// loop is the state of one term.
 type loop struct {
 	Config
 	store   *state.Store
 	metrics *Metrics
 	log     *slog.Logger
 
+	// Only passes use these.
+	counts   map[series]int // as last reported
+	nextPass time.Time
+
+	mu        sync.Mutex // guards the fields below
 	heard     nodepool.Provider
-	calls     map[call]*attempts // by verb and machine
-	inFlight  map[string]int     // by verb
-	counts    map[series]int     // as last reported
+	attempts  map[state.Key]attempts // of the list, and of each deletion
 	deletedAt map[string]time.Time
-	results   chan result
-	running   sync.WaitGroup
 }
 
-// Run sizes the node pools until ctx is done.
-func Run(ctx context.Context, store *state.Store, cfg Config, metrics *Metrics, log *slog.Logger) error {
+// Operator returns the controller of node pools. Call Metrics.Reset after it has run.
+func Operator(store *state.Store, cfg Config, metrics *Metrics, log *slog.Logger) engine.Operator {
 	l := &loop{
 		Config:    cfg,
 		store:     store,
 		metrics:   metrics,
 		log:       log,
 		heard:     nodepool.Provider{Created: map[string]string{}, DeleteErrors: map[string]string{}},
-		calls:     map[call]*attempts{},
-		inFlight:  map[string]int{},
+		attempts:  map[state.Key]attempts{},
 		deletedAt: map[string]time.Time{},
-		results:   make(chan result),
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer metrics.machines.Reset()
-	defer l.running.Wait()
-	defer cancel()
-	for {
-		if err := store.Await(ctx, l.hasWork); err != nil {
-			return err
-		}
-		started := time.Now()
-		if err := l.reconcile(ctx); ctx.Err() != nil {
-			return context.Cause(ctx)
-		} else if err != nil && !errors.Is(err, state.ErrConflict) {
-			log.Warn("cannot update the node pools; retrying", "err", err)
-		}
-		rest := restFactor * time.Since(started)
-		l.startCalls(ctx)
-		l.wait(ctx, max(rest, l.interval()))
+	return engine.Operator{
+		Name: "nodepools",
+		Triggers: []engine.Trigger{
+			engine.Each(engine.FixedKey[*object.Cluster](poolsKey)),
+			engine.Each(engine.FixedKey[*object.NodePool](poolsKey)),
+			engine.Each(engine.FixedKey[*object.Cluster](listKey)),
+			engine.Each(engine.Self[*object.Machine]),
+		},
+		Next:     l.next,
+		PerGroup: maxCalls,
+		Recheck:  activeInterval, // the result of one call can make another one due
 	}
+}
+
+func (l *loop) next(r state.Reader, key state.Key, _ time.Time) engine.Task {
+	switch {
+	case !l.hasWork(r):
+	case key == poolsKey:
+		return engine.Task{At: l.nextPass, Group: key, Do: l.pass}
+	case l.Provider != nil:
+		return l.nextCall(r, key)
+	}
+	return engine.Task{}
+}
+
+// pass updates the pools and their Machines.
+func (l *loop) pass(ctx context.Context) (again time.Duration, err error) {
+	started := time.Now()
+	if err := l.reconcile(ctx); err != nil {
+		return 0, err
+	}
+	again = max(restFactor*time.Since(started), l.interval())
+	l.nextPass = time.Now().Add(again)
+	return again, nil
 }
 
 // hasWork is true with a provider even if Git declares no pool: a rebuilt cluster may have the machines of a removed
 // one.
 func (l *loop) hasWork(r state.Reader) bool {
+	if tables.Level(r) < object.NodePoolsLevel {
+		return false
+	}
 	cluster := tables.Cluster(r)
-	return tables.Level(r) >= object.NodePoolsLevel && (l.Provider != nil || cluster.HasNodeProvider() ||
-		len(cluster.Spec.NodePools)+state.Len[*object.NodePool](r) > 0)
+	hasPools := len(cluster.Spec.NodePools) > 0 || state.Len[*object.NodePool](r) > 0
+	return l.Provider != nil || cluster.HasNodeProvider() || hasPools
 }
 
 func (l *loop) reconcile(ctx context.Context) error {
-	var heard *nodepool.Provider
-	if l.Provider != nil {
-		heard = &l.heard
-		heard.Owner = ownerOf(l.CAPin())
-	}
+	heard := l.heardSoFar()
 	_, err := l.store.Update(ctx, func(tx *state.Txn) error {
 		l.recordProvider(tx)
 		nodepool.Reconcile(tx, heard, time.Now())
@@ -113,9 +133,22 @@ func (l *loop) reconcile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("store the machines: %w", err)
 	}
-	l.dropFinished()
 	l.counts = l.metrics.count(l.store.View(), l.counts)
 	return nil
+}
+
+// heardSoFar returns a copy of what the provider has said so far, or nil if there is no provider.
+func (l *loop) heardSoFar() *nodepool.Provider {
+	if l.Provider == nil {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	heard := l.heard
+	heard.Owner = ownerOf(l.CAPin())
+	heard.Created = maps.Clone(heard.Created)
+	heard.DeleteErrors = maps.Clone(heard.DeleteErrors)
+	return &heard
 }
 
 func ownerOf(caPin string) string {
@@ -142,20 +175,6 @@ func (l *loop) recordProvider(tx *state.Txn) {
 	tx.SetStatus(changed)
 }
 
-// dropFinished forgets the calls for machines that are gone.
-func (l *loop) dropFinished() {
-	view := l.store.View()
-	maps.DeleteFunc(l.calls, func(c call, a *attempts) bool {
-		if _, exists := state.Get[*object.Machine](view, state.Key{Name: c.machine}); exists || c == list || a.running {
-			return false
-		}
-		delete(l.heard.Created, c.machine)
-		delete(l.heard.DeleteErrors, c.machine)
-		delete(l.deletedAt, c.machine)
-		return true
-	})
-}
-
 func (l *loop) interval() time.Duration {
 	for m := range state.List[*object.Machine](l.store.View(), "") {
 		if m.IsUpcoming() || m.IsLeaving() {
@@ -163,21 +182,4 @@ func (l *loop) interval() time.Duration {
 		}
 	}
 	return idleInterval
-}
-
-// wait records the results of calls, and starts the calls that have waited for them, until d has passed.
-func (l *loop) wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	for {
-		select {
-		case r := <-l.results:
-			l.record(r)
-			l.startCalls(ctx)
-		case <-timer.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
 }

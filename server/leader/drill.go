@@ -35,7 +35,7 @@ func (r *Runner) RunDrill(ctx context.Context, id string, declared *object.Clust
 			return err
 		}
 		g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
-		g.Go(func() error { return externalsecret.Run(ctx, r.Store, r.ExternalSecrets, r.Log) })
+		r.startOperators(ctx, g, externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log))
 		g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) }) // a drill has no ACME issuers
 		for _, c := range Controllers(nodeHeartbeats) {
 			if c.Name != cronjob.Controller().Name && c.Name != backup.Controller().Name {

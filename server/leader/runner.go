@@ -172,6 +172,7 @@ type Runner struct {
 // Run runs the leader's loops until ctx is done or one of them fails.
 func (r *Runner) Run(ctx context.Context) error {
 	r.CaughtUp.Store(true) // otherwise this server would not be the leader
+	defer r.Metrics.pools.Reset()
 	r.commits = sched.NewCommits()
 	r.clusterLock = gitsync.NewClusterLock()
 	nodeHeartbeats := r.Heartbeats.BeginTerm()
@@ -234,20 +235,33 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 	})
 }
 
-// startControllers starts the scheduler, the controllers, and the clients of ACME and of secret stores.
+// startControllers starts the scheduler and the controllers.
 func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHeartbeats *nodelifecycle.Heartbeats) {
 	g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
 	g.Go(func() error { return nodelifecycle.LogEvents(ctx, r.Store, r.Log, r.Metrics.nodes) })
 	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log, Network: r.CANetwork}) })
-	g.Go(func() error { return externalsecret.Run(ctx, r.Store, r.ExternalSecrets, r.Log) })
 	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
-	g.Go(func() error { return clusterbackup.Run(ctx, r.Store, r.ClusterBackup, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
 	g.Go(func() error { return vertical.Run(ctx, r.Store, r.Usage, sched.ReplacementFits, r.Log) })
-	g.Go(func() error { return nodepools.Run(ctx, r.Store, r.NodePools, r.Metrics.pools, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {
 		g.Go(func() error { return c.Run(ctx, r.Store, r.Log, r.Metrics.engine) })
+	}
+	r.startOperators(ctx, g, r.operators()...)
+}
+
+// operators returns the controllers that have side effects.
+func (r *Runner) operators() []engine.Operator {
+	return []engine.Operator{
+		externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
+		clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
+		nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),
+	}
+}
+
+func (r *Runner) startOperators(ctx context.Context, g *errgroup.Group, operators ...engine.Operator) {
+	for _, o := range operators {
+		g.Go(func() error { return o.Run(ctx, r.Store, r.Log) })
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// certificatesBySecret finds ManagedCertificates by the namespace/name of their Secret.
-var certificatesBySecret = state.NewIndex("secret", func(c *object.ManagedCertificate) []string {
+// CertificatesBySecret finds ManagedCertificates by the namespace/name of their Secret.
+var CertificatesBySecret = state.NewIndex("secret", func(c *object.ManagedCertificate) []string {
 	return []string{c.Namespace + "/" + c.Spec.SecretName}
 })
 
@@ -37,7 +37,7 @@ func CertificateOf(r state.Reader, secret state.Key) *object.ManagedCertificate 
 }
 
 func certificateOf(r state.Reader, secret state.Key, depth int) *object.ManagedCertificate {
-	for c := range state.ListBy(r, certificatesBySecret, secret.String()) {
+	for c := range state.ListBy(r, CertificatesBySecret, secret.String()) {
 		if depth > 0 && !IsSecretProvided(r, secret) && whyUnusable(r, c, depth) == "" {
 			return c
 		}

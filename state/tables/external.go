@@ -7,15 +7,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// externalSecretsByTarget finds ExternalSecrets by the namespace/name of their Secret.
-var externalSecretsByTarget = state.NewIndex("target", func(e *object.ExternalSecret) []string {
+// ExternalSecretsByTarget finds ExternalSecrets by the namespace/name of their Secret.
+var ExternalSecretsByTarget = state.NewIndex("target", func(e *object.ExternalSecret) []string {
 	return []string{e.Namespace + "/" + e.TargetName()}
 })
 
 // ExternalSecretOf returns the ExternalSecret that creates a Secret. It returns nil if there is none, or if the
 // repository declares the Secret itself.
 func ExternalSecretOf(r state.Reader, secret state.Key) *object.ExternalSecret {
-	for e := range state.ListBy(r, externalSecretsByTarget, secret.String()) {
+	for e := range state.ListBy(r, ExternalSecretsByTarget, secret.String()) {
 		source := secret
 		source.Name = object.SourceName(object.KindFor[*corev1.Secret](), secret.Name)
 		if _, declared := state.Get[*object.Source](r, source); !declared {

@@ -219,8 +219,8 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	addDeclaredJobIndexes(s)
 	addOrderIndexes(s)
 	addRetainedIndexes(s)
-	state.AddIndex(s, externalSecretsByTarget)
-	state.AddIndex(s, certificatesBySecret)
+	state.AddIndex(s, ExternalSecretsByTarget)
+	state.AddIndex(s, CertificatesBySecret)
 	return s
 }
 
