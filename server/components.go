@@ -190,7 +190,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	s.registry = newRegistry(s.store)
 	s.addComponents(identity, advertise)
 	s.runner.Issuers = issuers
-	s.runner.CANetwork = cfg.minimum.CANetwork
+	s.runner.Issuers.CANetwork = cfg.minimum.CANetwork
 	s.runner.ClusterBackup = s.clusterBackupConfig()
 	s.runner.ExternalSecrets = externalsecret.Config{
 		Render:      gotemplate.InChild(cfg.Program),

@@ -36,7 +36,9 @@ func (r *Runner) RunDrill(ctx context.Context, id string, declared *object.Clust
 		}
 		g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
 		r.startOperators(ctx, g, externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log))
-		g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) }) // a drill has no ACME issuers
+		issuers := r.Issuers
+		issuers.CANetwork = nil // a drill asks no ACME CA
+		r.startOperators(ctx, g, issuer.Operators(r.Store, issuers, r.Log)...)
 		for _, c := range Controllers(nodeHeartbeats) {
 			if c.Name != cronjob.Controller().Name && c.Name != backup.Controller().Name {
 				g.Go(func() error { return c.Run(ctx, r.Store, r.Log, r.Metrics.engine) })

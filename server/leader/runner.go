@@ -20,7 +20,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/builtinservices"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
-	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
 	"github.com/mainstay-cluster/mainstay/controllers/clusterbackup"
@@ -56,7 +55,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
-	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -151,7 +149,6 @@ type Runner struct {
 
 	ExternalSecrets externalsecret.Config
 	Issuers         issuer.Config
-	CANetwork       func(*object.CertificatesSpec) netguard.Rule
 	ClusterBackup   clusterbackup.Config
 	NodePools       nodepools.Config
 
@@ -239,8 +236,6 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHeartbeats *nodelifecycle.Heartbeats) {
 	g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
 	g.Go(func() error { return nodelifecycle.LogEvents(ctx, r.Store, r.Log, r.Metrics.nodes) })
-	g.Go(func() error { return acme.Run(ctx, acme.Config{Store: r.Store, Log: r.Log, Network: r.CANetwork}) })
-	g.Go(func() error { return issuer.Run(ctx, r.Store, r.Issuers, r.Log) })
 	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
 	g.Go(func() error { return vertical.Run(ctx, r.Store, r.Usage, sched.ReplacementFits, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
@@ -252,11 +247,11 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 
 // operators returns the controllers that have side effects.
 func (r *Runner) operators() []engine.Operator {
-	return []engine.Operator{
+	return append(issuer.Operators(r.Store, r.Issuers, r.Log),
 		externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
 		clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
 		nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),
-	}
+	)
 }
 
 func (r *Runner) startOperators(ctx context.Context, g *errgroup.Group, operators ...engine.Operator) {

@@ -1,14 +1,11 @@
+// Package acme is a client for CAs that speak ACME (RFC 8555), with renewal information (RFC 9773). It keeps no state,
+// and leaves retries to its caller. Start at Client.Issue.
 package acme
 
 import (
 	"context"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,27 +17,20 @@ import (
 )
 
 const (
-	requestTimeout = 30 * time.Second // timeout for one request to a CA
-	orderTimeout   = 5 * time.Minute  // timeout for a whole certificate order
 	// maxNonceRetries is how often a request is retried after its nonce was rejected as stale. CAs expect retries.
 	maxNonceRetries = 5
 
 	userAgent = "mainstay"
 )
 
-var errOrderTimeout = &issueError{message: "the CA did not complete the order within " + orderTimeout.String()}
-
-// ACME is a CA that speaks ACME (RFC 8555).
-type ACME struct {
-	Client *http.Client
-	// BindingID and BindingKey bind a new account to an external one. They may be empty.
-	BindingID  string
-	BindingKey []byte
+// Client makes requests to a CA.
+type Client struct {
+	HTTP *http.Client
 	// PreferredChain is the common name of the CA at which a chain should end, or "".
 	PreferredChain string
 }
 
-func (a *ACME) client(account *object.CertificateAccount) (*acme.Client, error) {
+func (a *Client) client(account *object.CertificateAccount) (*acme.Client, error) {
 	key, err := x509.ParsePKCS8PrivateKey(account.Spec.Key)
 	if err != nil {
 		return nil, errors.New("cannot parse the stored ACME account key") // the cause might reveal the key
@@ -52,7 +42,7 @@ func (a *ACME) client(account *object.CertificateAccount) (*acme.Client, error) 
 	return &acme.Client{
 		Key:          signer,
 		KID:          acme.KeyID(account.Status.URL),
-		HTTPClient:   a.Client,
+		HTTPClient:   a.HTTP,
 		DirectoryURL: account.Spec.Directory,
 		UserAgent:    userAgent,
 		RetryBackoff: retryBadNonce,
@@ -68,18 +58,18 @@ func retryBadNonce(n int, _ *http.Request, response *http.Response) time.Duratio
 	return time.Duration(n) * 50 * time.Millisecond
 }
 
-// Register implements CA.
-func (a *ACME) Register(ctx context.Context, account *object.CertificateAccount) (string, error) {
+// Binding binds a new account to an external one.
+type Binding = acme.ExternalAccountBinding
+
+// Register creates an account, or updates its contact, and returns the account's URL. binding may be nil.
+func (a *Client) Register(ctx context.Context, account *object.CertificateAccount, binding *Binding) (string, error) {
 	client, err := a.client(account)
 	if err != nil {
 		return "", err
 	}
-	desired := &acme.Account{}
+	desired := &acme.Account{ExternalAccountBinding: binding}
 	if account.Spec.Contact != "" {
 		desired.Contact = []string{"mailto:" + account.Spec.Contact}
-	}
-	if a.BindingID != "" {
-		desired.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: a.BindingID, Key: a.BindingKey}
 	}
 	// Validation rejects settings without acceptTerms. As in cert-manager, declaring an Issuer accepts the terms.
 	_, err = client.Register(ctx, desired, acme.AcceptTOS)
@@ -90,23 +80,6 @@ func (a *ACME) Register(ctx context.Context, account *object.CertificateAccount)
 		return "", err
 	}
 	return string(client.KID), nil
-}
-
-// Sign implements CA.
-func (a *ACME) Sign(ctx context.Context, o Order, publish Publish) (*IssuedCertificate, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: o.Hosts}, key)
-	if err != nil {
-		return nil, err
-	}
-	chain, err := a.Issue(ctx, o, request, publish)
-	if err != nil {
-		return nil, err
-	}
-	return encodeCertificate(chain, key, o.Hosts)
 }
 
 // fetchOrderCertificate fetches the certificate of an order whose finalization got no usable response. A signed
@@ -121,38 +94,4 @@ func fetchOrderCertificate(ctx context.Context, client *acme.Client, url string,
 		return nil, finalizeErr
 	}
 	return client.FetchCert(ctx, order.CertURL, true)
-}
-
-// encodeCertificate returns a certificate in the format of a TLS Secret, or an error if browsers would reject the
-// certificate.
-func encodeCertificate(chain [][]byte, key *ecdsa.PrivateKey, hosts []string) (*IssuedCertificate, error) {
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, err
-	}
-	issued := &IssuedCertificate{Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})}
-	for _, der := range chain {
-		issued.Chain = append(issued.Chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
-	}
-	pair, err := tls.X509KeyPair(issued.Chain, issued.Key)
-	if err != nil {
-		return nil, &issueError{message: "the CA returned an unusable certificate: " + err.Error()}
-	}
-	for _, host := range hosts {
-		if err := pair.Leaf.VerifyHostname(host); err != nil {
-			return nil, &issueError{message: "the CA returned a certificate for other hosts: " + err.Error()}
-		}
-	}
-	issued.NotBefore = pair.Leaf.NotBefore
-	issued.NotAfter = pair.Leaf.NotAfter
-	return issued, nil
-}
-
-// newKey returns a private key for an account.
-func newKey() ([]byte, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	return x509.MarshalPKCS8PrivateKey(key)
 }

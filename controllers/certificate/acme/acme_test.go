@@ -2,9 +2,11 @@ package acme
 
 import (
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"log"
@@ -118,26 +120,49 @@ func (a *testCA) publish(_ context.Context, answers map[string]string) error {
 	defer a.mu.Unlock()
 	a.answers = map[string]string{}
 	for token, answer := range answers {
-		a.answers[challengePath+token] = answer
+		a.answers["/.well-known/acme-challenge/"+token] = answer
 	}
 	return nil
 }
 
-// account returns an account that is registered.
-func (a *testCA) account(t *testing.T, client *ACME) *object.CertificateAccount {
-	t.Helper()
-	key, err := newKey()
-	if err != nil {
-		t.Fatal(err)
+// publisher is a Solver for HTTP-01.
+type publisher func(ctx context.Context, responses map[string]string) error
+
+func (publisher) TypeFor(string) string { return HTTP01 }
+
+func (publish publisher) Solve(ctx context.Context, challenges []Challenge, validate Validate) error {
+	responses := map[string]string{}
+	for _, c := range challenges {
+		responses[c.Token] = c.KeyAuthorization
 	}
+	if err := publish(ctx, responses); err != nil {
+		return err
+	}
+	return validate(challenges)
+}
+
+func newKey() *ecdsa.PrivateKey {
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	return key
+}
+
+func accountKey() []byte {
+	der, _ := x509.MarshalPKCS8PrivateKey(newKey())
+	return der
+}
+
+// account returns an account that is registered.
+func (a *testCA) account(t *testing.T, client *Client) *object.CertificateAccount {
+	t.Helper()
+	var err error
 	account := &object.CertificateAccount{
 		Spec: object.CertificateAccountSpec{
 			Directory: a.URL + wfe.DirectoryPath,
 			Contact:   "ops@mainstay.test",
-			Key:       key,
+			Key:       accountKey(),
 		},
 	}
-	if account.Status.URL, err = client.Register(t.Context(), account); err != nil {
+	if account.Status.URL, err = client.Register(t.Context(), account, nil); err != nil {
 		t.Fatal(err)
 	}
 	return account
@@ -145,7 +170,7 @@ func (a *testCA) account(t *testing.T, client *ACME) *object.CertificateAccount 
 
 func TestACMEIssuesCertificateByHTTP01(t *testing.T) {
 	a := newTestCA(t)
-	client := &ACME{Client: a.Client()}
+	client := &Client{HTTP: a.Client()}
 	account := a.account(t, client)
 	refused := 0
 	a.fault = func(w http.ResponseWriter, r *http.Request) bool {
@@ -157,21 +182,20 @@ func TestACMEIssuesCertificateByHTTP01(t *testing.T) {
 		return true
 	}
 	hosts := []string{"shop.test", "www.shop.test"}
-	signed, err := client.Sign(t.Context(), Order{Account: account, Hosts: hosts}, a.publish)
+	signed, err := client.Issue(t.Context(), Order{Account: account, Hosts: hosts, Key: newKey()}, publisher(a.publish))
 	if err != nil {
 		t.Fatal(err)
 	}
-	block, rest := pem.Decode(signed.Chain)
-	leaf, err := x509.ParseCertificate(block.Bytes)
-	if err != nil || fmt.Sprint(leaf.DNSNames) != fmt.Sprint(hosts) || len(rest) == 0 {
-		t.Errorf("the certificate is for %v (%v), with %d bytes of its signers", leaf.DNSNames, err, len(rest))
+	leaf := signed[0]
+	if fmt.Sprint(leaf.DNSNames) != fmt.Sprint(hosts) || len(signed) == 1 {
+		t.Errorf("the certificate is for %v, with %d signers", leaf.DNSNames, len(signed)-1)
 	}
-	if !signed.NotAfter.After(time.Now()) {
-		t.Errorf("it is valid until %s", signed.NotAfter)
+	if !leaf.NotAfter.After(time.Now()) {
+		t.Errorf("it is valid until %s", leaf.NotAfter)
 	}
 
 	account.Spec.Contact = "others@mainstay.test"
-	url, err := client.Register(t.Context(), account)
+	url, err := client.Register(t.Context(), account, nil)
 	if err != nil || url != account.Status.URL {
 		t.Errorf("with another contact, the account is %s (%v), want the same one", url, err)
 	}
@@ -188,10 +212,10 @@ func problem(w http.ResponseWriter, status int, kind, detail string) {
 
 func TestACMEErrorsAreClassified(t *testing.T) {
 	a := newTestCA(t)
-	client := &ACME{Client: a.Client()}
+	client := &Client{HTTP: a.Client()}
 	account := a.account(t, client)
 	unknown := account.DeepCopy()
-	unknown.Spec.Key, _ = newKey()
+	unknown.Spec.Key = accountKey()
 	unknown.Status.URL = ""
 	says := func(status int, kind, wait string) func(http.ResponseWriter, *http.Request) bool {
 		return func(w http.ResponseWriter, r *http.Request) bool {
@@ -207,62 +231,62 @@ func TestACMEErrorsAreClassified(t *testing.T) {
 	for name, tc := range map[string]struct {
 		host    string
 		account *object.CertificateAccount
-		publish Publish
+		publish publisher
 		fault   func(http.ResponseWriter, *http.Request) bool
-		want    issueError // its message is a substring of the real one
+		want    Failure // its message is a substring of the real one
 	}{
 		"a host that points elsewhere": {
 			publish: silent,
-			want:    issueError{message: "shop.test: validation failed", validationFailed: true},
+			want:    Failure{Message: "shop.test: validation failed", ValidationFailed: true},
 		},
-		"a host that is not allowed": {host: "blocked.test", want: issueError{message: "the CA rejected the " +
+		"a host that is not allowed": {host: "blocked.test", want: Failure{Message: "the CA rejected the " +
 			"request: "}},
 		"a limit": {
 			fault: says(http.StatusTooManyRequests, "rateLimited", "3600"),
-			want: issueError{message: "the CA's rate limit was " +
-				"reached: because", rateLimited: true, retryAfter: time.Hour},
+			want: Failure{Message: "the CA's rate limit was " +
+				"reached: because", RateLimited: true, RetryAfter: time.Hour},
 		},
 		"new terms": {
 			fault: says(http.StatusForbidden, "userActionRequired", ""),
-			want:  issueError{message: "new terms at https://authority.test/terms", caProblem: true},
+			want:  Failure{Message: "new terms at https://authority.test/terms", CAProblem: true},
 		},
 		"an outage": {
 			fault: says(http.StatusServiceUnavailable, "serverInternal", "120"),
-			want:  issueError{message: "Service Unavailable", caProblem: true, retryAfter: 2 * time.Minute},
+			want:  Failure{Message: "Service Unavailable", CAProblem: true, RetryAfter: 2 * time.Minute},
 		},
 		"a bad request": {
 			fault: says(http.StatusBadRequest, "badCSR", ""),
-			want:  issueError{message: "the CA rejected the request: because"},
+			want:  Failure{Message: "the CA rejected the request: because"},
 		},
 		"an account that is gone": {
 			account: unknown,
 			fault:   says(http.StatusBadRequest, "accountDoesNotExist", ""),
-			want:    issueError{message: "no longer knows", caProblem: true, noAccount: true},
+			want:    Failure{Message: "no longer knows", CAProblem: true, NoAccount: true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			order := Order{Account: account, Hosts: []string{"shop.test"}}
+			order := Order{Account: account, Hosts: []string{"shop.test"}, Key: newKey()}
 			if tc.host != "" {
 				order.Hosts[0] = tc.host
 			}
 			if tc.account != nil {
 				order.Account = tc.account
 			}
-			publish := Publish(a.publish)
+			publish := publisher(a.publish)
 			if tc.publish != nil {
 				publish = tc.publish
 			}
 			a.fault = tc.fault
-			_, err := client.Sign(t.Context(), order, publish)
+			_, err := client.Issue(t.Context(), order, publish)
 			a.fault = nil
 			if err == nil {
 				t.Fatal("it signed")
 			}
-			got := *classifyError(err)
-			if !strings.Contains(got.message, tc.want.message) {
-				t.Errorf("the message is %q, want %q", got.message, tc.want.message)
+			got := *Classify(err)
+			if !strings.Contains(got.Message, tc.want.Message) {
+				t.Errorf("the message is %q, want %q", got.Message, tc.want.Message)
 			}
-			got.message = tc.want.message
+			got.Message = tc.want.Message
 			if got != tc.want {
 				t.Errorf("%+v, want %+v", got, tc.want)
 			}
@@ -272,17 +296,14 @@ func TestACMEErrorsAreClassified(t *testing.T) {
 
 func TestACMEReportsInvalidDirectory(t *testing.T) {
 	page := testport.NewServer(t, http.NotFoundHandler())
-	key, err := newKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	client := &ACME{Client: page.Client()}
+	key := accountKey()
+	client := &Client{HTTP: page.Client()}
 	account := &object.CertificateAccount{Spec: object.CertificateAccountSpec{Directory: page.URL, Key: key}}
-	if _, err := client.Register(t.Context(), account); err == nil || !classifyError(err).caProblem {
+	if _, err := client.Register(t.Context(), account, nil); err == nil || !Classify(err).CAProblem {
 		t.Errorf("a web page as a CA: %v", err)
 	}
 	page.Close()
-	if _, err := client.Register(t.Context(), account); err == nil || !classifyError(err).caProblem {
+	if _, err := client.Register(t.Context(), account, nil); err == nil || !Classify(err).CAProblem {
 		t.Errorf("a CA that is away: %v", err)
 	}
 }

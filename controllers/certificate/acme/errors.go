@@ -11,46 +11,66 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// issueError is an error that tells users why there is no certificate. Its flags decide when to retry.
-type issueError struct {
-	message          string
-	caProblem        bool          // the problem is with the CA or account, not with this certificate
-	noAccount        bool          // the CA does not know the account any more
-	rateLimited      bool          // a rate limit was reached
-	validationFailed bool          // validation found that a host does not point here
-	retryAfter       time.Duration // the CA's Retry-After; 0 if it sent none
+// Failure is an error that tells users why there is no certificate. Its flags decide when to retry.
+type Failure struct {
+	Message          string
+	CAProblem        bool          // the problem is with the CA or account, not with this certificate
+	NoAccount        bool          // the CA does not know the account any more
+	RateLimited      bool          // a rate limit was reached
+	ValidationFailed bool          // validation found that a host does not point here
+	RetryAfter       time.Duration // the CA's Retry-After; 0 if it sent none
 }
 
-func (e *issueError) Error() string { return e.message }
+func (e *Failure) Error() string { return e.Message }
 
 const unexpectedResponse = "unexpected response from the CA: "
 
-// classifyError converts an error from a CA into an issueError.
-func classifyError(err error) *issueError {
-	var issueErr *issueError
+// Classify converts an error from a CA into a Failure. Its message may refer to the settings in mainstay.yaml.
+func Classify(err error) *Failure {
+	var failure *Failure
 	var authzErr *acme.AuthorizationError
 	var order *acme.OrderError
 	var problem *acme.Error
 	switch {
-	case errors.As(err, &issueErr):
-		return issueErr
+	case errors.As(err, &failure):
+		return failure
 	case errors.As(err, &authzErr):
-		var details []string
-		for _, err := range authzErr.Errors {
-			details = append(details, detailOf(err))
-		}
 		const text = ": validation failed: the host must point to this cluster, with port 80 open; the CA reported: "
-		return &issueError{message: authzErr.Identifier + text + strings.Join(details, "; "), validationFailed: true}
+		return &Failure{Message: authzErr.Identifier + text + detailsOf(authzErr), ValidationFailed: true}
 	case errors.As(err, &order) && order.Problem != nil:
 		e := classifyProblem(order.Problem)
-		e.caProblem = false // the CA accepted the order, so it is available
+		e.CAProblem = false // the CA accepted the order, so it is available
 		return e
 	case errors.As(err, &order):
-		return &issueError{message: "the CA marked the order invalid without giving a reason"}
+		return &Failure{Message: "the CA marked the order invalid without giving a reason"}
 	case errors.As(err, &problem):
 		return classifyProblem(problem)
 	}
-	return &issueError{message: unexpectedResponse + object.OneLine(err.Error()), caProblem: true}
+	return &Failure{Message: unexpectedResponse + object.OneLine(err.Error()), CAProblem: true}
+}
+
+// Explain is like Classify, but does not refer to the settings in mainstay.yaml.
+func Explain(err error) Failure {
+	f := *Classify(err)
+	_, isProblem := errors.AsType[*acme.Error](err)
+	failed, isInvalid := errors.AsType[*acme.AuthorizationError](err)
+	switch {
+	case isInvalid:
+		f.Message = failed.Identifier + ": validation failed: " + detailsOf(failed)
+	case isProblem && !f.RateLimited:
+		f.Message = "the CA rejected the request: " + detailOf(err)
+	case !isProblem && f.CAProblem:
+		f.Message = err.Error()
+	}
+	return f
+}
+
+func detailsOf(failed *acme.AuthorizationError) string {
+	var details []string
+	for _, err := range failed.Errors {
+		details = append(details, detailOf(err))
+	}
+	return strings.Join(details, "; ")
 }
 
 // detailOf returns the human-readable part of a CA's error.
@@ -68,35 +88,35 @@ func detailOf(err error) string {
 	return object.OneLine(strings.Join(details, "; "))
 }
 
-// classifyProblem converts a problem document (RFC 8555, 6.7) into an issueError.
-func classifyProblem(p *acme.Error) *issueError {
+// classifyProblem converts a problem document (RFC 8555, 6.7) into a Failure.
+func classifyProblem(p *acme.Error) *Failure {
 	detail := detailOf(p)
-	e := &issueError{retryAfter: retryAfter(p.Header)}
+	e := &Failure{RetryAfter: retryAfter(p.Header)}
 	switch kind := p.ProblemType[strings.LastIndexByte(p.ProblemType, ':')+1:]; kind {
 	case "rateLimited":
-		e.rateLimited = true
-		e.message = "the CA's rate limit was reached: " + detail
+		e.RateLimited = true
+		e.Message = "the CA's rate limit was reached: " + detail
 	case "userActionRequired":
-		e.caProblem = true
-		e.message = "the CA requires you to accept its new terms at " + object.OneLine(p.Instance) +
+		e.CAProblem = true
+		e.Message = "the CA requires you to accept its new terms at " + object.OneLine(p.Instance) +
 			": " + detail
 	case "accountDoesNotExist":
-		e.caProblem = true
-		e.noAccount = true
-		e.message = "the CA no longer knows the cluster's ACME account: registering a new one"
+		e.CAProblem = true
+		e.NoAccount = true
+		e.Message = "the CA no longer knows the cluster's ACME account: registering a new one"
 	case "externalAccountRequired":
-		e.caProblem = true
-		e.message = "the CA requires external account binding: " +
+		e.CAProblem = true
+		e.Message = "the CA requires external account binding: " +
 			"declare a ClusterIssuer, or choose another CA in spec.certificates of mainstay.yaml"
 	case "invalidContact", "unsupportedContact":
-		e.caProblem = true
-		e.message = "the CA rejected spec.certificates.contact of mainstay.yaml: " + detail
+		e.CAProblem = true
+		e.Message = "the CA rejected spec.certificates.contact of mainstay.yaml: " + detail
 	case "", "badNonce", "serverInternal", "unauthorized":
-		e.caProblem = true
-		e.message = unexpectedResponse + http.StatusText(p.StatusCode) + " " + detail
+		e.CAProblem = true
+		e.Message = unexpectedResponse + http.StatusText(p.StatusCode) + " " + detail
 	default:
-		e.caProblem = p.StatusCode >= http.StatusInternalServerError
-		e.message = "the CA rejected the request: " + detail
+		e.CAProblem = p.StatusCode >= http.StatusInternalServerError
+		e.Message = "the CA rejected the request: " + detail
 	}
 	return e
 }

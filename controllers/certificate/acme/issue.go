@@ -2,14 +2,17 @@ package acme
 
 import (
 	"context"
+	"crypto"
+	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // The types of challenges.
@@ -39,23 +42,40 @@ type Solver interface {
 	Solve(ctx context.Context, challenges []Challenge, validate Validate) error
 }
 
-// TypeFor implements Solver.
-func (Publish) TypeFor(string) string { return HTTP01 }
-
-// Solve implements Solver.
-func (publish Publish) Solve(ctx context.Context, challenges []Challenge, validate Validate) error {
-	responses := map[string]string{}
-	for _, c := range challenges {
-		responses[c.Token] = c.KeyAuthorization
-	}
-	if err := publish(ctx, responses); err != nil {
-		return err
-	}
-	return validate(challenges)
+// Order is a request for a certificate.
+type Order struct {
+	Account *object.CertificateAccount
+	Hosts   []string
+	Subject pkix.Name
+	Key     crypto.Signer // of the certificate
+	// Replaces is the previous certificate from the same CA, or nil.
+	Replaces []byte
 }
 
-// Issue returns the chain for a certificate request, both in DER.
-func (a *ACME) Issue(ctx context.Context, o Order, request []byte, solver Solver) ([][]byte, error) {
+// Issue returns the chain for an order, or an error if clients would reject it.
+func (a *Client) Issue(ctx context.Context, o Order, solver Solver) ([]*x509.Certificate, error) {
+	template := &x509.CertificateRequest{Subject: o.Subject, DNSNames: o.Hosts}
+	request, err := x509.CreateCertificateRequest(rand.Reader, template, o.Key)
+	if err != nil {
+		return nil, err
+	}
+	ders, err := a.complete(ctx, o, request, solver)
+	if err != nil {
+		return nil, err
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(ders...))
+	public := o.Key.Public().(interface{ Equal(crypto.PublicKey) bool })
+	if err != nil || len(chain) == 0 || !public.Equal(chain[0].PublicKey) {
+		return nil, &Failure{Message: "the CA returned an unusable certificate"}
+	}
+	if slices.ContainsFunc(o.Hosts, func(host string) bool { return chain[0].VerifyHostname(host) != nil }) {
+		return nil, &Failure{Message: "the CA returned a certificate for other hosts"}
+	}
+	return chain, nil
+}
+
+// complete places an order, and returns the chain for a certificate request, both in DER.
+func (a *Client) complete(ctx context.Context, o Order, request []byte, solver Solver) ([][]byte, error) {
 	client, err := a.client(o.Account)
 	if err != nil {
 		return nil, err
@@ -92,7 +112,7 @@ func pendingChallenges(
 	ctx context.Context, client *acme.Client, order *acme.Order, hosts []string, solver Solver,
 ) (challenges []Challenge, err error) {
 	if len(order.AuthzURLs) > len(hosts) {
-		return nil, &issueError{message: "the CA asks for more proofs than the order has hosts"}
+		return nil, &Failure{Message: "the CA asks for more proofs than the order has hosts"}
 	}
 	for _, url := range order.AuthzURLs {
 		authorization, err := client.GetAuthorization(ctx, url)
@@ -107,16 +127,16 @@ func pendingChallenges(
 			c.Host = "*." + c.Host
 		}
 		if !slices.Contains(hosts, c.Host) {
-			return nil, &issueError{message: "the CA asks for the proof of a host that is not in the order"}
+			return nil, &Failure{Message: "the CA asks for the proof of a host that is not in the order"}
 		}
 		kind := solver.TypeFor(c.Host)
 		i := slices.IndexFunc(authorization.Challenges, func(offer *acme.Challenge) bool { return offer.Type == kind })
 		if i < 0 {
-			return nil, &issueError{message: fmt.Sprintf("%s: the CA offers no %s challenge", c.Host, kind)}
+			return nil, &Failure{Message: fmt.Sprintf("%s: the CA offers no %s challenge", c.Host, kind)}
 		}
 		c.offer, c.Token = authorization.Challenges[i], authorization.Challenges[i].Token
 		if len(c.Token) > maxToken {
-			return nil, &issueError{message: "the CA's token is too long"}
+			return nil, &Failure{Message: "the CA's token is too long"}
 		}
 		if c.KeyAuthorization, err = client.HTTP01ChallengeResponse(c.Token); err != nil {
 			return nil, err
@@ -144,7 +164,7 @@ func validate(ctx context.Context, client *acme.Client, challenges []Challenge) 
 }
 
 // preferredChain returns the order's chain that ends at the preferred CA. Without one, it returns the default chain.
-func (a *ACME) preferredChain(ctx context.Context, client *acme.Client, orderURL string, chain [][]byte) [][]byte {
+func (a *Client) preferredChain(ctx context.Context, client *acme.Client, orderURL string, chain [][]byte) [][]byte {
 	isPreferred := func(chain [][]byte) bool {
 		top, err := x509.ParseCertificate(chain[len(chain)-1])
 		return err == nil && top.Issuer.CommonName == a.PreferredChain
@@ -160,29 +180,4 @@ func (a *ACME) preferredChain(ctx context.Context, client *acme.Client, orderURL
 		}
 	}
 	return chain
-}
-
-// Failure describes an error of Register or Issue.
-type Failure struct {
-	Message    string
-	RetryAfter time.Duration // 0 if the CA does not say
-	NoAccount  bool          // the account must be registered again
-}
-
-// Explain describes an error without referring to the settings in mainstay.yaml.
-func Explain(err error) Failure {
-	classified := classifyError(err)
-	f := Failure{classified.message, classified.retryAfter, classified.noAccount}
-	if failed, ok := errors.AsType[*acme.AuthorizationError](err); ok {
-		var details []string
-		for _, err := range failed.Errors {
-			details = append(details, detailOf(err))
-		}
-		f.Message = failed.Identifier + ": validation failed: " + strings.Join(details, "; ")
-	} else if _, isProblem := errors.AsType[*acme.Error](err); isProblem && !classified.rateLimited {
-		f.Message = "the CA rejected the request: " + detailOf(err)
-	} else if !isProblem && classified.caProblem {
-		f.Message = err.Error()
-	}
-	return f
 }

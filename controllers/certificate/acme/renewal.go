@@ -1,23 +1,34 @@
 package acme
 
 import (
-	"bytes"
 	"context"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
 	"errors"
-	"hash/fnv"
-	"sync"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/go-jose/go-jose/v4"
+	"golang.org/x/crypto/acme"
 )
 
-// How often a CA is asked for renewal information. The values follow RFC 9773, 4.3.
-const (
-	pollDefault = 6 * time.Hour // used if there is no Retry-After; also caps the error backoff
-	pollMin     = time.Minute
-	pollMax     = 24 * time.Hour
-)
+// This file implements the two parts of RFC 9773 that x/crypto/acme lacks: renewal information, and an order's
+// "replaces" field.
+
+// maxDocumentBytes limits the size of a directory or renewal information document. Real ones are a few hundred bytes.
+const maxDocumentBytes = 1 << 20
+
+// directory holds the CA's URLs that RFC 9773 needs.
+type directory struct {
+	NewNonce    string `json:"newNonce"`
+	NewOrder    string `json:"newOrder"`
+	RenewalInfo string `json:"renewalInfo"`
+}
 
 // ErrNoRenewalInfo means that a CA does not offer renewal information, or has none for a certificate.
 var ErrNoRenewalInfo = errors.New("the CA has no renewal information")
@@ -30,107 +41,163 @@ type RenewalInfo struct {
 	RetryAfter  time.Duration // when to ask again; 0 if the CA does not say
 }
 
-// renewalHint is the CA's renewal advice for one certificate. It is not stored: a new leader asks again.
-type renewalHint struct {
-	chain    []byte    // the certificate that the hint applies to
-	renewAt  time.Time // zero until the CA has suggested a window
-	pollAt   time.Time
-	failures int32 // consecutive requests that failed
-	// dueOnArrival counts the consecutive certificates that were already due for renewal at their first poll.
-	dueOnArrival int32
+// RenewalInfo returns the renewal window that a CA suggests for a certificate that it issued. Even with an error, the
+// result may have a RetryAfter.
+func (a *Client) RenewalInfo(ctx context.Context, directoryURL string, chain []byte) (info RenewalInfo, err error) {
+	dir, id, err := a.directoryAndCertID(ctx, directoryURL, chain)
+	if err != nil {
+		return info, err
+	}
+	var document struct {
+		SuggestedWindow struct{ Start, End time.Time }
+		ExplanationURL  string
+	}
+	header, err := a.getJSON(ctx, strings.TrimSuffix(dir.RenewalInfo, "/")+"/"+id, &document)
+	info = RenewalInfo{
+		Start:       document.SuggestedWindow.Start,
+		End:         document.SuggestedWindow.End,
+		Explanation: document.ExplanationURL,
+		RetryAfter:  retryAfter(header),
+	}
+	if err == nil && (info.Start.IsZero() || !info.End.After(info.Start)) {
+		err = fmt.Errorf("%w: the suggested window is empty", ErrNoRenewalInfo)
+	}
+	return info, err
 }
 
-// updated applies a CA's response about chain to the hint, and returns the result. After an error, the previous window
-// stays in effect.
-func (hint renewalHint) updated(chain []byte, info RenewalInfo, err error, now time.Time) renewalHint {
-	if !bytes.Equal(hint.chain, chain) {
-		hint = renewalHint{chain: chain, dueOnArrival: hint.dueOnArrival}
+// directoryAndCertID returns a CA's directory, and the RFC 9773 identifier of the first certificate in chain.
+func (a *Client) directoryAndCertID(
+	ctx context.Context, directoryURL string, chain []byte,
+) (dir directory, id string, err error) {
+	if id, err = certificateID(chain); err != nil {
+		return dir, "", fmt.Errorf("%w: %w", ErrNoRenewalInfo, err)
 	}
-	switch {
-	case errors.Is(err, ErrNoRenewalInfo):
-		hint.pollAt = now.Add(pollDefault)
-		return hint
-	case err != nil:
-		hint.failures++
-		hint.pollAt = now.Add(min(max(exponential(pollMin, pollDefault, hint.failures), info.RetryAfter), pollMax))
-		return hint
+	if _, err = a.getJSON(ctx, directoryURL, &dir); err == nil && dir.RenewalInfo == "" {
+		err = ErrNoRenewalInfo
 	}
-	isFirst := hint.renewAt.IsZero()
-	hint.renewAt = pickRenewalTime(info, chain)
-	switch {
-	case isFirst && hint.renewAt.After(now):
-		hint.dueOnArrival = 0
-	case isFirst:
-		hint.dueOnArrival++
-	}
-	hint.failures = 0
-	hint.pollAt = now.Add(pollDefault)
-	if info.RetryAfter > 0 {
-		hint.pollAt = now.Add(min(max(info.RetryAfter, pollMin), pollMax))
-	}
-	return hint
+	return dir, id, err
 }
 
-// pickRenewalTime returns a time in the window. The times of different certificates are spread evenly over the window,
-// but every server computes the same time for a certificate.
-func pickRenewalTime(info RenewalInfo, chain []byte) time.Time {
-	h := fnv.New32a()
-	h.Write(chain)
-	return info.Start.Add(info.End.Sub(info.Start) / 1000 * time.Duration(h.Sum32()%1000))
+// certificateID joins the key identifier of the issuer and the serial number as DER encodes it (RFC 9773, 4.1).
+func certificateID(chain []byte) (string, error) {
+	block, _ := pem.Decode(chain)
+	if block == nil {
+		return "", errors.New("the certificate is not PEM")
+	}
+	leaf, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return "", err
+	}
+	if len(leaf.AuthorityKeyId) == 0 {
+		return "", errors.New("the certificate has no authority key identifier")
+	}
+	serial := leaf.SerialNumber.Bytes()
+	if len(serial) == 0 || serial[0] >= 0x80 { // without a leading zero, it would be negative
+		serial = append([]byte{0}, serial...)
+	}
+	encode := base64.RawURLEncoding.EncodeToString
+	return encode(leaf.AuthorityKeyId) + "." + encode(serial), nil
 }
 
-// pollDue returns when to poll for the certificate's renewal information. It returns false if the certificate is
-// missing, unused or expired.
-func (t *task) pollDue(now time.Time) (at time.Time, scheduled bool) {
-	if t.settings == nil || len(t.Spec.Hosts) == 0 || !t.isIssued() || now.After(t.Status.NotAfter.Time) {
-		return time.Time{}, false
-	}
-	return t.hint.pollAt, true
-}
-
-// pollRenewalInfo fetches renewal information for up to maxConcurrentOrders certificates whose poll is due. It returns
-// the time until the next poll.
-func (m *manager) pollRenewalInfo(ctx context.Context, now time.Time) (wait time.Duration) {
-	wait = maxSleep
-	var due []*task
-	hints := map[state.Key]renewalHint{} // rebuilt to drop deleted certificates
-	view := m.Store.View()
-	for c := range state.List[*object.Certificate](view, "") {
-		hints[state.KeyOf(c)] = m.hints[state.KeyOf(c)]
-		t := m.taskOf(view, c)
-		at, scheduled := t.pollDue(now)
-		if !scheduled {
-			continue
-		}
-		wait = min(wait, max(at.Sub(now), 0))
-		if !at.After(now) && len(due) < maxConcurrentOrders {
-			due = append(due, t)
-		}
-	}
-	results := make([]renewalHint, len(due))
-	var wg sync.WaitGroup
-	for i, t := range due {
-		wg.Go(func() { results[i] = m.fetchRenewalHint(ctx, t, hints[state.KeyOf(t.Certificate)]) })
-	}
-	wg.Wait()
-	for i, t := range due {
-		hints[state.KeyOf(t.Certificate)] = results[i]
-	}
-	m.hints = hints
-	return wait
-}
-
-// fetchRenewalHint asks the CA about one certificate, and returns the hint that replaces last.
-func (m *manager) fetchRenewalHint(ctx context.Context, t *task, last renewalHint) renewalHint {
-	info, err := m.CA.RenewalInfo(ctx, t.Status.Authority, t.Status.Chain)
-	next := last.updated(t.Status.Chain, info, err, time.Now())
-	key := state.KeyOf(t.Certificate).String()
+func (a *Client) getJSON(ctx context.Context, url string, into any) (http.Header, error) {
+	status, header, body, err := a.send(ctx, http.MethodGet, url, "")
 	switch {
 	case err != nil:
-		m.Log.Debug("no renewal information", "certificate", key, "err", err)
-	case !next.renewAt.Equal(last.renewAt):
-		m.Log.Info("certificate renewal scheduled as the CA suggests",
-			"certificate", key, "at", next.renewAt, "explanation", object.OneLine(info.Explanation))
+		return nil, err
+	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests:
+		return header, fmt.Errorf("get %s: status %d", url, status)
+	case status != http.StatusOK:
+		return header, fmt.Errorf("%w: get %s: status %d", ErrNoRenewalInfo, url, status)
 	}
-	return next
+	if err := json.Unmarshal(body, into); err != nil {
+		return header, fmt.Errorf("%w: decode %s: %w", ErrNoRenewalInfo, url, err)
+	}
+	return header, nil
+}
+
+// send sends one request. jws is its body, or "".
+func (a *Client) send(ctx context.Context, method, url, jws string) (int, http.Header, []byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(jws))
+	if err != nil {
+		return 0, nil, nil, err
+	}
+	req.Header.Set("User-Agent", userAgent)
+	if jws != "" {
+		req.Header.Set("Content-Type", "application/jose+json")
+	}
+	resp, err := a.HTTP.Do(req)
+	if err != nil {
+		return 0, nil, nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxDocumentBytes))
+	return resp.StatusCode, resp.Header, body, err
+}
+
+// newOrder creates an order that names the certificate it replaces, if the CA supports that: the CA then exempts the
+// order from rate limits. If the CA rejects the replacement, for example after an earlier attempt, newOrder creates an
+// ordinary order.
+func (a *Client) newOrder(ctx context.Context, client *acme.Client, o Order) (*acme.Order, error) {
+	if dir, id, err := a.directoryAndCertID(ctx, client.DirectoryURL, o.Replaces); err == nil {
+		if url, err := a.postReplacement(ctx, client, dir, replacement(o.Hosts, id)); err == nil {
+			order, err := client.GetOrder(ctx, url)
+			if err == nil {
+				order.URI = url // x/crypto/acme reads it from a header that later responses may omit
+			}
+			return order, err
+		}
+	}
+	return client.AuthorizeOrder(ctx, acme.DomainIDs(o.Hosts...))
+}
+
+func replacement(hosts []string, id string) map[string]any {
+	var identifiers []map[string]string
+	for _, host := range hosts {
+		identifiers = append(identifiers, map[string]string{"type": "dns", "value": host})
+	}
+	return map[string]any{"identifiers": identifiers, "replaces": id}
+}
+
+// postReplacement creates an order, and returns its URL.
+func (a *Client) postReplacement(ctx context.Context, client *acme.Client, dir directory, order any) (string, error) {
+	_, header, _, err := a.send(ctx, http.MethodHead, dir.NewNonce, "")
+	if err != nil {
+		return "", err
+	}
+	for range maxNonceRetries + 1 {
+		jws, err := signRequest(client, dir.NewOrder, header.Get("Replay-Nonce"), order)
+		if err != nil {
+			return "", err
+		}
+		status, next, body, err := a.send(ctx, http.MethodPost, dir.NewOrder, jws)
+		switch {
+		case err != nil:
+			return "", err
+		case status/100 == 2 && next.Get("Location") != "":
+			return next.Get("Location"), nil
+		case !strings.Contains(string(body), ":badNonce"):
+			return "", fmt.Errorf("order a replacement: status %d", status)
+		}
+		header = next
+	}
+	return "", errors.New("order a replacement: the CA rejected every nonce")
+}
+
+// signRequest returns the body of an ACME request (RFC 8555, 6.2). It fails unless the key is for ES256.
+func signRequest(client *acme.Client, url, nonce string, payload any) (string, error) {
+	text, err := json.Marshal(payload)
+	if err != nil {
+		return "", err
+	}
+	options := (&jose.SignerOptions{}).WithHeader("url", url).WithHeader("nonce", nonce)
+	key := jose.JSONWebKey{Key: client.Key, KeyID: string(client.KID)}
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, options)
+	if err != nil {
+		return "", err
+	}
+	signed, err := signer.Sign(text)
+	if err != nil {
+		return "", err
+	}
+	return signed.FullSerialize(), nil
 }

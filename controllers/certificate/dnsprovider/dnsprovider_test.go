@@ -84,7 +84,10 @@ func TestACMEIssuerUsesBothChallengesAndRenews(t *testing.T) {
 	defer leader.Wait()
 	defer cancel()
 	cfg := issuer.Config{Keys: &clusterkey.Ring{}, DNS: p.present}
-	leader.Go(func() { _ = issuer.Run(ctx, store, cfg, slog.New(slog.DiscardHandler)) })
+	log := slog.New(slog.DiscardHandler)
+	for _, o := range issuer.Operators(store, cfg, log) {
+		leader.Go(func() { _ = o.Run(ctx, store, log) })
+	}
 	err := store.Await(ctx, func(r state.Reader) bool {
 		c, _ = state.Get[*object.ManagedCertificate](r, state.KeyOf(c))
 		tenant, _ = state.Get[*object.Issuer](r, state.KeyOf(tenant))

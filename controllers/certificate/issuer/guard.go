@@ -106,23 +106,28 @@ func (n Network) Dial(ctx context.Context, network, address string) (conn net.Co
 	return conn, err
 }
 
-// client returns a client that uses no proxy and follows no redirect. Its requests end with ctx, even if a library
-// gives them another context.
+// client returns a client that uses no proxy and follows no redirect.
 func (n Network) client(ctx context.Context, config *tls.Config) *http.Client {
 	transport := &http.Transport{DialContext: n.Dial, TLSClientConfig: config, DisableKeepAlives: true}
 	return &http.Client{
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
-			requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-			context.AfterFunc(requestCtx, cancel) // the caller reads the body after this function has returned
-			response, err := transport.RoundTrip(r.WithContext(requestCtx))
-			if err == nil {
-				response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
-			}
-			return response, err
-		}),
+		Transport:     boundedTransport(ctx, transport),
 	}
+}
+
+// boundedTransport limits the size of responses. Its requests end with ctx, even if a library gives them another
+// context.
+func boundedTransport(ctx context.Context, transport http.RoundTripper) http.RoundTripper {
+	return roundTripper(func(r *http.Request) (*http.Response, error) {
+		requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+		context.AfterFunc(requestCtx, cancel) // the caller reads the body after this function has returned
+		response, err := transport.RoundTrip(r.WithContext(requestCtx))
+		if err == nil {
+			response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
+		}
+		return response, err
+	})
 }
 
 type roundTripper func(*http.Request) (*http.Response, error)
@@ -144,7 +149,8 @@ func checkHosts(r state.Reader, t *task) error {
 	delete(owners, ingress.AnyHost) // a default backend claims no name
 	for _, host := range t.Hosts() {
 		namespaces, served := ingress.Find(owners, host)
-		if served && t.dnsSolver(host) == nil && !slices.Contains(namespaces, t.Namespace) {
+		usesHTTP01 := t.signer.dnsSolver(t.ManagedCertificate, host) == nil
+		if served && usesHTTP01 && !slices.Contains(namespaces, t.Namespace) {
 			return fmt.Errorf("another namespace serves %s: move the Certificate there, or use a dns01 solver", host)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -42,15 +41,25 @@ type Record struct {
 	Client  *http.Client // connects through Network
 }
 
+var errOrderTimeout = &acme.Failure{Message: "the CA did not complete the order within " + orderTimeout.String()}
+
 // client returns the client for an issuer's CA.
-func (m *manager) client(ctx context.Context, s *signer) *acme.ACME {
+func (m *manager) client(ctx context.Context, s *signer) authority {
+	if m.ca != nil {
+		return m.ca
+	}
+	if s.isImplied() { // unlike an issuer, it uses the host's proxy
+		transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+		guarded := m.CANetwork(s.settings).Transport(transport)
+		return &acme.Client{HTTP: &http.Client{Timeout: requestTimeout, Transport: boundedTransport(ctx, guarded)}}
+	}
 	spec := s.Spec.ACME
 	config := &tls.Config{InsecureSkipVerify: spec.SkipTLSVerify}
 	if len(spec.CABundle) > 0 {
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM(spec.CABundle)
 	}
-	return &acme.ACME{Client: m.network(s).client(ctx, config), PreferredChain: spec.PreferredChain}
+	return &acme.Client{HTTP: m.network(s).client(ctx, config), PreferredChain: spec.PreferredChain}
 }
 
 // account returns an issuer's account. Its key is the one in the repository, or else one that the cluster keeps. That
@@ -59,6 +68,9 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 	spec := s.Spec.ACME
 	account := &object.CertificateAccount{}
 	account.Name = object.AccountName(strings.Join([]string{spec.Server, s.Namespace, s.Name}, " "))
+	if s.isImplied() {
+		account.Name = object.AccountName(spec.Server)
+	}
 	account.Spec = object.CertificateAccountSpec{Directory: spec.Server, Contact: spec.Email}
 	if text := s.value(spec.AccountKey()); len(text) > 0 {
 		key, err := parseKey(text)
@@ -68,7 +80,7 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 		account.Spec.Key, err = x509.MarshalPKCS8PrivateKey(key)
 		return account, err
 	}
-	seed := []byte(rand.Text() + rand.Text())
+	seed := randomSeed()
 	if cluster := tables.Cluster(m.store.View()); cluster != nil && m.Keys.Get(cluster.Status.ClusterKey) != nil {
 		seed = m.Keys.Get(cluster.Status.ClusterKey).Derive("acme account", spec.Server, s.Namespace, s.Name)
 	}
@@ -87,29 +99,35 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 	return account, err
 }
 
-// register returns the URL of an issuer's account, or the failure.
-func (m *manager) register(ctx context.Context, s *signer) (string, acme.Failure) {
-	client := m.client(ctx, s)
-	if binding := s.Spec.ACME.ExternalAccountBinding; binding != nil {
-		text := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(s.text(binding.KeySecretRef))
-		key, err := base64.RawURLEncoding.DecodeString(text)
-		if err != nil {
-			return "", acme.Failure{Message: "the value of externalAccountBinding.keySecretRef is not base64url"}
-		}
-		client.BindingID, client.BindingKey = binding.KeyID, key
+// register returns the URL of an issuer's account. It stores the key first, so that the key is reused after a crash.
+func (m *manager) register(ctx context.Context, s *signer) (string, error) {
+	binding, err := s.binding()
+	if err != nil {
+		return "", err
 	}
 	account, err := m.account(ctx, s)
 	if err != nil {
-		return "", s.explain(err)
+		return "", err
 	}
-	uri, err := client.Register(ctx, account)
+	uri, err := m.client(ctx, s).Register(ctx, account, binding)
 	if err == nil && (uri == "" || len(uri) > maxMessage) {
-		err = errors.New("the CA returned no usable URL for the account")
+		return "", errors.New("the CA returned no usable URL for the account")
 	}
+	return uri, err
+}
+
+// binding returns the external account of an issuer, or nil.
+func (s *signer) binding() (*acme.Binding, error) {
+	external := s.Spec.ACME.ExternalAccountBinding
+	if external == nil {
+		return nil, nil
+	}
+	text := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(s.text(external.KeySecretRef))
+	key, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
-		return "", s.explain(err)
+		return nil, errors.New("the value of externalAccountBinding.keySecretRef is not base64url")
 	}
-	return uri, acme.Failure{}
+	return &acme.Binding{KID: external.KeyID, Key: key}, nil
 }
 
 func (s *signer) text(ref object.KeyRef) string { return strings.TrimSpace(string(s.value(ref))) }
@@ -128,62 +146,61 @@ func (s *signer) explain(err error) acme.Failure {
 }
 
 // order gets a certificate from an ACME CA.
-func (m *manager) order(ctx context.Context, t *task, key crypto.Signer) outcome {
-	solver := &solver{manager: m, task: t, client: m.network(t.signer).client(ctx, nil)} // cleans up after a timeout
+func (m *manager) order(ctx context.Context, o acme.Order, s *solver) ([]*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	chain, err := solver.order(ctx, key)
+	chain, err := m.client(ctx, s.signer).Issue(ctx, o, s)
+	if err != nil && ctx.Err() != nil {
+		return nil, errOrderTimeout
+	}
+	return chain, err
+}
+
+func (m *manager) orderDeclared(ctx context.Context, t *task, key crypto.Signer) outcome {
+	account, err := m.account(ctx, t.signer)
+	if err != nil {
+		return outcome{Failure: t.signer.explain(err)}
+	}
+	account.Status.URL = t.signer.Status.ACME.URI
+	order := acme.Order{Account: account, Hosts: t.Hosts(), Subject: t.subject(), Key: key}
+	if t.isCurrent() {
+		order.Replaces = t.secret.Data[corev1.TLSCertKey]
+	}
+	chain, err := m.order(ctx, order, &solver{
+		manager:  m,
+		signer:   t.signer,
+		declared: t.ManagedCertificate,
+		client:   m.network(t.signer).client(ctx, nil), // it outlasts the order, to clean up after a timeout
+		publish: func(ctx context.Context, responses map[string]string) error {
+			return m.update(ctx, t, func(t *task, tx *state.Txn) { t.setChallenges(tx, responses) })
+		},
+	})
 	if err != nil {
 		return outcome{Failure: t.signer.explain(err)}
 	}
 	return outcome{chain: chain}
 }
 
-// solver implements acme.Solver for one Certificate.
+// solver implements acme.Solver for one order.
 type solver struct {
 	*manager
-	task   *task
-	client *http.Client // for DNS providers
-}
-
-func (s *solver) order(ctx context.Context, key crypto.Signer) ([]*x509.Certificate, error) {
-	t := s.task
-	account, err := s.account(ctx, t.signer)
-	if err != nil {
-		return nil, err
-	}
-	account.Status.URL = t.signer.Status.ACME.URI
-	order := acme.Order{Account: account, Hosts: t.Hosts()}
-	if t.isCurrent() {
-		order.Replaces = t.secret.Data[corev1.TLSCertKey]
-	}
-	template := &x509.CertificateRequest{Subject: t.subject(), DNSNames: order.Hosts}
-	request, err := x509.CreateCertificateRequest(rand.Reader, template, key)
-	if err != nil {
-		return nil, err
-	}
-	ders, err := s.manager.client(ctx, t.signer).Issue(ctx, order, request, s)
-	if err != nil {
-		return nil, err
-	}
-	chain, err := x509.ParseCertificates(slices.Concat(ders...))
-	public := key.Public().(interface{ Equal(crypto.PublicKey) bool })
-	if err != nil || len(chain) == 0 || !public.Equal(chain[0].PublicKey) {
-		return nil, errors.New("the CA returned an unusable certificate")
-	}
-	if slices.ContainsFunc(order.Hosts, func(host string) bool { return !slices.Contains(chain[0].DNSNames, host) }) {
-		return nil, errors.New("the CA returned a certificate for other hosts")
-	}
-	return chain, nil
+	signer   *signer
+	declared *object.ManagedCertificate // nil for an implied certificate, which uses only HTTP-01
+	client   *http.Client               // for DNS providers
+	// publish makes the routers serve responses, which are keyed as in object.CertificateStatus.
+	publish func(ctx context.Context, responses map[string]string) error
 }
 
 // dnsSolver returns the solver for a host, or nil if the host uses HTTP-01.
-func (t *task) dnsSolver(host string) *object.DNS01Solver {
-	return t.signer.Spec.ACME.SolverFor(t.ManagedCertificate, host).DNS01
+func (s *signer) dnsSolver(c *object.ManagedCertificate, host string) *object.DNS01Solver {
+	if s.isImplied() {
+		return nil
+	}
+	return s.Spec.ACME.SolverFor(c, host).DNS01
 }
 
 func (s *solver) TypeFor(host string) string {
-	if s.task.dnsSolver(host) != nil {
+	if s.signer.dnsSolver(s.declared, host) != nil {
 		return acme.DNS01
 	}
 	return acme.HTTP01
@@ -194,7 +211,7 @@ func (s *solver) Solve(ctx context.Context, challenges []acme.Challenge, validat
 	var first, second []acme.Challenge
 	for _, c := range challenges {
 		sharesRecord := slices.ContainsFunc(challenges, func(o acme.Challenge) bool { return "*."+o.Host == c.Host })
-		if sharesRecord && s.task.dnsSolver(c.Host).RFC2136 != nil {
+		if sharesRecord && s.signer.dnsSolver(s.declared, c.Host).RFC2136 != nil {
 			second = append(second, c)
 		} else {
 			first = append(first, c)
@@ -209,7 +226,11 @@ func (s *solver) Solve(ctx context.Context, challenges []acme.Challenge, validat
 func (s *solver) solveRound(ctx context.Context, challenges []acme.Challenge, validate acme.Validate) error {
 	responses := map[string]string{}
 	for _, c := range challenges {
-		provider := s.task.dnsSolver(c.Host)
+		if s.signer.isImplied() { // agents of earlier releases know no prefix
+			responses[c.Token] = c.KeyAuthorization
+			continue
+		}
+		provider := s.signer.dnsSolver(s.declared, c.Host)
 		if provider == nil {
 			responses[c.Host+"/"+c.Token] = c.KeyAuthorization
 			continue
@@ -222,8 +243,8 @@ func (s *solver) solveRound(ctx context.Context, challenges []acme.Challenge, va
 			Token:            c.Token,
 			KeyAuthorization: c.KeyAuthorization,
 			Solver:           provider,
-			Value:            s.task.signer.text,
-			Network:          s.network(s.task.signer),
+			Value:            s.signer.text,
+			Network:          s.network(s.signer),
 			Client:           s.client,
 		})
 		if err != nil {
@@ -232,10 +253,10 @@ func (s *solver) solveRound(ctx context.Context, challenges []acme.Challenge, va
 		defer remove()
 	}
 	if len(responses) > 0 {
-		if err := s.update(ctx, s.task, func(t *task, tx *state.Txn) { t.setChallenges(tx, responses) }); err != nil {
+		if err := s.publish(ctx, responses); err != nil {
 			return err
 		}
-		acme.AwaitRouters(ctx, s.store.View(), 0, responses)
+		awaitRouters(ctx, s.store.View(), responses)
 	}
 	return validate(challenges)
 }

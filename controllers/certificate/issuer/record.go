@@ -20,9 +20,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// maxRetryAfter limits the delay that a CA may ask for.
-const maxRetryAfter = 24 * time.Hour
-
 // outcome is the result of an attempt. It has succeeded if Message is "".
 type outcome struct {
 	acme.Failure
@@ -104,7 +101,7 @@ func (t *task) record(tx *state.Txn, key crypto.Signer, result outcome) {
 	}
 	if result.Message != "" {
 		t.setChallenges(tx, nil)
-		t.recordFailure(tx, result.Message, min(result.RetryAfter, maxRetryAfter))
+		t.recordFailure(tx, result.Message, min(result.RetryAfter, retryMax))
 		return
 	}
 	t.writeHostStatus(tx, object.CertificateStatus{})

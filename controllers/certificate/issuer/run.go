@@ -1,18 +1,22 @@
-// Package issuer issues and renews the certificates that cert-manager's kinds declare, and keeps their Secrets. Only
-// the leader runs it. The schedule is in the statuses, so it survives a change of leader. A failure never changes a
-// Secret. Start at Run; task.dueAt decides when to issue.
+// Package issuer issues and renews certificates. There are two kinds: those that cert-manager's kinds declare (task),
+// and those that spec.certificates implies for hosts without a Secret (implied). They differ in their schedules and
+// statuses, and share accounts, orders and renewal information. Only the leader runs this package. Each attempt is
+// recorded before it begins, so a change of leader cannot cause a request loop. A failure never changes a Secret.
+// Start at Operators.
 package issuer
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
@@ -20,122 +24,115 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-const (
-	// perIssuer limits the concurrent work of one issuer. Issuers share no limit, so a slow CA delays no other.
-	perIssuer = 4
-	// writeRetry is the delay after a result that could not be stored.
-	writeRetry = 5 * time.Second
-	// maxSleep bounds how long a change of the system clock goes unnoticed.
-	maxSleep = time.Minute
-	// Any change in the cluster's state causes a scan. A pause after each scan keeps the CPU use low.
-	scanPause          = 100 * time.Millisecond
-	scanPausePerObject = time.Millisecond
-)
+// perIssuer limits the concurrent work of one issuer.
+const perIssuer = 4
 
-// Config configures Run.
+// Config configures Operators.
 type Config struct {
 	Keys *clusterkey.Ring
 	DNS  DNS // nil if DNS-01 is not available
 	// Hosts lists the internal hosts that Issuers may use. If Restricted is set, it limits ClusterIssuers too.
 	Hosts      netguard.Hosts
 	Restricted bool
+	// CANetwork returns the rule for connections to the CAs of spec.certificates. If it is nil, these are not used.
+	CANetwork func(*object.CertificatesSpec) netguard.Rule
+
+	ca     authority                                                // replaces the CAs in tests
+	lookup func(ctx context.Context, host string) ([]string, error) // replaces DNS in tests
+}
+
+// authority is what acme.Client implements.
+type authority interface {
+	Register(ctx context.Context, account *object.CertificateAccount, binding *acme.Binding) (url string, err error)
+	Issue(ctx context.Context, order acme.Order, solver acme.Solver) ([]*x509.Certificate, error)
+	RenewalInfo(ctx context.Context, directory string, chain []byte) (acme.RenewalInfo, error)
 }
 
 type manager struct {
 	Config
-	store   *state.Store
-	log     *slog.Logger
-	workers sync.WaitGroup
-
-	mu      sync.Mutex
-	running map[job]state.Key // the issuer of each job in progress; guarded by mu
+	store       *state.Store
+	log         *slog.Logger
+	registering *semaphore.Weighted // lets implied certificates register one account at a time
+	hints       sync.Map            // a renewalHint for the key of each Secret
 }
 
-// job identifies the work on one Certificate or issuer.
-type job struct {
-	kind string
-	key  state.Key
-}
-
-// Run issues certificates until ctx is done.
-func Run(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) error {
-	m := &manager{Config: cfg, store: store, log: log, running: map[job]state.Key{}}
-	defer m.workers.Wait()
-	for ctx.Err() == nil {
-		view, wait := m.scan(ctx)
-		pause := min(wait, scanPause+time.Duration(count(view))*scanPausePerObject)
-		backoff.Sleep(ctx, pause)
-		// An error means that ctx is done.
-		_ = store.AwaitFor(ctx, wait-pause, func(r state.Reader) bool {
-			return count(r) > 0 && store.View().Version != view.Version
-		})
+// Operators returns the controllers of issuers and of both kinds of certificates.
+func Operators(store *state.Store, cfg Config, log *slog.Logger) []engine.Operator {
+	m := &manager{Config: cfg, store: store, log: log, registering: semaphore.NewWeighted(1)}
+	operators := []engine.Operator{
+		{Name: "issuer", Triggers: issuerTriggers(), Next: m.nextForIssuer},
+		{Name: "declared certificate", Triggers: declaredTriggers(), Next: m.nextForDeclared, PerGroup: perIssuer},
 	}
-	return context.Cause(ctx)
-}
-
-func count(r state.Reader) int {
-	return state.Len[*object.ManagedCertificate](r) + state.Len[*object.Issuer](r) + state.Len[*object.ClusterIssuer](r)
-}
-
-// scan starts the jobs that are due. It returns the snapshot that it has read, and the time until the next scan.
-func (m *manager) scan(ctx context.Context) (view *state.Snapshot, wait time.Duration) {
-	m.mu.Lock()
-	running := maps.Clone(m.running) // before the snapshot, so that the snapshot includes every finished job
-	m.mu.Unlock()
-	view, wait, now := m.store.View(), maxSleep, time.Now()
-	load := map[state.Key]int{}
-	for _, issuer := range running {
-		load[issuer]++
+	if cfg.CANetwork == nil {
+		return operators
 	}
-	consider := func(j job, issuer state.Key, due time.Time, work func() error) {
-		if due.After(now) {
-			wait = min(wait, due.Sub(now))
-			return
-		}
-		wait = min(wait, time.Second) // a job may finish without a write
-		if _, isRunning := running[j]; !isRunning && load[issuer] < perIssuer {
-			load[issuer]++
-			m.start(ctx, j, issuer, work)
-		}
-	}
-	for _, kind := range []object.Kind{object.KindFor[*object.Issuer](), object.KindFor[*object.ClusterIssuer]()} {
-		for obj := range state.ListKind(view, kind, "") {
-			s, key := signerOf(view, object.AsIssuer(obj)), state.KeyOf(obj)
-			consider(job{kind.Kind, key}, key, s.dueAt(now), func() error { return m.syncIssuer(ctx, s) })
-		}
-	}
-	for c := range state.List[*object.ManagedCertificate](view, "") {
-		t, j := taskOf(view, c, now), job{object.CertificateKind, state.KeyOf(c)}
-		if due := t.dueAt(); due.After(now) && t.needsRefresh() {
-			consider(j, state.Key{}, now, func() error { return m.update(ctx, t, (*task).refresh) })
-		} else {
-			issuer := state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}
-			consider(j, issuer, due, func() error { return m.issue(ctx, t) })
-		}
-	}
-	return view, wait
-}
-
-func (m *manager) start(ctx context.Context, j job, issuer state.Key, work func() error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.running[j] = issuer
-	m.workers.Go(func() {
-		if err := work(); err != nil && ctx.Err() == nil {
-			m.log.Warn("cannot store the state of a certificate", "kind", j.kind, "name", j.key.String(), "err", err)
-			backoff.Sleep(ctx, writeRetry)
-		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.running, j)
+	return append(operators, engine.Operator{
+		Name:     "implied certificate",
+		Triggers: impliedTriggers(),
+		Next:     m.nextForImplied,
+		PerGroup: perIssuer,
+		Recheck:  time.Hour,
 	})
+}
+
+// newTask returns a Task for work that ends with a write, which triggers its key. The key is also checked after a
+// second, because a write that changes nothing is skipped.
+func newTask(at time.Time, issuer state.Key, work func(context.Context) error) engine.Task {
+	return engine.Task{At: at, Group: issuer, Do: func(ctx context.Context) (time.Duration, error) {
+		return time.Second, work(ctx)
+	}}
+}
+
+func (m *manager) nextForIssuer(r state.Reader, key state.Key, now time.Time) engine.Task {
+	issuer := object.AsIssuer(tables.GetIssuer(r, key))
+	if issuer == nil {
+		return engine.Task{}
+	}
+	s := signerOf(r, issuer)
+	return newTask(s.dueAt(now), key, func(ctx context.Context) error { return m.syncIssuer(ctx, s) })
+}
+
+func (m *manager) nextForDeclared(r state.Reader, key state.Key, now time.Time) engine.Task {
+	c, ok := state.Get[*object.ManagedCertificate](r, key)
+	if !ok {
+		return engine.Task{}
+	}
+	t := m.taskOf(r, c, now)
+	due := t.dueAt()
+	if due.After(now) && t.needsRefresh() { // this does not wait for the issuer
+		return newTask(now, state.Key{}, func(ctx context.Context) error { return m.update(ctx, t, (*task).refresh) })
+	}
+	issue := newTask(due, issuerKey(c), func(ctx context.Context) error { return m.issue(ctx, t) })
+	if !t.followsCA() || now.After(t.leaf.NotAfter) {
+		return issue
+	}
+	return m.pollBefore(issue, t.signer, t.hint, now)
+}
+
+func (m *manager) nextForImplied(r state.Reader, key state.Key, now time.Time) engine.Task {
+	c, ok := state.Get[*object.Certificate](r, key)
+	if !ok {
+		m.hints.Delete(key) // the Secret of a declared certificate has such an object too
+		return engine.Task{}
+	}
+	t := m.impliedOf(r, c)
+	if !t.isWanted() {
+		return engine.Task{}
+	}
+	issue := engine.Task{At: t.dueAt(), Do: func(ctx context.Context) (time.Duration, error) {
+		return m.syncImplied(ctx, t)
+	}}
+	if !t.isIssued() || now.After(t.Status.NotAfter.Time) {
+		return issue
+	}
+	return m.pollBefore(issue, t.signerAt(t.settings.Authority), t.hint, now)
 }
 
 // update calls write with the current state of a task, unless its Certificate is gone or requests something else.
 func (m *manager) update(ctx context.Context, t *task, write func(*task, *state.Txn)) error {
 	_, err := m.store.Update(ctx, func(tx *state.Txn) error {
 		if c, ok := state.Get[*object.ManagedCertificate](tx, state.KeyOf(t)); ok {
-			if current := taskOf(tx, c, time.Now()); current.request == t.request && current.inert == t.inert {
+			if current := m.taskOf(tx, c, time.Now()); current.request == t.request && current.inert == t.inert {
 				write(current, tx)
 			}
 		}
@@ -159,7 +156,7 @@ func (m *manager) issue(ctx context.Context, t *task) error {
 	}
 	var result outcome
 	if isACME {
-		result = m.order(ctx, t, key)
+		result = m.orderDeclared(ctx, t, key)
 	} else {
 		result = t.sign(key)
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,9 +58,18 @@ func newChain(t *testing.T, fingerprint string) *state.Store {
 
 // lead runs one leader's term.
 func lead(t *testing.T, store *state.Store, keys *clusterkey.Ring, d time.Duration) {
+	leadWith(t, store, Config{Keys: keys}, d)
+}
+
+func leadWith(t *testing.T, store *state.Store, cfg Config, d time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	_ = Run(ctx, store, Config{Keys: keys}, slog.New(slog.DiscardHandler))
+	var wg sync.WaitGroup
+	log := slog.New(slog.DiscardHandler)
+	for _, o := range Operators(store, cfg, log) {
+		wg.Go(func() { _ = o.Run(ctx, store, log) })
+	}
+	wg.Wait()
 }
 
 var webSecret = state.Key{Namespace: "shop", Name: "web-tls"}
@@ -190,7 +200,7 @@ func TestHTTP01IsRefusedForAnotherNamespacesHost(t *testing.T) {
 		c := parse[object.ManagedCertificate](namespace, "c",
 			"secretName: c, dnsNames: [Shop.example.com], issuerRef: {kind: ClusterIssuer, name: acme}")
 		statetest.Put(t, store, c)
-		if err := checkHosts(store.View(), taskOf(store.View(), c, time.Now())); (err != nil) != refused {
+		if err := checkHosts(store.View(), new(manager).taskOf(store.View(), c, time.Now())); (err != nil) != refused {
 			t.Errorf("%s: %v", namespace, err)
 		}
 	}

@@ -62,8 +62,7 @@ func (m *manager) keyFor(t *task) (crypto.Signer, error) {
 		}
 	}
 	algorithm, size := keyType(spec)
-	seed := make([]byte, ed25519.SeedSize)
-	rand.Read(seed)
+	seed := randomSeed()
 	cluster := tables.Cluster(m.store.View())
 	if isKept && t.Spec.IsCA && t.signer.Spec.SelfSigned != nil && cluster != nil && cluster.Status.ClusterKey != "" {
 		clusterKey := m.Keys.Get(cluster.Status.ClusterKey)
@@ -73,6 +72,12 @@ func (m *manager) keyFor(t *task) (crypto.Signer, error) {
 		seed = clusterKey.Derive("certificate authority", t.Namespace, t.Spec.SecretName, fmt.Sprint(algorithm, size))
 	}
 	return generateKey(algorithm, size, seed)
+}
+
+func randomSeed() []byte {
+	seed := make([]byte, ed25519.SeedSize)
+	rand.Read(seed)
+	return seed
 }
 
 func generateKey(algorithm string, size int, seed []byte) (crypto.Signer, error) {

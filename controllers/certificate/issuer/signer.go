@@ -13,6 +13,7 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -25,8 +26,6 @@ var (
 	retryBackoff = backoff.Exponential{First: retryFirst, Max: time.Hour}
 	// accountBackoff starts low, because the same commit may start the CA.
 	accountBackoff = backoff.Exponential{First: 5 * time.Second, Max: time.Hour}
-	// never is the due time of work that only a change can cause.
-	never = time.Unix(1<<40, 0)
 )
 
 // signer is an issuer with its Secrets in one snapshot.
@@ -35,27 +34,40 @@ type signer struct {
 	secrets map[string]*corev1.Secret // by name, if they exist
 	version string                    // a digest of the spec and the versions of the Secrets, never of their values
 	chain   []*x509.Certificate       // of a CA issuer: tls.crt, followed by ca.crt
+
+	settings *object.CertificatesSpec // nil unless the issuer is implied by them
 }
 
 func signerOf(r state.Reader, issuer *object.Issuer) *signer {
 	s := &signer{Issuer: issuer, secrets: map[string]*corev1.Secret{}}
-	refs, versions := issuer.Secrets(), map[string]string{}
-	if acme := issuer.Spec.ACME; acme != nil {
-		refs = append(refs, object.IssuerSecret{KeyRef: acme.AccountKey()})
-	}
-	for _, ref := range refs {
-		if secret, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: s.SecretNamespace(), Name: ref.Name}); ok {
-			s.secrets[ref.Name], versions[ref.Name] = secret, secret.ResourceVersion
+	versions := map[string]string{}
+	for _, name := range secretNames(issuer) {
+		if secret, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: s.SecretNamespace(), Name: name}); ok {
+			s.secrets[name], versions[name] = secret, secret.ResourceVersion
 		}
 	}
 	s.version = digest(issuer.Spec, versions)
 	if issuer.Spec.CA != nil {
-		if s.chain = parseCertificates(s.caValue(corev1.TLSCertKey)); len(s.chain) > 0 {
+		s.chain = parseCertificates(s.caValue(corev1.TLSCertKey))
+		if len(s.chain) > 0 {
 			s.chain = append(s.chain, parseCertificates(s.caValue(object.CAKey))...)
 		}
 	}
 	return s
 }
+
+// secretNames returns the Secrets that an issuer reads if they exist.
+func secretNames(issuer *object.Issuer) (names []string) {
+	for _, ref := range issuer.Secrets() {
+		names = append(names, ref.Name)
+	}
+	if acme := issuer.Spec.ACME; acme != nil {
+		names = append(names, acme.AccountKey().Name)
+	}
+	return names
+}
+
+func (s *signer) isImplied() bool { return s.settings != nil }
 
 func digest(parts ...any) string {
 	text, _ := json.Marshal(parts) // the parts come from stored objects
@@ -146,25 +158,26 @@ func (s *signer) dueAt(now time.Time) time.Time {
 	case s.mustRegister(now), !equality.Semantic.DeepEqual(s.Status, s.statusWith(s.problem(now), now)):
 		return now
 	}
-	return never
+	return engine.Never
 }
 
 // syncIssuer registers an issuer's account if necessary, and updates its status.
 func (m *manager) syncIssuer(ctx context.Context, s *signer) error {
 	status := s.statusWith(s.problem(time.Now()), time.Now())
 	if s.mustRegister(time.Now()) {
-		uri, failure := m.register(ctx, s)
+		uri, err := m.register(ctx, s)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		status = s.statusWith(failure.Message, time.Now())
 		status.ACME = object.ACMEStatus{URI: uri, LastRegisteredEmail: s.Spec.ACME.Email, LastAttemptVersion: s.version}
-		if failure.Message != "" {
+		if err != nil {
+			failure := s.explain(err)
+			status = s.statusWith(failure.Message, time.Now())
 			status.ACME = object.ACMEStatus{LastAttemptVersion: s.version, Failures: 1}
 			if s.Status.ACME.LastAttemptVersion == s.version {
 				status.ACME.Failures += s.Status.ACME.Failures
 			}
-			delay := max(min(failure.RetryAfter, maxRetryAfter), accountBackoff.Delay(int(status.ACME.Failures)))
+			delay := max(min(failure.RetryAfter, retryMax), accountBackoff.Delay(int(status.ACME.Failures)))
 			status.ACME.RetryTime = timestamp(time.Now().Add(delay))
 		}
 	}

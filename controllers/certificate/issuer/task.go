@@ -9,15 +9,16 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// minGap is the shortest time between two ACME orders for a Certificate, and between two renewals.
+// minGap is the shortest time between two ACME orders for a certificate, and between two renewals.
 const minGap = time.Minute
 
-// task is a Certificate, with a snapshot of everything that its issuance depends on.
+// task is a declared Certificate, with a snapshot of everything that its issuance depends on.
 type task struct {
 	*object.ManagedCertificate
 	now      time.Time
@@ -27,13 +28,18 @@ type task struct {
 	inert    string            // why nothing is issued until a commit changes that, or ""
 	signer   *signer           // nil if inert is set
 	request  string            // a digest of all that the certificate depends on
+	hint     renewalHint       // zero unless followsCA
 }
 
 func secretKey(c *object.ManagedCertificate) state.Key {
 	return state.Key{Namespace: c.Namespace, Name: c.Spec.SecretName}
 }
 
-func taskOf(r state.Reader, c *object.ManagedCertificate, now time.Time) *task {
+func issuerKey(c *object.ManagedCertificate) state.Key {
+	return state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}
+}
+
+func (m *manager) taskOf(r state.Reader, c *object.ManagedCertificate, now time.Time) *task {
 	t := &task{ManagedCertificate: c, now: now}
 	secret, _ := state.Get[*corev1.Secret](r, secretKey(c))
 	t.setSecret(secret)
@@ -41,6 +47,9 @@ func taskOf(r state.Reader, c *object.ManagedCertificate, now time.Time) *task {
 	case owner != nil && owner.Name == c.Name:
 		t.signer = signerOf(r, tables.IssuerOf(r, c))
 		t.request = requestDigest(c.Spec, t.signer)
+		if t.followsCA() {
+			t.hint = m.hintFor(secretKey(c), secret.Data[corev1.TLSCertKey])
+		}
 	case owner != nil:
 		t.inert = "its Secret belongs to Certificate " + owner.Name
 	case tables.IsSecretProvided(r, secretKey(c)):
@@ -78,28 +87,50 @@ func (t *task) isCurrent() bool {
 	return t.inert == "" && t.leaf != nil && t.secret.Annotations[object.IssuedAnnotation] == t.request
 }
 
-// renewalTime returns when to renew a current certificate. A renewal never closely follows the last one, even if this
-// host's clock is ahead of the CA's.
-func (t *task) renewalTime() time.Time {
-	lifetime := t.leaf.NotAfter.Sub(t.leaf.NotBefore)
-	before, gap := lifetime/3, minGap
-	if d := t.Spec.RenewBefore; d != nil && d.Duration < lifetime {
+// followsCA reports whether the CA may bring the renewal of a current certificate forward, for example because it has
+// revoked the certificate.
+func (t *task) followsCA() bool {
+	hasOwnSchedule := t.Spec.RenewBefore != nil || t.Spec.RenewBeforePercentage != nil
+	return t.isCurrent() && t.signer.Spec.ACME != nil && !hasOwnSchedule
+}
+
+func (t *task) validity() validity {
+	v := validity{notBefore: t.leaf.NotBefore, notAfter: t.leaf.NotAfter}
+	if t.Status.RetryTime == nil {
+		v.issued = t.Status.LastAttemptTime
+	}
+	return v
+}
+
+// plannedRenewal returns when to renew a current certificate, unless the CA suggests an earlier time.
+func (t *task) plannedRenewal() time.Time {
+	v := t.validity()
+	before, gap := v.lifetime()/3, minGap
+	if d := t.Spec.RenewBefore; d != nil && d.Duration < v.lifetime() {
 		before = d.Duration
 	} else if percent := t.Spec.RenewBeforePercentage; percent != nil {
-		before = lifetime / 100 * time.Duration(*percent)
+		before = v.lifetime() / 100 * time.Duration(*percent)
 	}
 	if t.signer.Spec.ACME != nil {
-		gap = max(gap, lifetime/10)
+		gap = max(gap, v.lifetime()/10)
 	}
-	at := t.leaf.NotAfter.Add(-before)
-	if last := t.Status.LastAttemptTime; last != nil && t.Status.RetryTime == nil && at.Before(last.Add(gap)) {
-		return last.Add(gap)
+	return v.renewalAt(v.notAfter.Add(-before), gap)
+}
+
+func (t *task) renewalTime() time.Time {
+	if suggested, ok := t.hint.renewalTime(t.validity()); ok {
+		return earliest(suggested, t.plannedRenewal())
 	}
-	return at
+	return t.plannedRenewal()
 }
 
 func (t *task) needsIssuance() bool {
-	return t.inert == "" && (!t.isCurrent() || !t.now.Before(t.renewalTime()))
+	if t.inert != "" {
+		return false
+	}
+	// A new leader may not know yet that the CA has asked for the renewal.
+	hasBegun := t.followsCA() && t.Status.RetryTime != nil && t.Status.LastAttemptVersion == t.attemptVersion()
+	return !t.isCurrent() || hasBegun || !t.now.Before(t.renewalTime())
 }
 
 // attemptVersion changes with anything that may make a failed attempt succeed.
@@ -109,7 +140,7 @@ func (t *task) attemptVersion() string { return digest(t.request, t.Labels, t.si
 func (t *task) dueAt() time.Time {
 	switch s := &t.Status; {
 	case t.inert != "" || t.signer.whyNotReady(t.now) != "":
-		return never
+		return engine.Never
 	case !t.needsIssuance():
 		return t.renewalTime()
 	case s.RetryTime != nil && s.LastAttemptVersion == t.attemptVersion():
@@ -148,7 +179,7 @@ func (t *task) status() object.ManagedCertificateStatus {
 	s.NotBefore, s.NotAfter, s.RenewalTime = nil, nil, nil
 	if t.isCurrent() {
 		s.NotBefore, s.NotAfter = timestamp(t.leaf.NotBefore), timestamp(t.leaf.NotAfter)
-		s.RenewalTime = timestamp(t.renewalTime())
+		s.RenewalTime = timestamp(t.plannedRenewal())
 	}
 	if !t.needsIssuance() {
 		apimeta.RemoveStatusCondition(&s.Conditions, object.ConditionIssuing)

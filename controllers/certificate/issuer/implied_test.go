@@ -1,4 +1,4 @@
-package acme
+package issuer
 
 import (
 	"context"
@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-func failValidation(o Order) error {
-	return &issueError{message: o.Hosts[0] + " points elsewhere", validationFailed: true}
+func failValidation(o acme.Order) error {
+	return &acme.Failure{Message: o.Hosts[0] + " points elsewhere", ValidationFailed: true}
 }
 
 func TestCertificateIsStagedIssuedAndRenewed(t *testing.T) {
@@ -35,8 +35,8 @@ func TestCertificateIsStagedIssuedAndRenewed(t *testing.T) {
 			}
 		}
 		c := w.certificate("web")
-		if !strings.HasPrefix(string(c.Status.Chain), real) || len(c.Status.ChallengeResponses) > 0 ||
-			c.Status.Message != "" {
+		if parseCertificates(c.Status.Chain)[0].Issuer.CommonName != real ||
+			len(c.Status.ChallengeResponses) > 0 || c.Status.Message != "" {
 			t.Errorf("the certificate is %+v", c.Status)
 		}
 	}, "web")
@@ -113,9 +113,9 @@ func TestRateLimitDelaysOnlyItsCertificate(t *testing.T) {
 	withFakeEnv(t, func(w *fakeEnv) {
 		const rest = 50 * time.Hour
 		w.set(func() {
-			w.reject = func(o Order) error {
+			w.reject = func(o acme.Order) error {
 				if o.Account.Spec.Directory == real && o.Hosts[0] == "busy.example.com" {
-					return &issueError{message: "too many", rateLimited: true, retryAfter: rest}
+					return &acme.Failure{Message: "too many", RateLimited: true, RetryAfter: rest}
 				}
 				return nil
 			}
@@ -147,9 +147,9 @@ func TestCertificatesAreIssuedSoonAfterCAOutage(t *testing.T) {
 		names = append(names, fmt.Sprintf("h%d", i))
 	}
 	withFakeEnv(t, func(w *fakeEnv) {
-		w.set(func() { w.reject = func(Order) error { return errors.New("connection refused") } })
+		w.set(func() { w.reject = func(acme.Order) error { return errors.New("connection refused") } })
 		w.runLeader(3 * day)
-		if got := len(w.ordersSince(time.Time{})); got > 2*maxConcurrentOrders*(72+10) {
+		if got := len(w.ordersSince(time.Time{})); got > 2*perIssuer*(72+10) {
 			t.Errorf("asked %d times while the CAs were away", got)
 		}
 		w.set(func() { w.reject = nil })
@@ -190,9 +190,9 @@ func TestCertificateIsReissuedOnlyForAddedHosts(t *testing.T) {
 func TestCAErrorForOneHostBacksOff(t *testing.T) {
 	withFakeEnv(t, func(w *fakeEnv) {
 		w.set(func() {
-			w.reject = func(o Order) error {
+			w.reject = func(o acme.Order) error {
 				if o.Hosts[0] == "odd.example.com" {
-					return &issueError{message: "internal error", caProblem: true}
+					return &acme.Failure{Message: "internal error", CAProblem: true}
 				}
 				return nil
 			}
@@ -210,9 +210,9 @@ func TestCAErrorForOneHostBacksOff(t *testing.T) {
 func TestCAChangeResetsBackoff(t *testing.T) {
 	withFakeEnv(t, func(w *fakeEnv) {
 		w.set(func() {
-			w.reject = func(o Order) error {
+			w.reject = func(o acme.Order) error {
 				if o.Account.Spec.Directory == staging {
-					return &issueError{message: "not for you"}
+					return &acme.Failure{Message: "not for you"}
 				}
 				return nil
 			}
@@ -227,6 +227,56 @@ func TestCAChangeResetsBackoff(t *testing.T) {
 		w.runLeader(2 * resyncInterval)
 		if got := w.certificate("web").Status.Authority; got != other {
 			t.Errorf("the certificate is of %q", got)
+		}
+	}, "web")
+}
+
+func TestRegistrationBacksOff(t *testing.T) {
+	withFakeEnv(t, func(w *fakeEnv) {
+		w.registerErr = errors.New("connection refused")
+		w.runLeader(day)
+		if w.registrations > 2*(24+8) {
+			t.Errorf("%d registrations at two CAs in a day", w.registrations)
+		}
+		w.registerErr = nil
+		w.runLeader(2*outageMax + time.Minute)
+		if c := w.certificate("web"); c.Status.NotAfter == nil {
+			t.Errorf("after the outage, the certificate is %+v", c.Status)
+		}
+	}, "web")
+}
+
+// The stored objects are as earlier releases wrote them.
+func TestStoredCertificateAndAccountAreKept(t *testing.T) {
+	withFakeEnv(t, func(w *fakeEnv) {
+		c, now := w.certificate("web").DeepCopy(), time.Now()
+		c.Status = object.CertificateStatus{
+			Chain:          []byte("chain"),
+			Key:            []byte("key"),
+			Authority:      real,
+			Hosts:          c.Spec.Hosts,
+			NotBefore:      timestamp(now),
+			NotAfter:       timestamp(now.Add(90 * day)),
+			Validated:      c.Spec.Hosts,
+			LastAttempt:    timestamp(now),
+			LastAttemptFor: []string{"web.example.com", real},
+		}
+		statetest.Update(w, w.store, func(tx *state.Txn) {
+			tx.SetStatus(c)
+			for _, directory := range []string{real, staging} {
+				account := &object.CertificateAccount{Status: object.CertificateAccountStatus{URL: "account"}}
+				account.Name, account.Spec.Directory = object.AccountName(directory), directory
+				tx.Create(account)
+			}
+		})
+		before := w.store.View().Version
+		w.runLeader(56 * day)
+		if w.store.View().Version != before || len(w.orders) > 0 {
+			t.Errorf("the store has changed, after the orders %v", w.orders)
+		}
+		w.runLeader(5 * day)
+		if got := w.ordersSince(now); w.registrations > 0 || !slices.Equal(got, []string{"authority web.example.com"}) {
+			t.Errorf("the renewal took %d registrations and the orders %q", w.registrations, got)
 		}
 	}, "web")
 }

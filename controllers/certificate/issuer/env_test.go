@@ -1,8 +1,9 @@
-package acme
+package issuer
 
 import (
 	"context"
-	"log/slog"
+	"crypto/rand"
+	"crypto/x509"
 	"strings"
 	"sync"
 	"testing"
@@ -11,7 +12,10 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -29,12 +33,14 @@ type fakeEnv struct {
 
 	mu             sync.Mutex
 	orders         []orderRecord
-	reject         func(Order) error         // nil: CAs sign everything
+	registrations  int
+	registerErr    error
+	reject         func(acme.Order) error    // nil: CAs sign everything
 	dns            map[string]string         // DNS overrides by host; other hosts point to the cluster
 	beforeResponse func(ctx context.Context) // runs before a CA responds; may be nil
 	resolve        func(host string) error   // injects DNS errors; may be nil
 
-	renewalInfo func(chain []byte) (RenewalInfo, error) // nil: CAs have no renewal information
+	renewalInfo func(chain []byte) (acme.RenewalInfo, error) // nil: CAs have no renewal information
 }
 
 // orderRecord records one certificate request to a CA.
@@ -44,11 +50,14 @@ type orderRecord struct {
 	host      string // the first one
 }
 
-func (w *fakeEnv) Register(context.Context, *object.CertificateAccount) (string, error) {
-	return "account", nil
+func (w *fakeEnv) Register(context.Context, *object.CertificateAccount, *acme.Binding) (string, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.registrations++
+	return "account", w.registerErr
 }
 
-func (w *fakeEnv) Sign(ctx context.Context, o Order, publish Publish) (*IssuedCertificate, error) {
+func (w *fakeEnv) Issue(ctx context.Context, o acme.Order, solver acme.Solver) ([]*x509.Certificate, error) {
 	w.mu.Lock()
 	w.orders = append(w.orders, orderRecord{time.Now(), o.Account.Spec.Directory, o.Hosts[0]})
 	refuse, working := w.reject, w.beforeResponse
@@ -61,20 +70,18 @@ func (w *fakeEnv) Sign(ctx context.Context, o Order, publish Publish) (*IssuedCe
 			return nil, err
 		}
 	}
-	if err := publish(ctx, map[string]string{"token": "answer"}); err != nil {
+	challenges := []acme.Challenge{{Host: o.Hosts[0], Token: "token", KeyAuthorization: "answer"}}
+	if err := solver.Solve(ctx, challenges, func([]acme.Challenge) error { return nil }); err != nil {
 		return nil, err
 	}
-	return &IssuedCertificate{
-		Chain:     []byte(o.Account.Spec.Directory + " " + time.Now().String()),
-		Key:       []byte("key"),
-		NotBefore: time.Now(),
-		NotAfter:  time.Now().Add(90 * day),
-	}, nil
+	template := &x509.Certificate{DNSNames: o.Hosts, NotBefore: time.Now(), NotAfter: time.Now().Add(90 * day)}
+	template.Subject.CommonName = o.Account.Spec.Directory
+	return x509.ParseCertificates(must(x509.CreateCertificate(rand.Reader, template, template, o.Key.Public(), o.Key)))
 }
 
-func (w *fakeEnv) RenewalInfo(_ context.Context, _ string, chain []byte) (RenewalInfo, error) {
+func (w *fakeEnv) RenewalInfo(_ context.Context, _ string, chain []byte) (acme.RenewalInfo, error) {
 	if w.renewalInfo == nil {
-		return RenewalInfo{}, ErrNoRenewalInfo
+		return acme.RenewalInfo{}, acme.ErrNoRenewalInfo
 	}
 	return w.renewalInfo(chain)
 }
@@ -122,9 +129,8 @@ func (w *fakeEnv) certificate(name string) *object.Certificate {
 
 // runLeader runs a leader for a while.
 func (w *fakeEnv) runLeader(d time.Duration) {
-	ctx, cancel := context.WithTimeout(w.Context(), d)
-	defer cancel()
-	_ = Run(ctx, Config{Store: w.store, Log: slog.New(slog.DiscardHandler), CA: w, Lookup: w.lookup})
+	anywhere := func(*object.CertificatesSpec) netguard.Rule { return netguard.Rule{} }
+	leadWith(w.T, w.store, Config{Keys: &clusterkey.Ring{}, CANetwork: anywhere, ca: w, lookup: w.lookup}, d)
 }
 
 // withFakeEnv runs a test in a cluster that needs certificates with these names, each for NAME.example.com.

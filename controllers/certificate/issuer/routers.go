@@ -1,13 +1,11 @@
-package acme
+package issuer
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net"
 	"net/http"
 	"path"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,14 +19,13 @@ const (
 	// routersTimeout is how long to delay validation for routers that do not respond to this server.
 	routersTimeout     = 5 * time.Second
 	routerPollInterval = 100 * time.Millisecond
-	httpPort           = 80
 	// challengePath is where CAs fetch challenge responses (RFC 8555, 8.3).
 	challengePath = "/.well-known/acme-challenge/"
 )
 
-// AwaitRouters waits until every node with a router serves the challenge responses, since the CA may ask any of them.
-// It gives up after routersTimeout, because a firewall may admit the CA but block this server. port 0 means 80.
-func AwaitRouters(ctx context.Context, r state.Reader, port int, responses map[string]string) {
+// awaitRouters waits until every node with a router serves the challenge responses, since the CA may ask any of them.
+// It gives up after routersTimeout, because a firewall may admit the CA but block this server.
+func awaitRouters(ctx context.Context, r state.Reader, responses map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, routersTimeout)
 	defer cancel()
 	client := &http.Client{
@@ -37,7 +34,7 @@ func AwaitRouters(ctx context.Context, r state.Reader, port int, responses map[s
 	}
 	var wg sync.WaitGroup
 	for _, address := range hosts.Addresses(r) {
-		url := "http://" + net.JoinHostPort(address, strconv.Itoa(cmp.Or(port, httpPort))) + challengePath
+		url := "http://" + net.JoinHostPort(address, "80") + challengePath
 		wg.Go(func() {
 			for token, response := range responses { // responses are published together, so checking one is enough
 				host, token := path.Split(token)

@@ -1,4 +1,4 @@
-package acme
+package issuer
 
 import (
 	"errors"
@@ -6,20 +6,19 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func TestRequestsToTheCAFollowTheRule(t *testing.T) {
 	ca := httptest.NewServer(http.NotFoundHandler())
 	defer ca.Close()
 	for scope, want := range map[netguard.Scope]error{netguard.Anywhere: nil, netguard.Public: netguard.ErrNotAllowed} {
-		client := http.Client{Transport: guardedTransport{
-			Store:   statetest.New(t),
-			Network: func(*object.CertificatesSpec) netguard.Rule { return netguard.Rule{Scope: scope} },
-		}}
-		response, err := client.Get(ca.URL)
+		m := &manager{}
+		m.CANetwork = func(*object.CertificatesSpec) netguard.Rule { return netguard.Rule{Scope: scope} }
+		s := (&implied{settings: &object.CertificatesSpec{}}).signerAt(ca.URL)
+		response, err := m.client(t.Context(), s).(*acme.Client).HTTP.Get(ca.URL)
 		if err == nil {
 			response.Body.Close()
 		}

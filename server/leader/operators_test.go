@@ -1,0 +1,97 @@
+package leader
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/server/peers"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+)
+
+// watchOperators runs the triggers of all operators. Its result lists those that have woken since the last call.
+func watchOperators(t *testing.T, store *state.Store) (woken func() []string) {
+	r := &Runner{Peers: &peers.Peers{Store: store, Log: slog.New(slog.DiscardHandler)}}
+	r.Metrics = NewMetrics(prometheus.NewRegistry())
+	r.Issuers.CANetwork = func(*object.CertificatesSpec) netguard.Rule { return netguard.Rule{} }
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	t.Cleanup(func() { cancel(); running.Wait() })
+	var mu sync.Mutex
+	names := map[string]bool{}
+	for _, o := range r.operators() {
+		o.Next = func(state.Reader, state.Key, time.Time) engine.Task {
+			mu.Lock()
+			defer mu.Unlock()
+			names[o.Name] = true
+			return engine.Task{}
+		}
+		running.Go(func() { _ = o.Run(ctx, store, r.Log) })
+	}
+	return func() []string {
+		time.Sleep(time.Hour)
+		mu.Lock()
+		defer mu.Unlock()
+		defer clear(names)
+		return slices.Sorted(maps.Keys(names))
+	}
+}
+
+func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		meta := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "shop", Name: name} }
+		cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+		cluster.Name = "c"
+		issuer := &object.Issuer{ObjectMeta: meta("ca")}
+		issuer.Spec.CA = &object.CAIssuer{SecretName: "ca-key"}
+		declared := &object.ManagedCertificate{ObjectMeta: meta("web")}
+		declared.Spec.SecretName, declared.Spec.IssuerRef.Name = "web-tls", "ca"
+		vault := &object.SecretStore{ObjectMeta: meta("vault")}
+		vault.Spec.Provider.Vault = &object.VaultProvider{}
+		vault.Spec.Provider.Vault.Auth.TokenSecretRef = &object.SecretKeyRef{Name: "token"}
+		external := &object.ExternalSecret{ObjectMeta: meta("db")}
+		external.Spec.SecretStoreRef.Name, external.Spec.Target.Name = "vault", "db"
+		store := statetest.New(t, cluster)
+		statetest.Put(t, store, issuer, declared, vault, external, &object.Certificate{ObjectMeta: meta("blog-tls")})
+
+		woken := watchOperators(t, store)
+		if got := woken(); len(got) != 6 {
+			t.Fatalf("a new term wakes %q, want all", got)
+		}
+		for _, tc := range []struct {
+			write object.Object
+			want  []string
+		}{
+			{&corev1.Pod{ObjectMeta: meta("web")}, nil},
+			{&corev1.Event{ObjectMeta: meta("web")}, nil},
+			{&corev1.Secret{ObjectMeta: meta("other")}, nil},
+			{&corev1.ConfigMap{ObjectMeta: meta("other")}, nil},
+			{&object.Backup{ObjectMeta: meta("data")}, nil},
+			{&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}, nil},
+			{&corev1.Secret{ObjectMeta: meta("db")}, []string{"externalsecret"}},
+			{&corev1.Secret{ObjectMeta: meta("token")}, []string{"externalsecret"}},
+			{&corev1.Secret{ObjectMeta: meta("web-tls")}, []string{"declared certificate"}},
+			{&corev1.Secret{ObjectMeta: meta("ca-key")}, []string{"declared certificate", "issuer"}},
+			{&object.CertificateAccount{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, []string{"implied certificate"}},
+			{&object.Machine{ObjectMeta: metav1.ObjectMeta{Name: "m1"}}, []string{"nodepools"}},
+		} {
+			statetest.Put(t, store, tc.write)
+			if got := woken(); !slices.Equal(got, tc.want) {
+				t.Errorf("%T %s wakes %q, want %q", tc.write, tc.write.GetName(), got, tc.want)
+			}
+		}
+	})
+}
