@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -72,7 +73,7 @@ func (s *Service) target(view state.Reader, r route) (receiver.Target, error) {
 	if !ok {
 		return receiver.Target{}, fmt.Errorf("its Secret %s has no key %s", key, r.SecretRef.Key)
 	}
-	target := receiver.Target{Type: r.Type, Address: string(address), Dial: s.Dial}
+	target := receiver.Target{Type: r.Type, Address: redact.NewSecret(string(address)), Dial: s.Dial}
 	return target, target.Check()
 }
 

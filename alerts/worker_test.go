@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -181,7 +182,8 @@ func TestMissingAddressShowsBeforeAnyAlert(t *testing.T) {
 
 func TestWebhookIsNotToldOfCommitsTwice(t *testing.T) {
 	inCluster(t, sendTo(jsonReceiver("ops")), func(f *fixture) {
-		f.hooks = []Webhook{{"webhook-1", receiver.Target{Type: "json", Address: "http://hook", Dial: f.dial}}}
+		target := receiver.Target{Type: "json", Address: redact.NewSecret("http://hook"), Dial: f.dial}
+		f.hooks = []Webhook{{"webhook-1", target}}
 		f.restart()
 		f.set(checkOf(health.Ref{Kind: kindRevision, Name: "abc"}, degraded, "rejected"), check("a/web", down))
 		f.wait(longEnough)
@@ -203,7 +205,8 @@ func TestAlertsWaitForFormatLevel(t *testing.T) {
 		cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "prod"}}
 		cluster.Status.Level = object.HealthLevel - 1
 		f.store = statetest.New(f.t, cluster)
-		f.hooks = []Webhook{{"webhook-1", receiver.Target{Type: "json", Address: "http://hook", Dial: f.dial}}}
+		target := receiver.Target{Type: "json", Address: redact.NewSecret("http://hook"), Dial: f.dial}
+		f.hooks = []Webhook{{"webhook-1", target}}
 		f.start()
 		f.set(check("a/web", down))
 		f.wait(longEnough)

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -198,7 +199,7 @@ volumes: {data: {}}
 		t.Fatalf("%+v", rendered)
 	}
 	const url = "cG9zdGdyZXM6Ly9hcHA6aHVudGVyMkBkYg==" // DB_URL
-	manifests := map[string]string{"shop.yaml": strings.ReplaceAll(rendered.out, hiddenValue, url)}
+	manifests := map[string]string{"shop.yaml": strings.ReplaceAll(rendered.out, redact.Hidden, url)}
 	if diff := cmp.Diff(loadFiles(t, files), loadFiles(t, manifests)); diff != "" {
 		t.Errorf("(-Compose +manifests):\n%s", diff)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/review"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -191,7 +192,7 @@ func TestPlanShowsEveryFieldOfManifestWithComposeLabels(t *testing.T) {
 		t.Errorf("the plan is:\n%s", got)
 	}
 	repo := repository(t, shopFiles())
-	rendered := strings.ReplaceAll(run(t, "render").out, hiddenValue, "YQ==")
+	rendered := strings.ReplaceAll(run(t, "render").out, redact.Hidden, "YQ==")
 	commitFiles(t, repo, map[string]string{".mainstayignore": "shop\n", "shop.yaml": rendered})
 	commitFiles(t, repo, map[string]string{"shop.yaml": strings.ReplaceAll(rendered, "Links: false", "Links: true")})
 	if got := run(t, "diff", "HEAD~1", "HEAD", "--path", "."); !strings.Contains(got.out, "enableServiceLinks") {

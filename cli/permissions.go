@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 func isForbidden(err error) bool { return hasCode(err, http.StatusForbidden) }
@@ -103,7 +104,7 @@ func hiddenDeletions(total int) string {
 // noteIfForbidden turns a 403 for one part of a description into a row that names the missing permission.
 func (d *description) noteIfForbidden(label string, err error) error {
 	if isForbidden(err) {
-		d.row(label, "<hidden> %s", forbiddenReason(err))
+		d.row(label, "%s %s", redact.Hidden, forbiddenReason(err))
 		return nil
 	}
 	return err

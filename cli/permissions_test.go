@@ -122,8 +122,8 @@ func TestHintsAndDetailsNeedNoExtraPermissions(t *testing.T) {
 		reading("nodes", "", "nodes"), graceEverywhere("nodes"))
 	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
 	c.says(t, "events -n bank", exitOK, "No events in bank namespace.")
-	c.says(t, "describe pod cart -n shop", exitOK, "<hidden> you cannot list events in namespace shop")
-	c.says(t, "describe node n1", exitOK, "<hidden> you cannot list pods in the whole cluster")
+	c.says(t, "describe pod cart -n shop", exitOK, "(hidden) you cannot list events in namespace shop")
+	c.says(t, "describe node n1", exitOK, "(hidden) you cannot list pods in the whole cluster")
 	c.says(t, "get nodes", exitOK, "n1")
 }
 
@@ -165,7 +165,7 @@ func TestAuditLogRecordsOnlyDenialsOfRequestedReads(t *testing.T) {
 	c.says(t, "get pods -n empty", exitOK, "No resources found")
 	c.says(t, "events -n shop", exitOK, "No events")
 	c.says(t, "describe pod cart -n shop", exitOK, "cart")
-	c.says(t, "describe node n1", exitOK, "<hidden>")
+	c.says(t, "describe node n1", exitOK, "(hidden)")
 	c.says(t, "get nodes", exitOK, "n1")
 	c.says(t, "get secrets -n shop", exitError, "cannot list")
 	if got := mustRead(t, c.refusals); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"secrets"`) {

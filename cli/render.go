@@ -13,13 +13,11 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
-
-// hiddenValue replaces secret values. It is not base64, so no cluster accepts it as the data of a Secret.
-const hiddenValue = "(hidden)"
 
 // renderOptions are the flags of `render`.
 type renderOptions struct {
@@ -147,10 +145,10 @@ func renderedManifest(d decode.Located) (manifest map[string]any) {
 		}
 		entries, isMap := value.(map[string]any)
 		for key := range entries {
-			entries[key] = hiddenValue
+			entries[key] = redact.Hidden
 		}
 		if !isMap && value != nil {
-			manifest[name] = hiddenValue
+			manifest[name] = redact.Hidden
 		}
 	}
 	return manifest

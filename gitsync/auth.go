@@ -1,6 +1,7 @@
 package gitsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 
 // httpAuth returns the credentials for http(s), nil if none are configured: a public repository needs none.
 func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
-	token := s.Token
+	token := s.Token.Reveal()
 	if s.TokenFile != "" {
 		text, err := os.ReadFile(s.TokenFile)
 		if err != nil {
@@ -28,19 +29,15 @@ func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
 		}
 		token = strings.TrimSpace(string(text))
 	}
-	if token == "" {
-		token = s.location.password
-	}
+	token = cmp.Or(token, s.location.password.Reveal())
 	user := s.location.user
-	if token == "" && user != "" && s.location.password == "" {
+	if token == "" {
 		token, user = user, "" // https://TOKEN@host/path
 	}
 	if token == "" {
 		return nil, nil
 	}
-	if user == "" {
-		user = "git" // hosts ignore the name if the password is a token
-	}
+	user = cmp.Or(user, "git") // hosts ignore the name if the password is a token
 	return &githttp.BasicAuth{Username: user, Password: token}, nil
 }
 

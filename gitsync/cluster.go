@@ -43,7 +43,7 @@ func InitialStatus(c Config) object.ClusterStatus {
 // UnreadableStatus returns the status of a new cluster that cannot read its repository, with cause as its error.
 func UnreadableStatus(c Config, cause error) object.ClusterStatus {
 	status := InitialStatus(c)
-	status.Error, status.ErrorAt = sanitizeText(redact(cause.Error())), timestamp(time.Now())
+	status.Error, status.ErrorAt = sanitizeText(withoutUserinfo(cause.Error())), timestamp(time.Now())
 	if errors.As(cause, new(unreadableError)) {
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
 			Type:   conditionUnreachable,

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -70,8 +71,8 @@ type Config struct {
 	// empty cache.
 	Loader *load.Loader
 
-	Token     string // a password or an access token for http(s)
-	TokenFile string // a file with the token; it is read again for each request, so the token can be rotated
+	Token     redact.Secret // a password or an access token for http(s)
+	TokenFile string        // a file with the token; it is read again for each request, so the token can be rotated
 
 	// SSHKey is a file with a private key that has no passphrase. The default is the first of id_ed25519, id_ecdsa and
 	// id_rsa that exists in ~/.ssh. If none exists, the SSH agent is used.
@@ -113,7 +114,7 @@ type location struct {
 	host     string // the host name, and the port if there is one
 	path     string // the path on the server: absolute for URLs, as written for user@host:path
 	user     string
-	password string
+	password redact.Secret
 }
 
 var (
@@ -133,7 +134,7 @@ func parseLocation(repo string) (location, error) {
 	case strings.Contains(repo, "://"):
 		return parseURL(repo)
 	case strings.HasPrefix(repo, "-"), strings.Contains(repo, "::"):
-		return location{}, fmt.Errorf("repository %q: %s", redact(repo), repoSyntaxHint)
+		return location{}, fmt.Errorf("repository %q: %s", withoutUserinfo(repo), repoSyntaxHint)
 	case m != nil && !strings.HasPrefix(m[3], "-"):
 		return location{
 			kind: transportSSH,
@@ -157,20 +158,20 @@ func parseURL(repo string) (location, error) {
 	u, err := url.Parse(repo)
 	if err != nil {
 		// The parser's error repeats the URL, and with it the password.
-		return location{}, fmt.Errorf("repository %s: not a URL", redact(repo))
+		return location{}, fmt.Errorf("repository %s: not a URL", withoutUserinfo(repo))
 	}
 	password, _ := u.User.Password()
 	loc := location{
 		host:     strings.ToLower(u.Host),
 		path:     u.Path,
 		user:     u.User.Username(),
-		password: password,
+		password: redact.NewSecret(password),
 	}
 	switch u.Scheme {
 	case "file":
 		if u.Host != "" && u.Host != "localhost" {
 			const text = "repository %s: a file:// URL must not have a host: use file:///absolute/path"
-			return location{}, fmt.Errorf(text, redact(repo))
+			return location{}, fmt.Errorf(text, withoutUserinfo(repo))
 		}
 		return localPath(u.Path)
 	case "http", "https":
@@ -182,11 +183,11 @@ func parseURL(repo string) (location, error) {
 		}
 	default:
 		return location{}, fmt.Errorf("repository %s: %s:// is not supported: %s",
-			redact(repo), u.Scheme, repoSyntaxHint)
+			withoutUserinfo(repo), u.Scheme, repoSyntaxHint)
 	}
 	isFlag := strings.HasPrefix(loc.host, "-") || strings.HasPrefix(loc.user, "-") // ssh would parse it as a flag
 	if loc.host == "" || strings.Trim(loc.path, "/") == "" || isFlag {
-		return location{}, fmt.Errorf("repository %s: expected a host and a path", redact(repo))
+		return location{}, fmt.Errorf("repository %s: expected a host and a path", withoutUserinfo(repo))
 	}
 	return loc, nil
 }
@@ -194,8 +195,8 @@ func parseURL(repo string) (location, error) {
 // userinfo matches credentials in a URL. It is greedy, because a password may hold slashes and at signs.
 var userinfo = regexp.MustCompile(`(://)\S*@`)
 
-// redact removes the credentials from all URLs in a text.
-func redact(text string) string { return userinfo.ReplaceAllString(text, "$1") }
+// withoutUserinfo removes the credentials from all URLs in a text.
+func withoutUserinfo(text string) string { return userinfo.ReplaceAllString(text, "$1") }
 
 // pathEscaper escapes the characters that would end the path of a URL.
 var pathEscaper = strings.NewReplacer("%", "%25", "#", "%23", "?", "%3F")

@@ -276,7 +276,7 @@ func (f *follower) handleFailure(ctx context.Context, step string, err error) ti
 	if remaining := retry.First - time.Since(f.failingSince); remaining > 0 {
 		return remaining
 	}
-	text := redact(err.Error())
+	text := withoutUserinfo(err.Error())
 	if text != f.loggedError {
 		f.loggedError = text
 		f.log.Warn("cannot sync repository; keeping the active revision", "step", step, "err", text, "retry", wait)

@@ -96,7 +96,7 @@ func withoutViolations(deferrals []upgrade.Deferral, violations []object.Problem
 }
 
 func (f *follower) reportIncomplete(active *object.Revision, err error) []object.Problem {
-	reason := sanitizeText(redact(err.Error()))
+	reason := sanitizeText(withoutUserinfo(err.Error()))
 	f.log.Warn("cannot defer the changes of the upgrade; the next commit must accept them",
 		"commit", active.Name, "err", reason)
 	const text = "this version cannot defer its changes to commit %s: %s"

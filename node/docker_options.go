@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -67,17 +68,13 @@ func (t probeTarget) isImageCheck(command []string) bool {
 
 // conceal removes the values of hidden variables from a command's output.
 func (t probeTarget) conceal(output []byte) []byte {
-	var pairs []string
-	longestFirst := func(a, b string) int { return len(valueOf(b)) - len(valueOf(a)) }
-	for _, pair := range slices.SortedFunc(slices.Values(t.HiddenEnv), longestFirst) {
+	var values []string
+	for _, pair := range t.HiddenEnv {
 		if value := valueOf(pair); len(value) >= minConcealed {
-			pairs = append(pairs, value, "***")
+			values = append(values, value)
 		}
 	}
-	if pairs == nil {
-		return output
-	}
-	return []byte(strings.NewReplacer(pairs...).Replace(string(output)))
+	return []byte(redact.Values(string(output), values...))
 }
 
 func valueOf(pair string) string {

@@ -115,7 +115,7 @@ func TestP11HiddenVariablesReachOnlyCommands(t *testing.T) {
 		}
 		expect("at first")
 		if text := fmt.Sprintf("%+v", c.server.events); strings.Contains(text, "canary") ||
-			!strings.Contains(text, "cannot run *** a") {
+			!strings.Contains(text, "cannot run (hidden) a") {
 			t.Errorf("events: %s", text)
 		}
 		c.server.failRequests(unreachable)

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 const (
@@ -109,16 +109,16 @@ func (r *redactor) redact(pod types.UID, text string) string {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var found [][]byte
+	var found []string
 	for _, secret := range r.texts[pod] {
 		if strings.Contains(text, secret) {
-			found = append(found, []byte(secret))
+			found = append(found, secret)
 		}
 	}
 	if found != nil {
-		text = object.RedactSecrets(text, found)
+		text = redact.Values(text, found...)
 	}
-	return mountData.ReplaceAllString(text, ", data: ${1}(hidden): ")
+	return mountData.ReplaceAllString(text, ", data: ${1}"+redact.Hidden+": ")
 }
 
 // redactStatus removes the Pod's secret values from the messages of its status.

@@ -9,13 +9,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
-// These texts replace encrypted values where a whole object is shown. They are valid as base64, and as names.
-const (
-	hiddenValue   = "redacted"
-	modifiedValue = "modified"
-)
+// modifiedValue is like redact.HiddenField, for an encrypted value that has changed.
+const modifiedValue = "modified"
 
 // HideInManifest returns a manifest's JSON without the values of its encrypted fields.
 func HideInManifest(manifest []byte, fields []object.EncryptedField) []byte {
@@ -24,7 +22,7 @@ func HideInManifest(manifest []byte, fields []object.EncryptedField) []byte {
 	}
 	doc := parseDocument(object.Kind{}, manifest)
 	for _, f := range fields {
-		doc.hide(f.Path, hiddenValue)
+		doc.hide(f.Path, redact.HiddenField)
 	}
 	return marshal(doc.root)
 }
@@ -45,7 +43,7 @@ func hideBySecretName(node any) {
 		}
 	case map[string]any:
 		if name, _ := node["name"].(string); node["value"] != nil && secretNamePattern.MatchString(name) {
-			node["value"] = hiddenValue
+			node["value"] = redact.HiddenField
 		}
 		for _, child := range node {
 			hideBySecretName(child)
@@ -67,7 +65,7 @@ func Hide(obj object.Object, fields, recorded []object.EncryptedField) object.Ob
 		case !old.has(f):
 			doc.hide(f.Path, modifiedValue)
 		case !isSecret || f.Path[0] != "data": // the API redacts the data of Secrets in its own way
-			doc.hide(f.Path, hiddenValue)
+			doc.hide(f.Path, redact.HiddenField)
 		}
 	}
 	hidden := object.KindOf(obj).New()
@@ -98,7 +96,7 @@ func (d document) hide(path []string, text string) {
 func KeepHidden(d *Desired, recorded []object.EncryptedField) {
 	doc, declared := parseDocument(d.Kind, d.Declared), treeOf(d.Encrypted)
 	for _, f := range recorded {
-		if declared.at(f.Path...) == nil && doc.get(f.Path) == hiddenValue {
+		if declared.at(f.Path...) == nil && doc.get(f.Path) == redact.HiddenField {
 			d.Encrypted = append(slices.Clip(d.Encrypted), f)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Describe lists what a plan does to declared objects, and which fields change. It omits Namespaces that every
@@ -177,7 +178,7 @@ type FieldChange struct {
 }
 
 // Redacted replaces a value that must not be shown.
-const Redacted = "(hidden)"
+const Redacted = redact.Hidden
 
 // PodReport describes what happens to the Pods until controllers and scheduler have nothing left to do.
 type PodReport struct {

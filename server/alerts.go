@@ -42,8 +42,7 @@ func (s *server) alertWebhooks() (hooks []alerts.Webhook) {
 	for _, hook := range s.webhooks {
 		name := hook.Listener().Name
 		if hook.Alerts && !slices.ContainsFunc(hooks, func(h alerts.Webhook) bool { return h.Name == name }) {
-			target := receiver.Target{Type: hook.Format, Address: hook.URL, SigningKey: hook.Secret}
-			hooks = append(hooks, alerts.Webhook{Name: name, Target: target})
+			hooks = append(hooks, alerts.Webhook{Name: name, Target: hook.Target})
 		}
 	}
 	return hooks

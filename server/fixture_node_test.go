@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -71,7 +72,7 @@ func (m *testNode) startAgentWithLog(t *testing.T, s *server, token string, log 
 	t.Helper()
 	cfg := daemon.Config{
 		Servers:  []string{s.localAddress},
-		Token:    token,
+		Token:    redact.NewSecret(token),
 		DataDir:  m.data,
 		NodeName: m.name,
 		NodeIP:   netip.MustParseAddr("127.0.0.1"),

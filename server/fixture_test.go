@@ -20,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
@@ -132,7 +133,7 @@ func (s *fixture) config() Config {
 		Log:      slog.New(slog.DiscardHandler),
 		Name:     s.name,
 		Join:     s.join,
-		Token:    s.joinToken,
+		Token:    redact.NewSecret(s.joinToken),
 		NonVoter: s.nonVoter,
 		hooks:    s.wires,
 	}

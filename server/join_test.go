@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -100,7 +101,7 @@ func TestAgentJoinErrorsHaveRemedies(t *testing.T) {
 			m := newTestNode(t, "n1")
 			err := daemon.Run(t.Context(), daemon.Config{
 				Servers:  []string{running.localAddress},
-				Token:    tc.token,
+				Token:    redact.NewSecret(tc.token),
 				DataDir:  m.data,
 				NodeName: "n1",
 				Log:      slog.New(slog.DiscardHandler),
@@ -127,7 +128,7 @@ func TestSecondAgentOnHostFailsBeforeJoining(t *testing.T) {
 	token, m := s.token(t, join.TokenRequest{Role: object.RoleAgent, Once: true}), newTestNode(t, "n2")
 	err = daemon.Run(t.Context(), daemon.Config{
 		Servers:  []string{running.localAddress},
-		Token:    token,
+		Token:    redact.NewSecret(token),
 		DataDir:  m.data,
 		NodeName: "n2",
 		Log:      slog.New(slog.DiscardHandler),
@@ -156,14 +157,14 @@ func TestServerAddressesHaveADefaultPort(t *testing.T) {
 	const token = "mainstay1.pin.id.secret"
 	_ = Run(ctx, Config{
 		Join:    []string{"s1"},
-		Token:   token,
+		Token:   redact.NewSecret(token),
 		DataDir: t.TempDir(),
 		Listen:  "127.0.0.1:0",
 		Log:     log,
 	})
 	_ = daemon.Run(ctx, daemon.Config{
 		Servers: []string{"s1"},
-		Token:   token,
+		Token:   redact.NewSecret(token),
 		DataDir: t.TempDir(),
 		Log:     log,
 	})
@@ -222,7 +223,7 @@ func TestAgentRetriesJoinWithAnotherName(t *testing.T) {
 	m := newTestNode(t, "n1")
 	err := daemon.Run(t.Context(), daemon.Config{
 		Servers:  []string{running.localAddress},
-		Token:    token,
+		Token:    redact.NewSecret(token),
 		DataDir:  m.data,
 		NodeName: "n1",
 		Log:      slog.New(slog.DiscardHandler),

@@ -31,6 +31,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic/restictest"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -154,14 +155,15 @@ func (c *lifeCluster) startServer() {
 	s, err := newServer(c.t.Context(), cfg, addressOnly{})
 	must(c.t, err)
 	for _, form := range []string{"json", "slack"} {
-		hook := &notify.Webhook{Format: form, URL: "https://hooks.example.com/"}
-		hook.Client.Transport = roundTripper(c.receiveWebhook)
+		hook := &notify.Webhook{}
+		hook.Type, hook.Address = form, redact.NewSecret("http://hooks.example.com/")
+		hook.Dial = receiverWriting(&c.output)
 		s.runner.Webhooks = append(s.runner.Webhooks, hook)
 	}
 	s.runner.ClusterBackup.Simulator = &restictest.Simulator{}
 	s.runner.ExternalSecrets.Dial = dialVault
 	alertsConfig := s.alertsConfig()
-	alertsConfig.Dial = c.dialAlertReceiver
+	alertsConfig.Dial = receiverWriting(io.MultiWriter(&c.alerts, &c.output))
 	s.runner.Alerts = alerts.New(alertsConfig)
 	checks := notify.CommitStatuses(func() (forge.Forge, error) { return &c.forge, nil })
 	stopParts := c.run(s.api.Run, s.members.MaintainMembership, s.trust.Run, s.heartbeats.Run,
@@ -296,11 +298,6 @@ func (c *lifeCluster) transport(name, group string) http.RoundTripper {
 		}
 		return w.Result(), nil
 	})
-}
-
-func (c *lifeCluster) receiveWebhook(r *http.Request) (*http.Response, error) {
-	_, err := io.Copy(&c.output, io.MultiReader(r.Body, strings.NewReader("\n")))
-	return httptest.NewRecorder().Result(), err
 }
 
 type lockedBuffer struct {

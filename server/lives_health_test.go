@@ -44,17 +44,19 @@ func (c *lifeCluster) recordHealth(ctx context.Context, s *server) error {
 	}
 }
 
-// dialAlertReceiver returns a connection to a receiver that accepts one message.
-func (c *lifeCluster) dialAlertReceiver(context.Context, string, string) (net.Conn, error) {
-	client, receiver := net.Pipe()
-	go func() {
-		defer receiver.Close()
-		if request, err := http.ReadRequest(bufio.NewReader(receiver)); err == nil {
-			io.Copy(io.MultiWriter(&c.alerts, &c.output), request.Body)
-			io.WriteString(receiver, "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
-		}
-	}()
-	return client, nil
+// receiverWriting returns the dialer for a receiver that writes the body of each request to out.
+func receiverWriting(out io.Writer) func(context.Context, string, string) (net.Conn, error) {
+	return func(context.Context, string, string) (net.Conn, error) {
+		client, receiver := net.Pipe()
+		go func() {
+			defer receiver.Close()
+			if request, err := http.ReadRequest(bufio.NewReader(receiver)); err == nil {
+				io.Copy(out, request.Body)
+				io.WriteString(receiver, "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+			}
+		}()
+		return client, nil
+	}
 }
 
 // outagesIn returns the causes of a report's failures. It omits the CronJob, whose next run may be minutes away.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 )
 
@@ -65,7 +66,7 @@ func TestAgentLogsUnreachableServer(t *testing.T) {
 	go func() {
 		done <- daemon.Run(ctx, daemon.Config{
 			Servers:  []string{"127.0.0.1:1"},
-			Token:    token,
+			Token:    redact.NewSecret(token),
 			DataDir:  data,
 			NodeName: "n1",
 			Log:      slog.New(slog.NewTextHandler(logs, nil)),

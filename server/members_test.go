@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -108,16 +109,16 @@ func TestServerJoinErrorsHaveRemedies(t *testing.T) {
 		change func(*Config)
 		says   string
 	}{
-		"no token": {func(cfg *Config) { cfg.Token = "" }, "mainstay token create --role server"},
+		"no token": {func(cfg *Config) { cfg.Token = redact.NewSecret("") }, "mainstay token create --role server"},
 		"an agent's": {func(cfg *Config) {
-			cfg.Token = leader.token(t, join.TokenRequest{Role: object.RoleAgent})
+			cfg.Token = redact.NewSecret(leader.token(t, join.TokenRequest{Role: object.RoleAgent}))
 		}, "is for the role agent"},
 		"half a token": {func(cfg *Config) {
-			cfg.Token = good[:len(good)-1]
+			cfg.Token = redact.NewSecret(good[:len(good)-1])
 		}, "truncated, expired, or for another cluster: create a new one on a server: " +
 			"mainstay token create --role server"},
 		"another cluster": {func(cfg *Config) {
-			cfg.Token = strings.Replace(good, parsed.Pin, foreign.Pin(), 1)
+			cfg.Token = redact.NewSecret(strings.Replace(good, parsed.Pin, foreign.Pin(), 1))
 		}, "CA does not match the token"},
 		"name taken": {func(cfg *Config) { cfg.Name = "s2" },
 			"server s2 already exists: choose another --name; to replace that server, remove it first: " +
@@ -139,7 +140,7 @@ func TestServerJoinErrorsHaveRemedies(t *testing.T) {
 			cfg := Config{
 				DataDir: filepath.Join(t.TempDir(), "data"),
 				Join:    []string{leader.at},
-				Token:   good,
+				Token:   redact.NewSecret(good),
 				Name:    "s4",
 				Version: "test",
 				Log:     slog.New(slog.DiscardHandler),

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/gctune"
 	"github.com/mainstay-cluster/mainstay/internal/joinclient"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/node"
@@ -50,10 +51,10 @@ type Config struct {
 	Minimum load.MinimumFlags
 	minimum *policy.Minimum
 
-	Name     string   // the server's name; "" means the host name with a random suffix
-	Join     []string // host:port of servers to join at the first start; if empty, a new cluster is started
-	Token    string   // the join token
-	NonVoter bool     // the server gets the whole log but has no vote; not for the first server
+	Name     string        // the server's name; "" means the host name with a random suffix
+	Join     []string      // host:port of servers to join at the first start; if empty, a new cluster is started
+	Token    redact.Secret // the join token
+	NonVoter bool          // the server gets the whole log but has no vote; not for the first server
 
 	// Settings for the forge, all optional. See docs/guides/pull-requests.md.
 	ForgeToken      string // file with the forge's API token

@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -265,7 +266,7 @@ func TestJoinRejectsAnotherServersDataDirectory(t *testing.T) {
 	err := Run(t.Context(), Config{
 		DataDir: data,
 		Join:    []string{"s2"},
-		Token:   "any",
+		Token:   redact.NewSecret("any"),
 		Listen:  "127.0.0.1:0",
 		Log:     slog.New(slog.DiscardHandler),
 	})

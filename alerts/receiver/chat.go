@@ -26,12 +26,14 @@ type fields = map[string]any
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 func slackBody(m Message) fields {
-	return fields{
-		"text":         m.text(style{slackMaxBytes, maxEntries, slackEscaper.Replace, slackEscaper.Replace}),
-		"mrkdwn":       false,
-		"unfurl_links": false,
-		"unfurl_media": false,
-	}
+	return slackFields(m.text(style{slackMaxBytes, maxEntries, slackEscaper.Replace, slackEscaper.Replace}))
+}
+
+// SlackText returns the body of a Slack message that shows a text as it is.
+func SlackText(text string) any { return slackFields(slackEscaper.Replace(text)) }
+
+func slackFields(escaped string) fields {
+	return fields{"text": escaped, "mrkdwn": false, "unfurl_links": false, "unfurl_media": false}
 }
 
 // discordMarkup matches what may begin formatting, a mention, an emoji or a link inside a line.

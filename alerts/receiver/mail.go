@@ -63,7 +63,7 @@ func parseMailAddress(text string) (*mailAddress, error) {
 }
 
 func (t Target) sendMail(ctx context.Context, m Message) error {
-	a, err := parseMailAddress(t.Address)
+	a, err := parseMailAddress(t.Address.Reveal())
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 	"net/textproto"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // mailServer is an SMTP server for one session.
@@ -102,7 +104,7 @@ func TestMailSessions(t *testing.T) {
 	} {
 		server := &mailServer{tls: serverTLS, offers: strings.Split(tc.offers, ",")}
 		server.implicit = strings.HasPrefix(tc.address, "smtps")
-		target := Target{Type: "email", Address: tc.address, tls: clientTLS}
+		target := Target{Type: "email", Address: redact.NewSecret(tc.address), tls: clientTLS}
 		err := exchange(t, target, messageOf(firing("1")), server.serve)
 		got := fmt.Sprint(server.commands, " ", err)
 		if !strings.HasPrefix(got, tc.want) || strings.HasSuffix(tc.want, "]") != (err == nil) {
@@ -114,7 +116,7 @@ func TestMailSessions(t *testing.T) {
 func TestMailNeedsTrustedCertificate(t *testing.T) {
 	serverTLS, _ := certificateForExampleCom(t)
 	server := &mailServer{tls: serverTLS, offers: []string{"STARTTLS", "AUTH PLAIN"}}
-	target := Target{Type: "email", Address: "smtp://ada:p@example.com?from=a@b.c&to=d@b.c"}
+	target := Target{Type: "email", Address: redact.NewSecret("smtp://ada:p@example.com?from=a@b.c&to=d@b.c")}
 	target.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 	if err := exchange(t, target, messageOf(firing("1")), server.serve); err == nil || len(server.commands) != 1 {
 		t.Errorf("commands %v, error %v", server.commands, err)
@@ -123,7 +125,7 @@ func TestMailNeedsTrustedCertificate(t *testing.T) {
 
 func TestMailHasStableIDAndNoInjectedHeader(t *testing.T) {
 	server, m := &mailServer{}, messageOf(firing("1"))
-	target := Target{Type: "email", Address: "smtp://example.com?tls=false&from=a@b.c&to=d@b.c,e@b.c"}
+	target := Target{Type: "email", Address: redact.NewSecret("smtp://example.com?tls=false&from=a@b.c&to=d@b.c,e@b.c")}
 	if err := exchange(t, target, m, server.serve); err != nil {
 		t.Fatal(err)
 	}

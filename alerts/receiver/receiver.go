@@ -1,6 +1,6 @@
-// Package receiver sends one message about alerts to Slack, Discord, Teams, ntfy, Alertmanager, a webhook or a mail
-// server. It keeps no state, and never retries. Addresses are secrets, so no error contains any part of an address or
-// of a response. Start at Target.Send.
+// Package receiver sends one message to Slack, Discord, Teams, ntfy, Alertmanager, a webhook or a mail server. It keeps
+// no state, and never retries. Addresses are secrets, so no error contains any part of an address or of a response.
+// Start at Target.Send for alerts, and at Target.Post for the outcomes of commits.
 package receiver
 
 import (
@@ -22,11 +22,14 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 const (
 	// timeout bounds one delivery. It is shorter than a request between servers, which carries a test alert's result.
 	timeout       = 10 * time.Second
+	postTimeout   = 30 * time.Second
+	maxRedirects  = 3
 	maxHeader     = 64 << 10
 	maxRetryAfter = time.Hour
 )
@@ -40,8 +43,8 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // Target is where messages go.
 type Target struct {
 	Type       string // TypeHeartbeat, or the type of an object.AlertReceiver
-	Address    string // secret
-	SigningKey string // signs HTTP bodies; "" for no signature
+	Address    redact.Secret
+	SigningKey redact.Secret // signs HTTP bodies; empty for no signature
 	// Dial connects to the address. If it is nil, any host is allowed, and HTTP uses the environment's proxy.
 	Dial DialFunc
 
@@ -51,6 +54,7 @@ type Target struct {
 // Error says why a delivery failed. Its text is safe to show. A DialFunc returns one to explain a refusal.
 type Error struct {
 	Reason     string
+	Status     int           // of the HTTP response, or 0
 	RetryAfter time.Duration // how long the receiver has asked to wait, or 0
 }
 
@@ -61,7 +65,7 @@ func errorf(format string, args ...any) error { return &Error{Reason: fmt.Sprint
 // Check returns an error if the address is malformed. It sends nothing.
 func (t Target) Check() error {
 	if t.Type == object.ReceiverEmail {
-		_, err := parseMailAddress(t.Address)
+		_, err := parseMailAddress(t.Address.Reveal())
 		return err
 	}
 	_, err := t.parseURL()
@@ -69,7 +73,7 @@ func (t Target) Check() error {
 }
 
 func (t Target) parseURL() (*url.URL, error) {
-	u, err := url.Parse(strings.TrimSpace(t.Address))
+	u, err := url.Parse(strings.TrimSpace(t.Address.Reveal()))
 	switch {
 	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
 		return nil, errorf("the address is not an https:// or http:// URL")
@@ -81,7 +85,7 @@ func (t Target) parseURL() (*url.URL, error) {
 
 // Send delivers a message. The error is an *Error.
 func (t Target) Send(ctx context.Context, m Message) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := withTimeout(ctx, timeout)
 	defer cancel()
 	if t.Type == object.ReceiverEmail {
 		return t.sendMail(ctx, m)
@@ -110,6 +114,21 @@ func (t Target) Send(ctx context.Context, m Message) error {
 	return errorf("this server does not support the type %s: upgrade it", object.Shorten(t.Type))
 }
 
+// Post delivers another body than that of a Message, as JSON. The error is an *Error.
+func (t Target) Post(ctx context.Context, body any) error {
+	ctx, cancel := withTimeout(ctx, postTimeout)
+	defer cancel()
+	u, err := t.parseURL()
+	if err != nil {
+		return err
+	}
+	return t.post(ctx, u, body)
+}
+
+func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, d, errorf("it did not respond within %s", d))
+}
+
 func (t Target) post(ctx context.Context, u *url.URL, body any) error {
 	var content bytes.Buffer
 	encoder := json.NewEncoder(&content)
@@ -120,17 +139,14 @@ func (t Target) post(ctx context.Context, u *url.URL, body any) error {
 	return t.request(ctx, http.MethodPost, u, content.Bytes())
 }
 
-// request follows no redirect, and never repeats the body of the response.
+// request never repeats the body of the response.
 func (t Target) request(ctx context.Context, method string, u *url.URL, body []byte) error {
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return explain(err)
 	}
 	req.Header = t.header(body)
-	client := http.Client{
-		Transport:     t.transport(),
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	client := http.Client{Transport: t.transport(), CheckRedirect: t.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return explain(err)
@@ -142,13 +158,23 @@ func (t Target) request(ctx context.Context, method string, u *url.URL, body []b
 	return errorOf(resp)
 }
 
+// checkRedirect follows only a webhook of the servers' own flags that has moved within its host.
+func (t Target) checkRedirect(next *http.Request, via []*http.Request) error {
+	first := via[0]
+	isSame := next.URL.Host == first.URL.Host && next.URL.Scheme == first.URL.Scheme && next.Method == first.Method
+	if t.Dial != nil || !isSame || len(via) > maxRedirects {
+		return http.ErrUseLastResponse
+	}
+	return nil
+}
+
 func (t Target) header(body []byte) http.Header {
 	header := http.Header{"User-Agent": {"mainstay"}}
 	if body != nil {
 		header.Set("Content-Type", "application/json")
 	}
-	if t.SigningKey != "" {
-		mac := hmac.New(sha256.New, []byte(t.SigningKey))
+	if !t.SigningKey.IsZero() {
+		mac := hmac.New(sha256.New, []byte(t.SigningKey.Reveal()))
 		mac.Write(body)
 		header.Set("X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)))
 	}
@@ -173,7 +199,8 @@ func errorOf(resp *http.Response) error {
 	if code/100 == 2 {
 		return nil
 	}
-	e := &Error{Reason: strings.TrimSpace(fmt.Sprintf("it responded with %d %s", code, http.StatusText(code)))}
+	e := &Error{Status: code}
+	e.Reason = strings.TrimSpace(fmt.Sprintf("it responded with %d %s", code, http.StatusText(code)))
 	if code/100 == 3 {
 		e.Reason += ": use the address that it redirects to"
 	}

@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -111,7 +112,8 @@ func TestEachServiceGetsItsFormatAndOnlyText(t *testing.T) {
 				{"type": "Action.OpenUrl", "title": "Log", "url": "https://ui/#/logs?a=1&b=2"},
 				{"type": "Action.OpenUrl", "title": "Details", "url": "https://ui/#/finding/1"}]}]}}]}`},
 	} {
-		req, body := post(t, Target{Type: tc.kind, Address: "http://u:p@host" + tc.path + "\n"}, messageOf(firing("1")))
+		target := Target{Type: tc.kind, Address: redact.NewSecret("http://u:p@host" + tc.path + "\n")}
+		req, body := post(t, target, messageOf(firing("1")))
 		if diff := cmp.Diff(decode(t, tc.want), decode(t, body)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tc.kind, diff)
 		}
@@ -129,7 +131,7 @@ func TestLongMessagesFitTheLimits(t *testing.T) {
 		changes = append(changes, a)
 	}
 	for kind, limit := range map[string]int{"slack": 4000, "discord": 2000, "ntfy": 4096, "teams": 20_000} {
-		_, body := post(t, Target{Type: kind, Address: "http://host/a"}, messageOf(changes...))
+		_, body := post(t, Target{Type: kind, Address: redact.NewSecret("http://host/a")}, messageOf(changes...))
 		var texts struct{ Text, Content, Message string }
 		json.Unmarshal([]byte(body), &texts)
 		text := texts.Text + texts.Content + texts.Message
@@ -156,7 +158,8 @@ func TestTextShowsTheLastChangeOfEachAlert(t *testing.T) {
 }
 
 func TestJSONIsSigned(t *testing.T) {
-	req, body := post(t, Target{Type: "json", Address: "http://host", SigningKey: "key"}, messageOf(firing("1")))
+	target := Target{Type: "json", Address: redact.NewSecret("http://host"), SigningKey: redact.NewSecret("key")}
+	req, body := post(t, target, messageOf(firing("1")))
 	mac := hmac.New(sha256.New, []byte("key"))
 	io.WriteString(mac, body)
 	if got := req.Header.Get("X-Hub-Signature-256"); got != fmt.Sprintf("sha256=%x", mac.Sum(nil)) {
@@ -169,7 +172,7 @@ func TestAlertmanagerAlertsEndAtTheRightTime(t *testing.T) {
 	worse.Escalated = true
 	m := messageOf(worse, ended(firing("over")), firing("missed"), ended(firing("missed")))
 	m.Firing = []object.Alert{firing("old"), worse}
-	req, body := post(t, Target{Type: "alertmanager", Address: "http://host/am/"}, m)
+	req, body := post(t, Target{Type: "alertmanager", Address: redact.NewSecret("http://host/am/")}, m)
 	var list []postableAlert
 	json.Unmarshal([]byte(body), &list)
 	var got []string
@@ -203,7 +206,8 @@ func TestP11ErrorsRepeatNeitherAddressNorResponse(t *testing.T) {
 		{"email", "smtp://s3cret?from=a@b&to=a@b", "554 s3cret\r\n", "rejected the connection with the code 554"},
 		{"email", "smtp://s3cret?from=a@b&to=a@b", "", "did not respond within 10s"},
 	} {
-		err := exchange(t, Target{Type: tc.kind, Address: tc.address}, messageOf(firing("1")), func(conn net.Conn) {
+		target := Target{Type: tc.kind, Address: redact.NewSecret(tc.address)}
+		err := exchange(t, target, messageOf(firing("1")), func(conn net.Conn) {
 			if tc.kind != "email" {
 				req, _ := http.ReadRequest(bufio.NewReader(conn))
 				io.ReadAll(req.Body)

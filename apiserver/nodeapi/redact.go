@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -54,7 +54,7 @@ func redactLogTail(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 			case versions != versionsAtStart:
 				term.Message = logTailOmitted
 			case len(values) > 0:
-				term.Message = object.RedactSecrets(dropTruncatedLine(term.Message), values)
+				term.Message = redact.Values(dropTruncatedLine(term.Message), values...)
 			}
 		}
 	}

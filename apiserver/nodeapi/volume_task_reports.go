@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -119,13 +120,13 @@ func subjectsOfTask(view state.Reader, task *object.VolumeTask) (subjects []obje
 // cleanStatus returns a reported status that is bounded in size, printable, and free of secret values.
 func cleanStatus(s object.VolumeTaskStatus, secrets [][]byte, now time.Time) object.VolumeTaskStatus {
 	failed := s.Error != ""
-	s.Error = cleanText(object.RedactSecrets(s.Error, secrets), maxTaskMessage)
+	s.Error = cleanText(redact.Values(s.Error, secrets...), maxTaskMessage)
 	s.ErrorSince = nil
 	if failed {
 		s.Error = cmp.Or(s.Error, "the node gave no reason")
 		s.ErrorSince = new(metav1.NewTime(now.Truncate(time.Second)))
 	}
-	s.Skipped = cleanText(object.RedactSecrets(s.Skipped, secrets), maxTaskMessage)
+	s.Skipped = cleanText(redact.Values(s.Skipped, secrets...), maxTaskMessage)
 	s.DoneBytes, s.TotalBytes = max(s.DoneBytes, 0), max(s.TotalBytes, 0)
 	s.Consistency = cleanConsistency(s.Consistency)
 	if lineage.ParseLosses(s.DataLosses) == nil {

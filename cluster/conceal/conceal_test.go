@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -16,7 +17,7 @@ func wantHidden(t *testing.T, obj object.Object, record string) string {
 	obj.SetAnnotations(map[string]string{object.EncryptedAnnotation: record})
 	sources := Sources{View: statetest.New(t).View()}
 	text, err := json.Marshal(sources.Hide(object.KindOf(obj), obj))
-	if err != nil || strings.Contains(string(text), "canary") || !strings.Contains(string(text), hiddenValue) {
+	if err != nil || strings.Contains(string(text), "canary") || !strings.Contains(string(text), redact.HiddenField) {
 		t.Errorf("%T with %s: %s, %v", obj, record, text, err)
 	}
 	return string(text)

@@ -11,14 +11,11 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
-const (
-	// hiddenValue is the text that dry runs show too. It is valid as base64, and as a name.
-	hiddenValue = "redacted"
-	// minCopyBytes is the length from which copies of a value are searched for. Shorter ones match other words.
-	minCopyBytes = 6
-)
+// minCopyBytes is the length from which copies of a value are searched for. Shorter ones match other words.
+const minCopyBytes = 6
 
 func treeOf(obj object.Object) (tree any) {
 	text, err := json.Marshal(obj)
@@ -84,7 +81,7 @@ func rewrite(obj object.Object, paths [][]string, replace func(any) any) object.
 // with.
 func hideFields(obj object.Object, paths [][]string) object.Object {
 	slices.SortFunc(paths, slices.Compare)
-	return rewrite(obj, slices.CompactFunc(paths, slices.Equal), func(any) any { return hiddenValue })
+	return rewrite(obj, slices.CompactFunc(paths, slices.Equal), func(any) any { return redact.HiddenField })
 }
 
 // textsAt returns the texts at the paths that are long enough to be searched for.
@@ -116,7 +113,7 @@ func replacerOf(values []string) *strings.Replacer {
 	var pairs []string
 	for _, value := range values {
 		quoted := strconv.Quote(value)
-		pairs = append(pairs, quoted[1:len(quoted)-1], hiddenValue, value, hiddenValue)
+		pairs = append(pairs, quoted[1:len(quoted)-1], redact.HiddenField, value, redact.HiddenField)
 	}
 	return strings.NewReplacer(pairs...)
 }

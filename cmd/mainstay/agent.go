@@ -101,7 +101,7 @@ func addRegistryConfig(f *pflag.FlagSet, path *string) {
 func addAgentFlags(f *pflag.FlagSet, cfg *daemon.Config) {
 	f.StringSliceVar(&cfg.Servers, "server", nil,
 		"`HOST[:PORT]` of one or more servers (default port 7443); the others are discovered")
-	f.StringVar(&cfg.Token, "token", "",
+	f.Var(&cfg.Token, "token",
 		"join `TOKEN`, required only on the first start; use $MAINSTAY_TOKEN to keep it out of process lists")
 	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "`DIRECTORY` in which the node stores its state")
 	f.StringVar(&cfg.DockerHost, "docker-host", "",

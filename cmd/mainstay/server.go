@@ -70,7 +70,7 @@ to <data-dir>/admin.sock, which only root and the server's user can access.`,
 func addMemberFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringSliceVar(&cfg.Join, "join", nil,
 		"`HOST[:PORT]` of one or more servers to join (default port 7443); required only on the first start")
-	f.StringVar(&cfg.Token, "token", "",
+	f.Var(&cfg.Token, "token",
 		"join `TOKEN`, required only on the first start; use $MAINSTAY_TOKEN to keep it out of process lists")
 	f.BoolVar(&cfg.NonVoter, "non-voter", false,
 		"join as a non-voter, which serves reads but does not count towards the quorum")

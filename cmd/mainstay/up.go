@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/dnsprovider"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/server"
 )
@@ -172,7 +173,7 @@ func findNodeProvider(name string) (provider.Provider, error) {
 
 // readCredentials sets the Git token and the key.
 func readCredentials(cmd *cobra.Command, cfg *server.Config) (err error) {
-	cfg.Git.Token = os.Getenv(gitTokenEnv)
+	cfg.Git.Token = redact.NewSecret(os.Getenv(gitTokenEnv))
 	cfg.Key, err = loadKeyFile(cmd)
 	return err
 }

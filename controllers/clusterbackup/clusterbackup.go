@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -74,8 +75,9 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 	}
 	message := ""
 	if failure != nil {
-		secrets := slices.AppendSeq([][]byte{[]byte(due.repository.Password)}, maps.Values(due.repository.Credentials))
-		message = object.OneLine(object.RedactSecrets(failure.Error(), secrets))
+		password := []byte(due.repository.Password.Reveal())
+		secrets := slices.AppendSeq([][]byte{password}, maps.Values(due.repository.Credentials))
+		message = object.OneLine(redact.Values(failure.Error(), secrets...))
 		log.Warn("the backup of the cluster's state has failed", "type", due.taskType, "err", message)
 	}
 	_, err = store.Update(ctx, func(tx *state.Txn) error {
@@ -126,9 +128,11 @@ func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.
 	}
 	c.Target, c.Store = cluster.Spec.Backups.Repository, cluster.Status.Store
 	c.Path = object.RepositoryPath(cluster.Name, object.ClusterBackupNamespace, object.ClusterBackupName)
-	if c.Password, err = cfg.Password(cluster, c.Path); err != nil {
+	password, err := cfg.Password(cluster, c.Path)
+	if err != nil {
 		return c, err
 	}
+	c.Password = redact.NewSecret(password)
 	c.Credentials, err = tables.BackupCredentials(r, cluster.Spec.Backups)
 	return c, err
 }

@@ -4,13 +4,14 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/forge"
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -33,30 +34,22 @@ func Run(ctx context.Context, s *state.Store, l Listener, log *slog.Logger) erro
 		log:      log.With("listener", l.Name),
 		attempts: map[string]attempts{},
 	}
-	for {
-		// Open the feed first, so that a change during this round triggers the next one.
-		changes := state.Changes[*object.Revision](s, s.View().Version)
-		wait, err := n.notifyAll(ctx)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if delay := n.retryDelay(ctx, err); delay > 0 {
-			backoff.Sleep(ctx, delay)
-			continue
-		}
-		awaitChange(ctx, changes, wait)
-	}
+	key := state.Key{Name: l.Name}
+	return engine.Operator{
+		Name:     "notify",
+		Triggers: []engine.Trigger{engine.Each(engine.FixedKey[*object.Revision](key))},
+		Next: func(state.Reader, state.Key, time.Time) engine.Task {
+			return engine.Task{At: n.pausedUntil, Do: n.runRound}
+		},
+	}.Run(ctx, s, log)
 }
 
-// awaitChange returns after the next change, or after d. A zero d means no timeout.
-func awaitChange(ctx context.Context, changes *state.Feed[*object.Revision], d time.Duration) {
-	if d > 0 {
-		limited, cancel := context.WithTimeout(ctx, d)
-		defer cancel()
-		ctx = limited
-	}
-	// An error also ends the wait. That is safe, because each round checks every Revision.
-	_, _ = changes.Next(ctx, make([]state.Change[*object.Revision], 1))
+// runRound sends what is due. It handles all errors itself.
+func (n *notifier) runRound(ctx context.Context) (again time.Duration, _ error) {
+	wait, err := n.notifyAll(ctx)
+	delay := n.retryDelay(ctx, err)
+	n.pausedUntil = time.Now().Add(delay)
+	return cmp.Or(delay, wait), nil
 }
 
 // notifier sends notifications to one listener.
@@ -67,6 +60,8 @@ type notifier struct {
 	attempts  map[string]attempts // keyed by Revision name
 	failures  int                 // number of consecutive failed rounds
 	lastError string              // the last error reported; reset to "" when an outage ends
+
+	pausedUntil time.Time // the end of the delay after a failed round
 }
 
 // notifyAll sends every notification that is due, oldest commit first. It returns the time until the next notification

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
@@ -62,11 +64,29 @@ func (a attempts) afterRejection(now time.Time) attempts {
 
 // concernsOneCommit reports whether err means that the listener rejected this call but may accept others.
 func concernsOneCommit(err error) bool {
-	var rejected *rest.RejectedError
-	if !errors.As(err, &rejected) {
+	status := 0
+	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok {
+		status = rejected.Status
+	} else if failed, ok := errors.AsType[*receiver.Error](err); ok && failed.RetryAfter == 0 {
+		status = failed.Status
+	}
+	switch status {
+	case 0, http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
 		return false
 	}
-	return rejected.Status != http.StatusUnauthorized && rejected.Status != http.StatusForbidden
+	return status < http.StatusInternalServerError
+}
+
+// pauseIn returns how long a listener has asked to wait. It returns false if err is no such request.
+func pauseIn(err error) (time.Duration, bool) {
+	if limited, ok := errors.AsType[*rest.RateLimitError](err); ok {
+		return time.Until(limited.Until), true
+	}
+	if failed, ok := errors.AsType[*receiver.Error](err); ok {
+		isLimited := failed.RetryAfter > 0 || failed.Status == http.StatusTooManyRequests
+		return cmp.Or(failed.RetryAfter, outageBackoff.Max), isLimited
+	}
+	return 0, false
 }
 
 // retryDelay returns how long to wait after a round, or 0 if the round succeeded. It reports an error that persists
@@ -81,10 +101,9 @@ func (n *notifier) retryDelay(ctx context.Context, err error) time.Duration {
 		n.failures = 0
 		return 0
 	}
-	var limited *rest.RateLimitError
-	if errors.As(err, &limited) {
-		n.log.Debug("notification receiver is rate limiting", "until", limited.Until)
-		return max(outageBackoff.First, time.Until(limited.Until))
+	if pause, ok := pauseIn(err); ok {
+		n.log.Debug("notification receiver is rate limiting", "pause", pause)
+		return max(outageBackoff.First, pause)
 	}
 	n.failures++
 	if n.failures > 1 {

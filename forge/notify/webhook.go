@@ -2,36 +2,24 @@ package notify
 
 import (
 	"context"
-	"crypto/hmac"
 	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/url"
 	"os"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-)
-
-// The payload formats of a webhook.
-const (
-	formatJSON  = "json"
-	formatSlack = "slack"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Webhook is called when a commit reaches its outcome.
 type Webhook struct {
-	Format string // formatJSON or formatSlack
-	URL    string // secret, because anyone who knows a Slack webhook's URL can post to it
-	Secret string // key for signing JSON payloads; "" for no signature
-	Alerts bool   // it gets alerts, too
-	Client rest.Client
+	receiver.Target      // of the type json or slack
+	Alerts          bool // it gets alerts, too
 }
 
 // ReadWebhooks reads a file with one webhook per line: "json URL SECRET" or "slack URL", optionally followed by
@@ -57,61 +45,37 @@ func ReadWebhooks(file string) (hooks []*Webhook, err error) {
 }
 
 func parseWebhook(words []string) (*Webhook, bool) {
-	alerts := words[0] == formatSlack // a program that reads JSON may not expect a new payload
+	alerts := words[0] == object.ReceiverSlack // a program that reads JSON may not expect a new payload
 	if last := words[len(words)-1]; len(words) > 1 && (last == "alerts=true" || last == "alerts=false") {
 		alerts, words = last == "alerts=true", words[:len(words)-1]
 	}
-	limit := map[string]int{formatJSON: 3, formatSlack: 2}[words[0]]
+	limit := map[string]int{object.ReceiverJSON: 3, object.ReceiverSlack: 2}[words[0]]
 	if len(words) < 2 || len(words) > limit {
 		return nil, false
 	}
-	u, err := url.Parse(words[1])
-	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, false
-	}
-	hook := &Webhook{Format: words[0], URL: words[1], Alerts: alerts}
+	hook := &Webhook{Target: receiver.Target{Type: words[0], Address: redact.NewSecret(words[1])}, Alerts: alerts}
 	if len(words) == 3 {
-		hook.Secret = words[2]
+		hook.SigningKey = redact.NewSecret(words[2])
 	}
-	return hook, true
+	return hook, hook.Check() == nil
 }
 
 // Listener returns the listener that calls the webhook.
 func (h *Webhook) Listener() Listener {
 	// The name is public, so it must not reveal the URL.
-	name := fmt.Sprintf("webhook-%.4x", sha256.Sum256([]byte(h.Format+" "+h.URL)))
+	name := fmt.Sprintf("webhook-%.4x", sha256.Sum256([]byte(h.Type+" "+h.Address.Reveal())))
 	return Listener{Name: name, Notify: h.send}
 }
 
 func (h *Webhook) send(ctx context.Context, n Notification) error {
 	var body any = jsonPayload(n)
-	if h.Format == formatSlack {
+	if h.Type == object.ReceiverSlack {
 		body = slackPayload(n)
 	}
-	content, err := json.Marshal(body)
-	if err != nil {
-		return fmt.Errorf("encode notification: %w", err)
-	}
-	header := http.Header{}
-	if h.Secret != "" {
-		header.Set("X-Hub-Signature-256", "sha256="+sign(h.Secret, content))
-	}
-	_, err = h.Client.Do(ctx, rest.Request{
-		Method: http.MethodPost,
-		URL:    h.URL,
-		Header: header,
-		Body:   content,
-	})
-	if err != nil {
+	if err := h.Post(ctx, body); err != nil {
 		return fmt.Errorf("call %s: %w", h.Listener().Name, err)
 	}
 	return nil
-}
-
-func sign(secret string, content []byte) string {
-	mac := hmac.New(sha256.New, []byte(secret))
-	mac.Write(content)
-	return hex.EncodeToString(mac.Sum(nil))
 }
 
 // Payload is the payload of a JSON webhook.
@@ -150,9 +114,6 @@ func jsonPayload(n Notification) Payload {
 	}
 }
 
-// slackEscaper escapes the characters that Slack interprets as links and mentions.
-var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
-
 var slackIcons = map[forge.State]string{
 	forge.Success: "✓",
 	forge.Failure: "✗",
@@ -169,10 +130,5 @@ func slackPayload(n Notification) any {
 	}
 	text := fmt.Sprintf("%s %s: %s “%s” by %s: %s",
 		icon, n.Cluster, n.Revision.Name, n.Revision.Spec.Subject, author, n.Text)
-	return map[string]any{
-		"text":         slackEscaper.Replace(rest.Truncate(text, limit)),
-		"mrkdwn":       false,
-		"unfurl_links": false,
-		"unfurl_media": false,
-	}
+	return receiver.SlackText(rest.Truncate(text, limit))
 }

@@ -92,7 +92,7 @@ func TestOnlySlackGetsAlertsByDefault(t *testing.T) {
 		"json http://a alerts=true":     "true ",
 	} {
 		hooks, err := notify.ReadWebhooks(writeWebhooksFile(t, line))
-		if err != nil || fmt.Sprintf("%t %s", hooks[0].Alerts, hooks[0].Secret) != want {
+		if err != nil || fmt.Sprintf("%t %s", hooks[0].Alerts, hooks[0].SigningKey.Reveal()) != want {
 			t.Errorf("%s: got %+v, %v; want %q", line, hooks, err, want)
 		}
 	}
@@ -107,6 +107,26 @@ func TestWebhookFileErrorsOmitURL(t *testing.T) {
 		_, err := notify.ReadWebhooks(writeWebhooksFile(t, "\n"+line))
 		if err == nil || !strings.Contains(err.Error(), ":2: expected") || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s: error %v", line, err)
+		}
+	}
+}
+
+func TestWebhookFollowsRedirectsOnlyWithinItsHost(t *testing.T) {
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer elsewhere.Close()
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if to := r.URL.Query().Get("to"); to != "" {
+			http.Redirect(w, r, to, http.StatusTemporaryRedirect)
+		}
+	}))
+	defer receiver.Close()
+	for to, isDelivered := range map[string]bool{"/moved": true, elsewhere.URL: false} {
+		hooks, err := notify.ReadWebhooks(writeWebhooksFile(t, "json "+receiver.URL+"?to="+to))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := hooks[0].Listener().Notify(t.Context(), failedNotification()); (err == nil) != isDelivered {
+			t.Errorf("a redirect to %s: %v", to, err)
 		}
 	}
 }

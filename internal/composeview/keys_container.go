@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Docker's defaults for a health check.
@@ -81,7 +82,7 @@ func unescape(text string) string { return strings.ReplaceAll(text, "$$", "$") }
 func words(command []string, o object.ContainerOptions) (all []string) {
 	for _, word := range command {
 		if slices.ContainsFunc(o.HiddenEnv, func(name string) bool { return word == "$("+name+")" }) {
-			word = "(hidden)"
+			word = redact.Hidden
 		}
 		all = append(all, unescape(word))
 	}

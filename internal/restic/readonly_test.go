@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 func TestReadOnlyRepoRefusesEveryWrite(t *testing.T) {
@@ -14,7 +16,7 @@ func TestReadOnlyRepoRefusesEveryWrite(t *testing.T) {
 	repo, err := Open(Config{
 		Target:   target,
 		Path:     "data",
-		Password: "secret",
+		Password: redact.NewSecret("secret"),
 		ReadOnly: true,
 	})
 	if err != nil {

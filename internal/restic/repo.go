@@ -12,13 +12,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Config describes one repository.
 type Config struct {
 	Target      string
 	Path        string // below Target
-	Password    string
+	Password    redact.Secret
 	Credentials map[string][]byte
 	// CacheDir is the parent of the caches of all repositories. Without it, nothing is cached. Only one Repo at a time
 	// may use a repository's cache.
@@ -78,7 +80,7 @@ func (c *Config) validate() error {
 	if err := cmp.Or(RequireCredentials(c.Target, keys), ValidateTarget(Join(c.Target, c.Path))); err != nil {
 		return fmt.Errorf("spec.backups.repository: %w", err)
 	}
-	if c.Path == "" || c.Password == "" {
+	if c.Path == "" || c.Password.IsZero() {
 		return errors.New("a repository needs a path and a password")
 	}
 	return nil
@@ -107,7 +109,7 @@ func inheritedEnvironment() []string {
 func (r *Repo) configure() (err error) {
 	base, _ := parseTarget(r.cfg.Target)
 	own, _ := parseTarget(r.location)
-	r.env = append(inheritedEnvironment(), "RESTIC_PASSWORD="+r.cfg.Password, "RESTIC_PROGRESS_FPS=1")
+	r.env = append(inheritedEnvironment(), "RESTIC_PASSWORD="+r.cfg.Password.Reveal(), "RESTIC_PROGRESS_FPS=1")
 	location := r.location
 	switch own.backend {
 	case backendLocal:

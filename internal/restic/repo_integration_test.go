@@ -24,6 +24,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 	"golang.org/x/sys/unix"
 
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/test/s3test"
 )
 
@@ -237,7 +238,7 @@ func testPriority(t *testing.T, repo *Repo) {
 
 func testWrongPassword(t *testing.T, repo *Repo) {
 	cfg := repo.cfg
-	cfg.Password, cfg.CacheDir = "wrong", ""
+	cfg.Password, cfg.CacheDir = redact.NewSecret("wrong"), ""
 	other, err := Open(cfg)
 	must(t, err)
 	defer other.Close()

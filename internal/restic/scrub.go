@@ -1,10 +1,11 @@
 package restic
 
 import (
-	"net/url"
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // hiddenTarget replaces the target's address in errors. Users who may not read spec.backups see the errors, too.
@@ -20,16 +21,12 @@ var (
 
 // scrub removes the password, the credentials and the target's address from a message of restic or of the target.
 func (r *Repo) scrub(text string) string {
-	secrets := []string{r.cfg.Password}
+	secrets := []string{r.cfg.Password.Reveal()}
 	for _, key := range []string{keyS3Token, keyS3Secret, keyS3ID, keyRESTPassword} {
 		secrets = append(secrets, r.cfg.credential(key))
 	}
 	text = anyURL.ReplaceAllString(strings.ReplaceAll(text, openTargetPath, hiddenTarget), hiddenTarget)
-	for _, secret := range secrets {
-		if secret != "" {
-			text = strings.NewReplacer(secret, "***", url.QueryEscape(secret), "***").Replace(text)
-		}
-	}
+	text = redact.Values(text, secrets...)
 	text = certificateNames.ReplaceAllString(text, "not valid for ")
 	text = addressPattern(r.cfg.Target).ReplaceAllString(text, "${1}"+hiddenTarget+"${3}")
 	return anyIP.ReplaceAllString(text, hiddenTarget)

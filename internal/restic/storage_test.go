@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/test/s3test"
 )
 
@@ -43,7 +44,7 @@ func writeFile(t testing.TB, path, content string) {
 
 func openRepo(t testing.TB, target string, credentials map[string][]byte) *Repo {
 	t.Helper()
-	cfg := Config{Target: target, Path: testPath, Password: testPassword, Credentials: credentials}
+	cfg := Config{Target: target, Path: testPath, Password: redact.NewSecret(testPassword), Credentials: credentials}
 	cfg.CacheDir, cfg.Store = t.TempDir(), "store"
 	repo, err := Open(cfg)
 	must(t, err)

@@ -3,6 +3,8 @@ package restic
 import (
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 func TestValidateTargetAcceptsResticsSyntax(t *testing.T) {
@@ -50,7 +52,7 @@ func TestOpenRefusesUnknownAndMissingCredentials(t *testing.T) {
 		keyKnownHosts:             {Target: "sftp:me@127.0.0.1:/srv", Credentials: map[string][]byte{keySSH: {'k'}}},
 		keyCA:                     {Target: "rest:https://127.0.0.1", Credentials: map[string][]byte{keyCA: {'x'}}},
 	} {
-		cfg.Path, cfg.Password = "a/b/c", "password"
+		cfg.Path, cfg.Password = "a/b/c", redact.NewSecret("password")
 		if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error = %v, want one about %s", err, want)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/joinclient"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
@@ -36,8 +37,8 @@ const tasksDir = "tasks"
 
 // Config configures a node. Only Servers, DataDir and Log are required.
 type Config struct {
-	Servers    []string // host:port of some servers; the agent learns the others
-	Token      string   // join token; needed only for the first start
+	Servers    []string      // host:port of some servers; the agent learns the others
+	Token      redact.Secret // join token; needed only for the first start
 	DataDir    string
 	DockerHost string     // "" means Docker's default
 	NodeName   string     // "" means the host name

@@ -27,12 +27,12 @@ import (
 func loadOrJoin(ctx context.Context, cfg Config) (*Node, error) {
 	cert, err := pki.OpenNodeCertificate(filepath.Join(cfg.DataDir, identityDir))
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && cfg.Token == "":
+	case errors.Is(err, fs.ErrNotExist) && cfg.Token.IsZero():
 		return nil, fmt.Errorf("this host has not joined a cluster yet (no node identity in %s): "+
 			"run `mainstay token create --role agent` on a server, and pass the token with --token", cfg.DataDir)
 	case errors.Is(err, fs.ErrNotExist):
 		cert, err = joinCluster(ctx, cfg)
-	case err == nil && cfg.Token != "":
+	case err == nil && !cfg.Token.IsZero():
 		cert, err = rejoin(ctx, cfg, cert)
 	}
 	if err != nil {
@@ -63,7 +63,7 @@ func loadOrJoin(ctx context.Context, cfg Config) (*Node, error) {
 // or if the CA was rotated while the host was offline. Otherwise the token is ignored, because it is usually left over
 // on the command line from the first join.
 func rejoin(ctx context.Context, cfg Config, cert *pki.NodeCertificate) (*pki.NodeCertificate, error) {
-	token, err := jointoken.Parse(cfg.Token)
+	token, err := jointoken.Parse(cfg.Token.Reveal())
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func rejoin(ctx context.Context, cfg Config, cert *pki.NodeCertificate) (*pki.No
 // joinCluster joins the cluster of the token. It waits until a server responds, and gives up if a server rejects the
 // request.
 func joinCluster(ctx context.Context, cfg Config) (cert *pki.NodeCertificate, err error) {
-	token, err := jointoken.Parse(cfg.Token)
+	token, err := jointoken.Parse(cfg.Token.Reveal())
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func newJoiner(cfg Config, token jointoken.Token) (*joiner, error) {
 		cfg:    cfg,
 		client: joinclient.New(token, cfg.Servers),
 		request: nodeproto.JoinRequest{
-			Token:   cfg.Token,
+			Token:   cfg.Token.Reveal(),
 			Node:    name,
 			Request: string(request),
 			Cluster: strings.TrimSpace(string(cluster)),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 )
 
@@ -66,7 +67,7 @@ func (j *Job) openRepository() (*restic.Repo, error) {
 	repo, err := restic.Open(restic.Config{
 		Target:      j.Repository.Target,
 		Path:        j.Repository.Path,
-		Password:    j.Repository.Password,
+		Password:    redact.NewSecret(j.Repository.Password),
 		Credentials: j.Repository.Credentials,
 		CacheDir:    filepath.Join(j.Dir, cache),
 		Store:       j.Store,

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
@@ -31,9 +32,9 @@ type Config struct {
 	Log       *slog.Logger
 	Key       *agekey.Key // encrypts the data directory; may be nil
 
-	Name  string   // "" means the host name with a random suffix
-	Join  []string // host:port of servers to join at the first start; if empty, a new cluster is started
-	Token string   // the join token
+	Name  string        // "" means the host name with a random suffix
+	Join  []string      // host:port of servers to join at the first start; if empty, a new cluster is started
+	Token redact.Secret // the join token
 }
 
 func (cfg Config) pkiDir() pki.Dir {

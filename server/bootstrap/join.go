@@ -19,8 +19,8 @@ func (cfg Config) checkJoin(self datadir.Server, ca *pki.CA) error {
 	if len(cfg.Join) == 0 {
 		return nil
 	}
-	if cfg.Token != "" {
-		token, err := jointoken.Parse(cfg.Token)
+	if !cfg.Token.IsZero() {
+		token, err := jointoken.Parse(cfg.Token.Reveal())
 		if err != nil {
 			return err
 		}
@@ -85,11 +85,11 @@ func (cfg Config) joinToken(name string) (jointoken.Token, error) {
 		return jointoken.Token{}, fmt.Errorf("the data directory %s contains a cluster CA but no server identity: "+
 			"use a different --data-dir, or run `mainstay reset --identity`", cfg.DataDir)
 	}
-	if cfg.Token == "" {
+	if cfg.Token.IsZero() {
 		return jointoken.Token{}, errors.New("this server has not joined the cluster yet: " +
 			"create a token on a server with `mainstay token create --role server`, and pass it with --token")
 	}
-	token, err := jointoken.Parse(cfg.Token)
+	token, err := jointoken.Parse(cfg.Token.Reveal())
 	if err != nil {
 		return jointoken.Token{}, fmt.Errorf("--token: %w", err)
 	}
@@ -102,7 +102,7 @@ func (cfg Config) requestJoin(
 ) (membership nodeproto.Membership, err error) {
 	client := joinclient.New(token, cfg.Join)
 	err = joinclient.Retry(ctx, cfg.Log, "server", func(ctx context.Context) error {
-		membership, err = client.Join(ctx, nodeproto.JoinRequest{Token: cfg.Token, Server: joining})
+		membership, err = client.Join(ctx, nodeproto.JoinRequest{Token: cfg.Token.Reveal(), Server: joining})
 		return err
 	})
 	if err == nil && membership.CAKey == "" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -128,7 +129,7 @@ func (r *rewriter) note(text string) {
 // noteValue is like note, for a text with one of the object's values.
 func (r *rewriter) noteValue(format, value string) {
 	if r.isEncrypted {
-		value = "(hidden)"
+		value = redact.Hidden
 	}
 	r.note(fmt.Sprintf(format, value))
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 const (
@@ -143,11 +144,7 @@ func (a *Authenticator) exchangeError(err error, secret string) error {
 		a.logFailedExchange(errors.New("the token endpoint responded with " + refused.Response.Status))
 		return errUnreachable
 	}
-	description := refused.ErrorDescription
-	if secret != "" {
-		description = strings.NewReplacer(secret, "***", url.QueryEscape(secret), "***").Replace(description)
-	}
-	return refusal(refused.ErrorCode, description)
+	return refusal(refused.ErrorCode, redact.Values(refused.ErrorDescription, secret))
 }
 
 func (a *Authenticator) logFailedExchange(err error) {

@@ -94,7 +94,7 @@ func TestSignInAdaptsToProvider(t *testing.T) {
 		"a wrong secret": {
 			provider: &provider{Secret: "s3cret"},
 			secret:   "0ld",
-			want:     "(invalid_client: not ***). An administrator must check --oidc-client-id",
+			want:     "(invalid_client: not (hidden)). An administrator must check --oidc-client-id",
 		},
 		"an unknown scope": {
 			provider: &provider{Scopes: basic},

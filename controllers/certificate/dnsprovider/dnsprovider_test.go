@@ -30,6 +30,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -198,7 +199,8 @@ func TestRFC2136KeepsOtherValues(t *testing.T) {
 	z, _ := newZone(t)
 	const name = "_acme-challenge.example.com."
 	z.set(name, "other")
-	provider := rfc2136{address: z.address, keyName: "key.", algorithm: "hmac-sha256.", secret: tsigSecret}
+	provider := rfc2136{address: z.address, keyName: "key.", algorithm: "hmac-sha256."}
+	provider.secret = redact.NewSecret(tsigSecret)
 	must(0, provider.Present("example.com", "", "proof"))
 	if got := z.get(name); len(got) != 2 {
 		t.Errorf("during the challenge, the values are %q", got)

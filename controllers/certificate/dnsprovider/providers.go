@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/go-acme/lego/v4/challenge"
 	"github.com/go-acme/lego/v4/challenge/dns01"
@@ -14,6 +13,7 @@ import (
 	"github.com/nrdcg/goacmedns"
 
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // The shortest lifetimes of a record that the providers allow, in seconds.
@@ -66,10 +66,10 @@ func (a acmeDNS) Present(domain, _, keyAuthorization string) error {
 	}
 	// The HTTP client has the context.
 	err = client.UpdateTXTRecord(context.Background(), account, dns01.GetChallengeInfo(domain, keyAuthorization).Value)
-	if err != nil && account.Password != "" {
-		return errors.New(strings.ReplaceAll(err.Error(), account.Password, "(hidden)"))
+	if err != nil {
+		return errors.New(redact.Values(err.Error(), account.Password))
 	}
-	return err
+	return nil
 }
 
 // CleanUp does nothing, because acme-dns keeps only the last two values.

@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 const (
@@ -23,7 +24,7 @@ type rfc2136 struct {
 	address   string
 	keyName   string
 	algorithm string
-	secret    string // "" if updates are not signed
+	secret    redact.Secret // empty if updates are not signed
 }
 
 func newRFC2136(ctx context.Context, r issuer.Record) (challenge.Provider, error) {
@@ -37,7 +38,7 @@ func newRFC2136(ctx context.Context, r issuer.Record) (challenge.Provider, error
 	if spec.TSIGKeyName != "" {
 		provider.keyName = dns.CanonicalName(spec.TSIGKeyName)
 		provider.algorithm = strings.Replace(dns.CanonicalName(spec.TSIGAlgorithm), "hmac", "hmac-", 1)
-		provider.secret = r.Value(spec.TSIGSecretSecretRef)
+		provider.secret = redact.NewSecret(r.Value(spec.TSIGSecretSecretRef))
 	}
 	return provider, nil
 }
@@ -61,8 +62,8 @@ func (p rfc2136) update(domain, keyAuthorization string, edit func(*dns.Msg, []d
 	message := new(dns.Msg).SetUpdate(zone)
 	edit(message, []dns.RR{&dns.TXT{Hdr: header, Txt: []string{info.Value}}})
 	client := dns.Client{Timeout: updateTimeout}
-	if p.secret != "" {
-		client.TsigSecret = map[string]string{p.keyName: p.secret}
+	if !p.secret.IsZero() {
+		client.TsigSecret = map[string]string{p.keyName: p.secret.Reveal()}
 		message.SetTsig(p.keyName, p.algorithm, tsigFudge, time.Now().Unix())
 	}
 	reply, _, err := client.Exchange(message, p.address)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -136,9 +137,7 @@ func (s *signer) text(ref object.KeyRef) string { return strings.TrimSpace(strin
 func (s *signer) explain(err error) acme.Failure {
 	f := acme.Explain(err)
 	for _, ref := range s.Secrets() {
-		if value := s.text(ref.KeyRef); value != "" {
-			f.Message = strings.ReplaceAll(f.Message, value, "(hidden)")
-		}
+		f.Message = redact.Values(f.Message, s.text(ref.KeyRef))
 	}
 	f.Message = object.OneLine(strings.ToValidUTF8(f.Message[:min(len(f.Message), maxMessage)], ""))
 	f.Message = cmp.Or(f.Message, "the request failed")

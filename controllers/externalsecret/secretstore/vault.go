@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // vaultTimeout limits one request to Vault.
@@ -36,7 +37,7 @@ type vaultCall struct {
 	path      string // below /v1/
 	query     url.Values
 	namespace string
-	token     string
+	token     redact.Secret
 	body      map[string]string // nil for a GET
 }
 
@@ -56,7 +57,8 @@ func (v *Vault) send(ctx context.Context, call vaultCall) (response, error) {
 	for name, value := range v.Spec.Headers {
 		r.header.Set(name, value)
 	}
-	for name, value := range map[string]string{"X-Vault-Token": call.token, "X-Vault-Namespace": call.namespace} {
+	own := map[string]string{"X-Vault-Token": call.token.Reveal(), "X-Vault-Namespace": call.namespace}
+	for name, value := range own {
 		if value != "" {
 			r.header.Set(name, value)
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/singleflight"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Session keeps a Vault token between refreshes. The zero value is ready to use. Safe for concurrent use.
@@ -19,7 +21,7 @@ type Session struct {
 
 // lease is a token from a login.
 type lease struct {
-	token     string
+	token     redact.Secret
 	issued    time.Time
 	ttl       time.Duration // 0 if the token never expires
 	renewable bool
@@ -29,19 +31,19 @@ type lease struct {
 func (l *lease) isFresh() bool { return l != nil && (l.ttl == 0 || time.Since(l.issued) < l.ttl/3*2) }
 
 // token returns the token to use. It renews a token that is about to expire, or else logs in again.
-func (v *Vault) token(ctx context.Context) (string, error) {
+func (v *Vault) token(ctx context.Context) (redact.Secret, error) {
 	if ref := v.Spec.Auth.TokenSecretRef; ref != nil {
-		return v.Secret(ref), nil
+		return redact.NewSecret(v.Secret(ref)), nil
 	}
 	token, err, _ := v.Session.login.Do("", func() (any, error) {
 		l, err := v.freshLease(ctx, v.Session.lease.Load())
 		if err != nil {
-			return "", err
+			return redact.Secret{}, err
 		}
 		v.Session.lease.Store(l)
 		return l.token, nil
 	})
-	return token.(string), err
+	return token.(redact.Secret), err
 }
 
 func (v *Vault) freshLease(ctx context.Context, old *lease) (*lease, error) {
@@ -99,7 +101,7 @@ func (v *Vault) requestLease(ctx context.Context, call vaultCall) (*lease, error
 	if err := cmp.Or(resp.err(), decodeJSON(resp.body, &body)); err != nil || body.Auth.Token == "" {
 		return nil, unavailable("the login failed: %s", cmp.Or(err, errNotJSON))
 	}
-	l.token, l.renewable = body.Auth.Token, body.Auth.Renewable
+	l.token, l.renewable = redact.NewSecret(body.Auth.Token), body.Auth.Renewable
 	l.ttl = time.Duration(body.Auth.Seconds) * time.Second
 	return l, nil
 }
@@ -108,7 +110,7 @@ func (v *Vault) authNamespace() string { return cmp.Or(v.Spec.Auth.Namespace, v.
 
 // dropIfRevoked forgets a login's token and returns true if Vault no longer accepts it. Vault responds with 403 both to
 // a revoked token and to a denied path. Logging in for each denied path would pile up tokens.
-func (v *Vault) dropIfRevoked(ctx context.Context, token string) bool {
+func (v *Vault) dropIfRevoked(ctx context.Context, token redact.Secret) bool {
 	if v.Spec.Auth.TokenSecretRef != nil {
 		return false
 	}

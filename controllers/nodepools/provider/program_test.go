@@ -132,7 +132,7 @@ echo "{\"machines\": [{\"name\": \"$(cat token)\"}]}"`)
 	_, listErr := p.List(t.Context(), ListRequest{Cluster: "home"})
 	createErr := p.Create(t.Context(), CreateRequest{Token: token})
 	for _, err := range []error{listErr, createErr, p.Delete(t.Context(), DeleteRequest{})} {
-		if err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "[redacted]") {
+		if err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "(hidden)") {
 			t.Errorf("err = %v", err)
 		}
 	}
@@ -144,8 +144,8 @@ func TestStandardErrorBecomesOneShortLineWithoutSecrets(t *testing.T) {
 	for name, tc := range map[string]struct{ stderr, want string }{
 		"lines":      {"no capacity\r\n\x1b[1m  in fsn1\xff\n", "no capacity [1m in fsn1"},
 		"error code": {"InsufficientInstanceCapacity", "InsufficientInstanceCapacity"},
-		"secret":     {"token=" + secret + ".", "token=[redacted]."},
-		"Base64":     {encoded[:26] + "\n" + encoded[26:], "[redacted] [redacted]"},
+		"secret":     {"token=" + secret + ".", "token=(hidden)."},
+		"Base64":     {encoded[:26] + "\n" + encoded[26:], "(hidden) (hidden)"},
 		"cut secret": {secret + strings.Repeat(" ", maxTailBytes-15) + "end", "end"},
 		"long":       {strings.Repeat("a ", 1<<20) + "it", "…" + strings.Repeat("a ", maxMessageBytes/2-1) + "it"},
 	} {

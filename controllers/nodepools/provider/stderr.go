@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 const (
@@ -45,7 +47,7 @@ func (b *tailBuffer) message() string {
 func sanitize(text string) string {
 	text = regexp.MustCompile(`[A-Za-z0-9]+`).ReplaceAllStringFunc(text, func(word string) string {
 		if len(word) >= secretLength || len(word) >= minRandomLength && strings.ContainsAny(word, "0123456789") {
-			return "[redacted]"
+			return redact.Hidden
 		}
 		return word
 	})

@@ -1,0 +1,84 @@
+// Package redact keeps secret values out of output. Secret holds a value that cannot be printed, and Values removes
+// values from a text that another program wrote.
+package redact
+
+import (
+	"cmp"
+	"encoding/base64"
+	"net/url"
+	"slices"
+	"strings"
+	"unique"
+)
+
+const (
+	// Hidden replaces a value that must not be shown. It is not base64, so no cluster accepts it as a Secret's data.
+	Hidden = "(hidden)"
+	// HiddenField replaces such a value in an object that clients must still decode. It is valid as base64, and as a
+	// name.
+	HiddenField = "redacted"
+)
+
+// Secret is a credential. Packages fmt, slog and json show it as Hidden, or as an address if its field is unexported.
+// The zero value is empty. Secrets can be compared with ==, and a pointer to one can be a flag.
+type Secret struct{ text unique.Handle[string] }
+
+// NewSecret returns a Secret that holds text.
+func NewSecret(text string) Secret {
+	if text == "" {
+		return Secret{}
+	}
+	return Secret{unique.Make(text)}
+}
+
+// IsZero reports whether the Secret is empty.
+func (s Secret) IsZero() bool { return s == Secret{} }
+
+// Reveal returns the text. Call it where the value is sent or used.
+func (s Secret) Reveal() string {
+	if s.IsZero() {
+		return ""
+	}
+	return s.text.Value()
+}
+
+// String returns Hidden, or "" for an empty Secret.
+func (s Secret) String() string {
+	if s.IsZero() {
+		return ""
+	}
+	return Hidden
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// Set implements pflag.Value.
+func (s *Secret) Set(text string) error {
+	*s = NewSecret(text)
+	return nil
+}
+
+// Type implements pflag.Value.
+func (*Secret) Type() string { return "string" }
+
+// Values replaces every occurrence of the values in a text with Hidden, including their base64-encoded and URL-escaped
+// forms. Each line of a value is replaced separately, since the text may contain only some of the lines.
+func Values[T string | []byte](text string, values ...T) string {
+	var forms []string
+	for _, value := range values {
+		forms = append(forms, base64.RawStdEncoding.EncodeToString([]byte(value)))
+		for line := range strings.Lines(string(value)) {
+			line = strings.TrimSpace(line)
+			forms = append(forms, line, url.QueryEscape(line), url.PathEscape(line))
+		}
+	}
+	slices.SortFunc(forms, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest match first
+	var pairs []string
+	for _, form := range forms {
+		if form != "" {
+			pairs = append(pairs, form, Hidden)
+		}
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
+}
