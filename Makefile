@@ -125,7 +125,7 @@ lint-staticcheck:
 	$(STATIC) $(TOOL) staticcheck -tags $(TAGS) ./...
 
 # These packages have files for other systems. Their tests need Linux, so only the other files are checked there.
-PORTABLE := ./cmd/mainstay ./cli ./manifest/child
+PORTABLE := ./cmd/mainstay ./cli/output ./manifest/child
 vet-systems: ## vet for arm64; type-check the binary's packages for macOS and Windows, and vet those that differ
 	$(STATIC) $(GO) -C hack/tools test -vet=off ./crossvet
 	$(STATIC) $(GO) -C hack/tools build -o $(BIN)/crossvet ./crossvet

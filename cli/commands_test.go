@@ -18,6 +18,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/history"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
@@ -26,14 +29,14 @@ import (
 func TestHistory(t *testing.T) {
 	failed := converged(testNow)
 	failed.Status.Phase = object.RevisionFailed
-	commits := []Commit{
-		commitOf(held(testNow), ""),
-		commitOf(rejected(testNow), ""),
-		commitOf(converged(testNow), commit1[:12]),
-		commitOf(failed, ""),
+	commits := []history.Commit{
+		history.CommitOf(held(testNow), ""),
+		history.CommitOf(rejected(testNow), ""),
+		history.CommitOf(converged(testNow), commit1[:12]),
+		history.CommitOf(failed, ""),
 	}
 	var b strings.Builder
-	if err := printHistory(&b, commits, testNow); err != nil {
+	if err := history.Print(&b, commits, testNow); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "history", b.String())
@@ -46,7 +49,7 @@ func TestHistoryOrderAndLimit(t *testing.T) {
 		revision(commit2, 2, object.RevisionConverged),
 	)
 	got := c.run(t, "history", "--limit", "1", "-o", "json")
-	var commits []Commit
+	var commits []history.Commit
 	if err := json.Unmarshal([]byte(got.out), &commits); err != nil || got.code != 0 {
 		t.Fatalf("code %d, %v, %s", got.code, err, got.err)
 	}
@@ -96,22 +99,6 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-func TestEventsRowsAlign(t *testing.T) {
-	often := event("e1", "web-7d4b9c-x2x5p", corev1.EventTypeWarning, 0)
-	often.LastTimestamp.Time = testNow.Add(-time.Minute)
-	often.FirstTimestamp.Time = testNow.Add(-time.Hour)
-	often.Count = 12
-	once := event("e2", "db", corev1.EventTypeNormal, 0)
-	once.LastTimestamp.Time = testNow
-	o := &eventsOptions{connection: connection{allNamespaces: true}}
-	rows := eventRows([]*corev1.Event{often, once}, testNow, o.columns())
-	var b strings.Builder
-	if err := (&tableWriter{w: &b}).writeCells(rows); err != nil {
-		t.Fatal(err)
-	}
-	golden(t, "events", b.String())
-}
-
 func TestEventsWatch(t *testing.T) {
 	c := startCluster(t, event("e1", "web", corev1.EventTypeNormal, 0))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -124,7 +111,7 @@ func TestEventsWatch(t *testing.T) {
 			)
 		}
 	}
-	Execute(ctx, testRoot(out, out), []string{"events", "-w", "--for", "pod/web", "--kubeconfig", c.kubeconfig})
+	command.Execute(ctx, testRoot(out, out), []string{"events", "-w", "--for", "pod/web", "--kubeconfig", c.kubeconfig})
 	if got := out.text(); len(got) != 3 || !strings.HasSuffix(got[2], "message of e3") {
 		t.Errorf("lines:\n%s", strings.Join(got, "\n"))
 	}
@@ -144,28 +131,6 @@ func TestLogsErrors(t *testing.T) {
 		"logs node/n1": {1, "",
 			"node \"n1\" has no Pod selector; specify a pod, a service, or a workload such as a deployment\n"},
 	})
-}
-
-func TestLogsPassesItsFlagsToTheServer(t *testing.T) {
-	o := logsOptions{
-		follow:     true,
-		previous:   true,
-		timestamps: true,
-		tail:       5,
-		since:      1500 * time.Millisecond,
-	}
-	want := "container=web&follow=true&previous=true&sinceSeconds=2&tailLines=5&timestamps=true"
-	if got := o.query("web").Encode(); got != want {
-		t.Errorf("query %q, want %q", got, want)
-	}
-}
-
-func TestLogsPrefersAReadyPod(t *testing.T) {
-	newest, ready := crashing("new"), readyPod("default", "old")
-	newest.CreationTimestamp.Time = testNow
-	if compareForLogs(ready, newest) >= 0 || compareForLogs(crashing("a"), unschedulable("b")) >= 0 {
-		t.Error("a Ready Pod must come before one that is not, and a running one before one that waits")
-	}
 }
 
 func TestConnectionErrorsSuggestRemedy(t *testing.T) {
@@ -282,7 +247,7 @@ func TestWaitWithoutCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := c.run(t, "wait", "--timeout", "1ms")
-	want := shortCommit(head.Hash().String()) + " has not converged within 1ms"
+	want := output.ShortCommit(head.Hash().String()) + " has not converged within 1ms"
 	if got.code != 2 || !strings.Contains(got.err, want) {
 		t.Errorf("in a repository: code %d, stderr %q, want %q", got.code, got.err, want)
 	}
@@ -295,14 +260,14 @@ func TestWaitWithoutCommit(t *testing.T) {
 
 func TestProgressDeduplicatesPullErrors(t *testing.T) {
 	var b strings.Builder
-	p := progress{w: &b}
+	p := output.Progress{W: &b}
 	for _, text := range []string{
 		"Pod web-1: ErrImagePull: no such host",
 		`Pod web-1: ImagePullBackOff: Back-off pulling image "example.com/web:1": ErrImagePull: no such host`,
 		"Pod web-1: ErrImagePull: no such host",
 		"Pod web-1: ErrImagePull: manifest unknown",
 	} {
-		p.show(text)
+		p.Show(text)
 	}
 	want := "Pod web-1: ErrImagePull: no such host\nPod web-1: ErrImagePull: manifest unknown\n"
 	if b.String() != want {
@@ -317,7 +282,7 @@ func TestEventsBreakTiesByVersion(t *testing.T) {
 	pulled := event("a", "web", corev1.EventTypeNormal, 0)
 	pulled.LastTimestamp.Time = testNow
 	pulled.ResourceVersion = "10"
-	if compareEvents(scheduled, pulled) >= 0 {
+	if output.CompareEvents(scheduled, pulled) >= 0 {
 		t.Error("version 9 must come before version 10")
 	}
 }

@@ -12,6 +12,8 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cli/history"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -122,13 +124,14 @@ func TestDiffShowsFieldLocations(t *testing.T) {
 // blameByField returns who set each field, as author@path:line.
 func blameByField(t *testing.T, got outcome) map[string]string {
 	t.Helper()
-	var fields []BlamedField
+	var fields []history.BlamedField
 	if err := json.Unmarshal([]byte(got.out), &fields); err != nil {
 		t.Fatalf("%v: %+v", err, got)
 	}
 	who := map[string]string{}
 	for _, f := range fields {
-		who[f.Field] = authorName(f.Author) + "@" + f.Path + ":" + strings.TrimSpace(cellText(float64(f.Line)))
+		who[f.Field] = output.AuthorName(f.Author) + "@" + f.Path + ":" +
+			strings.TrimSpace(output.TableCellText(float64(f.Line)))
 	}
 	return who
 }
@@ -223,12 +226,12 @@ func TestBlameExplainsUnknownFields(t *testing.T) {
 // objectChanges returns the authors and actions of the commits that `history` prints.
 func objectChanges(t *testing.T, got outcome) (all []string) {
 	t.Helper()
-	var commits []ObjectCommit
+	var commits []history.ObjectCommit
 	if err := json.Unmarshal([]byte(got.out), &commits); err != nil {
 		t.Fatalf("%v: %+v", err, got)
 	}
 	for _, c := range commits {
-		all = append(all, authorName(c.Author)+": "+changeText(c.ObjectDifference))
+		all = append(all, output.AuthorName(c.Author)+": "+history.ChangeText(c.ObjectDifference))
 	}
 	return all
 }

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
-	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -114,11 +114,11 @@ func TestLintNamesComposeKeys(t *testing.T) {
 
 func TestBlameFollowsOverridesAndVariables(t *testing.T) {
 	repo := repository(t, shopFiles())
-	first := shortCommit(currentCommit().String())
+	first := output.ShortCommit(currentCommit().String())
 	files := shopFiles("hunter2", "hunter4")
 	files["shop/compose.override.yaml"] = "services:\n  web:\n    environment: [MODE=b]\n"
 	commitFiles(t, repo, files)
-	second := shortCommit(currentCommit().String())
+	second := output.ShortCommit(currentCommit().String())
 	for args, want := range map[string][]string{
 		"web environment.MODE": {second + " shop/compose.override.yaml:3 services.web.environment.MODE"},
 		"shop/web ports":       {first + " shop/compose.yaml:4 services.web.ports[0]"},
@@ -179,7 +179,7 @@ func loadFiles(t *testing.T, files map[string]string) (objects []object.Object) 
 	if err != nil || len(problems) > 0 {
 		t.Fatal(err, problems)
 	}
-	return objectsOf(set.Objects)
+	return commits.ObjectsOf(set.Objects)
 }
 
 // P4: somebody who outgrows Compose commits the rendered manifests, and nothing restarts.
@@ -242,33 +242,5 @@ func TestCommandsFindComposeServicesByName(t *testing.T) {
 		if got := c.run(t, strings.Fields(command)...); !strings.Contains(got.out, want) {
 			t.Errorf("%s: %+v", command, got)
 		}
-	}
-}
-
-func TestStatusNamesTheComposeServiceOfAHost(t *testing.T) {
-	in := &statusInput{}
-	files := shopFiles("  db:\n", "  db:\n    x-mainstay: {host: db.example.com, port: 80}\n")
-	for _, obj := range loadFiles(t, files) {
-		if service, ok := obj.(*corev1.Service); ok {
-			in.services = append(in.services, service)
-		}
-	}
-	p := &statusPrinter{find: in.finder()}
-	if got := p.servicesText([]ingress.Target{{Services: []string{"shop/route-db:80"}}}); got != "shop/db" {
-		t.Errorf("the host routes to %s", got)
-	}
-}
-
-func TestAlsoAffectsNamesEachComposeServiceOnce(t *testing.T) {
-	f := health.Finding{ComposeNames: map[string]string{}}
-	for _, name := range []string{"db", "web"} {
-		for _, kind := range []string{"Deployment", "Service"} {
-			ref := health.Ref{Kind: kind, Namespace: "shop", Name: "my-" + name}
-			f.Affected, f.ComposeNames[ref.String()] = append(f.Affected, ref), "service shop/my_"+name
-		}
-	}
-	f.Steps = []health.Step{{Ref: f.Affected[0]}}
-	if diff := cmp.Diff([]string{"service shop/my_web"}, otherSubjects(f)); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

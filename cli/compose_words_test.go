@@ -16,6 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/cli/backup"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/forge/review"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -125,10 +128,10 @@ func (c *blogCluster) plan(t *testing.T, e blogEdit) (printed, comment string) {
 		report, err = simulate.Run(t.Context(), c.store.View(), cluster, gitsync.Desired(set), commit)
 	}
 	var out bytes.Buffer
-	if report.Notes = set.Notes; err != nil || printPlan(&out, &report) != nil {
+	if report.Notes = set.Notes; err != nil || preview.Print(&out, &report) != nil {
 		t.Fatal(err)
 	}
-	printNotes(&out, report.Notes)
+	output.PrintNotes(&out, report.Notes)
 	return words(out.String()), (&review.Review{Report: report}).Comment(review.CommentLimits{MaxBytes: 1 << 16})
 }
 
@@ -223,7 +226,7 @@ func TestCommandsTakeComposeNamesOfVolumesAndProjects(t *testing.T) {
 			t.Errorf("%s: %+v", command, got)
 		}
 	}
-	if namespace, claim, err := parseBackupArg("my_blog/db_data"); namespace != "my-blog" || claim != "db-data" {
+	if namespace, claim, err := backup.ParseBackupArg("my_blog/db_data"); namespace != "my-blog" || claim != "db-data" {
 		t.Errorf("backup opens %s/%s: %v", namespace, claim, err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // settings are the values that a command got for its flags, one of each type.
@@ -23,7 +25,7 @@ func runConfigured(t *testing.T, args ...string) (settings, outcome) {
 	t.Helper()
 	var s settings
 	root := &cobra.Command{Use: "mainstay"}
-	AddConfigFlag(root)
+	command.AddConfigFlag(root)
 	up := &cobra.Command{Use: "up", RunE: func(*cobra.Command, []string) error { return nil }}
 	up.Flags().StringVar(&s.repo, "repo", "default", "")
 	up.Flags().DurationVar(&s.poll, "poll-every", time.Second, "")
@@ -36,7 +38,7 @@ func runConfigured(t *testing.T, args ...string) (settings, outcome) {
 	var out, errOut strings.Builder
 	root.SetOut(&out)
 	root.SetErr(&errOut)
-	code := Execute(t.Context(), root, append([]string{"up"}, args...))
+	code := command.Execute(t.Context(), root, append([]string{"up"}, args...))
 	return s, outcome{code, out.String(), errOut.String()}
 }
 

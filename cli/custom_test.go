@@ -76,20 +76,3 @@ func TestCustomKindsFromCluster(t *testing.T) {
 		"status":                            "Custom widgets.example.com: 1 object · not readable by any running Pod",
 	})
 }
-
-func TestStatusDoesNotWarnOfKindsThatMainstayReads(t *testing.T) {
-	for name, wantRows := range map[string]int{
-		"helmreleases.helm.toolkit.fluxcd.io":       0,
-		"helmrepositories.source.toolkit.fluxcd.io": 0,
-		"appprojects.argoproj.io":                   0,
-		"servicemonitors.monitoring.coreos.com":     0,
-		"prometheusrules.monitoring.coreos.com":     1,
-		"alerts.notification.toolkit.fluxcd.io":     1,
-		"rollouts.argoproj.io":                      1,
-	} {
-		rows := customResourceCells([]CustomResource{{Name: name, Objects: 1}})
-		if len(rows) != wantRows {
-			t.Errorf("%s: got %v, want %d rows", name, rows, wantRows)
-		}
-	}
-}

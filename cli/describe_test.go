@@ -11,9 +11,9 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -130,19 +130,6 @@ func TestDescribeWorksForEveryKind(t *testing.T) {
 	}
 }
 
-func TestDescribeTerminatingPod(t *testing.T) {
-	pod := readyPod("default", "x")
-	pod.Labels = map[string]string{"app": "web", "tier": "front"}
-	pod.DeletionTimestamp = &metav1.Time{Time: testNow.Add(5 * time.Second)}
-	d := description{obj: pod, ref: objectRef{kind: object.KindOf(pod)}, now: testNow}
-	d.metadata()
-	want := "Labels:            app=web\n                   tier=front\nCreated:"
-	got := d.String()
-	if !strings.Contains(got, want) || !strings.Contains(got, "Deleted:           2026-11-21T12:00:05Z (in 5s)\n") {
-		t.Errorf("got:\n%s", got)
-	}
-}
-
 func TestDescribeNotFound(t *testing.T) {
 	c := startCluster(t)
 	got := c.run(t, "describe", "deployment", "web")
@@ -153,13 +140,13 @@ func TestDescribeNotFound(t *testing.T) {
 
 func TestDescribeRevisionListsProblems(t *testing.T) {
 	now := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-	golden(t, "describe-revision", describeRevision(rejected(now), now))
+	golden(t, "describe-revision", get.DescribeRevision(rejected(now), now))
 }
 
 func TestDescribeFailedRevisionHasNoDuration(t *testing.T) {
 	failed := converged(testNow)
 	failed.Status.Phase = object.RevisionFailed
-	if got := describeRevision(failed, testNow); !strings.Contains(got, "Took:              -\n") {
+	if got := get.DescribeRevision(failed, testNow); !strings.Contains(got, "Took:              -\n") {
 		t.Errorf("got:\n%s", got)
 	}
 }
@@ -227,25 +214,6 @@ func TestDescribeShowsRelatedObjects(t *testing.T) {
 		if got.code != 0 || !strings.Contains(got.out, want.has) || strings.Contains(got.out, want.lacks) {
 			t.Errorf("describe %s: code %d, stderr %q, want %q and not %q in:\n%s",
 				what, got.code, got.err, want.has, want.lacks, got.out)
-		}
-	}
-}
-
-func TestFormatQuantity(t *testing.T) {
-	for in, want := range map[string]string{
-		"264212084Ki": "252Gi",
-		"24684084Ki":  "23.5Gi",
-		"4Gi":         "4Gi",
-		"1536Mi":      "1.5Gi",
-		"96Mi":        "96Mi",
-		"512Ki":       "512Ki",
-		"5G":          "5G",
-		"2":           "2",
-		"120m":        "120m",
-		"0":           "0",
-	} {
-		if got := formatQuantity(apiresource.MustParse(in)); got != want {
-			t.Errorf("amount(%s) = %s, want %s", in, got, want)
 		}
 	}
 }

@@ -19,14 +19,15 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/session"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
-	"github.com/mainstay-cluster/mainstay/node/session"
+	nodesession "github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -47,11 +48,11 @@ func startAgent(t *testing.T, pod *corev1.Pod) http.RoundTripper {
 		ContainerID: pods[0].Containers[0].ID,
 		State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{}},
 	}}
-	sessions := session.New(engine, "", slog.New(slog.DiscardHandler))
+	sessions := nodesession.New(engine, "", slog.New(slog.DiscardHandler))
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		_ = sessions.Run(t.Context(), session.Agent{
+		_ = sessions.Run(t.Context(), nodesession.Agent{
 			Pod:     func(types.UID) *corev1.Pod { return pod },
 			Changed: func(types.UID) {},
 			Record:  func(*corev1.Pod, string, string) {},
@@ -88,7 +89,7 @@ func TestExecAndPortForward(t *testing.T) {
 	home.Status.Level = object.Level
 	c := startWith(t, func(cfg *apiserver.Config) { cfg.Agents = agent }, home, pod.DeepCopy(), node)
 	exec := []string{"exec", "--kubeconfig", c.kubeconfig, "web", "--", "sh", "-c", "echo hi; exit 3"}
-	if got := run(t, exec...); got.code != exitError || !strings.Contains(got.err, `"pods/exec"`) {
+	if got := run(t, exec...); got.code != command.ExitError || !strings.Contains(got.err, `"pods/exec"`) {
 		t.Errorf("exec as a viewer: %+v", got)
 	}
 	statetest.Put(t, c.store, &rbacv1.ClusterRoleBinding{
@@ -102,7 +103,7 @@ func TestExecAndPortForward(t *testing.T) {
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	out, in := io.Pipe()
-	cmd := portForwardCommand()
+	cmd := session.PortForwardCommand()
 	cmd.SetArgs([]string{"--kubeconfig", c.kubeconfig, "--address=127.0.0.1", "web", ":echo"})
 	cmd.SetOut(in)
 	var running sync.WaitGroup
@@ -122,28 +123,5 @@ func TestExecAndPortForward(t *testing.T) {
 	fmt.Fprintln(conn, "ping")
 	if got, err := bufio.NewReader(conn).ReadString('\n'); got != "ping\n" {
 		t.Errorf("through the port: %q, %v", got, err)
-	}
-}
-
-func TestPortForwardResolvesPorts(t *testing.T) {
-	service := &corev1.Service{}
-	service.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromString("echo")}}
-	for _, tc := range []struct {
-		arg     string
-		service *corev1.Service
-		want    string // "" for an error
-	}{
-		{"80", nil, "80:80"},
-		{"8080:80", nil, "8080:80"},
-		{"echo", nil, "7:7"},
-		{":echo", nil, ":7"},
-		{"nope", nil, ""},
-		{"80", service, "80:7"},
-		{"8080:http", service, "8080:7"},
-		{"7", service, ""},
-	} {
-		if got, err := resolvePort(tc.arg, tc.service, echoPod()); got != tc.want {
-			t.Errorf("%s (of a Service: %t) = %q, %v, want %q", tc.arg, tc.service != nil, got, err, tc.want)
-		}
 	}
 }

@@ -30,6 +30,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -178,14 +180,14 @@ func run(t *testing.T, args ...string) outcome {
 func runContext(ctx context.Context, args ...string) outcome {
 	var out, errOut bytes.Buffer
 	root := testRoot(&out, &errOut)
-	code := Execute(ctx, root, args)
+	code := command.Execute(ctx, root, args)
 	return outcome{code, out.String(), errOut.String()}
 }
 
 func testRoot(out, errOut io.Writer) *cobra.Command {
 	root := &cobra.Command{Use: "mainstay"}
-	root.AddGroup(Groups()...)
-	AddConfigFlag(root)
+	root.AddGroup(command.Groups()...)
+	command.AddConfigFlag(root)
 	root.AddCommand(Commands()...)
 	root.SetOut(out)
 	root.SetErr(errOut)
@@ -327,6 +329,6 @@ func replicaSet(name string) *appsv1.ReplicaSet {
 
 // currentCommit returns the HEAD of the local repository.
 func currentCommit() plumbing.Hash {
-	_, head := localCommit("HEAD")
+	_, head := worktree.LocalCommit("HEAD")
 	return head.Hash
 }

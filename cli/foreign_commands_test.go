@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 func TestForeignCommandsGetHints(t *testing.T) {
@@ -47,13 +49,13 @@ func TestForeignCommandsGetHints(t *testing.T) {
 
 func TestForeignCommandsDoNotShadowOurs(t *testing.T) {
 	for _, cmd := range Commands() {
-		for _, h := range foreignCommands {
-			if _, ok := h.matches([]string{cmd.Name()}); ok {
-				t.Errorf("%s is also a habit: %s", cmd.Name(), h.hint)
+		for _, h := range command.ForeignCommands {
+			if _, ok := h.Matches([]string{cmd.Name()}); ok {
+				t.Errorf("%s is also a habit: %s", cmd.Name(), h.Hint)
 			}
 		}
 	}
-	if slices.Contains(leadingWords([]string{"exec", "-n", "shop", "web"}), "shop") {
+	if slices.Contains(command.LeadingWords([]string{"exec", "-n", "shop", "web"}), "shop") {
 		t.Error("the value of a flag counts as a word")
 	}
 }

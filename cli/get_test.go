@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -195,9 +196,9 @@ func TestGetWatchPrintsARowPerChange(t *testing.T) {
 		}
 	}
 	root := testRoot(out, out)
-	code := Execute(ctx, root, []string{"get", "pods", "-w", "--kubeconfig", c.kubeconfig})
-	if code != exitInterrupt {
-		t.Errorf("code %d, want %d", code, exitInterrupt)
+	code := command.Execute(ctx, root, []string{"get", "pods", "-w", "--kubeconfig", c.kubeconfig})
+	if code != command.ExitInterrupt {
+		t.Errorf("code %d, want %d", code, command.ExitInterrupt)
 	}
 	if got := out.text(); len(got) != 3 || !strings.HasPrefix(got[2], "web-2-with-a-longer-name   1/1") {
 		t.Errorf("lines:\n%s", strings.Join(got, "\n"))
@@ -219,7 +220,7 @@ func TestGetWatchOfOneObjectSeesItsDeletion(t *testing.T) {
 		})
 	}
 	root := testRoot(out, out)
-	Execute(ctx, root, []string{"get", "pod", "web-2", "-w", "--kubeconfig", c.kubeconfig})
+	command.Execute(ctx, root, []string{"get", "pod", "web-2", "-w", "--kubeconfig", c.kubeconfig})
 	if got := out.text(); len(got) != 3 || !strings.HasPrefix(got[2], "web-2") {
 		t.Errorf("lines:\n%s", strings.Join(got, "\n"))
 	}

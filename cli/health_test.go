@@ -12,14 +12,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -64,27 +64,6 @@ func outage() []health.Check {
 	}
 }
 
-func TestHealthOutput(t *testing.T) {
-	limited := reportOf()
-	limited.Namespaces, limited.Hidden = []string{"shop"}, []string{"nodes", "servers"}
-	var many []health.Check
-	for i := range 5000 {
-		many = append(many, checkOf("Pod", fmt.Sprint(i), health.States()[i%4+1], "it is not ready"))
-	}
-	for name, report := range map[string]health.Report{
-		"health-calm":    reportOf(),
-		"health-outage":  reportOf(outage()...),
-		"health-limited": limited,
-		"health-many":    reportOf(many...),
-	} {
-		var b strings.Builder
-		if err := printHealth(&b, report, testNow); err != nil {
-			t.Fatal(err)
-		}
-		golden(t, name, b.String())
-	}
-}
-
 // startWithChecks starts a converged cluster whose health has some checks.
 func startWithChecks(t *testing.T, checks ...health.Check) *testCluster {
 	t.Helper()
@@ -101,21 +80,21 @@ func TestP15HealthAndStatusExitCodes(t *testing.T) {
 		firstLine              string
 		healthCode, statusCode int
 	}{
-		"suspended":   {backup(health.Suspended), "✓ Healthy", exitOK, exitOK},
-		"progressing": {backup(health.Progressing), "● Progressing", exitOK, exitOK},
-		"advisory":    {advisory(backup(health.Degraded)), "✗ Degraded", exitNegative, exitOK},
-		"degraded":    {backup(health.Degraded), "✗ Degraded", exitNegative, exitNegative},
-		"flapping":    {advisory(backup(health.Down)), "✗ Down", exitNegative, exitOK},
-		"down":        {backup(health.Down), "✗ Down", exitNegative, exitNegative},
+		"suspended":   {backup(health.Suspended), "✓ Healthy", command.ExitOK, command.ExitOK},
+		"progressing": {backup(health.Progressing), "● Progressing", command.ExitOK, command.ExitOK},
+		"advisory":    {advisory(backup(health.Degraded)), "✗ Degraded", command.ExitNegative, command.ExitOK},
+		"degraded":    {backup(health.Degraded), "✗ Degraded", command.ExitNegative, command.ExitNegative},
+		"flapping":    {advisory(backup(health.Down)), "✗ Down", command.ExitNegative, command.ExitOK},
+		"down":        {backup(health.Down), "✗ Down", command.ExitNegative, command.ExitNegative},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := startWithChecks(t, tc.check)
-			for command, code := range map[string]int{"health": tc.healthCode, "status": tc.statusCode} {
-				got := c.run(t, command)
-				isBroken := code != exitOK || tc.check.State == health.Down
+			for cmdline, code := range map[string]int{"health": tc.healthCode, "status": tc.statusCode} {
+				got := c.run(t, cmdline)
+				isBroken := code != command.ExitOK || tc.check.State == health.Down
 				if got.code != code || !strings.HasPrefix(got.out, tc.firstLine) ||
 					isBroken && strings.Contains(got.out, "✓") {
-					t.Errorf("%s: %+v, want code %d", command, got, code)
+					t.Errorf("%s: %+v, want code %d", cmdline, got, code)
 				}
 			}
 			c.says(t, "health -o yaml", tc.healthCode, "cluster: demo", "state: "+string(tc.check.State))
@@ -126,18 +105,19 @@ func TestP15HealthAndStatusExitCodes(t *testing.T) {
 
 func TestHealthOfOneNamespace(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"), crashing("alone"))
-	c.says(t, "health", exitOK, " in namespace shop\n", "lack permission to list them: clusters, nodepools, nodes")
-	c.says(t, "health -n default", exitError, "cannot see the health of namespace default", "with -n")
+	c.says(t, "health", command.ExitOK, " in namespace shop\n",
+		"lack permission to list them: clusters, nodepools, nodes")
+	c.says(t, "health -n default", command.ExitError, "cannot see the health of namespace default", "with -n")
 	c.editKubeconfig(t, "grace-token", testToken)
-	c.says(t, "health", exitNegative, "Pod alone keeps crashing")
-	c.says(t, "health -n shop", exitOK, "✓ Healthy")
-	c.says(t, "health -n sohp", exitNegative, `namespace "sohp" not found`)
+	c.says(t, "health", command.ExitNegative, "Pod alone keeps crashing")
+	c.says(t, "health -n shop", command.ExitOK, "✓ Healthy")
+	c.says(t, "health -n sohp", command.ExitNegative, `namespace "sohp" not found`)
 }
 
 func TestStatusHealthCoversOnlyItsNamespace(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"), graceIn("default", "view"), crashing("alone"))
-	c.says(t, "status -n shop", exitOK, "✓ Healthy")
-	c.says(t, "status -n default", exitNegative, "Pod alone keeps crashing")
+	c.says(t, "status -n shop", command.ExitOK, "✓ Healthy")
+	c.says(t, "status -n default", command.ExitNegative, "Pod alone keeps crashing")
 }
 
 func TestP15UserWhoCannotSeeServersLearnsOfLostQuorum(t *testing.T) {
@@ -156,10 +136,10 @@ func TestP15UserWhoCannotSeeServersLearnsOfLostQuorum(t *testing.T) {
 		}
 	}, cluster, graceIn("default", "view"))
 	c.editKubeconfig(t, testToken, "grace-token")
-	c.says(t, "health", exitOK, "✓ Healthy")
+	c.says(t, "health", command.ExitOK, "✓ Healthy")
 	lost.Store(true)
-	c.says(t, "health", exitNegative, "✗ Degraded", "may be stale")
-	c.says(t, "status", exitNegative, "✗ Degraded", "cannot confirm its state")
+	c.says(t, "health", command.ExitNegative, "✗ Degraded", "may be stale")
+	c.says(t, "status", command.ExitNegative, "✗ Degraded", "cannot confirm its state")
 }
 
 // startOlderServer starts a server that responds to requests for health with code, and is otherwise converged.
@@ -170,7 +150,7 @@ func startOlderServer(t *testing.T, code int) *testCluster {
 	}
 	return &testCluster{kubeconfig: startForeignServer(t, func(w http.ResponseWriter, r *http.Request) {
 		switch item := lists[path.Base(r.URL.Path)]; {
-		case r.URL.Path == healthPath:
+		case r.URL.Path == client.HealthPath:
 			http.Error(w, `{"message": "User \"ada\" cannot get path \"/mainstay/v1/health\""}`, code)
 		case item != nil:
 			_ = json.NewEncoder(w).Encode(map[string]any{"items": []any{item}})
@@ -183,8 +163,8 @@ func startOlderServer(t *testing.T, code int) *testCluster {
 func TestHealthAndStatusOfAnOlderServer(t *testing.T) {
 	for _, code := range []int{http.StatusNotFound, http.StatusForbidden} {
 		c := startOlderServer(t, code)
-		c.says(t, "health", exitError, "too old to report health")
-		if got := c.run(t, "status"); got.code != exitOK || !strings.HasPrefix(got.out, "✓ Converged") {
+		c.says(t, "health", command.ExitError, "too old to report health")
+		if got := c.run(t, "status"); got.code != command.ExitOK || !strings.HasPrefix(got.out, "✓ Converged") {
 			t.Errorf("status: %+v", got)
 		}
 	}
@@ -195,7 +175,7 @@ func TestP15UnknownHealthIsAnError(t *testing.T) {
 		c := &testCluster{kubeconfig: startForeignServer(t, func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "{}", code)
 		})}
-		c.says(t, "health", exitError, want)
+		c.says(t, "health", command.ExitError, want)
 	}
 }
 
@@ -231,33 +211,10 @@ func TestHealthWatchReconnects(t *testing.T) {
 	if diff := cmp.Diff([]health.State{health.Healthy, health.Down, health.Down, health.Healthy}, states); diff != "" {
 		t.Errorf("states (-want +got):\n%s", diff)
 	}
-	if got.code != exitError || !strings.HasPrefix(got.err, "The health is unknown; retrying: restarting\nerror: ") {
+	if got.code != command.ExitError || !strings.HasPrefix(got.err,
+		"The health is unknown; retrying: restarting\nerror: ") {
 		t.Errorf("code %d, stderr: %s", got.code, got.err)
 	}
-}
-
-func TestHealthWatchLeavesASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		silent := roundTrip(func(r *http.Request) (*http.Response, error) {
-			if r.URL.Host == "s2" {
-				return &http.Response{StatusCode: http.StatusUnauthorized, Body: http.NoBody, Request: r}, nil
-			}
-			body, _ := io.Pipe()
-			context.AfterFunc(r.Context(), func() { body.Close() })
-			return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
-		})
-		w := &healthWatch{options: &healthOptions{output: &Output{}}, out: io.Discard, errOut: io.Discard}
-		var err error
-		w.client, err = newClient(&rest.Config{Host: "https://s1", Transport: silent}, "", "", "https://s2")
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*silenceTimeout)
-		defer cancel()
-		if err := w.run(ctx, reportOf()); !hasCode(err, http.StatusUnauthorized) {
-			t.Errorf("the watch has not reached the second server: %v", err)
-		}
-	})
 }
 
 func TestHealthWatchFollowsTheCluster(t *testing.T) {
@@ -267,7 +224,7 @@ func TestHealthWatchFollowsTheCluster(t *testing.T) {
 	out, in := io.Pipe()
 	code := make(chan int)
 	go func() {
-		result := Execute(ctx, testRoot(in, in), []string{"health", "-w", "--kubeconfig", c.kubeconfig})
+		result := command.Execute(ctx, testRoot(in, in), []string{"health", "-w", "--kubeconfig", c.kubeconfig})
 		in.Close()
 		code <- result
 	}()
@@ -280,48 +237,7 @@ func TestHealthWatchFollowsTheCluster(t *testing.T) {
 			interrupt()
 		}
 	}
-	if got := <-code; got != exitInterrupt || !strings.Contains(text, "Pod alone keeps crashing") {
+	if got := <-code; got != command.ExitInterrupt || !strings.Contains(text, "Pod alone keeps crashing") {
 		t.Errorf("code %d:\n%s", got, text)
-	}
-}
-
-func TestStatusSaysEachProblemOnce(t *testing.T) {
-	input := busyFacts(testNow)
-	input.cluster.Status.Head = commit2
-	input.revisions = append(input.revisions, rejected(testNow))
-	notApplied := advisory(checkOf("Revision", commit2[:12], health.Degraded, "commit 2222222 was rejected"))
-	lost := checkOf("PersistentVolumeClaim", "data", health.Down, "claim default/data has lost its data")
-	lost.Reason = "VolumeMissing"
-	for name, checks := range map[string][]health.Check{
-		"status-health": {
-			checkOf("Deployment", "web", health.Down, "Pod web-abc-3 keeps crashing"),
-			checkOf("Node", "n2", health.Down, "node n2 is NotReady: the agent has not been heard of for 40s"),
-			checkOf("Pod", "alone", health.Progressing, "Pod alone is starting"),
-			advisory(checkOf("Server", "s3", health.Down, "server s3 is unreachable")),
-			lost,
-			notApplied,
-		},
-		"status-health-rejected": {notApplied},
-	} {
-		s := input.status(testNow)
-		s.Health = new(reportOf(checks...))
-		s.Servers = []Server{{Name: "s1", Leader: true, Reachable: true}, {Name: "s2", Reachable: true}}
-		s.Servers = append(s.Servers, Server{Name: "s3", Address: "10.0.0.3:7443"})
-		s.Volumes = &VolumeSummary{Bound: 1, Missing: []MissingVolume{{Claim: "default/data", Node: "n1"}}}
-		s.NotReady[0].LogTail = []string{"KeyError: 'DATABASE'"}
-		var b strings.Builder
-		if err := printStatus(&b, s, testNow); err != nil {
-			t.Fatal(err)
-		}
-		golden(t, name, b.String())
-	}
-}
-
-func TestDescribeClusterShowsHealthyCondition(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
-	cluster.Status.Conditions = append(cluster.Status.Conditions, reportOf(outage()...).Condition())
-	const want = "Healthy:           False\nFindings:          1 Down, 1 Degraded: see `mainstay health`\n"
-	if got := describeCluster(cluster, testNow); !strings.HasSuffix(got, want) {
-		t.Errorf("got:\n%s", got)
 	}
 }

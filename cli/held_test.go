@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/get"
+	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -13,7 +15,7 @@ func TestPlanOfHeldCommit(t *testing.T) {
 		Held:    &plan.Hold{Deleted: 34, Declared: 50, Confirm: "Delete-Objects: 34"},
 	}
 	var out strings.Builder
-	if err := printPlan(&out, report); err != nil {
+	if err := preview.Print(&out, report); err != nil {
 		t.Fatal(err)
 	}
 	const want = "\n✗ The commit would be held: it would delete 34 of 50 objects.\n\n" +
@@ -24,5 +26,5 @@ func TestPlanOfHeldCommit(t *testing.T) {
 }
 
 func TestDescribeHeldCommit(t *testing.T) {
-	golden(t, "describe-held", describeRevision(held(testNow), testNow))
+	golden(t, "describe-held", get.DescribeRevision(held(testNow), testNow))
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/config"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mainstay-cluster/mainstay/cli/lint"
 )
 
 // inDirectory makes a new directory with these files the current one.
@@ -92,7 +94,7 @@ func TestInitSetsUpAnArgoCDRepository(t *testing.T) {
 		t.Errorf("the second run has changed the file:\n%s", cmp.Diff(settings, again))
 	}
 
-	var report LintReport
+	var report lint.Report
 	if err := json.Unmarshal([]byte(run(t, "lint", "--offline", "root", "-o", "json").out), &report); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -65,7 +67,7 @@ func TestLogsOfCronJobChoosesNewestRun(t *testing.T) {
 	cluster.Status.Level = object.Level
 	c := startCluster(t, cluster)
 	statetest.Put(t, c.store, cron)
-	client, err := (&connection{kubeconfig: c.kubeconfig}).open()
+	client, err := (&client.Connection{Kubeconfig: c.kubeconfig}).Open()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,20 +79,8 @@ func TestLogsOfCronJobChoosesNewestRun(t *testing.T) {
 		job.OwnerReferences = append(job.OwnerReferences,
 			*metav1.NewControllerRef(cron, object.KindOf(cron).GroupVersionKind))
 		statetest.Put(t, c.store, job, pod)
-		if got, err := findPod(t.Context(), client, "cronjob/backup"); err != nil || got.Name != pod.Name {
+		if got, err := lookup.Pod(t.Context(), client, "cronjob/backup"); err != nil || got.Name != pod.Name {
 			t.Errorf("got %v, %v, want the Pod %s", got, err, pod.Name)
 		}
-	}
-}
-
-func TestStatusReportsOnlyJobsThatFailed(t *testing.T) {
-	good, succeeded := finishedJob("good", batchv1.JobComplete)
-	bad, failed := finishedJob("bad", batchv1.JobFailed)
-	f := statusInput{workloads: []object.Object{good, bad}, pods: []*corev1.Pod{succeeded, failed}}
-	if got := f.notReady(); len(got) != 1 || got[0].Pod != "bad-x" {
-		t.Errorf("not ready: %+v, want only the Job that failed", got)
-	}
-	if got := podSummary(f.pods); got.Total != 0 {
-		t.Errorf("%d Pods are expected to be ready", got.Total)
 	}
 }

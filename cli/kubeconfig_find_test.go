@@ -85,31 +85,3 @@ func TestKubeconfigForKubernetesIsRejected(t *testing.T) {
 		t.Error("the kubeconfig was changed")
 	}
 }
-
-func TestCopyCommandExportsNonDefaultPaths(t *testing.T) {
-	t.Setenv("MAINSTAY_DATA_DIR", "")
-	own := filepath.Join(DefaultDataDir(), "kubeconfig")
-	t.Setenv("PATH", t.TempDir()) // no sudo
-	got := copyCommand("/srv/ms/kubeconfig")
-	if !strings.HasPrefix(got, "mkdir -p "+shellQuote(filepath.Dir(own))+" && su -c 'install -m 600 -o ") ||
-		!strings.Contains(got, " && export MAINSTAY_KUBECONFIG="+shellQuote(own)) {
-		t.Errorf("from another data directory: %s", got)
-	}
-	if got := copyCommand("/var/lib/mainstay/kubeconfig"); strings.Contains(got, "export") {
-		t.Errorf("from the default data directory, whose copy needs no export: %s", got)
-	}
-	if got := shellQuote("it's"); got != `'it'\''s'` {
-		t.Errorf("quoted: %s", got)
-	}
-}
-
-func TestHomeKubeconfigIsUsedOnlyWithoutKUBECONFIG(t *testing.T) {
-	path := fileOf(t, "")
-	if found, err := homeKubeconfig(path); err != nil || !found.isKubectlConfig {
-		t.Errorf("got %+v, %v, want a kubeconfig whose cluster must be checked", found, err)
-	}
-	t.Setenv("KUBECONFIG", "other")
-	if _, err := homeKubeconfig(path); !os.IsNotExist(err) {
-		t.Errorf("with $KUBECONFIG: error %v", err)
-	}
-}

@@ -12,6 +12,7 @@ import (
 	"github.com/go-git/go-git/v5"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 
+	"github.com/mainstay-cluster/mainstay/cli/lint"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -29,11 +30,11 @@ func TestLint(t *testing.T) {
 
 func TestLintStructuredOutput(t *testing.T) {
 	got := run(t, "lint", "testdata/lint/good", "-o", "json")
-	var report LintReport
+	var report lint.Report
 	if err := json.Unmarshal([]byte(got.out), &report); err != nil {
 		t.Fatalf("%v: %s", err, got.out)
 	}
-	if want := (LintReport{Files: 2, Objects: 3, Problems: []object.Problem{}}); !reflect.DeepEqual(report, want) {
+	if want := (lint.Report{Files: 2, Objects: 3, Problems: []object.Problem{}}); !reflect.DeepEqual(report, want) {
 		t.Errorf("got %+v, want %+v", report, want)
 	}
 	got = run(t, "lint", "testdata/lint/bad", "-o", "yaml")
@@ -145,7 +146,7 @@ func TestLintNotesFilesThatItSkips(t *testing.T) {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
 	got = run(t, "lint", "-o", "json")
-	var report LintReport
+	var report lint.Report
 	if err := json.Unmarshal([]byte(got.out), &report); err != nil {
 		t.Fatalf("%v: %s", err, got.out)
 	}

@@ -11,10 +11,6 @@ import (
 	"testing"
 
 	"github.com/go-git/go-git/v5"
-
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/load"
-	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
@@ -72,28 +68,6 @@ func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
 	}
 }
 
-func TestPlanUploadsInputsThatServerMayNotShow(t *testing.T) {
-	ref := remote.Ref{Type: remote.File, URL: "https://example.com/a.yaml"}
-	download := remote.NewDownload("", "", []byte("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"))
-	files := map[string][]byte{"kustomization.yaml": []byte("resources: ['" + ref.URL + "']\n")}
-	client := load.Loader{Fetcher: remote.Memory{ref: download}}
-	set, problems, err := client.Load(t.Context(), load.Files(files, ""))
-	if err != nil || len(problems) > 0 {
-		t.Fatal(problems, err)
-	}
-	stored := remote.Pins{set.Inputs[0].RemoteInput}
-	if err := addInputs(t.Context(), files, nil, set.Inputs, stored); err != nil || len(files) != 1 {
-		t.Fatalf("a public input that the server has is uploaded: %d files, %v", len(files), err)
-	}
-	stored[0].Secrets = []string{"default/login"}
-	if err := addInputs(t.Context(), files, nil, set.Inputs, stored); err != nil {
-		t.Fatal(err)
-	}
-	if set, problems, err = new(load.Loader).Load(t.Context(), load.Files(files, "")); len(set.Objects) != 1 {
-		t.Errorf("the upload does not load without fetching: %v, %v", problems, err)
-	}
-}
-
 func TestP8PlanTakesClusterRepositoryForOwnAddress(t *testing.T) {
 	cluster := clusterAt(commit1, "")
 	cluster.Status.Repo = "https://example.com/ops.git"
@@ -107,14 +81,5 @@ func TestP8PlanTakesClusterRepositoryForOwnAddress(t *testing.T) {
 	}
 	if sent := c.planRequest(t); sent.Sources["apps/web/a.yaml"] == nil {
 		t.Errorf("the application's file is not uploaded: %+v", sent)
-	}
-}
-
-func TestP8PlanUsesVersionsOfHeldHead(t *testing.T) {
-	old, head := revision(commit1, 1, object.RevisionHeld), revision(commit2, 2, object.RevisionHeld)
-	old.Spec.Inputs, head.Spec.Inputs = []object.RemoteInput{{Key: "old"}}, []object.RemoteInput{{Key: "head"}}
-	target := planTarget{cluster: *clusterAt(commit2, ""), revisions: []*object.Revision{old, head}}
-	if pins := target.unlockedInputs(); len(pins) != 1 || pins[0].Key != "head" {
-		t.Errorf("pins = %+v", pins)
 	}
 }

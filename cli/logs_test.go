@@ -3,7 +3,6 @@ package cli
 import (
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -88,21 +87,6 @@ func TestLogsExplainsWhyItPrintsNothing(t *testing.T) {
 		"logs -l a=b=c":                      {2, "", "--selector must be a label selector"},
 		"logs -l app=web -c sidecar":         {1, "", `pod "web-2" has no container "sidecar"`},
 	})
-}
-
-// A log arrives in chunks that need not end at line breaks.
-func TestLineWriterWritesWholeLinesAndLimitsItsBuffer(t *testing.T) {
-	var b strings.Builder
-	l := &lineWriter{prefix: "> ", mu: &sync.Mutex{}, w: &b}
-	for _, piece := range []string{"a", "b\nc", "\n\nd\ne", "f", strings.Repeat("x", maxLine)} {
-		if n, err := l.Write([]byte(piece)); n != len(piece) || err != nil {
-			t.Fatalf("wrote %d of %d: %v", n, len(piece), err)
-		}
-	}
-	want := "> ab\n> c\n> \n> d\n> ef" + strings.Repeat("x", maxLine) + "\n"
-	if b.String() != want || len(l.partial) > 0 {
-		t.Errorf("got %.40q… of %d bytes, with %d in the buffer", b.String(), b.Len(), len(l.partial))
-	}
 }
 
 // Two Deployments may select the same labels, but each has its own Pods.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -13,11 +14,11 @@ import (
 func TestMain(m *testing.M) {
 	child.Serve(map[string]child.Job{job.Name: engine.Serve})
 	const hangGuard = 2 * time.Minute
-	connectTimeout = hangGuard
-	versionTimeout = hangGuard
-	logTailTimeout = hangGuard
-	silenceTimeout = hangGuard
-	progressInterval = 10 * time.Millisecond
+	client.ConnectTimeout = hangGuard
+	client.VersionTimeout = hangGuard
+	client.LogTailTimeout = hangGuard
+	client.SilenceTimeout = hangGuard
+	client.ProgressInterval = 10 * time.Millisecond
 	// Tests must not find the developer's own cluster.
 	os.Unsetenv("KUBECONFIG")
 	os.Unsetenv("MAINSTAY_KUBECONFIG")

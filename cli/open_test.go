@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -18,8 +19,9 @@ func TestOpenPrintsALinkAndTheFingerprint(t *testing.T) {
 	c := startCluster(t)
 	var out, errOut strings.Builder
 	args := []string{"open", "--no-browser", "--kubeconfig", c.kubeconfig}
-	code := Execute(t.Context(), testRoot(&out, &errOut), args)
-	if code != exitOK || !regexp.MustCompile(`^https://127.0.0.1:\d+/ui/#link=\w{26}\n$`).MatchString(out.String()) {
+	code := command.Execute(t.Context(), testRoot(&out, &errOut), args)
+	link := regexp.MustCompile(`^https://127.0.0.1:\d+/ui/#link=\w{26}\n$`)
+	if code != command.ExitOK || !link.MatchString(out.String()) {
 		t.Errorf("exit code %d, output %q", code, &out)
 	}
 	if !regexp.MustCompile(`(?s)signs you in as ada.*\n  [0-9a-f]{64}\n`).MatchString(errOut.String()) {
@@ -36,7 +38,7 @@ func TestOpenLocalProxiesOnlyUI(t *testing.T) {
 		defer close(done)
 		defer out.Close()
 		args := []string{"open", "--local", "--no-browser", "--kubeconfig", c.kubeconfig}
-		Execute(ctx, testRoot(out, io.Discard), args)
+		command.Execute(ctx, testRoot(out, io.Discard), args)
 	}()
 	defer func() {
 		cancel()
@@ -62,20 +64,6 @@ func TestOpenLocalProxiesOnlyUI(t *testing.T) {
 	}
 }
 
-func TestBrowserCommandDependsOnOS(t *testing.T) {
-	t.Setenv("DISPLAY", "")
-	t.Setenv("WAYLAND_DISPLAY", "")
-	for goos, want := range map[string]string{
-		"darwin":  "open https://a/",
-		"windows": "rundll32 url.dll,FileProtocolHandler https://a/",
-		"linux":   "", // without a display
-	} {
-		if got, err := browserCommand(goos, "https://a/"); strings.Join(got, " ") != want {
-			t.Errorf("%s: got %q, %v, want %q", goos, got, err, want)
-		}
-	}
-}
-
 func TestOpenUsesPublicURLIfRoutersServeIt(t *testing.T) {
 	const direct = `^https://127.0.0.1:\d+/ui/#link=\w{26}\n$`
 	for _, tc := range []struct {
@@ -91,9 +79,9 @@ func TestOpenUsesPublicURLIfRoutersServeIt(t *testing.T) {
 		setURL := func(cfg *apiserver.Config) { cfg.SignIn.PublicURL = "https://ops.example.com/ui/" }
 		var out, errOut strings.Builder
 		args := []string{"open", "--no-browser", tc.flag, "--kubeconfig", startWith(t, setURL, cluster).kubeconfig}
-		code := Execute(t.Context(), testRoot(&out, &errOut), args)
+		code := command.Execute(t.Context(), testRoot(&out, &errOut), args)
 		warns := strings.Contains(errOut.String(), "--ui-url needs storage format level 6")
-		if code != exitOK || !regexp.MustCompile(tc.want).MatchString(out.String()) ||
+		if code != command.ExitOK || !regexp.MustCompile(tc.want).MatchString(out.String()) ||
 			warns != (tc.level < object.HealthLevel) {
 			t.Errorf("%+v: exit code %d, output %q, %q", tc, code, &out, &errOut)
 		}

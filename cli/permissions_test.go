@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
@@ -100,50 +101,50 @@ func (c *testCluster) says(t *testing.T, command string, code int, want ...strin
 
 func TestCommandsShowOneNamespaceAndNameMissingPermissions(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"))
-	c.says(t, "get pods -n shop", exitOK, "cart")
-	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
-	c.says(t, "events -n shop", exitOK, "No events in shop namespace.")
-	c.says(t, "get pods -n bank", exitError, `cannot list resource "pods"`, `"bank"`, "ask for a RoleBinding")
-	c.says(t, "get pods -A", exitError, "needs a ClusterRoleBinding")
-	c.says(t, "describe pod cart -n shop", exitOK, "cart", "Events:")
-	c.says(t, "logs cart -n shop", exitOK, "hello")
-	c.says(t, "top nodes", exitError, `cannot list resource "nodes"`)
-	c.says(t, "status -n shop", exitOK, "✓ Namespace shop: all workloads are ready",
+	c.says(t, "get pods -n shop", command.ExitOK, "cart")
+	c.says(t, "get services -n shop", command.ExitOK, "No resources found in shop namespace.")
+	c.says(t, "events -n shop", command.ExitOK, "No events in shop namespace.")
+	c.says(t, "get pods -n bank", command.ExitError, `cannot list resource "pods"`, `"bank"`, "ask for a RoleBinding")
+	c.says(t, "get pods -A", command.ExitError, "needs a ClusterRoleBinding")
+	c.says(t, "describe pod cart -n shop", command.ExitOK, "cart", "Events:")
+	c.says(t, "logs cart -n shop", command.ExitOK, "hello")
+	c.says(t, "top nodes", command.ExitError, `cannot list resource "nodes"`)
+	c.says(t, "status -n shop", command.ExitOK, "✓ Namespace shop: all workloads are ready",
 		"Pods outside namespace shop, clusters, hosts, nodes, persistentvolumes, revisions, servers.")
-	c.says(t, "status -n shop -o json", exitOK, `"converged": false`, `"namespace": "shop"`)
-	c.says(t, "status", exitError, `in the namespace "default"`, "with -n")
-	c.says(t, "history", exitError, "permission to see the cluster's commits", "revisions and clusters")
-	c.says(t, "wait --commit "+commit1, exitError, "you do not have permission to see the cluster's commits")
+	c.says(t, "status -n shop -o json", command.ExitOK, `"converged": false`, `"namespace": "shop"`)
+	c.says(t, "status", command.ExitError, `in the namespace "default"`, "with -n")
+	c.says(t, "history", command.ExitError, "permission to see the cluster's commits", "revisions and clusters")
+	c.says(t, "wait --commit "+commit1, command.ExitError, "you do not have permission to see the cluster's commits")
 }
 
 func TestHintsAndDetailsNeedNoExtraPermissions(t *testing.T) {
 	c := startAsGrace(t, reading("pods", "", "pods", "services"), graceIn("shop", "pods"),
 		reading("events", "", "events"), graceIn("bank", "events"),
 		reading("nodes", "", "nodes"), graceEverywhere("nodes"))
-	c.says(t, "get services -n shop", exitOK, "No resources found in shop namespace.")
-	c.says(t, "events -n bank", exitOK, "No events in bank namespace.")
-	c.says(t, "describe pod cart -n shop", exitOK, "(hidden) you cannot list events in namespace shop")
-	c.says(t, "describe node n1", exitOK, "(hidden) you cannot list pods in the whole cluster")
-	c.says(t, "get nodes", exitOK, "n1")
+	c.says(t, "get services -n shop", command.ExitOK, "No resources found in shop namespace.")
+	c.says(t, "events -n bank", command.ExitOK, "No events in bank namespace.")
+	c.says(t, "describe pod cart -n shop", command.ExitOK, "(hidden) you cannot list events in namespace shop")
+	c.says(t, "describe node n1", command.ExitOK, "(hidden) you cannot list pods in the whole cluster")
+	c.says(t, "get nodes", command.ExitOK, "n1")
 }
 
 func TestStatusOfANamespaceFailsWhileAWorkloadIsNotReady(t *testing.T) {
 	c := startAsGrace(t, graceIn("default", "view"), deployment("web", 2, 1))
-	c.says(t, "status", exitNegative, "● Namespace default: 1 workload not ready", "web")
+	c.says(t, "status", command.ExitNegative, "● Namespace default: 1 workload not ready", "web")
 }
 
 func TestRevisionPermissionIsEnoughToFollowCommits(t *testing.T) {
 	commits := reading("commits", "mainstay.dev", "revisions", "clusters")
 	c := startAsGrace(t, graceIn("shop", "view"), commits, graceEverywhere("commits"))
-	c.says(t, "history", exitOK, "Change 11")
-	c.says(t, "wait --commit "+commit1, exitOK, "converged")
-	c.says(t, "status -n shop", exitOK, "✓ Converged", "Active", "Pods outside namespace shop")
+	c.says(t, "history", command.ExitOK, "Change 11")
+	c.says(t, "wait --commit "+commit1, command.ExitOK, "converged")
+	c.says(t, "status -n shop", command.ExitOK, "✓ Converged", "Active", "Pods outside namespace shop")
 }
 
 func TestRejectedTokenIsExplainedByServer(t *testing.T) {
 	c := startAsGrace(t)
 	c.editKubeconfig(t, "grace-token", "old-token")
-	c.says(t, "get pods", exitError, "does not accept the credentials", "the token has been revoked")
+	c.says(t, "get pods", command.ExitError, "does not accept the credentials", "the token has been revoked")
 }
 
 func TestCredentialPluginProvidesToken(t *testing.T) {
@@ -152,22 +153,22 @@ func TestCredentialPluginProvidesToken(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"))
 	c.editKubeconfig(t, `token: "grace-token"`,
 		"exec: {apiVersion: "+version+", interactiveMode: Never, command: echo, args: ['"+credential+"']}")
-	c.says(t, "get pods -n shop", exitOK, "cart")
+	c.says(t, "get pods -n shop", command.ExitOK, "cart")
 	c.editKubeconfig(t, "command: echo", `command: "false"`)
-	c.says(t, "get pods -n shop", exitError, "the credential plugin in", "exit code 1")
+	c.says(t, "get pods -n shop", command.ExitError, "the credential plugin in", "exit code 1")
 }
 
 func TestAuditLogRecordsOnlyDenialsOfRequestedReads(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"), reading("nodes", "", "nodes"), graceEverywhere("nodes"),
 		reading("pods", "", "pods"), graceIn("empty", "pods"))
-	c.says(t, "status -n shop", exitOK, "all workloads are ready")
-	c.says(t, "get services -n shop", exitOK, "No resources found")
-	c.says(t, "get pods -n empty", exitOK, "No resources found")
-	c.says(t, "events -n shop", exitOK, "No events")
-	c.says(t, "describe pod cart -n shop", exitOK, "cart")
-	c.says(t, "describe node n1", exitOK, "(hidden)")
-	c.says(t, "get nodes", exitOK, "n1")
-	c.says(t, "get secrets -n shop", exitError, "cannot list")
+	c.says(t, "status -n shop", command.ExitOK, "all workloads are ready")
+	c.says(t, "get services -n shop", command.ExitOK, "No resources found")
+	c.says(t, "get pods -n empty", command.ExitOK, "No resources found")
+	c.says(t, "events -n shop", command.ExitOK, "No events")
+	c.says(t, "describe pod cart -n shop", command.ExitOK, "cart")
+	c.says(t, "describe node n1", command.ExitOK, "(hidden)")
+	c.says(t, "get nodes", command.ExitOK, "n1")
+	c.says(t, "get secrets -n shop", command.ExitError, "cannot list")
 	if got := mustRead(t, c.refusals); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"secrets"`) {
 		t.Errorf("want only the refusal of Secrets:\n%s", got)
 	}
@@ -182,13 +183,13 @@ func TestHiddenProblemsAreCountedAndExplained(t *testing.T) {
 		head.Status.Problems, head.Status.ProblemsTotal = []object.Problem{{Object: "Pod bank/vault"}}, 1
 		commits := reading("commits", "mainstay.dev", "revisions", "clusters")
 		c := startAsGraceAt(t, commit2, graceIn("shop", "view"), commits, graceEverywhere("commits"), head)
-		c.says(t, "wait --commit "+commit2, exitNegative, want)
-		c.says(t, "status -n shop", exitNegative, want)
-		c.says(t, "describe revision "+head.Name, exitOK, want)
+		c.says(t, "wait --commit "+commit2, command.ExitNegative, want)
+		c.says(t, "status -n shop", command.ExitNegative, want)
+		c.says(t, "describe revision "+head.Name, command.ExitOK, want)
 	}
 }
 
 func TestPlanNamesItsPermissionAndAlternatives(t *testing.T) {
 	c := startAsGrace(t, graceIn("shop", "view"))
-	c.says(t, "plan "+t.TempDir(), exitError, "plan requires permission to list everything", "`kubectl diff`")
+	c.says(t, "plan "+t.TempDir(), command.ExitError, "plan requires permission to list everything", "`kubectl diff`")
 }

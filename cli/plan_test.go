@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -122,7 +123,7 @@ func TestPrintPlan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
-			if err := printPlan(&b, r); err != nil {
+			if err := preview.Print(&b, r); err != nil {
 				t.Fatal(err)
 			}
 			golden(t, name, b.String())
@@ -136,7 +137,7 @@ func TestPlanShowsPreemptedAndGatedPods(t *testing.T) {
 	r.Pods.Preempted = []plan.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
 	r.Pods.Workloads[0].Gated = 2
 	var b strings.Builder
-	if err := printPlan(&b, r); err != nil {
+	if err := preview.Print(&b, r); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
@@ -298,7 +299,7 @@ func TestPlanUploadsKustomizeInputs(t *testing.T) {
 func TestPlanShowsJobRerun(t *testing.T) {
 	var b strings.Builder
 	change := plan.ObjectChange{Action: plan.Replace, Kind: "Job", Name: "migrate"}
-	if err := printPlan(&b, &plan.Report{Objects: []plan.ObjectChange{change}}); err != nil {
+	if err := preview.Print(&b, &plan.Report{Objects: []plan.ObjectChange{change}}); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(b.String(), "± Job migrate (runs again)") {
@@ -313,7 +314,7 @@ func TestPlanDiffsLongValues(t *testing.T) {
 		{Path: "data.b", Old: `"x y"`, New: `"x  y"`},
 	}}}}
 	var out strings.Builder
-	if err := printPlan(&out, report); err != nil {
+	if err := preview.Print(&out, report); err != nil {
 		t.Fatal(err)
 	}
 	const want = `

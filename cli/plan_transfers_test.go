@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -15,7 +16,7 @@ func TestPlanPrintsTransfersAndHowToUndoThem(t *testing.T) {
 	}}
 	report.Transfers[1].Undo = "Restore-Volume: shop/b@pvc-1"
 	var b strings.Builder
-	if err := printPlan(&b, report); err != nil {
+	if err := preview.Print(&b, report); err != nil {
 		t.Fatal(err)
 	}
 	const want = `

@@ -7,6 +7,8 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/cli/get"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -23,35 +25,8 @@ func rolledBackRevision(now time.Time) *object.Revision {
 	return r
 }
 
-func TestRollbackInStatus(t *testing.T) {
-	f := &statusInput{
-		cluster:   *clusterAt(commit2, commit1[:12]),
-		revisions: []*object.Revision{converged(testNow), rolledBackRevision(testNow)},
-	}
-	var out strings.Builder
-	if err := printStatus(&out, f.status(testNow), testNow); err != nil {
-		t.Fatal(err)
-	}
-	golden(t, "status-rolled-back", out.String())
-	f.revisions[0].Status.Phase = object.RevisionFailed
-	if why := f.status(testNow).Why; !strings.HasSuffix(why, "the previous commit 1111111 also failed") {
-		t.Errorf("after the earlier revision failed, too: %s", why)
-	}
-}
-
-func TestRollbackObstacleInStatus(t *testing.T) {
-	stuck := rolledBackRevision(testNow)
-	stuck.Status.Fallback, stuck.Status.RolledBack = "", false
-	stuck.Status.Problems = []object.Problem{{Path: "a.yaml", Line: 3, Message: "the name is taken"}}
-	f := &statusInput{cluster: *clusterAt(commit2, stuck.Name), revisions: []*object.Revision{stuck}}
-	if why := f.status(testNow).Why; !strings.HasSuffix(why,
-		"; it cannot be rolled back: a.yaml:3: the name is taken") {
-		t.Error(why)
-	}
-}
-
 func TestRollbackInDescribe(t *testing.T) {
-	golden(t, "describe-rolled-back", describeRevision(rolledBackRevision(testNow), testNow))
+	golden(t, "describe-rolled-back", get.DescribeRevision(rolledBackRevision(testNow), testNow))
 }
 
 func TestRollbackInWaitAndHistory(t *testing.T) {
@@ -59,7 +34,7 @@ func TestRollbackInWaitAndHistory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	got := c.run(t, "wait", "--commit", commit2)
 	if got.code != 1 || !strings.Contains(strings.Join(strings.Fields(got.out), " "),
-		"(no progress for 10m). It was rolled back: "+shortCommit(commit1)+" is active again") {
+		"(no progress for 10m). It was rolled back: "+output.ShortCommit(commit1)+" is active again") {
 		t.Errorf("wait: code %d: %s%s", got.code, got.out, got.err)
 	}
 	if got := c.run(t, "history"); !strings.Contains(got.out, "rolled back") {
@@ -71,7 +46,8 @@ func TestRollbackInPlan(t *testing.T) {
 	c := startCluster(t, clusterAt(commit2, commit1[:12]), converged(time.Now()), rolledBackRevision(time.Now()))
 	repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	const want = " failed and was rolled back. This plan compares with "
-	if got := c.run(t, "plan", "."); !strings.Contains(got.err, shortCommit(commit2)+want+shortCommit(commit1)) {
+	if got := c.run(t, "plan", "."); !strings.Contains(got.err,
+		output.ShortCommit(commit2)+want+output.ShortCommit(commit1)) {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -75,7 +76,7 @@ func TestServerDecryptsWhatSecretCommandsWrite(t *testing.T) {
 	want["A"], want["a.ini"] = `a\nb`, "[a]\n"
 	want["a.yaml"] = "a: 1.10\n"
 
-	tree, err := worktree(".", "")
+	tree, err := worktree.Read(".", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +125,7 @@ func TestEditorIsChosenAsGitDoes(t *testing.T) {
 		} else {
 			t.Setenv(source, source)
 		}
-		if got := gitEditor(); got != source {
+		if got := worktree.GitEditor(); got != source {
 			t.Errorf("editor %q, want %q", got, source)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -52,7 +53,7 @@ func TestDeniedSessionPrintsBindingThatAllowsIt(t *testing.T) {
 		if got := run(t, exec...); got.code != 0 || got.out != "hi\n" {
 			t.Errorf("%+v with:\n%s", got, manifests)
 		}
-		if got := run(t, "port-forward", "--kubeconfig", kubeconfig, "web", ":echo"); got.code != exitError {
+		if got := run(t, "port-forward", "--kubeconfig", kubeconfig, "web", ":echo"); got.code != command.ExitError {
 			t.Errorf("the role also allows port-forward: %+v", got)
 		}
 	}

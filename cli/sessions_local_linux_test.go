@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
@@ -41,7 +42,7 @@ func TestSessionsOnServerNeedNeitherRoleNorQuorum(t *testing.T) {
 		}
 	}, home, pod.DeepCopy(), node)
 	exec := []string{"exec", "--kubeconfig", c.kubeconfig, "web", "--", "sh", "-c", "echo hi"}
-	if got := run(t, exec...); got.code != exitError || !strings.Contains(got.err, "kind: RoleBinding") {
+	if got := run(t, exec...); got.code != command.ExitError || !strings.Contains(got.err, "kind: RoleBinding") {
 		t.Errorf("without an admin socket: %+v", got)
 	}
 

@@ -18,6 +18,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/session"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -67,14 +69,14 @@ func startSessions(t *testing.T) *testCluster {
 }
 
 // start starts a command and returns the first line that it prints. end waits until it has ended.
-func (c *testCluster) start(t *testing.T, command string) (line string, end func() outcome) {
+func (c *testCluster) start(t *testing.T, cmdline string) (line string, end func() outcome) {
 	t.Helper()
 	out, in := io.Pipe()
 	ended := make(chan outcome, 1)
 	go func() {
 		var errOut bytes.Buffer
-		args := slices.Insert(strings.Fields(command), 1, "--kubeconfig", c.kubeconfig)
-		code := Execute(t.Context(), testRoot(in, &errOut), args)
+		args := slices.Insert(strings.Fields(cmdline), 1, "--kubeconfig", c.kubeconfig)
+		code := command.Execute(t.Context(), testRoot(in, &errOut), args)
 		in.Close()
 		ended <- outcome{code: code, err: errOut.String()}
 	}()
@@ -85,7 +87,7 @@ func (c *testCluster) start(t *testing.T, command string) (line string, end func
 
 func expectFailure(t *testing.T, got outcome, want string) {
 	t.Helper()
-	if got.code != exitError || !strings.Contains(got.err, want) {
+	if got.code != command.ExitError || !strings.Contains(got.err, want) {
 		t.Errorf("got %+v, want the error %q", got, want)
 	}
 }
@@ -123,7 +125,7 @@ func TestPortForwardToClosedPort(t *testing.T) {
 
 func TestLogsOfDebugContainer(t *testing.T) {
 	line, end := startSessions(t).start(t, "logs web -c d1")
-	if got := end(); got.code != exitOK || !strings.HasSuffix(line, "/web/d1\n") {
+	if got := end(); got.code != command.ExitOK || !strings.HasSuffix(line, "/web/d1\n") {
 		t.Errorf("printed %q, %+v", line, got)
 	}
 }
@@ -132,7 +134,7 @@ func TestSessionArgumentErrors(t *testing.T) {
 	expectFailure(t, run(t, "exec", "web", "ls", "-l"), "put -- before the command: `mainstay exec web -- ls ...`")
 	service := &corev1.Service{}
 	service.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromInt32(8080)}, {Port: 81}}
-	_, err := resolvePort("18080:8080", service, echoPod())
+	_, err := session.ResolvePort("18080:8080", service, echoPod())
 	if err == nil || !strings.HasSuffix(err.Error(), "; it has 80 (http), 81") {
 		t.Errorf("a port that the Service lacks: %v", err)
 	}

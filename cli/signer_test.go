@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/get"
+	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -12,15 +14,15 @@ func TestHistoryShowsSignersOnlyIfThereAreAny(t *testing.T) {
 	show := func(signer *object.Signer) string {
 		rev := held(testNow)
 		rev.Spec.Signer = signer
-		commits := []Commit{commitOf(rev, ""), commitOf(held(testNow), "")}
+		commits := []history.Commit{history.CommitOf(rev, ""), history.CommitOf(held(testNow), "")}
 		var out strings.Builder
-		if err := printHistory(&out, commits, testNow); err != nil {
+		if err := history.Print(&out, commits, testNow); err != nil {
 			t.Fatal(err)
 		}
 		if err := json.NewEncoder(&out).Encode(commits); err != nil {
 			t.Fatal(err)
 		}
-		return strings.Join(strings.Fields(out.String()+describeRevision(rev, testNow)), " ")
+		return strings.Join(strings.Fields(out.String()+get.DescribeRevision(rev, testNow)), " ")
 	}
 	if got := show(nil); strings.Contains(strings.ToLower(got), "signer") {
 		t.Errorf("without a signer: %s", got)

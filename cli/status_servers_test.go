@@ -15,19 +15,19 @@ import (
 	"sync/atomic"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/status"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // serversReached returns one server per argument; the argument says whether it responds. The first server is the leader
 // if it responds.
-func serversReached(reached ...bool) serverList {
-	list := serverList{}
+func serversReached(reached ...bool) status.ServerList {
+	list := status.ServerList{}
 	for i, r := range reached {
-		list = append(list, Server{
+		list = append(list, status.Server{
 			Name:      fmt.Sprint("s", i+1),
 			Address:   fmt.Sprintf("10.0.0.%d:7443", i+1),
 			Role:      "Voter",
@@ -37,45 +37,6 @@ func serversReached(reached ...bool) serverList {
 		})
 	}
 	return list
-}
-
-func TestStatusOfServers(t *testing.T) {
-	const diskFull = "the disk of /d/raft is full: free at least 8 MiB"
-	lagging := serversReached(true, true, true)
-	lagging[2].Lag = 12
-	electing := serversReached(true, true, false)
-	electing[0].Leader = false
-	oneFull := serversReached(true, true, true)
-	oneFull[1].Problem = diskFull
-	allFull := serversReached(true)
-	allFull[0].Problem = diskFull
-	allFull[0].Leader = false
-	for name, servers := range map[string]serverList{
-		"status-calm":           serversReached(true),
-		"status-servers":        lagging,
-		"status-server-down":    serversReached(true, false, true),
-		"status-electing":       electing,
-		"status-no-quorum":      serversReached(false, true, false),
-		"status-disk-full":      oneFull,
-		"status-all-disks-full": allFull,
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := &statusInput{
-				cluster:   *clusterAt(commit1, commit1[:12]),
-				revisions: []*object.Revision{converged(testNow)},
-				nodes:     []*corev1.Node{node("n1")},
-				pods:      []*corev1.Pod{readyPod("default", "web-1")},
-			}
-			s := f.status(testNow)
-			s.Server = "10.0.0.2:7443"
-			s.addServers(servers)
-			var b strings.Builder
-			if err := printStatus(&b, s, testNow); err != nil {
-				t.Fatal(err)
-			}
-			golden(t, name, b.String())
-		})
-	}
 }
 
 func TestStatusWithoutQuorumShowsLocalState(t *testing.T) {
@@ -99,7 +60,7 @@ func TestStatusWithoutQuorumShowsLocalState(t *testing.T) {
 			t.Errorf("code %d, want 1 and %q in:\n%s%s", got.code, want, got.out, got.err)
 		}
 	}
-	var s Status
+	var s status.Status
 	if err := json.Unmarshal([]byte(c.run(t, "status", "-o", "json").out), &s); err != nil {
 		t.Fatal(err)
 	}
@@ -140,12 +101,12 @@ func TestClientFailsOverToReachableServer(t *testing.T) {
 	dead := testport.NewTLSServer(t, nil)
 	dead.Close()
 	t.Cleanup(busy.Close)
-	c, err := (&connection{kubeconfig: severalServers(t, dead, busy, good)}).open()
+	c, err := (&client.Connection{Kubeconfig: severalServers(t, dead, busy, good)}).Open()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if _, version, err := list[*object.Revision](t.Context(), c, "", nil); err != nil || version != "7" {
+		if _, version, err := client.List[*object.Revision](t.Context(), c, "", nil); err != nil || version != "7" {
 			t.Fatalf("%q, %v", version, err)
 		}
 	}
@@ -153,7 +114,7 @@ func TestClientFailsOverToReachableServer(t *testing.T) {
 		t.Errorf("the busy server got %d requests, want only the first", n)
 	}
 	good.Close()
-	_, _, err = list[*object.Revision](t.Context(), c, "", nil)
+	_, _, err = client.List[*object.Revision](t.Context(), c, "", nil)
 	if err == nil || !strings.Contains(err.Error(), "The cluster's other servers are also unreachable") {
 		t.Errorf("if no server responds: %v", err)
 	}

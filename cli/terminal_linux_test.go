@@ -10,11 +10,11 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"golang.org/x/sys/unix"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/cli/history"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/preview"
 )
 
 // onTerminal returns what write prints to a terminal with the given number of columns.
@@ -51,62 +51,12 @@ func onTerminal(t *testing.T, columns uint16, write func(tty *os.File)) string {
 
 var colours = regexp.MustCompile(`\x1b\[[0-9]*m`)
 
-// narrowStatus returns s as printed to a terminal of 80 columns, without colours. It fails if a line is longer.
-func narrowStatus(t *testing.T, s Status) string {
-	t.Helper()
-	got := onTerminal(t, 80, func(tty *os.File) { _ = printStatus(tty, s, testNow) })
-	got = colours.ReplaceAllString(got, "")
-	for line := range strings.Lines(got) {
-		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 {
-			t.Errorf("%d columns: %s", n, line)
-		}
-	}
-	return got
-}
-
-// The reason for a problem is usually at the end of a line.
-func TestStatusOnANarrowTerminalCutsNoReason(t *testing.T) {
-	f := busyFacts(testNow)
-	f.pods[2].Status.ContainerStatuses[0].State.Waiting = &corev1.ContainerStateWaiting{
-		Reason: "ErrImagePull",
-		Message: "Error response from daemon: " +
-			"manifest for registry.example.org/shop/web:9.9 not found: manifest unknown",
-	}
-	f.cluster.Status.ErrorAt = at(testNow, 0)
-	f.cluster.Status.Error = "https://git.example.org/ops.git: authentication required: " +
-		"check the token, or the file it is in"
-	got := narrowStatus(t, f.status(testNow))
-	unwrapped := strings.Join(strings.Fields(got), " ")
-	for _, want := range []string{"web:9.9 not found: manifest unknown", "or the file it is in", "Pods 2 of 220"} {
-		if !strings.Contains(unwrapped, want) {
-			t.Errorf("want %q in:\n%s", want, got)
-		}
-	}
-}
-
-func TestStatusOnANarrowTerminalBreaksNoWord(t *testing.T) {
-	f := busyFacts(testNow)
-	f.cluster.Status.Head = commit2
-	refused := rejected(testNow)
-	refused.Status.Problems[0].Message = strings.Repeat("wrong ", 30) + "end"
-	refused.SetNotes([]object.Problem{{Path: "a.txt", Message: strings.Repeat("left ", 30) + "end"}})
-	f.revisions = append(f.revisions, refused)
-	s := f.status(testNow)
-	s.Why = strings.Repeat("amiss ", 30) + "end"
-	got := narrowStatus(t, s)
-	for _, word := range []string{"wrong", "left", "amiss"} {
-		if n := strings.Count(got, word); n < 30 {
-			t.Errorf("%q is there %d times, want 30:\n%s", word, n, got)
-		}
-	}
-}
-
 func TestPlanOnANarrowTerminalShowsBothValues(t *testing.T) {
 	r := bigReport()
 	image := &r.Objects[1].Fields[1]
 	image.Old = `"registry.example.org/shop/web:1.19.3"`
 	image.New = `"registry.example.org/shop/web:1.19.4"`
-	got := onTerminal(t, 80, func(tty *os.File) { _ = printPlan(tty, r) })
+	got := onTerminal(t, 80, func(tty *os.File) { _ = preview.Print(tty, r) })
 	if !strings.Contains(got, "web:1.19.3") || !strings.Contains(got, "web:1.19.4") {
 		t.Error(got)
 	}
@@ -114,11 +64,11 @@ func TestPlanOnANarrowTerminalShowsBothValues(t *testing.T) {
 
 func TestProgressClearsAllItsRows(t *testing.T) {
 	got := onTerminal(t, 20, func(tty *os.File) {
-		p := progress{w: tty}
-		p.show("Waiting for 1111111: a-word-that-is-wider-than-the-terminal")
-		p.clear()
-		p.show("short")
-		p.clear()
+		p := output.Progress{W: tty}
+		p.Show("Waiting for 1111111: a-word-that-is-wider-than-the-terminal")
+		p.Clear()
+		p.Show("short")
+		p.Clear()
 	})
 	want := "Waiting for 1111111:\na-word-that-is-wider-than-the-terminal\x1b[A\x1b[A\r\x1b[Jshort\r\x1b[J"
 	if got != want {
@@ -126,36 +76,15 @@ func TestProgressClearsAllItsRows(t *testing.T) {
 	}
 }
 
-func TestWaitWrapsOnNarrowTerminal(t *testing.T) {
-	failed := revision(commit1, 1, object.RevisionFailed)
-	failed.Status.Message = strings.Repeat("amiss ", 30) + "end"
-	w := &waiter{hash: commit1, revisions: map[string]*object.Revision{failed.Name: failed}}
-	got := onTerminal(t, 80, func(tty *os.File) { _ = w.printResult(tty, testNow) })
-	lines := strings.Split(colours.ReplaceAllString(got, ""), "\n")
-	if len(lines) != 4 || !strings.HasPrefix(lines[1], "  amiss ") {
-		t.Errorf("want 3 lines, and whole words:\n%s", got)
-	}
-}
-
 func TestHistoryTruncatesOnNarrowTerminal(t *testing.T) {
 	long := converged(testNow)
 	long.Spec.Subject = strings.Repeat("long ", 20)
 	long.Spec.Author = "Bartholomew Featherstonehaugh <b@example.org>"
-	commits := []Commit{commitOf(long, ""), commitOf(rejected(testNow), "")}
-	got := onTerminal(t, 80, func(tty *os.File) { _ = printHistory(tty, commits, testNow) })
+	commits := []history.Commit{history.CommitOf(long, ""), history.CommitOf(rejected(testNow), "")}
+	got := onTerminal(t, 80, func(tty *os.File) { _ = history.Print(tty, commits, testNow) })
 	tooLong := func(line string) bool { return utf8.RuneCountInString(line) > 80 }
 	lines := strings.Split(colours.ReplaceAllString(got, ""), "\n")
 	if len(lines) != 4 || slices.ContainsFunc(lines, tooLong) {
 		t.Errorf("want 3 lines of at most 80 columns:\n%s", got)
 	}
-}
-
-func TestWatchResizeReportsSIGWINCH(t *testing.T) {
-	sizes := terminalSizes{changed: make(chan struct{}, 1)}
-	stop := watchResize(0, sizes.notify)
-	defer stop()
-	if err := unix.Kill(os.Getpid(), unix.SIGWINCH); err != nil {
-		t.Fatal(err)
-	}
-	<-sizes.changed
 }

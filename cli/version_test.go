@@ -4,27 +4,14 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-)
 
-func TestVersionNameIsATagOrAShortCommit(t *testing.T) {
-	for module, want := range map[string]string{
-		"v1.4.0":                               "v1.4.0",
-		"v1.5.0-rc.1":                          "v1.5.0-rc.1",
-		"v0.0.0-20261122023721-e47912e75cf8":   "e47912e",
-		"v1.4.1-0.20261122023721-e47912e75cf8": "e47912e",
-		"v1.5.0-rc.1.0.20261122023721-e47912e75cf8+dirty": "e47912e+dirty",
-		"(devel)": "(devel)",
-	} {
-		if got := versionName(module); got != want {
-			t.Errorf("versionName(%q) = %q, want %q", module, got, want)
-		}
-	}
-}
+	"github.com/mainstay-cluster/mainstay/cli/version"
+)
 
 func TestVersion(t *testing.T) {
 	c := startCluster(t)
 	got := c.run(t, "version", "-o", "json")
-	var v Versions
+	var v version.Versions
 	if err := json.Unmarshal([]byte(got.out), &v); err != nil {
 		t.Fatalf("code %d, %v: %s", got.code, err, got.out)
 	}

@@ -4,12 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -95,19 +96,6 @@ const notSynced = "the server has not responded yet"
 
 const pushQuestion = ". Has it been pushed?"
 
-func TestWaitAsksAboutThePushOnlyAfterAWhile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := &waiter{hash: "abcdef0", startedAt: time.Now()}
-		w.cluster.Status.Head = commit1
-		early := w.pendingReason()
-		time.Sleep(pushDoubt)
-		late := w.pendingReason()
-		if late != early+pushQuestion {
-			t.Errorf("first %q, then %q", early, late)
-		}
-	})
-}
-
 func TestWaitShowsPendingReason(t *testing.T) {
 	for name, tc := range map[string]struct {
 		objects []object.Object
@@ -146,9 +134,9 @@ func TestWaitShowsPendingReason(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			out := &lineRecorder{wanted: 1, done: cancel, ignore: notSynced}
 			args := []string{"wait", "--commit", tc.commit, "--kubeconfig", c.kubeconfig}
-			code := Execute(ctx, testRoot(out, out), args)
+			code := command.Execute(ctx, testRoot(out, out), args)
 			want := "Waiting for " + tc.commit + ": " + tc.want
-			if got := out.text(); code != exitInterrupt || strings.TrimSuffix(got[0], pushQuestion) != want {
+			if got := out.text(); code != command.ExitInterrupt || strings.TrimSuffix(got[0], pushQuestion) != want {
 				t.Errorf("code %d, lines %q, want %q", code, got, want)
 			}
 		})
@@ -172,7 +160,7 @@ func TestWaitSeesACommitThatComesLater(t *testing.T) {
 		}
 	}
 	args := []string{"wait", "--commit", commit2, "--timeout", "2m", "--kubeconfig", c.kubeconfig}
-	code := Execute(t.Context(), testRoot(out, out), args)
+	code := command.Execute(t.Context(), testRoot(out, out), args)
 	got := out.text()
 	if code != 0 || len(got) != 3 || !strings.Contains(got[2], `2222222 "Change 22" converged`) {
 		t.Errorf("code %d, lines:\n%s", code, strings.Join(got, "\n"))
@@ -189,8 +177,9 @@ func TestWaitForSkippedCommit(t *testing.T) {
 	c := startCluster(t, clusterAt(second, second[:12]), revision(second, 1, object.RevisionConverged))
 	for _, hash := range []string{first, first[:8], "HEAD~1"} {
 		got := c.run(t, "wait", "--timeout", "2m", "--commit", hash)
-		want := shortCommit(first) + " was superseded by " + shortCommit(second) + " before it was applied: " +
-			"`mainstay wait --commit " + shortCommit(second) + "` waits for that commit"
+		want := output.ShortCommit(first) + " was superseded by " + output.ShortCommit(second) +
+			" before it was applied: " +
+			"`mainstay wait --commit " + output.ShortCommit(second) + "` waits for that commit"
 		if got.code != 1 || !strings.Contains(got.out, want) {
 			t.Errorf("--commit %s: code %d, stderr %q, stdout %q, want %q", hash, got.code, got.err, got.out, want)
 		}
@@ -250,33 +239,12 @@ func TestWaitExitsIfBranchDiverges(t *testing.T) {
 		}
 	}
 	args := []string{"wait", "--commit", second, "--timeout", "2m", "--kubeconfig", c.kubeconfig}
-	code := Execute(t.Context(), testRoot(out, out), args)
+	code := command.Execute(t.Context(), testRoot(out, out), args)
 	got := strings.Join(out.text(), "\n")
-	want := shortCommit(second) + " was not applied, and branch main moved to " + shortCommit(commit2) +
+	want := output.ShortCommit(second) + " was not applied, and branch main moved to " + output.ShortCommit(commit2) +
 		", which is not in the commit's history"
 	if code != 1 || !strings.Contains(got, want) {
 		t.Errorf("code %d, want %q; lines:\n%s", code, want, got)
-	}
-}
-
-func TestWaitSkipsShortLivedStates(t *testing.T) {
-	var out strings.Builder
-	active := revision(commit1, 1, object.RevisionActive)
-	w := &waiter{
-		hash:      commit1,
-		revisions: map[string]*object.Revision{active.Name: active},
-		progress:  progress{w: &out},
-	}
-	for i, missing := range []string{"one", "two", "two", "three", "four", "four", "five", "six", "seven", "eight"} {
-		active.Status.Message = missing
-		w.showProgress(testNow.Add(time.Duration(i) * time.Second))
-	}
-	want := "Waiting for 1111111: one\n" + // the first
-		"Waiting for 1111111: two\n" + // did not change
-		"Waiting for 1111111: four\n" + // did not change
-		"Waiting for 1111111: seven\n" // after 3 seconds without a line
-	if got := out.String(); got != want {
-		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }
 
@@ -295,14 +263,14 @@ func TestHasDivergedOnlyIfCertain(t *testing.T) {
 		"the commit is the head":              {second, second, false},
 		"the commit is unknown":               {commit1, second, false},
 	} {
-		if got := hasDiverged(tc.commit, tc.head); got != tc.want {
+		if got := worktree.HasDiverged(tc.commit, tc.head); got != tc.want {
 			t.Errorf("%s: got %t, want %t", name, got, tc.want)
 		}
 	}
 	if err := repo.Storer.SetShallow([]plumbing.Hash{plumbing.NewHash(second)}); err != nil {
 		t.Fatal(err)
 	}
-	if hasDiverged(second, commit2) {
+	if worktree.HasDiverged(second, commit2) {
 		t.Error("a shallow clone cannot tell whether the head is missing")
 	}
 }
@@ -338,7 +306,8 @@ func TestP15WaitOutsideCloneFollowsWaitingCommit(t *testing.T) {
 			})
 		}
 	}
-	code := Execute(t.Context(), testRoot(out, out), []string{"wait", "--timeout", "2m", "--kubeconfig", c.kubeconfig})
+	code := command.Execute(t.Context(), testRoot(out, out),
+		[]string{"wait", "--timeout", "2m", "--kubeconfig", c.kubeconfig})
 	wantParts(t, strings.Join(out.text(), "\n"),
 		"Waiting for 2222222: it is waiting for example.com", "2222222 was superseded by 3333333")
 	if code != 1 {

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -114,7 +114,7 @@ func TestWorktreeHasTheFilesOfTheNextCommit(t *testing.T) {
 			newClone(t)
 			shell(t, tc.script)
 			t.Chdir("./" + tc.dir)
-			part, err := worktree("a", "a")
+			part, err := worktree.Read("a", "a")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -132,7 +132,7 @@ func TestWorktreeHasTheFilesOfTheNextCommit(t *testing.T) {
 // committed returns the contents of a directory at HEAD.
 func committed(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	c, err := openClone(".")
+	c, err := worktree.OpenClone(".")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,20 +165,5 @@ func TestLintRejectsSymlinkPath(t *testing.T) {
 	shell(t, "ln -s a deploy")
 	if got := run(t, "lint", "deploy/b"); got.code != 2 || !strings.Contains(got.err, "deploy is a symbolic link") {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
-	}
-}
-
-// Other files must not count towards the limit of an upload, and may hold secrets.
-func TestPlanUploadsOnlyWhatTheClusterReads(t *testing.T) {
-	newClone(t)
-	shell(t, "echo b/ >a/.mainstayignore; echo 'resources: [z.yaml]' >c/kustomization.yaml; put c/unused.yaml")
-	tree, err := worktree(".", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := collectInputs(t.Context(), tree)
-	want := []string{"a/.mainstayignore", "a/x.yaml", "c/kustomization.yaml"}
-	if got := slices.Sorted(maps.Keys(files)); err != nil || !slices.Equal(got, want) {
-		t.Errorf("files %v, want %v; err %v", got, want, err)
 	}
 }

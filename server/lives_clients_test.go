@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/uiapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -59,21 +60,21 @@ func (l *life) writeKubeconfig() string {
 func (l *life) commandOutputs() map[string]string {
 	outputs := map[string]string{}
 	wait := "wait --timeout 1ms --commit " + l.repo.head.String()
-	for _, command := range append([]string{wait}, lifeCommands...) {
+	for _, line := range append([]string{wait}, lifeCommands...) {
 		var out lockedBuffer
 		root := &cobra.Command{Use: "mainstay"}
-		root.AddGroup(cli.Groups()...)
+		root.AddGroup(command.Groups()...)
 		root.AddCommand(cli.Commands()...)
-		cli.AddConfigFlag(root)
+		command.AddConfigFlag(root)
 		root.SetOut(&out)
 		root.SetErr(&out)
-		code := cli.Execute(l.t.Context(), root, append(strings.Fields(command), "--kubeconfig", l.kubeconfig))
+		code := command.Execute(l.t.Context(), root, append(strings.Fields(line), "--kubeconfig", l.kubeconfig))
 		text := out.drain()
 		mustWork := l.healthy && l.current.has("substituted") // without a HelmRelease, the kind is unknown
 		if code > 1 && mustWork {                             // 1 is a negative result
-			l.t.Errorf("mainstay %s exits with %d: %s", command, code, text)
+			l.t.Errorf("mainstay %s exits with %d: %s", line, code, text)
 		}
-		outputs["mainstay "+command] = text
+		outputs["mainstay "+line] = text
 	}
 	return outputs
 }

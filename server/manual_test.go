@@ -15,6 +15,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -84,12 +85,12 @@ func TestLocalAdminOpensShellButCopyOfKubeconfigDoesNot(t *testing.T) {
 	exec := func(kubeconfig string) string {
 		var out, errOut bytes.Buffer
 		root := &cobra.Command{Use: "mainstay"}
-		root.AddGroup(cli.Groups()...)
+		root.AddGroup(command.Groups()...)
 		root.AddCommand(cli.Commands()...)
 		root.SetOut(&out)
 		root.SetErr(&errOut)
 		args := []string{"exec", "--kubeconfig", kubeconfig, "deploy/web", "--", "sh", "-c", "echo hi"}
-		cli.Execute(t.Context(), root, args)
+		command.Execute(t.Context(), root, args)
 		return out.String() + errOut.String()
 	}
 	if got := exec(s.kubeconfig(t)); got != "hi\n" {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -52,12 +53,12 @@ func (s *fixture) planDirectory(t *testing.T, dir string, flags ...string) (int,
 	t.Helper()
 	var out bytes.Buffer
 	root := &cobra.Command{Use: "mainstay"}
-	root.AddGroup(cli.Groups()...)
+	root.AddGroup(command.Groups()...)
 	root.AddCommand(cli.Commands()...)
-	cli.AddConfigFlag(root)
+	command.AddConfigFlag(root)
 	root.SetOut(&out)
 	root.SetErr(&out)
-	code := cli.Execute(t.Context(), root, append([]string{"plan", dir, "--kubeconfig", s.kubeconfig(t)}, flags...))
+	code := command.Execute(t.Context(), root, append([]string{"plan", dir, "--kubeconfig", s.kubeconfig(t)}, flags...))
 	return code, out.String()
 }
 

@@ -1,6 +1,6 @@
-// Package edit changes fields of declared objects by changing the text of manifests, for `mainstay restart`, `run` and
-// `set image`. It tries the possible edits in order of preference, and loads the tree with each. It takes the first
-// that changes the field and nothing else. It never writes a file or contacts a cluster. Start at Open.
+// Package edit implements `restart`, `run` and `set image`, which change fields of declared objects by changing the
+// text of manifests. An Editor tries the possible edits in order of preference, and loads the tree with each. It takes
+// the first that changes the field and nothing else. It never writes a file or contacts a cluster. Start at Open.
 package edit
 
 import (

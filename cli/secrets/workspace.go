@@ -1,4 +1,4 @@
-// Package secrets implements `mainstay key`, `mainstay secret` and `mainstay backup`. It writes files in the user's
+// Package secrets implements `key` and `secret`, and derives the passwords of backups. It writes files in the user's
 // working tree, never contacts a cluster, and never prints a Secret's value, not even in an error. Start at Workspace.
 package secrets
 

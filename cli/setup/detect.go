@@ -1,5 +1,5 @@
-// Package setup determines the settings with which Mainstay reads an existing repository. It fetches nothing and writes
-// no files. Start at Detect and Suggest.
+// Package setup implements `init`: it determines the settings with which Mainstay reads an existing repository, and
+// writes them. It fetches nothing. Start at Detect and Suggest.
 package setup
 
 import (

@@ -12,19 +12,21 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/version"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 )
 
 // agentCommand returns the command that runs the node agent.
 func agentCommand() *cobra.Command {
-	cfg := daemon.Config{Version: cli.Build().Version}
+	cfg := daemon.Config{Version: version.Build().Version}
 	var logs logOptions
 	var cleanup bool
 	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "agent --server HOST:PORT[,HOST:PORT]",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["agent"],
 		Long: `Run the node agent. It joins this host to a cluster, and runs the Pods that are scheduled to it on
 the local Docker Engine. It requires root.
@@ -42,7 +44,7 @@ Containers keep running when the agent is stopped or no server is reachable.`,
 
   # Remove everything that Mainstay created on this host, including the node's identity
   mainstay agent --cleanup`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
 				return err
@@ -103,7 +105,7 @@ func addAgentFlags(f *pflag.FlagSet, cfg *daemon.Config) {
 		"`HOST[:PORT]` of one or more servers (default port 7443); the others are discovered")
 	f.Var(&cfg.Token, "token",
 		"join `TOKEN`, required only on the first start; use $MAINSTAY_TOKEN to keep it out of process lists")
-	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "`DIRECTORY` in which the node stores its state")
+	f.StringVar(&cfg.DataDir, "data-dir", client.DefaultDataDir(), "`DIRECTORY` in which the node stores its state")
 	f.StringVar(&cfg.DockerHost, "docker-host", "",
 		"`ADDRESS` of the Docker Engine (default: $DOCKER_HOST, or the standard socket)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "`NAME` of this node (default: the hostname)")

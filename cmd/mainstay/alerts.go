@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/alerts"
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
 
@@ -21,7 +22,7 @@ import (
 func alertsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "alerts",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["alerts"],
 		Long: `List the receivers of alerts, whether deliveries reach them, and the problems that are pending,
 firing or silenced. Receivers and silences are declared in mainstay.yaml: see docs/guides/alerts.md.
@@ -31,17 +32,17 @@ socket, <data-dir>/admin.sock.`,
 		Example: `  mainstay alerts
   mainstay alerts -o json
   mainstay alerts test`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 	}
 	var client admin.Client
 	addAdminFlags(cmd.PersistentFlags(), &client)
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		status, err := client.Alerts(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return output.Write(cmd.OutOrStdout(), status, func(w io.Writer) error { return printAlerts(w, status) })
+		return format.Write(cmd.OutOrStdout(), status, func(w io.Writer) error { return printAlerts(w, status) })
 	}
 	cmd.AddCommand(alertsTestCommand(&client))
 	return cmd
@@ -83,15 +84,15 @@ func alertsTestCommand(client *admin.Client) *cobra.Command {
 result. Routes and silences do not apply. The command exits with 1 if a delivery fails.`,
 		Example: `  mainstay alerts test
   mainstay alerts test on-call`,
-		Args: cli.AtMostOneArg("a RECEIVER"),
+		Args: command.AtMostOneArg("a RECEIVER"),
 	}
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		results, err := client.TestAlerts(cmd.Context(), strings.Join(args, ""))
 		if err != nil {
 			return err
 		}
-		err = output.Write(cmd.OutOrStdout(), results, func(w io.Writer) error { return printTestResults(w, results) })
+		err = format.Write(cmd.OutOrStdout(), results, func(w io.Writer) error { return printTestResults(w, results) })
 		return cmp.Or(err, failedTests(results))
 	}
 	return cmd
@@ -120,5 +121,5 @@ func failedTests(results []alerts.TestResult) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return cli.Negativef("the test alert did not reach %s", strings.Join(failed, ", "))
+	return command.Negativef("the test alert did not reach %s", strings.Join(failed, ", "))
 }

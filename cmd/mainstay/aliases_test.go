@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // parseFlag runs a command line, but not the command itself. It returns the value of a flag, and everything printed.
@@ -25,7 +25,7 @@ func parseFlag(t *testing.T, flag string, args ...string) (value, printed string
 		t.Fatal(err)
 	}
 	cmd.RunE = func(*cobra.Command, []string) error { return nil }
-	if code := cli.Execute(t.Context(), tree, args); code != 0 {
+	if code := command.Execute(t.Context(), tree, args); code != 0 {
 		t.Fatalf("%v: code %d: %s", args, code, &out)
 	}
 	return strings.Trim(cmd.Flags().Lookup(flag).Value.String(), "[]"), out.String()

@@ -10,7 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 )
@@ -19,7 +20,7 @@ import (
 func caCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ca",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["ca"],
 		Long: `Rotate the CA that servers, nodes and kubeconfigs use to authenticate each other. A rotation causes
 no downtime, and has three steps:
@@ -41,7 +42,7 @@ Run this command on a server, as root or as the user that the server runs as.`,
 
   # Finish without waiting for a node that is permanently gone
   mainstay ca finish --exclude n7`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(caStatusCommand(), caRotateCommand(), caFinishCommand())
@@ -55,17 +56,17 @@ func caStatusCommand() *cobra.Command {
 		Short: "Show the current CA and the progress of a rotation",
 		Example: `  mainstay ca status
   mainstay ca status -o json`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 	}
 	addAdminFlags(cmd.Flags(), &client)
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		status, err := client.CAStatus(cmd.Context())
 		if err != nil {
 			return err
 		}
 		printText := func(w io.Writer) error { return printCAStatus(w, status, time.Now()) }
-		return output.Write(cmd.OutOrStdout(), status, printText)
+		return format.Write(cmd.OutOrStdout(), status, printText)
 	}
 	return cmd
 }
@@ -76,7 +77,7 @@ func caRotateCommand() *cobra.Command {
 		Use:     "rotate",
 		Short:   "Create a new CA; the old one stays trusted",
 		Example: `  mainstay ca rotate`,
-		Args:    cli.NoArgs,
+		Args:    command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := client.RotateCA(cmd.Context())
 			if err != nil {
@@ -100,7 +101,7 @@ func caFinishCommand() *cobra.Command {
 
   # Finish although nodes n7 and n8 still use the old CA
   mainstay ca finish --exclude n7,n8`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := client.FinishRotation(cmd.Context(), excluded)
 			if err != nil {
@@ -113,7 +114,7 @@ func caFinishCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&excluded, "exclude", nil,
 		"`NAMES` of nodes and servers not to wait for; they lose access, so a node then needs a new token, "+
 			"and a server must be removed and join again")
-	cli.AddFlagAlias(cmd.Flags(), "exclude", "leave-behind")
+	command.AddFlagAlias(cmd.Flags(), "exclude", "leave-behind")
 	return cmd
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 
@@ -24,11 +24,11 @@ func runDrill(cmd *cobra.Command, cfg server.Config, logs logOptions) error {
 	}
 	fmt.Fprintln(stderr)
 	report.Print(cmd.OutOrStdout())
-	if err != nil && cmd.Context().Err() != nil { // cli.Execute prints no error after an interrupt
+	if err != nil && cmd.Context().Err() != nil { // command.Execute prints no error after an interrupt
 		fmt.Fprintln(stderr, "error:", err)
 	}
 	if err == nil && !report.Passed() {
-		return cli.Negativef("")
+		return command.Negativef("")
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 )
 
@@ -26,9 +26,9 @@ func TestEvictionSettingsSources(t *testing.T) {
 	t.Setenv("MAINSTAY_EVICTION_SOFT", "pid.available<2000")
 	var got eviction.Settings
 	cmd := &cobra.Command{Use: "node", Run: func(*cobra.Command, []string) {}}
-	cli.AddConfigFlag(cmd)
+	command.AddConfigFlag(cmd)
 	addEvictionFlags(cmd.Flags(), &got)
-	cli.Execute(t.Context(), cmd, []string{"--config", file, "--eviction-soft-grace-period", "pid.available=1m"})
+	command.Execute(t.Context(), cmd, []string{"--config", file, "--eviction-soft-grace-period", "pid.available=1m"})
 	want := eviction.Defaults()
 	want.Hard = eviction.Thresholds{eviction.Memory: {Number: 1 << 30}, eviction.NodeFS: {Percent: 5}}
 	want.Soft = eviction.Thresholds{eviction.PIDs: {Number: 2000}}
@@ -45,13 +45,13 @@ func TestEvictionRejectsInvalidSettings(t *testing.T) {
 		"--eviction-soft=memory.available<1Gi": "needs a grace period",
 		"--image-gc-high-threshold=70":         "--image-gc-low-threshold must be",
 	} {
-		for _, command := range []string{"up", "agent"} {
+		for _, name := range []string{"up", "agent"} {
 			var out bytes.Buffer
 			cmd := root()
 			cmd.SetErr(&out)
-			code := cli.Execute(t.Context(), cmd, []string{command, flag, "--data-dir", t.TempDir()})
+			code := command.Execute(t.Context(), cmd, []string{name, flag, "--data-dir", t.TempDir()})
 			if code != 2 || !strings.Contains(out.String(), want) {
-				t.Errorf("%s %s: code %d: %s", command, flag, code, out.String())
+				t.Errorf("%s %s: code %d: %s", name, flag, code, out.String())
 			}
 		}
 	}

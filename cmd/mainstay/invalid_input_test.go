@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // invalidCommand is a command line that must fail, and a part of its error.
@@ -78,7 +78,8 @@ func expectRejected(t *testing.T, commands []invalidCommand) {
 			cmd := root()
 			cmd.SetOut(&out)
 			cmd.SetErr(&out)
-			if code := cli.Execute(t.Context(), cmd, tc.args); code != 2 || !strings.Contains(out.String(), tc.want) {
+			if code := command.Execute(t.Context(), cmd, tc.args); code != 2 ||
+				!strings.Contains(out.String(), tc.want) {
 				t.Errorf("code %d, want 2 and %q:\n%s", code, tc.want, &out)
 			}
 			if strings.Contains(out.String(), "very-secret") {

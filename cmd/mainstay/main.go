@@ -8,7 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate/render"
@@ -22,5 +22,5 @@ func main() {
 	child.Serve(map[string]child.Job{gotemplate.Job: render.Serve, job.Name: engine.Serve})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills the process immediately
-	os.Exit(cli.Execute(ctx, root(), os.Args[1:]))
+	os.Exit(command.Execute(ctx, root(), os.Args[1:]))
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // managementSummaries has the short description of each cluster management command. These commands require Linux.
@@ -29,7 +29,7 @@ func linuxOnlyStubs() []*cobra.Command {
 	var stubs []*cobra.Command
 	for _, name := range slices.Sorted(maps.Keys(managementSummaries)) {
 		stub := linuxOnlyStub(name, managementSummaries[name])
-		stub.GroupID = cli.GroupManagement
+		stub.GroupID = command.GroupManagement
 		stubs = append(stubs, stub)
 	}
 	return stubs

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/backup"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
 
@@ -17,7 +17,7 @@ func managementCommands() []*cobra.Command {
 
 func backupNowCommand() *cobra.Command {
 	var client admin.Client
-	cmd := cli.BackupNowCommand(&client)
+	cmd := backup.NowCommand(&client)
 	addAdminFlags(cmd.Flags(), &client)
 	return cmd
 }

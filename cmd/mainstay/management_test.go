@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 func TestManagementCommandsRequireLinux(t *testing.T) {
@@ -18,7 +18,7 @@ func TestManagementCommandsRequireLinux(t *testing.T) {
 			var out strings.Builder
 			cmd := newRoot(linuxOnlyStubs())
 			cmd.SetErr(&out)
-			code := cli.Execute(t.Context(), cmd, strings.Fields(real.Name()+" "+rest))
+			code := command.Execute(t.Context(), cmd, strings.Fields(real.Name()+" "+rest))
 			want := "`mainstay " + real.Name() + "` requires Linux"
 			if code != 2 || !strings.Contains(out.String(), want) {
 				t.Errorf("%s %s: code %d, stderr %q, want 2 and %q", real.Name(), rest, code, &out, want)

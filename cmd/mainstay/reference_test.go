@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
@@ -61,7 +62,7 @@ func renderReference(root *cobra.Command) string {
 	renderDescription(&b, root)
 	b.WriteString(referenceNotes)
 	renderFlags(&b, root)
-	groups := append(cli.Groups(), &cobra.Group{Title: "Other Commands"})
+	groups := append(command.Groups(), &cobra.Group{Title: "Other Commands"})
 	for _, group := range groups {
 		title := strings.TrimSuffix(group.Title, ":")
 		fmt.Fprintf(&b, "## %s%s\n\n", title[:1], strings.ToLower(title[1:]))
@@ -142,7 +143,7 @@ func defaultText(f *pflag.Flag) string {
 	switch value := strings.Trim(f.DefValue, "[]"); value {
 	case "", "0", "0s", "false":
 		return ""
-	case cli.DefaultDataDir(): // depends on the user
+	case client.DefaultDataDir(): // depends on the user
 		return "the default data directory"
 	default:
 		return "`" + value + "`"

@@ -8,7 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/archive"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 )
@@ -19,7 +20,7 @@ func resetCommand() *cobra.Command {
 	var identity bool
 	cmd := &cobra.Command{
 		Use:     "reset",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["reset"],
 		Long: `Reset the store of "mainstay up" or "mainstay server". Use this command instead of deleting the data
 directory, which also contains the volumes of this host. The server must be stopped.
@@ -39,7 +40,7 @@ or when the server next starts with a key, they are packed into an encrypted arc
 
   # Prepare to restore a snapshot, or to join with a token
   mainstay reset --identity`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			scope, next := recovery.Store, "start the server as usual; with --serve-git, push the repository again"
 			if identity {
@@ -64,7 +65,7 @@ or when the server next starts with a key, they are packed into an encrypted arc
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", cli.DefaultDataDir(), "the stopped server's data `DIRECTORY`")
+	cmd.Flags().StringVar(&dataDir, "data-dir", client.DefaultDataDir(), "the stopped server's data `DIRECTORY`")
 	cmd.Flags().BoolVar(&identity, "identity", false, "also reset the CA and the server's name")
 	addKeyFileFlag(cmd, "encrypts the old files")
 	return cmd

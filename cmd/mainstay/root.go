@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/version"
 )
 
 // root returns the whole command tree for this operating system.
@@ -37,11 +39,11 @@ Exit codes:
 
   # Push, and wait for the rollout
   git push && mainstay wait`,
-		Version: cli.Build().Version,
+		Version: version.Build().Version,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddGroup(cli.Groups()...)
-	cli.AddConfigFlag(cmd)
+	cmd.AddGroup(command.Groups()...)
+	command.AddConfigFlag(cmd)
 	cmd.AddCommand(management...)
 	cmd.AddCommand(cli.Commands()...)
 	backup, _, _ := cmd.Find([]string{"backup"}) // it is one of the client commands

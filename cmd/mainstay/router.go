@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/node/router"
 )
 
@@ -20,7 +20,7 @@ func routerCommand() *cobra.Command {
 		Use:    "router",
 		Hidden: true,
 		Short:  "Route external HTTP requests to Pods (started by the agent)",
-		Args:   cli.NoArgs,
+		Args:   command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			runtime.MemProfileRate = 0 // as in the agent
 			cfg.Log = logs.logger(os.Stderr)

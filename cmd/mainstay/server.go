@@ -8,18 +8,19 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/version"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 
 // serverCommand returns the command that runs a control plane server, with the subcommands that administer servers.
 func serverCommand() *cobra.Command {
-	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
+	cfg := server.Config{Version: version.Build().Version, Program: child.Self}
 	var logs logOptions
 	cmd := &cobra.Command{
 		Use:     "server --repo PATH|URL | --serve-git | --join HOST:PORT --token TOKEN",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["server"],
 		Long: `Run a control plane server. It syncs the repository, schedules Pods and serves the API. Containers
 run on nodes, which join with "mainstay agent".
@@ -47,7 +48,7 @@ to <data-dir>/admin.sock, which only root and the server's user can access.`,
   # List the servers, and permanently remove one
   mainstay server list
   mainstay server remove control-2-r5k0e`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = logs.logger(os.Stderr)
 			if err := readCredentials(cmd, &cfg); err != nil {

@@ -12,15 +12,17 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 )
 
 // addAdminFlags adds the flag that selects a server on this host.
-func addAdminFlags(f *pflag.FlagSet, client *admin.Client) {
-	f.StringVar(&client.DataDir, "data-dir", cli.DefaultDataDir(), "the server's data `DIRECTORY`")
+func addAdminFlags(f *pflag.FlagSet, server *admin.Client) {
+	f.StringVar(&server.DataDir, "data-dir", client.DefaultDataDir(), "the server's data `DIRECTORY`")
 }
 
 func serverListCommand() *cobra.Command {
@@ -37,16 +39,16 @@ token, but is not a member yet. If any server encrypts its data directory, the k
 Run this command on a server, as root or as the user that the server runs as.`,
 		Example: `  mainstay server list
   mainstay server list -o json`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 	}
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	addAdminFlags(cmd.Flags(), &client)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := client.Servers(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return output.Write(cmd.OutOrStdout(), list, func(out io.Writer) error { return printServers(out, list) })
+		return format.Write(cmd.OutOrStdout(), list, func(out io.Writer) error { return printServers(out, list) })
 	}
 	return cmd
 }
@@ -122,7 +124,7 @@ first transfer leadership with "mainstay server transfer".
 
 Run this command on one of the remaining servers, as root or as the user that the server runs as.`,
 		Example: `  mainstay server remove control-2-r5k0e`,
-		Args:    cli.OneArg("a server NAME"),
+		Args:    command.OneArg("a server NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := client.RemoveServer(cmd.Context(), args[0]); err != nil {
 				return err
@@ -147,7 +149,7 @@ leadership automatically.
 Run this command on a server, as root or as the user that the server runs as.`,
 		Example: `  mainstay server transfer
   mainstay server transfer control-2-r5k0e`,
-		Args: cli.AtMostOneArg("a server NAME"),
+		Args: command.AtMostOneArg("a server NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target := ""
 			if len(args) > 0 {
@@ -194,7 +196,7 @@ reaches this server exits, but a majority of them could continue as a second clu
 
   # Make this server the only member; then start it as usual
   mainstay server recover --force-new-cluster`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			step := recovery.TakeSurvey
 			if force {
@@ -223,10 +225,10 @@ reaches this server exits, but a majority of them could continue as a second clu
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", cli.DefaultDataDir(), "the stopped server's data `DIRECTORY`")
+	cmd.Flags().StringVar(&dataDir, "data-dir", client.DefaultDataDir(), "the stopped server's data `DIRECTORY`")
 	cmd.Flags().BoolVar(&force, "force-new-cluster", false,
 		"make this server the only member; the removed servers must never run with their old data again")
 	addKeyFileFlag(cmd, "encrypts the data directory")
-	cli.AddFlagAlias(cmd.Flags(), "force-new-cluster", "give-up-the-others")
+	command.AddFlagAlias(cmd.Flags(), "force-new-cluster", "give-up-the-others")
 	return cmd
 }

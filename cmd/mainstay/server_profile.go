@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
 
@@ -38,7 +38,7 @@ names of functions and counts, and no data of the cluster.
 Run this command on a server, as root or as the user that the server runs as.`,
 		Example: `  mainstay server profile cpu.pprof --duration 10s
   mainstay server profile heap.pprof --type heap`,
-		Args: cli.OneArg("a profile FILE"),
+		Args: command.OneArg("a profile FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()

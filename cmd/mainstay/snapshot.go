@@ -17,7 +17,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state/backup"
@@ -40,7 +42,7 @@ var (
 func snapshotCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "snapshot",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["snapshot"],
 		Long: `Save, inspect and restore snapshots of the cluster's store and CA.
 
@@ -58,7 +60,7 @@ owner; keep it that way.`,
 
   # Restore it on a new host; then run "mainstay server" or "mainstay up"
   mainstay snapshot restore /backup/prod.mainstay`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(snapshotSaveCommand(), snapshotInspectCommand(), snapshotRestoreCommand())
@@ -77,7 +79,7 @@ If the server has a key, FILE is an age file for that key.
 Run this command on a server, as root or as the user that the server runs as.`,
 		Example: `  mainstay snapshot save /backup/prod.mainstay
   mainstay snapshot save "/backup/prod-$(date +%F).mainstay"`,
-		Args: cli.OneArg("a snapshot FILE"),
+		Args: command.OneArg("a snapshot FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir := filepath.Dir(args[0])
 			if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -106,9 +108,9 @@ func snapshotInspectCommand() *cobra.Command {
 		Short: "Verify a snapshot and summarize its contents, without secrets",
 		Example: `  mainstay snapshot inspect /backup/prod.mainstay
   mainstay snapshot inspect /backup/prod.mainstay -o json`,
-		Args: cli.OneArg("a snapshot FILE"),
+		Args: command.OneArg("a snapshot FILE"),
 	}
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	addKeyFileFlag(cmd, "decrypts the snapshot")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		key, err := loadKeyFile(cmd)
@@ -128,7 +130,7 @@ func snapshotInspectCommand() *cobra.Command {
 
 			EncryptedFor: b.Recipients,
 		}
-		return output.Write(cmd.OutOrStdout(), summary, summary.print)
+		return format.Write(cmd.OutOrStdout(), summary, summary.print)
 	}
 	return cmd
 }
@@ -194,7 +196,7 @@ Never start the replaced server again.`,
   # Restore into another directory, and start the cluster
   mainstay snapshot restore /backup/prod.mainstay --data-dir /srv/mainstay
   mainstay up --repo /srv/deploy --data-dir /srv/mainstay`,
-		Args: cli.OneArg("a snapshot FILE"),
+		Args: command.OneArg("a snapshot FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := loadKeyFile(cmd)
 			if err != nil {
@@ -214,7 +216,7 @@ Never start the replaced server again.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", cli.DefaultDataDir(),
+	cmd.Flags().StringVar(&dataDir, "data-dir", client.DefaultDataDir(),
 		"data `DIRECTORY` to restore into; "+
 			"if it exists, it must be empty or prepared with \"mainstay reset --identity\"")
 	addKeyFileFlag(cmd, "decrypts the snapshot and encrypts the data directory")

@@ -16,7 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/githost"
@@ -29,7 +30,7 @@ import (
 func tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "token",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["token"],
 		Long: `Create, list and revoke tokens. Nodes and servers need a token to join the cluster. Git clients need
 one if the cluster hosts the repository (--serve-git). A token has one of these roles:
@@ -54,7 +55,7 @@ socket, <data-dir>/admin.sock. Tokens are not available through the API.`,
   # List the tokens, and revoke one
   mainstay token list
   mainstay token revoke k3x7qd2a`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var client admin.Client
@@ -70,7 +71,7 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 		Short: "Create a token and print it",
 		Example: `  mainstay token create --role agent --ttl 24h
   TOKEN=$(mainstay token create --role agent --once)`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			forGit := join.TokenInfo{Role: request.Role}.ForGit()
 			if forGit && !cmd.Flags().Changed("ttl") {
@@ -161,15 +162,15 @@ func tokenListCommand(client *admin.Client) *cobra.Command {
 		Short: "List tokens, newest first, without their secrets",
 		Example: `  mainstay token list
   mainstay token list -o json`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 	}
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := client.Tokens(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return output.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printTokens(w, list) })
+		return format.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printTokens(w, list) })
 	}
 	return cmd
 }
@@ -200,7 +201,7 @@ func tokenRevokeCommand(client *admin.Client) *cobra.Command {
 		Long: `Revoke a token. It can no longer be used to join or for Git access. Nodes and servers that have
 already joined with it are not affected.`,
 		Example: `  mainstay token revoke k3x7qd2a`,
-		Args:    cli.OneArg("a token ID"),
+		Args:    command.OneArg("a token ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := client.RevokeToken(cmd.Context(), args[0])
 			if err == nil && !found {

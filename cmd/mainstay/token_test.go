@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/members"
@@ -61,7 +61,7 @@ func listTokens(t *testing.T, args ...string) string {
 	cmd := root()
 	cmd.SetOut(&out)
 	cmd.SetErr(&errOut)
-	if code := cli.Execute(t.Context(), cmd, append([]string{"token", "list"}, args...)); code != 0 ||
+	if code := command.Execute(t.Context(), cmd, append([]string{"token", "list"}, args...)); code != 0 ||
 		errOut.Len() > 0 {
 		t.Fatalf("code %d: %s", code, &errOut)
 	}

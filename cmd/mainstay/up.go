@@ -11,7 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/lint"
+	"github.com/mainstay-cluster/mainstay/cli/version"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/dnsprovider"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -58,17 +61,17 @@ const upExamples = `  # Run a cluster from a local repository
 
 // upCommand returns the command that runs a whole cluster on this host.
 func upCommand() *cobra.Command {
-	cfg := server.Config{Version: cli.Build().Version, Program: child.Self}
+	cfg := server.Config{Version: version.Build().Version, Program: child.Self}
 	var logs logOptions
 	var cleanup, drill bool
 	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "up --repo PATH|URL | --serve-git",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["up"],
 		Long:    upHelp,
 		Example: upExamples,
-		Args:    cli.NoArgs,
+		Args:    command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
 				return err
@@ -137,7 +140,7 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"`URL` of the Git host, if it differs from --repo; the token is sent only there")
 	f.StringVar(&cfg.ForgeHookSecret, "forge-webhook-secret", "",
 		"`FILE` with the secret for the Git host's webhooks to /hooks/forge, which trigger an immediate sync")
-	cli.AddFlagAlias(f, "forge-webhook-secret", "forge-hook-secret")
+	command.AddFlagAlias(f, "forge-webhook-secret", "forge-hook-secret")
 	f.StringVar(&cfg.Webhooks, "webhooks", "",
 		"`FILE` with webhooks for commits' results and alerts, one per line: \"json URL SECRET\" or \"slack URL\"")
 	f.StringSliceVar(&cfg.AlertHosts, "alert-hosts", nil,
@@ -154,13 +157,13 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 			cfg.NodeProvider, err = findNodeProvider(name)
 			return err
 		})
-	f.StringVar(&cfg.DataDir, "data-dir", cli.DefaultDataDir(), "`DIRECTORY` in which the server stores its state")
+	f.StringVar(&cfg.DataDir, "data-dir", client.DefaultDataDir(), "`DIRECTORY` in which the server stores its state")
 	f.StringVar(&cfg.Advertise, "advertise", "",
 		"`HOST:PORT` to advertise to agents, Pods and other servers "+
 			"(default: --listen, or this host's address)")
 	addOIDCFlags(f, &cfg.OIDC)
 	f.StringVar(&cfg.UIURL, "ui-url", "", "public `URL` of the web UI, such as https://ops.example.com")
-	cli.AddMinimumFlags(f, &cfg.Minimum)
+	lint.AddMinimumFlags(f, &cfg.Minimum)
 }
 
 // findNodeProvider returns the provider that --node-provider names, or nil for "".

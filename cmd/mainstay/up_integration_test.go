@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // These commands check that they run as root before they check most of their input.
@@ -34,7 +34,7 @@ func TestUpRequiresRepository(t *testing.T) {
 	var out bytes.Buffer
 	cmd := root()
 	cmd.SetErr(&out)
-	if code := cli.Execute(t.Context(), cmd, []string{"up", "--data-dir", dir}); code != 2 ||
+	if code := command.Execute(t.Context(), cmd, []string{"up", "--data-dir", dir}); code != 2 ||
 		!strings.Contains(out.String(), "--repo PATH") {
 		t.Errorf("code %d: %s", code, out.String())
 	}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 func TestUpAndAgentRequireRoot(t *testing.T) {
@@ -25,7 +25,7 @@ func TestUpAndAgentRequireRoot(t *testing.T) {
 		var out bytes.Buffer
 		cmd := root()
 		cmd.SetErr(&out)
-		code := cli.Execute(t.Context(), cmd, append(args, "--data-dir", dir))
+		code := command.Execute(t.Context(), cmd, append(args, "--data-dir", dir))
 		if code != 2 || !strings.Contains(out.String(), "requires root") {
 			t.Errorf("%s: code %d: %s", args[0], code, out.String())
 		}
@@ -38,7 +38,7 @@ func TestVersionFlag(t *testing.T) {
 		var out bytes.Buffer
 		cmd := root()
 		cmd.SetOut(&out)
-		if code := cli.Execute(t.Context(), cmd, args); code != 0 || !strings.Contains(out.String(), "ersion") {
+		if code := command.Execute(t.Context(), cmd, args); code != 0 || !strings.Contains(out.String(), "ersion") {
 			t.Errorf("%v: code %d: %s", args, code, out.String())
 		}
 	}

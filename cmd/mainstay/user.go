@@ -16,7 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/users"
 )
@@ -25,7 +26,7 @@ import (
 func userCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "user",
-		GroupID: cli.GroupManagement,
+		GroupID: command.GroupManagement,
 		Short:   managementSummaries["user"],
 		Long: `Create, list and revoke the credentials that users need for kubectl and mainstay.
 
@@ -38,7 +39,7 @@ socket, <data-dir>/admin.sock.`,
 		Example: `  mainstay user create ada --group shop-team --namespace shop --file ada.kubeconfig
   mainstay user list
   mainstay user revoke ada`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var client admin.Client
@@ -71,7 +72,7 @@ tokens stay valid.`,
 
   # Print only the token
   TOKEN=$(mainstay user create ci --group deployers --token-only)`,
-		Args: cli.OneArg("a user NAME"),
+		Args: command.OneArg("a user NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Name = args[0]
 			return o.run(cmd, client)
@@ -155,15 +156,15 @@ func userListCommand(client *admin.Client) *cobra.Command {
 		Short: "List user tokens, without their secrets",
 		Example: `  mainstay user list
   mainstay user list -o json`,
-		Args: cli.NoArgs,
+		Args: command.NoArgs,
 	}
-	output := cli.AddOutput(cmd)
+	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := client.Users(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return output.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printUsers(w, list) })
+		return format.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printUsers(w, list) })
 	}
 	return cmd
 }
@@ -187,7 +188,7 @@ func userRevokeCommand(client *admin.Client) *cobra.Command {
 		Use:     "revoke NAME",
 		Short:   "Revoke all of a user's tokens, and close their watches and sessions",
 		Example: `  mainstay user revoke ada`,
-		Args:    cli.OneArg("a user NAME"),
+		Args:    command.OneArg("a user NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			count, err := client.RevokeUser(cmd.Context(), args[0])
 			switch {

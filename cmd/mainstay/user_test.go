@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/cli"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 func TestUserCommandsConfirmOnStderr(t *testing.T) {
@@ -23,7 +23,7 @@ func TestUserCommandsConfirmOnStderr(t *testing.T) {
 		cmd := root()
 		cmd.SetOut(&out)
 		cmd.SetErr(&errOut)
-		code, said := cli.Execute(t.Context(), cmd, args), errOut.String()
+		code, said := command.Execute(t.Context(), cmd, args), errOut.String()
 		if code != 0 || out.Len() > 0 || !strings.Contains(said, want) || strings.Count(said, "\n") != 1 {
 			t.Errorf("%v: code %d, stdout %q, stderr %q", args, code, &out, said)
 		}

@@ -1,0 +1,164 @@
+package backup
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// ListedBackup is one backup in the output of `backup list` and `backup now`.
+type ListedBackup struct {
+	Claim string `json:"claim"` // namespace/name
+	object.BackupSnapshot
+	Current bool `json:"current,omitempty"` // the claim would get this one if its volume were lost now
+}
+
+// backupListOptions are the flags of `backup list`.
+type backupListOptions struct {
+	client.Connection
+	output *output.Flag
+}
+
+func backupListCommand() *cobra.Command {
+	o := &backupListOptions{}
+	cmd := &cobra.Command{
+		Use:   "list [NAMESPACE/CLAIM|cluster]",
+		Short: "List the backups of a claim, or of all claims",
+		Long: `List the newest 100 backups of each claim, as the cluster last saw them on the target. "current" marks
+the one that the claim would get if its volume were lost now.
+
+The command exits with 1 if a claim is named and has no backup.`,
+		Example: `  mainstay backup list
+  mainstay backup list shop/data -o json`,
+		Args: command.AtMostOneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
+		RunE: o.run,
+	}
+	o.AddFlags(cmd)
+	o.output = output.AddFlag(cmd)
+	return cmd
+}
+
+func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
+	query := url.Values{}
+	if len(args) > 0 {
+		namespace, claim, err := ParseBackupArg(args[0])
+		if err != nil {
+			return command.UsageError(cmd, err)
+		}
+		o.Namespace = namespace
+		query.Set("fieldSelector", "metadata.name="+claim)
+	}
+	c, err := o.Open()
+	if err != nil {
+		return err
+	}
+	backups, _, err := client.List[*object.Backup](cmd.Context(), c, o.Namespace, query)
+	if err != nil {
+		return err
+	}
+	listed := listedBackups(backups)
+	err = o.output.Write(cmd.OutOrStdout(), listed, func(w io.Writer) error { return printBackups(w, listed) })
+	switch {
+	case err != nil || len(listed) > 0:
+		return err
+	case len(args) > 0:
+		return command.Negativef("No backups of %s found: see `mainstay get backups -A`.", args[0])
+	}
+	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No backups found.")
+	return err
+}
+
+func listedBackups(backups []*object.Backup) []ListedBackup {
+	listed := []ListedBackup{}
+	for _, b := range backups {
+		last := b.LastGood()
+		for _, s := range b.Status.Snapshots {
+			if volumes.HasVanished(&b.Status, s.ID) {
+				continue
+			}
+			isCurrent := last != nil && last.ID == s.ID
+			listed = append(listed, ListedBackup{b.Namespace + "/" + b.Name, s, isCurrent})
+		}
+	}
+	return listed
+}
+
+func printBackups(w io.Writer, backups []ListedBackup) error {
+	if len(backups) == 0 {
+		return nil
+	}
+	rows := [][]output.Cell{output.PlainCells("CLAIM", "ID", "TIME", "AGE", "SIZE", "DUMP", "CONSISTENCY", "NOTE")}
+	for _, b := range backups {
+		notes := []string{"", output.OneLine(b.LiveReason), output.OneLine(b.Warning)}
+		if b.Current {
+			notes[0] = "current"
+		}
+		rows = append(rows, output.PlainCells(
+			b.Claim,
+			output.OneLine(b.ID),
+			b.Time.UTC().Format(time.RFC3339),
+			output.Ago(b.Time.Time, time.Now()),
+			volumes.FormatBytes(b.Bytes),
+			DumpText(b.BackupSnapshot),
+			output.OneLine(output.OrDash(string(b.Consistency))),
+			strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; "),
+		))
+	}
+	return output.WriteGrid(w, "", rows)
+}
+
+// DumpText returns the ID of a backup's dump, and its size if that is known.
+func DumpText(s object.BackupSnapshot) string {
+	if s.DumpBytes == 0 {
+		return output.OneLine(output.OrDash(s.Dump))
+	}
+	return output.OneLine(s.Dump) + " (" + volumes.FormatBytes(s.DumpBytes) + ")"
+}
+
+// ClaimBackup is the state of one claim's backups.
+type ClaimBackup struct {
+	Claim        string             `json:"claim"`                  // namespace/name
+	LastBackup   *metav1.Time       `json:"lastBackup,omitempty"`   // the time of the last good backup
+	LastVerified *metav1.Time       `json:"lastVerified,omitempty"` // the time of the last one that was read back
+	Consistency  object.Consistency `json:"consistency,omitempty"`
+	Bytes        int64              `json:"bytes,omitempty"`
+	DumpBytes    int64              `json:"dumpBytes,omitempty"`
+	Problem      string             `json:"problem,omitempty"`
+	Skipped      string             `json:"skipped,omitempty"` // why it is not backed up, although nothing has failed
+}
+
+func Summarize(b *object.Backup) ClaimBackup {
+	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Problem: b.Problem(), Skipped: b.Status.Skipped}
+	if last := b.LastGood(); last != nil {
+		c.LastBackup, c.DumpBytes = &last.Time, last.DumpBytes
+		c.Consistency, c.Bytes = last.Consistency, last.Bytes
+	}
+	if verified := b.Status.Verify.Snapshot; verified != nil {
+		c.LastVerified = &verified.Time
+	}
+	return c
+}
+
+func Text(c ClaimBackup, now time.Time) string {
+	if c.LastBackup == nil {
+		return "no backup yet"
+	}
+	verified := "not verified yet"
+	if c.LastVerified != nil {
+		verified = "last verified backup " + output.Ago(c.LastVerified.Time, now)
+	}
+	return fmt.Sprintf("%s (%s, %s) · %s",
+		output.Ago(c.LastBackup.Time, now), volumes.FormatBackupSize(c.Bytes, c.DumpBytes), c.Consistency, verified)
+}

@@ -1,0 +1,185 @@
+package edit
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+)
+
+func (e *editSession) addFlags(cmd *cobra.Command) {
+	const usage = "the object's `NAMESPACE` (default: the only one that has the object)"
+	cmd.Flags().StringVarP(&e.namespace, "namespace", "n", "", usage)
+	secrets.AddClusterPathFlag(cmd)
+	e.fetcher = worktree.AddFetcher(cmd)
+}
+
+// ParseTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
+func (e *editSession) parseTargets(
+	cmd *cobra.Command, args []string, check func(Target) error,
+) (targets []Target, err error) {
+	if len(args) == 0 {
+		return nil, command.UsageError(cmd, errors.New("an object is required, as KIND/NAME"))
+	}
+	kind := ""
+	if _, err := lookup.KindNamed(args[0], nil); err == nil && len(args) > 1 {
+		kind, args = args[0]+"/", args[1:]
+	}
+	for _, arg := range args {
+		if _, isService := lookup.ParseServiceName(kind + arg); isService {
+			targets = append(targets, Target{Namespace: e.namespace, Name: arg})
+			continue
+		}
+		parsed, err := lookup.ParseKindName(kind + arg)
+		if err != nil {
+			return nil, command.UsageError(cmd, err)
+		}
+		target := Target{Kind: parsed.Kind.Kind, Namespace: e.namespace, Name: parsed.Names[0]}
+		if err := check(target); err != nil {
+			return nil, err
+		}
+		targets = append(targets, target)
+	}
+	return targets, nil
+}
+
+// editSession is an Editor for the cluster that the current directory or --path selects.
+type editSession struct {
+	namespace string
+	fetcher   *fetch.User
+
+	// These are set by open.
+	*Editor
+	root    string // the top directory of the repository
+	targets []Target
+}
+
+// run edits the working tree, and says what to commit. action begins the subject of the commit.
+func (e *editSession) run(cmd *cobra.Command, action string, targets []Target, change func() error) error {
+	err := e.open(cmd, targets)
+	if err == nil {
+		err = change()
+	}
+	if err != nil {
+		return editError(cmd, err)
+	}
+	files, err := e.Files()
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	if err := secrets.WriteFiles(files); err != nil {
+		return err
+	}
+	var names []string
+	for _, target := range e.targets {
+		names = append(names, e.Title(target))
+	}
+	printCommitAdvice(cmd, slices.Sorted(maps.Keys(files)), action+" "+strings.Join(names, ", "))
+	return nil
+}
+
+func (e *editSession) open(cmd *cobra.Command, targets []Target) error {
+	root, dir, err := secrets.WorkspaceOf(cmd).Manifests()
+	if err != nil {
+		return err
+	}
+	prefix, err := worktree.RelativePath(root, dir)
+	if err != nil {
+		return err
+	}
+	tree, err := worktree.Read(dir, prefix)
+	if err != nil {
+		return err
+	}
+	e.root = root
+	if e.Editor, err = Open(cmd.Context(), root, tree, worktree.NewLoader(e.fetcher, dir)); err != nil {
+		return err
+	}
+	for _, target := range targets {
+		if target, err = e.find(target); err != nil {
+			return err
+		}
+		e.targets = append(e.targets, target)
+	}
+	return nil
+}
+
+// find is like Find, but also finds the workload of a Compose service.
+func (e *editSession) find(t Target) (Target, error) {
+	if t.Kind != "" {
+		return e.Find(t)
+	}
+	name, _ := lookup.ParseServiceName(t.Name)
+	s, err := name.FindIn(commits.ObjectsOf(e.Objects()), t.Namespace)
+	if s.Workload == nil {
+		_, notAnObject := lookup.ParseKindName(t.Name)
+		return t, cmp.Or(err, fmt.Errorf("no Compose project has the service %s, and %w", output.OneLine(t.Name),
+			notAnObject))
+	}
+	kind := object.KindOf(s.Workload).Kind
+	return Target{Kind: kind, Namespace: s.Workload.GetNamespace(), Name: s.Workload.GetName()}, nil
+}
+
+// editError turns the errors that are negative results into such results.
+func editError(cmd *cobra.Command, err error) error {
+	if invalid, ok := errors.AsType[*InvalidTreeError](err); ok {
+		const shown = 10
+		output.PrintProblems(cmd.ErrOrStderr(), invalid.Problems[:min(shown, len(invalid.Problems))],
+			len(invalid.Problems))
+		const text = "No file was changed. Fix the manifests first, or select the cluster's directory with --path."
+		return command.Negativef(text)
+	}
+	if _, ok := errors.AsType[*NotFoundError](err); ok {
+		return command.Negativef("%s", err)
+	}
+	return err
+}
+
+// isCommitted reports whether one of the files has a text in HEAD.
+func (e *editSession) isCommitted(text string, files []string) bool {
+	c, err := worktree.OpenClone(e.root)
+	if err != nil {
+		return false
+	}
+	commit, err := worktree.HeadCommit(c.Repository)
+	return err == nil && slices.ContainsFunc(files, func(name string) bool {
+		file, err := commit.File(name)
+		if err != nil {
+			return false
+		}
+		content, err := file.Contents()
+		return err == nil && strings.Contains(content, text)
+	})
+}
+
+// printCommitAdvice prints the changed files for scripts, and the commands that deploy them for people.
+func printCommitAdvice(cmd *cobra.Command, files []string, subject string) {
+	var words []string
+	for _, file := range files {
+		if rel, err := worktree.RelativePath(".", file); err == nil {
+			file = rel
+		}
+		if strings.HasPrefix(file, "-") {
+			file = "./" + file
+		}
+		fmt.Fprintln(cmd.OutOrStdout(), filepath.FromSlash(file))
+		words = append(words, output.ShellQuote(file))
+	}
+	const advice = "Changed %s. To deploy the change, run:\n\n  git add %s && git commit -m %s && git push\n"
+	fmt.Fprintf(cmd.ErrOrStderr(), advice, output.Plural(len(files), "file"), strings.Join(words, " "),
+		output.ShellQuote(subject))
+}

@@ -1,0 +1,179 @@
+package history
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+)
+
+// Commit is a revision in the output of history and status. Its JSON is stable.
+type Commit struct {
+	Name         string                     `json:"name"`
+	Commit       string                     `json:"commit"`
+	Subject      string                     `json:"subject"`
+	Author       string                     `json:"author"`
+	Signer       *object.Signer             `json:"signer,omitempty"` // set if the servers verified the commit
+	Branch       string                     `json:"branch,omitempty"`
+	Phase        string                     `json:"phase"`
+	Message      string                     `json:"message,omitempty"`
+	Active       bool                       `json:"inForce"`
+	Time         metav1.Time                `json:"time"` // commit time
+	Fetched      *metav1.Time               `json:"fetched,omitempty"`
+	Activated    *metav1.Time               `json:"activated,omitempty"`
+	Ended        *metav1.Time               `json:"ended,omitempty"`
+	Created      int32                      `json:"created"`
+	Changed      int32                      `json:"changed"`
+	Deleted      int32                      `json:"deleted"`
+	Untouched    int32                      `json:"untouched"`
+	Problems     []object.Problem           `json:"problems,omitempty"`      // may be truncated
+	ProblemCount int                        `json:"problemsTotal,omitempty"` // total number of problems
+	Confirm      string                     `json:"confirm,omitempty"`       // the line that confirms a held commit
+	Notes        []object.Problem           `json:"notes,omitempty"`         // warnings, such as skipped files
+	Violations   []object.Problem           `json:"violations,omitempty"`    // of policies that are newer than it
+	Deferred     []object.Problem           `json:"deferred,omitempty"`      // what an upgrade would change
+	RolledBack   bool                       `json:"takenBack,omitempty"`     // failed; Fallback is active again
+	Fallback     string                     `json:"fallback,omitempty"`      // the rollback target
+	Requested    *object.RequestedDeletions `json:"ordered,omitempty"`       // deletions requested in the message
+}
+
+// CommitOf converts a revision for output. active is the name of the active revision.
+func CommitOf(r *object.Revision, active string) Commit {
+	s := r.Status
+	if s.Fallback == r.Name { // r was restored by a rollback, and has no fallback of its own
+		s.Fallback = ""
+	}
+	return Commit{
+		Name:         r.Name,
+		Commit:       r.Spec.Commit,
+		Subject:      r.Spec.Subject,
+		Author:       r.Spec.Author,
+		Signer:       r.Spec.Signer,
+		Branch:       r.Spec.Branch,
+		Phase:        s.Phase,
+		Message:      s.Message,
+		Active:       r.Name == active,
+		Time:         r.Spec.CommitTime,
+		Fetched:      s.FetchedAt,
+		Activated:    s.ActivatedAt,
+		Ended:        s.EndedAt,
+		Created:      s.Created,
+		Changed:      s.Changed,
+		Deleted:      s.Deleted,
+		Untouched:    s.Untouched,
+		Problems:     s.Problems,
+		Confirm:      s.Confirm,
+		ProblemCount: ProblemCount(r),
+		Notes:        r.Notes(),
+		Violations:   r.Violations(),
+		Deferred:     upgrade.Describe(r),
+		RolledBack:   s.RolledBack,
+		Fallback:     s.Fallback,
+		Requested:    r.RequestedDeletions(),
+	}
+}
+
+func ProblemCount(r *object.Revision) int {
+	return max(int(r.Status.ProblemsTotal), len(r.Status.Problems))
+}
+
+// CommitCounts summarises a commit's effect as "+2 ~1 -0". It returns the number of problems for a rejected commit, the
+// number of deletions for a held commit, and "rolled back" for a commit that was rolled back.
+func CommitCounts(c Commit) string {
+	switch {
+	case c.Phase == object.RevisionRejected:
+		return output.Plural(c.ProblemCount, "problem")
+	case c.Phase == object.RevisionHeld:
+		return fmt.Sprintf("would delete %d", c.Deleted)
+	case c.RolledBack:
+		return "rolled back"
+	}
+	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
+	if c.Requested != nil && c.Requested.ClaimCount > 0 {
+		text += " DELETES DATA"
+	}
+	if c.Requested != nil && c.Requested.Workloads > 0 {
+		text += " STOPS WORKLOADS"
+	}
+	return text
+}
+
+// RolloutDuration returns how long it took from activation until convergence, or "-" if that is unknown.
+func RolloutDuration(c Commit) string {
+	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil {
+		return "-"
+	}
+	return shortDuration(c.Ended.Sub(c.Activated.Time))
+}
+
+// shortDuration formats a duration between two stored timestamps. Timestamps are whole seconds, so a shorter duration
+// is shown as "<1s".
+func shortDuration(d time.Duration) string {
+	if d < time.Second {
+		return "<1s"
+	}
+	return duration.HumanDuration(d)
+}
+
+// PauseMessages returns a message for each cluster activity that is paused, such as evictions.
+func PauseMessages(cluster *object.Cluster) (texts []string) {
+	for _, c := range cluster.Status.Conditions {
+		if c.Status == metav1.ConditionTrue && (c.Type == object.EvictionsPaused || c.Type == object.Recovering) {
+			texts = append(texts, c.Message)
+		}
+	}
+	return texts
+}
+
+// ExplainCommitPermissions replaces a 403 with an error that lists the permissions required to see commits.
+func ExplainCommitPermissions(err error) error {
+	if !client.IsForbidden(err) {
+		return err
+	}
+	const text = "you do not have permission to see the cluster's commits: %s\n" +
+		"That needs a ClusterRoleBinding in Git for get, list and watch on revisions and clusters in the API group " +
+		"mainstay.dev. `mainstay status` shows whether your own workloads are ready."
+	return command.Explain(err, text, client.ForbiddenReason(err))
+}
+
+// HiddenDeletions is like HiddenProblems for a held commit.
+func HiddenDeletions(total int) string {
+	return output.Plural(total, "deletion") +
+		" that you lack permission to see: ask someone who can run `mainstay plan`"
+}
+
+// shownDeletions limits the deletions listed for a held commit, so that they fit on one screen.
+const shownDeletions = 10
+
+// PrintHeld prints the objects that a held commit would delete, and the trailer that confirms the commit.
+func PrintHeld(w io.Writer, c Commit) error {
+	if c.ProblemCount > 0 && len(c.Problems) == 0 { // the confirmation line is hidden too
+		_, err := fmt.Fprintf(w, "  %s\n", HiddenDeletions(c.ProblemCount))
+		return err
+	}
+	var rows [][]output.Cell
+	for _, p := range c.Problems[:min(shownDeletions, len(c.Problems))] {
+		rows = append(rows, deletionRow(p))
+	}
+	if err := output.WriteGrid(w, "  ", rows); err != nil {
+		return err
+	}
+	if remaining := c.ProblemCount - len(rows); remaining > 0 {
+		fmt.Fprintf(w, "  … and %d more: `mainstay describe revision %s`\n", remaining, c.Name)
+	}
+	return commits.PrintConfirm(w, c.Confirm)
+}
+
+func deletionRow(p object.Problem) []output.Cell {
+	return []output.Cell{output.Red.Cell("- " + output.OneLine(p.Object)),
+		output.Faint.Cell(fmt.Sprintf("was at %s:%d", output.OneLine(p.Path), p.Line))}
+}

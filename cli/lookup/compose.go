@@ -1,0 +1,135 @@
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// serviceName names a Compose service. project is "" if the user has not given it.
+type serviceName struct{ project, Service string }
+
+// ParseServiceName parses SERVICE or PROJECT/SERVICE. ok is false for KIND/NAME.
+func ParseServiceName(arg string) (name serviceName, ok bool) {
+	first, second, hasProject := strings.Cut(arg, "/")
+	if !hasProject {
+		return serviceName{Service: arg}, true
+	}
+	_, err := KindNamed(first, nil)
+	return serviceName{first, second}, err != nil && second != ""
+}
+
+// composeService is a container of a workload. The zero value stands for no service.
+type composeService struct {
+	Workload  object.Object
+	Container string
+	Project   string // set instead of the others if the name is that of a project
+}
+
+// Arg returns the workload as KIND/NAME.
+func (s composeService) Arg() string {
+	return object.KindOf(s.Workload).Singular() + "/" + s.Workload.GetName()
+}
+
+// FindIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
+// has a project.
+func (n serviceName) FindIn(objects []object.Object, namespace string) (found composeService, err error) {
+	var names []string
+	for _, obj := range objects {
+		container := composeview.ContainerOf(obj, n.Service)
+		if container == "" {
+			continue
+		}
+		project := composeview.PartOf(obj).Project
+		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
+		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
+			found, names = composeService{Workload: obj, Container: container}, append(names, project+"/"+n.Service)
+		}
+	}
+	if len(names) > 1 {
+		const text = "several projects have a service %s: specify %s"
+		return composeService{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
+	}
+	return found, nil
+}
+
+// FindVolumeOrProject returns the claim that VOLUME or PROJECT/VOLUME names, the Namespace of PROJECT, or nil.
+func FindVolumeOrProject(objects []object.Object, arg string) (found object.Object, err error) {
+	var names []string
+	for _, obj := range objects {
+		part := composeview.PartOf(obj)
+		switch {
+		case part == nil || !part.IsMain(object.KindOf(obj).Kind):
+		case part.Kind == composeview.Project && arg == part.Project:
+			return obj, nil
+		case part.Kind == composeview.Volume && (arg == part.Name || arg == part.Project+"/"+part.Name):
+			found, names = obj, append(names, part.Project+"/"+part.Name)
+		}
+	}
+	if len(names) > 1 {
+		return nil, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
+	}
+	return found, nil
+}
+
+// Service returns the Compose service that arg names, and makes its namespace the client's. It finds none if a Pod
+// has that name, or if the user may not list workloads.
+func Service(ctx context.Context, c *client.Client, arg string) (composeService, error) {
+	name, ok := ParseServiceName(arg)
+	ctx = client.WithOptionalReads(ctx)
+	if ok && name.project == "" {
+		_, err := client.Get[*corev1.Pod](ctx, c, c.Namespace, arg)
+		ok = client.IsNotFound(err)
+	}
+	if !ok {
+		return composeService{}, nil
+	}
+	workloads, err := composeWorkloads(ctx, c, "")
+	if client.IsForbidden(err) {
+		workloads, err = composeWorkloads(ctx, c, cmp.Or(name.project, c.Namespace))
+	}
+	if err != nil && !client.IsForbidden(err) {
+		return composeService{}, err
+	}
+	found, err := name.FindIn(workloads, c.Namespace)
+	isInProject := func(w object.Object) bool { return w.GetLabels()[object.ComposeProjectLabel] == arg }
+	if found.Workload != nil {
+		c.Namespace = found.Workload.GetNamespace()
+	} else if i := slices.IndexFunc(workloads, isInProject); i >= 0 && err == nil {
+		c.Namespace, found.Project = workloads[i].GetNamespace(), arg
+	}
+	return found, err
+}
+
+func composeWorkloads(ctx context.Context, c *client.Client, namespace string) ([]object.Object, error) {
+	query := url.Values{"labelSelector": {object.ComposeServiceLabel}}
+	deployments, err1 := client.ListKind(ctx, c, object.KindFor[*appsv1.Deployment](), namespace, query)
+	daemonSets, err2 := client.ListKind(ctx, c, object.KindFor[*appsv1.DaemonSet](), namespace, query)
+	jobs, err3 := client.ListKind(ctx, c, object.KindFor[*batchv1.Job](), namespace, query)
+	return slices.Concat(deployments, daemonSets, jobs), cmp.Or(err1, err2, err3)
+}
+
+// ResolveService returns the workload and the container of the Compose service that arg names, or else arg itself and
+// no container.
+func ResolveService(ctx context.Context, c *client.Client, arg string) (workload, container string, err error) {
+	s, err := Service(ctx, c, arg)
+	if s.Project != "" {
+		err = fmt.Errorf("%s is a project: specify one of its services, as %[1]s/SERVICE", s.Project)
+	}
+	if s.Workload == nil {
+		return arg, "", err
+	}
+	return s.Arg(), s.Container, nil
+}

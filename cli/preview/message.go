@@ -1,0 +1,143 @@
+package preview
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// planTarget is the cluster that a plan is for.
+type planTarget struct {
+	cluster   object.Cluster
+	revisions []*object.Revision
+}
+
+// revision returns the first Revision that matches, or nil.
+func (t *planTarget) revision(matches func(*object.Revision) bool) *object.Revision {
+	if i := slices.IndexFunc(t.revisions, matches); i >= 0 {
+		return t.revisions[i]
+	}
+	return nil
+}
+
+// active returns the active Revision, or nil.
+func (t *planTarget) active() *object.Revision {
+	return t.revision(func(r *object.Revision) bool { return r.Name == t.cluster.Status.Revision })
+}
+
+// withHead sets repo to the repository that contains dir, and head to its HEAD commit. Each stays nil if it does not
+// exist.
+func (in planInput) withHead(dir string) planInput {
+	if c, err := worktree.OpenClone(dir); err == nil {
+		in.repo = c.Repository
+		in.head, _ = worktree.HeadCommit(in.repo) // on error, the commit message is ignored
+	}
+	return in
+}
+
+// unrelatedRevision returns the name of the active revision if it has no common ancestor with in.head, or else "".
+func (in planInput) unrelatedRevision(target *planTarget) string {
+	if active := target.active(); active != nil && in.head != nil &&
+		worktree.AreUnrelated(in.repo, in.head, active.Spec.Commit) {
+		return active.Name
+	}
+	return ""
+}
+
+// message returns the commit message of in.head, or "".
+func (in planInput) message() string {
+	if in.head == nil {
+		return ""
+	}
+	return in.head.Message
+}
+
+// newMessage returns the commit message of in.head, or "" if it may have taken effect before.
+func (in planInput) newMessage(target *planTarget) string {
+	if in.head == nil {
+		return ""
+	}
+	headRevision := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == in.head.Hash.String() })
+	if !plan.MayDeleteData(in.head.Committer.When, headRevision, target.active()) {
+		return ""
+	}
+	return in.head.Message
+}
+
+// applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects
+// are the objects that the planned tree declares.
+func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, target *planTarget, objects []load.Object) {
+	report.Notes = append(report.Notes, plan.MessageNotes(in.newMessage(target))...)
+	if in.head == nil || len(report.Problems) > 0 {
+		return
+	}
+	if report.Held != nil && report.Held.ConfirmedBy(in.head.Message) && in.isCommitted(ctx, objects) {
+		report.Held = nil
+	}
+	report.Stopped = plan.StoppedWorkloads(&target.cluster, in.head.Message)
+	// Uncommitted changes do not cancel a deletion, because those changes would not be pushed.
+	deletes := plan.DeletedVolumes(in.newMessage(target))
+	markDeleted(report.Volumes, deletes)
+	requested := report.RequestedDeletions()
+	for _, claim := range deletes {
+		if requested == nil || !slices.Contains(requested.Claims, claim) {
+			const format = "%s: %s in the commit message deletes no volume: " +
+				"it is still declared, or has no data that Mainstay provisioned"
+			report.Notes = append(report.Notes, object.Problem{
+				Code:    object.CodeRecommendation,
+				Message: fmt.Sprintf(format, plan.DeleteVolume, claim),
+			})
+		}
+	}
+}
+
+// isCommitted reports whether in.head declares exactly these objects. Uncommitted changes will go into a new commit
+// with its own message, so the message of in.head does not apply to them.
+func (in planInput) isCommitted(ctx context.Context, objects []load.Object) bool {
+	if in.isCommit {
+		return true
+	}
+	_, dir := in.tree.Whole()
+	committed, err := commits.NewReader(in.repo, dir, in.fetcher).Objects(ctx, in.head)
+	if err != nil {
+		return false
+	}
+	differing, _ := commits.DiffObjects(committed, objects)
+	return len(differing) == 0
+}
+
+// structuredReport returns the report as JSON and YAML show it: see plan.Hold.Requested.
+func structuredReport(report plan.Report) *plan.Report {
+	if requested := report.RequestedDeletions(); requested != nil {
+		var hold plan.Hold
+		if report.Held != nil {
+			hold = *report.Held
+		}
+		hold.Requested = requested
+		report.Held = &hold
+	}
+	return &report
+}
+
+// printRequestedDeletions warns about deletions that a revert cannot undo.
+func printRequestedDeletions(w io.Writer, r *plan.Report) {
+	requested := r.RequestedDeletions()
+	if requested == nil {
+		return
+	}
+	requested.Claims = r.DeletedData()
+	text := "! The commit " + output.OneLine(strings.Replace(requested.String(), "claim", r.Words().Claim, 1)) + "."
+	if requested.ClaimCount > 0 {
+		text += " Reverting the commit does not restore the data."
+	}
+	fmt.Fprintf(w, "\n%s\n", output.Red.Paint(w, text))
+}

@@ -1,0 +1,177 @@
+package preview
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// Print prints what a commit would do, or the problems that would cause it to be rejected.
+func Print(w io.Writer, r *plan.Report) error {
+	switch {
+	case len(r.Problems) > 0:
+		output.PrintProblems(w, r.Problems, len(r.Problems))
+		return nil
+	case r.Empty() && r.Counts.NotCompared > 0:
+		fmt.Fprintf(w, "%s unchanged%s.\n", output.Plural(r.Counts.Untouched, "object"), movedText(r.Counts))
+		printUnknownSecrets(w, r.Counts.NotCompared)
+		return nil
+	case r.Empty():
+		untouched := output.Plural(r.Counts.Untouched, "object") + " unchanged" + movedText(r.Counts)
+		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", output.Green.Paint(w, "✓"), untouched)
+		return err
+	}
+	changes := plan.Fold(r.Objects)
+	if err := commits.PrintChanges(w, changes,
+		func(i int) [][]output.Cell { return commits.FieldRows(changes[i].Fields) }); err != nil {
+		return err
+	}
+	var rows [][]output.Cell
+	for _, c := range r.Charts {
+		rows = append(rows, []output.Cell{output.Cyan.Cell("Chart"),
+			output.Plain(output.OneLine(c.Namespace + "/" + c.Release + ": " + c.String()))})
+	}
+	rows = append(rows,
+		[]output.Cell{output.Cyan.Cell("Objects"), output.Plain(objectCounts(r.Counts))},
+		[]output.Cell{output.Cyan.Cell(r.Words().Pods), output.Plain(podCounts(r.Pods))},
+	)
+	if err := output.WriteGrid(w, "", rows); err != nil {
+		return err
+	}
+	if err := printPods(w, r.Pods); err != nil {
+		return err
+	}
+	printMachines(w, &r.Pods)
+	if r.Counts.NotCompared > 0 {
+		fmt.Fprintln(w)
+		printUnknownSecrets(w, r.Counts.NotCompared)
+	}
+	printWarnings(w, "New privileges", output.Yellow, r.Privileges())
+	printTransfers(w, r)
+	printWarnings(w, "Host paths", output.Red, r.HostPaths)
+	printWarnings(w, "Volumes larger than their disk", output.Yellow, r.Oversized)
+	if err := printVolumes(w, r.Volumes); err != nil {
+		return err
+	}
+	printRenames(w, r.Renames, r.Words().Claim)
+	printRequestedDeletions(w, r)
+	if r.Held == nil {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "\n%s The commit would be held: %s.\n", output.Red.Paint(w, "✗"),
+		output.OneLine(r.Held.Reason()))
+	return cmp.Or(err, commits.PrintConfirm(w, r.Held.Confirm))
+}
+
+// printWarnings prints a section with a line for each item, or nothing if there are none.
+func printWarnings[T fmt.Stringer](w io.Writer, heading string, colour output.Colour, items []T) {
+	if len(items) > 0 {
+		fmt.Fprintf(w, "\n%s\n", output.Cyan.Paint(w, heading))
+	}
+	for _, item := range items {
+		fmt.Fprintf(w, "  %s %s\n", colour.Paint(w, "!"), output.OneLine(item.String()))
+	}
+}
+
+func objectCounts(c plan.Counts) string {
+	return output.JoinCounts(
+		output.CountText(c.Created, "to create"),
+		output.CountText(c.Changed, "to change"),
+		output.CountText(c.Replaced, "to replace"),
+		output.CountText(c.Deleted, "to delete"),
+		fmt.Sprintf("%d unchanged%s", c.Untouched, movedText(c)+notComparedText(c)),
+	)
+}
+
+func notComparedText(c plan.Counts) string {
+	if c.NotCompared == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %s not compared", output.Plural(c.NotCompared, "Secret"))
+}
+
+func movedText(c plan.Counts) string {
+	if c.Moved == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", %d of them moved in the repository", c.Moved)
+}
+
+func podCounts(p plan.PodReport) string {
+	text := output.JoinCounts(changedPods(p.Created, p.Replaced, p.Deleted), fmt.Sprintf("%d kept", p.Kept))
+	if p.Unschedulable > 0 {
+		text += fmt.Sprintf("; %d would be unschedulable", p.Unschedulable)
+	}
+	if len(p.Preempted) > 0 {
+		text += fmt.Sprintf("; %d would be preempted", len(p.Preempted))
+	}
+	return text
+}
+
+// printPods prints for each workload how many Pods are new, replaced, removed and kept, where new Pods would be
+// scheduled, and why any would be unschedulable.
+func printPods(w io.Writer, pods plan.PodReport) error {
+	var rows [][]output.Cell
+	var warnings []string
+	for _, wl := range pods.Workloads {
+		name := wl.Title()
+		counts := output.JoinCounts(changedPods(wl.Created, wl.Replaced, wl.Deleted), output.CountText(wl.Kept, "kept"))
+		rows = append(rows, output.PlainCells(name, counts, placementText(&wl)))
+		for _, u := range wl.Unschedulable {
+			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
+				name, output.Plural(u.Pods, wl.Noun()), output.OneLine(u.Reason)))
+		}
+	}
+	if err := output.WriteGrid(w, "  ", rows); err != nil {
+		return err
+	}
+	for _, p := range pods.Preempted {
+		const text = "%s %s/%s would preempt Pod %s/%s on node %s"
+		warnings = append(warnings, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
+	}
+	for _, o := range pods.Outages() {
+		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
+	}
+	for _, text := range warnings {
+		fmt.Fprintf(w, "  %s %s\n", output.Red.Paint(w, "!"), text)
+	}
+	if pods.Unfinished != "" {
+		fmt.Fprintf(w, "  %s %s\n", output.Yellow.Paint(w, "!"), output.OneLine(pods.Unfinished))
+	}
+	return nil
+}
+
+func changedPods(created, replaced, deleted int) string {
+	return output.JoinCounts(output.CountText(created, "new"), output.CountText(replaced, "replaced"),
+		output.CountText(deleted, "removed"))
+}
+
+// placementText says where a workload's new Pods would be scheduled.
+func placementText(w *plan.Workload) string {
+	var parts []string
+	for _, n := range w.Nodes {
+		parts = append(parts, fmt.Sprintf("%s ×%d", n.Node, n.Pods))
+	}
+	if len(parts) > 0 {
+		parts[0] = "on " + parts[0]
+	}
+	return output.JoinCounts(append(parts, output.CountText(w.Gated, "held by scheduling gates"),
+		output.OneLine(w.Waits))...)
+}
+
+// printMachines prints how many machines each node pool would get.
+func printMachines(w io.Writer, pods *plan.PodReport) {
+	for _, m := range pods.Machines {
+		fmt.Fprintf(w, "%s gets %s, and then has %d of at most %d\n",
+			output.Cyan.Paint(w, "Pool "+output.OneLine(m.Pool)),
+			output.Plural(m.Added, "machine"), m.Total, m.Max)
+	}
+	if pods.NoNodeProvider {
+		const text = "the node pools cannot add machines: start every server with --node-provider"
+		fmt.Fprintf(w, "  %s %s\n", output.Yellow.Paint(w, "!"), text)
+	}
+}

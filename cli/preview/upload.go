@@ -1,0 +1,152 @@
+package preview
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
+// only names and contents, and so cannot see symbolic links, for example.
+func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*plan.Report, error) {
+	input.fetcher.Pins = target.unlockedInputs()
+	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
+	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))
+	set, problems, err := loader.Load(ctx, load.WithDeferrals(input.tree, deferrals))
+	set.Notes = append(notes, set.Notes...)
+	if err == nil && len(problems) == 0 {
+		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
+	}
+	report := &plan.Report{Problems: remote.OnePerHost(problems)}
+	if err == nil && len(problems) == 0 {
+		report, err = upload(ctx, c, input, target, &set)
+	}
+	if err != nil {
+		return nil, err
+	}
+	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
+	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own
+	input.applyTrailers(ctx, report, target, set.Objects)
+	if input.isCommit {
+		report.Commit = input.head.Hash.String()
+	}
+	return report, nil
+}
+
+// planPath is the API path for computing plans.
+const planPath = "/mainstay/v1/plan"
+
+// planRequest is the client's side of apiserver.PlanRequest.
+type planRequest struct {
+	Path      string              `json:"path,omitempty"`
+	Files     map[string][]byte   `json:"files"`
+	Below     string              `json:"below,omitempty"`
+	Sources   map[string][]byte   `json:"sources,omitempty"`
+	Deletes   []string            `json:"deletes,omitempty"`
+	Unrelated string              `json:"unrelated,omitempty"`
+	Secrets   map[string][]string `json:"changedSecrets,omitempty"`
+	Transfers []string            `json:"transfers,omitempty"`
+	Accepted  []string            `json:"acceptUpgrade,omitempty"`
+	load.Modes
+}
+
+// upload sends a valid tree to the server, and returns its plan.
+func upload(
+	ctx context.Context, c *client.Client, input planInput, target *planTarget, set *load.Set,
+) (*plan.Report, error) {
+	files, err := collectInputs(ctx, input.tree)
+	if err != nil {
+		return nil, err
+	}
+	whole, subdir := input.tree.Whole()
+	sources, err := readEntries(ctx, whole, set.Sources)
+	if err != nil {
+		return nil, err
+	}
+	if err := addInputs(ctx, files, sources, set.Inputs, input.fetcher.Pins); err != nil {
+		return nil, err
+	}
+	secrets, message := compareSecrets(ctx, input, target, set.Objects), input.newMessage(target)
+	body := planRequest{
+		Path:      input.tree.Prefix(),
+		Files:     files,
+		Below:     subdir,
+		Sources:   sources,
+		Deletes:   plan.DeletedVolumes(message),
+		Unrelated: input.unrelated,
+		Secrets:   secrets.keys,
+		Transfers: plan.TransferTrailers(message),
+		Accepted:  upgrade.Accepted(message),
+		Modes:     load.ModesOf(set.Sources),
+	}
+	report := &plan.Report{}
+	if err := c.Get(ctx, client.Request{Method: http.MethodPost, Path: planPath, Body: body}, report); err != nil {
+		return nil, err
+	}
+	secrets.addTo(report)
+	return report, nil
+}
+
+// collectInputs returns the files that a server needs for a plan, keyed by their path in the tree. The files that
+// kustomizations use are sent separately.
+func collectInputs(ctx context.Context, tree load.Tree) (map[string][]byte, error) {
+	inputs, err := load.Inputs(ctx, tree)
+	if err != nil {
+		return nil, fmt.Errorf("collect the manifests: %w", err)
+	}
+	return readEntries(ctx, tree, inputs)
+}
+
+// readEntries returns the contents of files by their paths.
+func readEntries(ctx context.Context, tree load.Tree, entries []load.Entry) (files map[string][]byte, err error) {
+	files = make(map[string][]byte, len(entries))
+	for _, e := range entries {
+		if files[e.Path], err = tree.Read(ctx, e, load.MaxFileBytes); err != nil {
+			return nil, fmt.Errorf("read %s: %w", e.Path, err)
+		}
+	}
+	return files, nil
+}
+
+// addInputs adds a lock of a tree's inputs to the files of a plan. It omits what the server has and may show to
+// anybody. It also omits unlocked inputs that exceed the limit of an upload, which the server may be able to fetch.
+func addInputs(ctx context.Context, files, sources map[string][]byte, inputs []remote.Input, stored remote.Pins) error {
+	room := limits.TreeBytes
+	for _, data := range slices.Concat(slices.Collect(maps.Values(files)), slices.Collect(maps.Values(sources))) {
+		room -= len(data)
+	}
+	var lock remote.Lock
+	for _, in := range inputs {
+		isPublic := func(pin object.RemoteInput) bool {
+			return pin.Key == in.Key && len(pin.Secrets) == 0 && (!in.Locked || pin.Digest == in.RemoteInput.Digest)
+		}
+		if slices.ContainsFunc(stored, isPublic) {
+			continue
+		}
+		data, err := in.Bytes(ctx)
+		if err != nil {
+			return err
+		}
+		if in.Locked || len(data) <= room {
+			entry := in.LockEntry(data)
+			lock.Inputs, room = append(lock.Inputs, entry), room-len(data)
+			files[path.Join(remote.LockDir, entry.File)] = data
+		}
+	}
+	if len(lock.Inputs) > 0 {
+		files[remote.LockFile] = lock.Encode()
+	}
+	return nil
+}

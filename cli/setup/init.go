@@ -1,0 +1,285 @@
+package setup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// maxInitRounds limits how often `init` loads the tree. Each round's settings may reveal further applications.
+const maxInitRounds = 5
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "init [PATH]",
+		GroupID: command.GroupGit,
+		Short:   "Set up a repository for Mainstay",
+		Long: `Find out what sort of repository PATH is, and which directory the server's --path should name. In
+that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list what is left to do.
+
+PATH is the repository's root or that directory, by default the current directory. The command
+fetches nothing, and only adds to the two files, so you can run it again. In a directory without
+manifests, it also writes a small example.`,
+		Example: `  # Set up the repository that Flux or Argo CD reads
+  mainstay init
+
+  # See which Compose projects can run, and what the others need
+  mainstay init stacks
+
+  # Choose one of several clusters
+  mainstay init clusters/production`,
+		Args: command.AtMostOneArg("the directory to set up"),
+		RunE: func(cmd *cobra.Command, args []string) error { return runInit(cmd, append(args, ".")[0]) },
+	}
+	worktree.AddFetcher(cmd) // scripts may pass --offline, although the command fetches nothing
+	return cmd
+}
+
+// initializer sets up one directory.
+type initializer struct {
+	dir     string // on disk
+	path    string // in the repository
+	sort    Sort
+	written []string
+	added   []Setting
+
+	envFiles EnvFiles
+
+	// The results of the last load:
+	set       load.Set
+	problems  []object.Problem
+	decisions []string
+}
+
+func runInit(cmd *cobra.Command, dir string) error {
+	tree, err := worktree.Read(dir, dir)
+	if err != nil {
+		return err
+	}
+	found, err := Detect(cmd.Context(), tree)
+	if err != nil {
+		return fmt.Errorf("read the repository: %w", err)
+	}
+	_, subdir := tree.Whole()
+	onDisk := func(name string) string {
+		rel, _ := filepath.Rel(cmp.Or(subdir, "."), name) // both are relative to the root
+		return filepath.Join(dir, rel)
+	}
+	in := &initializer{sort: found.Sort}
+	if in.path, err = choosePath(cmd, found, onDisk); err != nil {
+		return err
+	}
+	in.dir = onDisk(in.path)
+	if in.sort == Compose {
+		in.envFiles = found.EnvFiles
+	}
+	if err := in.createFiles(); err != nil {
+		return err
+	}
+	if err := in.settle(cmd.Context(), found); err != nil {
+		return err
+	}
+	return in.print(cmd.OutOrStdout())
+}
+
+// choosePath returns the directory to set up. If there are several, it asks on a terminal, and fails otherwise.
+func choosePath(cmd *cobra.Command, found *Repository, onDisk func(string) string) (string, error) {
+	if len(found.Paths) == 1 {
+		return found.Paths[0], nil
+	}
+	var commands, choices string
+	for i, name := range found.Paths {
+		commands += "\n  mainstay init " + output.ShellWord(onDisk(name))
+		choices += fmt.Sprintf("%3d  %s\n", i+1, output.OneLine(name))
+	}
+	intro := fmt.Sprintf("This is %s with %d clusters.", found.Sort, len(found.Paths))
+	if stdin, ok := cmd.InOrStdin().(*os.File); ok && output.WidthOf(stdin) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s\n%sWhich one? ", intro, choices)
+		line, _ := bufio.NewReader(stdin).ReadString('\n') // no answer is handled below
+		if n, err := strconv.Atoi(strings.TrimSpace(line)); err == nil && n >= 1 && n <= len(found.Paths) {
+			return found.Paths[n-1], nil
+		}
+	}
+	return "", command.Negativef("%s Choose one:%s", intro, commands)
+}
+
+// firstSettings returns the settings that are needed to find the applications.
+func firstSettings(found *Repository, dir, path string) (settings []Setting) {
+	if found.Sort == Charts {
+		for _, pattern := range found.ChartPatterns(path) {
+			settings = append(settings, Setting{Field: "charts", Value: pattern})
+		}
+	}
+	if found.Sort != Flux && found.Sort != ArgoCD && found.Sort != Chart {
+		return settings
+	}
+	urls := found.URLs
+	if c, err := worktree.OpenClone(dir); err == nil && found.Sort != Chart {
+		if origin, err := c.Remote("origin"); err == nil && len(origin.Config().URLs) > 0 {
+			urls = append(urls, WithoutCredentials(origin.Config().URLs[0]))
+		}
+	}
+	for i, url := range urls {
+		isRepeated := slices.ContainsFunc(urls[:i], func(u string) bool { return remote.SameRepository(u, url) })
+		if !isRepeated && strings.Contains(url, ":") { // not a local directory
+			settings = append(settings, Setting{Field: "repositoryURLs", Value: url})
+		}
+	}
+	return settings
+}
+
+const exampleManifest = `apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: web
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app: web}
+  template:
+    metadata:
+      labels: {app: web}
+    spec:
+      containers:
+      - name: web
+        image: nginx:1.28
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: web
+spec:
+  type: NodePort
+  selector: {app: web}
+  ports:
+  - {port: 80, nodePort: 30080}
+`
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// createFiles creates mainstay.yaml, and the example in an empty directory. It replaces no file.
+func (in *initializer) createFiles() error {
+	absolute, err := filepath.Abs(in.dir)
+	if err != nil {
+		return err
+	}
+	name := notInName.ReplaceAllString(strings.ToLower(filepath.Base(absolute)), "-")
+	const text = "# The cluster's settings. Its name cannot be changed once it has started.\n" +
+		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n"
+	name = cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "mainstay")
+	err = in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, name))
+	if err == nil && in.sort == Empty {
+		err = in.create("web.yaml", exampleManifest)
+	}
+	return err
+}
+
+func (in *initializer) create(name, text string) error {
+	if _, err := os.Lstat(filepath.Join(in.dir, name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return in.write(name, []byte(text))
+}
+
+func (in *initializer) write(name string, text []byte) error {
+	name = filepath.Join(in.dir, name)
+	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s must be a plain file", name)
+	}
+	if !slices.Contains(in.written, name) {
+		in.written = append(in.written, name)
+	}
+	return os.WriteFile(name, text, 0o666)
+}
+
+// settle adds settings, and loads the tree, until nothing more is suggested.
+func (in *initializer) settle(ctx context.Context, found *Repository) error {
+	loader := load.Loader{Survey: true}
+	suggested := Suggestions{Settings: firstSettings(found, in.dir, in.path)}
+	for round := range maxInitRounds {
+		before := len(in.added)
+		if err := in.addSettings(suggested.Settings); err != nil {
+			return err
+		}
+		ignored, err := in.addIgnores(suggested.Ignore)
+		if err != nil || round > 0 && len(in.added) == before && !ignored {
+			return err
+		}
+		tree, err := worktree.Read(in.dir, in.dir)
+		if err != nil {
+			return err
+		}
+		if in.set, in.problems, err = loader.Load(ctx, tree); err != nil {
+			return err
+		}
+		suggested = Suggest(in.set.Survey, in.problems)
+		suggested.Settings = append(found.SuggestURLs(in.set.Survey), suggested.Settings...)
+		in.decisions = suggested.Decisions
+	}
+	return nil
+}
+
+func (in *initializer) addSettings(settings []Setting) error {
+	name := filepath.Join(in.dir, source.ClusterFile)
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	text, added, err := Merge(text, settings)
+	if err != nil {
+		return fmt.Errorf("%s %w", name, err)
+	}
+	if len(added) == 0 {
+		return nil
+	}
+	in.added = append(in.added, added...)
+	return in.write(source.ClusterFile, text)
+}
+
+var globCharacter = regexp.MustCompile(`[*?\[\\]`)
+
+// addIgnores appends to .mainstayignore those of the files that are no manifests. It reports whether any were new.
+func (in *initializer) addIgnores(files []string) (bool, error) {
+	text, err := os.ReadFile(filepath.Join(in.dir, source.IgnoreFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	var rules string
+	for _, file := range files {
+		rel, err := filepath.Rel(in.dir, file)
+		content, readErr := os.ReadFile(file)
+		if err != nil || readErr != nil || !filepath.IsLocal(rel) || IsManifest(content) {
+			continue
+		}
+		rule := "/" + globCharacter.ReplaceAllString(filepath.ToSlash(rel), `\$0`) + "\n"
+		if !strings.Contains(string(text), rule) {
+			rules += rule
+		}
+	}
+	if rules == "" {
+		return false, nil
+	}
+	if len(text) > 0 {
+		text = append(text, '\n')
+	}
+	return true, in.write(source.IgnoreFile, append(text, "# These files are not manifests.\n"+rules...))
+}

@@ -1,0 +1,249 @@
+package setup
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
+)
+
+func (in *initializer) print(w io.Writer) error {
+	if in.sort == Empty {
+		fmt.Fprintln(w, "There are no manifests yet, so here is an example: a web server on port 30080.")
+	} else {
+		fmt.Fprintf(w, "This is %s. Use --path %s\n", in.sort, output.ShellWord(in.path))
+	}
+	if len(in.written) == 0 {
+		fmt.Fprintf(w, "%s is up to date.\n", output.OneLine(filepath.Join(in.dir, source.ClusterFile)))
+	}
+	for _, name := range in.written {
+		fmt.Fprintf(w, "Wrote %s\n", output.OneLine(name))
+	}
+	if err := output.WriteGrid(w, "  ", in.addedRows()); err != nil {
+		return err
+	}
+	if apps := ApplicationsOf(in.set.Survey); in.sort == Compose {
+		if err := PrintApplications(w, apps); err != nil {
+			return err
+		}
+	} else if len(apps) > 0 {
+		fmt.Fprintf(w, "\n%s\n", countApplications(apps))
+	}
+	fmt.Fprintln(w, "\nNext:")
+	for _, step := range in.steps() {
+		text, command, _ := strings.Cut(step, "\n")
+		fmt.Fprintln(w, "- "+strings.Join(output.Wrap(output.OneLine(text), 100), "\n  "))
+		if command != "" {
+			fmt.Fprintln(w, "    "+command)
+		}
+	}
+	return nil
+}
+
+// addedRows returns a row for each field of mainstay.yaml that has new entries.
+func (in *initializer) addedRows() (rows [][]output.Cell) {
+	var fields []string
+	entries := map[string][]string{}
+	for _, s := range in.added {
+		if entries[s.Field] == nil {
+			fields = append(fields, s.Field)
+		}
+		text := s.Value
+		if _, kind, isRule := strings.Cut(text, "kind: "); isRule {
+			text = strings.TrimSuffix(kind, "}")
+		} else if s.Key != "" {
+			text = s.Key + " → " + s.Value
+		}
+		entries[s.Field] = append(entries[s.Field], text)
+	}
+	for _, field := range fields {
+		rows = append(rows, output.PlainCells(field, output.OneLine(output.ListSome(entries[field], 6, ", "))))
+	}
+	return rows
+}
+
+// steps returns what is left to do. A step's second line is a command.
+func (in *initializer) steps() (steps []string) {
+	dir, keys := output.ShellWord(in.dir), output.ShellWord(filepath.Join(in.dir, "sealed-secrets-keys.yaml"))
+	has := func(code object.ProblemCode) bool {
+		return slices.ContainsFunc(in.problems, func(p object.Problem) bool { return p.Code == code })
+	}
+	if has(object.CodeUnavailable) {
+		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
+			"mainstay lock "+dir+" && mainstay init "+dir)
+	}
+	isEncrypted := len(in.envFiles.Encrypted) > 0
+	for _, d := range in.set.Survey.Objects {
+		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
+	}
+	secrets := in.missingSecrets()
+	if isEncrypted {
+		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.")
+	}
+	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.envFiles.Ignored) + len(in.envFiles.Plain)
+	if has(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
+		steps = append(steps, "Create the key for Secrets and generated passwords, unless you have one:\n"+
+			"mainstay key create")
+	}
+	if len(secrets) > 0 {
+		namespace, name, _ := strings.Cut(strings.Fields(secrets[0])[0], "/")
+		steps = append(steps, fmt.Sprintf("Create %s (%s). For example:\nmainstay secret create %s -n %s "+
+			"--from-literal KEY=VALUE", output.Plural(len(secrets), "Secret"), output.ListSome(secrets, 3, ", "),
+			output.ShellWord(name), output.ShellWord(namespace)))
+	}
+	if len(in.set.Survey.Unopened) > 0 {
+		steps = append(steps, "Save the keys of the Sealed Secrets controller, and encrypt them before you commit:\n"+
+			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
+	}
+	if in.sort == Compose {
+		steps = append(steps, in.composeSteps()...)
+	}
+	steps = append(steps, in.decisions...)
+	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {
+		steps = append(steps, fmt.Sprintf("While Flux still reads this branch, add /%s to .sourceignore.",
+			path.Join(in.path, source.ClusterFile)))
+	}
+	if len(in.problems) > 0 && in.sort == Compose {
+		return append(steps, "See each problem. Fix it, or list the project's directory in "+source.IgnoreFile+
+			":\nmainstay lint "+dir)
+	}
+	if len(in.problems) > 0 {
+		return append(steps, "See each application, and fix or skip what cannot run:\nmainstay lint "+dir)
+	}
+	if root, _ := worktree.WorktreeRoot(in.dir); root == "" {
+		steps = append(steps, "Create a Git repository:\ngit init -b main")
+	}
+	up := "mainstay up --repo ."
+	if in.path != "." {
+		up += " --path " + output.ShellWord(in.path)
+	}
+	return append(steps, "Commit, and start a cluster from the repository's root:\n"+up)
+}
+
+func (in *initializer) missingSecrets() (secrets []string) {
+	for _, p := range in.problems {
+		if name, ok := strings.CutPrefix(p.Subject, "Secret "); ok && p.Code == object.CodeUndeclaredReference {
+			secrets = append(secrets, name)
+		}
+	}
+	for _, app := range in.set.Survey.Applications {
+		for _, reason := range app.Secrets {
+			if (app.Status == survey.NeedsSecret || app.Status == survey.BuiltIn) && strings.Contains(reason, "/") {
+				secrets = append(secrets, strings.Fields(reason)[0])
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(secrets)))
+}
+
+// composeSteps returns what is left to do for Compose projects, except for the key. See steps.
+func (in *initializer) composeSteps() []string {
+	return slices.Concat(in.envFileSteps(), in.problemSteps(), in.projectSteps())
+}
+
+// envFileSteps says how the variables get into Git.
+func (in *initializer) envFileSteps() (steps []string) {
+	ignored := in.onDisk(in.envFiles.Ignored)
+	if files := slices.Concat(ignored, in.onDisk(in.envFiles.Plain)); len(files) > 0 {
+		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
+			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
+			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", output.ListSome(files, 3, ", "),
+			output.ShellWord(files[0])))
+	}
+	if len(ignored) > 0 {
+		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
+			"Once a file is encrypted, add it:\ngit add --force %s", output.ListSome(ignored, 3, ", "),
+			output.ShellWord(ignored[0])))
+	}
+	return steps
+}
+
+// onDisk returns paths of the repository as the user would type them.
+func (in *initializer) onDisk(names []string) (files []string) {
+	for _, name := range names {
+		rel, _ := filepath.Rel(in.path, name) // both are relative to the root
+		files = append(files, filepath.Join(in.dir, rel))
+	}
+	return files
+}
+
+// subjects returns what follows a prefix in the subjects of problems, sorted.
+func (in *initializer) subjects(prefix string) (names []string) {
+	for _, p := range in.problems {
+		if name, ok := strings.CutPrefix(p.Subject, prefix); ok {
+			names = append(names, name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+func (in *initializer) problemSteps() (steps []string) {
+	if names := in.subjects("variable "); len(names) > 0 {
+		steps = append(steps, fmt.Sprintf("Set %s (%s) in the .env beside each Compose file. Mainstay does not read "+
+			"your shell's environment.", output.Plural(len(names), "variable"), output.ListSome(names, 3, ", ")))
+	}
+	if names := in.subjects("file "); len(names) > 0 {
+		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", output.ListSome(names, 3, ", ")))
+	}
+	if len(in.subjects("build ")) > 0 {
+		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+
+			"and publish it:\ndocker compose build --push")
+	}
+	var names []string
+	for _, app := range in.set.Survey.Applications {
+		names = append(names, app.FileMiddlewares...)
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > 0 {
+		steps = append(steps, fmt.Sprintf("Mainstay does not read Traefik's own configuration. Write a Middleware "+
+			"manifest in the namespace default for each NAME@file (%s).", output.ListSome(names, 3, ", ")))
+	}
+	return steps
+}
+
+// projectSteps returns the settings that a project may need, although it is valid without them.
+func (in *initializer) projectSteps() (steps []string) {
+	var lackNode []string
+	var mayRun, hasRoutes, hasCA bool
+	for _, d := range in.set.Survey.Objects {
+		project := d.Object.GetLabels()[object.ComposeProjectLabel]
+		switch o := d.Object.(type) {
+		case *object.Cluster:
+			hasCA = o.Spec.Certificates != nil
+		case *object.IngressRoute:
+			hasRoutes = hasRoutes || project != ""
+		case *corev1.Namespace:
+			mayRun = mayRun || project != "" && o.Annotations[object.AdoptAnnotation] == ""
+			if project != "" && object.LacksNode(o) {
+				lackNode = append(lackNode, project)
+			}
+		}
+	}
+	if mayRun {
+		steps = append(steps, "If Compose runs a project today, take over its volumes. Add this to its Compose file, "+
+			"and stop its containers when `mainstay status` asks for it:\nx-mainstay: {adopt: true}")
+	}
+	slices.Sort(lackNode)
+	if len(lackNode) > 0 {
+		steps = append(steps, fmt.Sprintf("A project with host paths stays on one node (%s). If the cluster gets "+
+			"several, name it in the Compose file:\nx-mainstay: {node: NAME}", output.ListSome(lackNode, 3, ", ")))
+	}
+	if hasRoutes && !hasCA {
+		steps = append(steps, fmt.Sprintf("For HTTPS with trusted certificates, name a CA under spec in %s:\n"+
+			"certificates: {authority: 'https://acme-v02.api.letsencrypt.org/directory', contact: EMAIL, "+
+			"acceptTerms: true}", source.ClusterFile))
+	}
+	return steps
+}

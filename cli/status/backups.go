@@ -1,0 +1,156 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/backup"
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+)
+
+// BackupSummary describes the backups of the claims that exist, and of the cluster itself.
+type BackupSummary struct {
+	Configured bool                 `json:"configured"` // false if the cluster has data, but no spec.backups
+	Claims     []backup.ClaimBackup `json:"claims,omitempty"`
+	Cluster    *backup.ClaimBackup  `json:"cluster,omitempty"` // the snapshots of the cluster's own state
+}
+
+// Transfer is a move, clone, restore or rebind that is under way.
+type Transfer struct {
+	Claim      string          `json:"claim"` // namespace/name
+	Type       object.TaskType `json:"type"`
+	Step       object.TaskStep `json:"step"`
+	Node       string          `json:"node,omitempty"`
+	DoneBytes  int64           `json:"doneBytes,omitempty"`
+	TotalBytes int64           `json:"totalBytes,omitempty"`
+	Obstacle   string          `json:"obstacle,omitempty"` // why it fails, or what it waits for
+
+	task *object.VolumeTask
+}
+
+// backupInput holds the objects that a status needs for backups and transfers.
+type backupInput struct {
+	claims  map[string]*corev1.PersistentVolumeClaim // by namespace/name
+	backups []*object.Backup
+	tasks   []*object.VolumeTask
+
+	hidesBackups bool
+}
+
+// readBackups records nothing as hidden, because most clusters have nothing to show here.
+func (r *statusReader) readBackups(ctx context.Context) error {
+	in, namespace := &r.input.backupInput, r.input.namespace
+	claims, _, claimsErr := client.List[*corev1.PersistentVolumeClaim](ctx, r.client, namespace, r.query)
+	backups, _, backupsErr := client.List[*object.Backup](ctx, r.client, namespace, r.query)
+	tasks, _, tasksErr := client.List[*object.VolumeTask](ctx, r.client, namespace, r.query)
+	in.claims = map[string]*corev1.PersistentVolumeClaim{}
+	for _, claim := range claims {
+		in.claims[claim.Namespace+"/"+claim.Name] = claim
+	}
+	in.backups, in.tasks = backups, tasks
+	in.hidesBackups = client.IsForbidden(claimsErr) || client.IsForbidden(backupsErr)
+	return client.FirstUnexpected(claimsErr, backupsErr, tasksErr)
+}
+
+// backupSummary returns nil if there is nothing to say, or if the user may not see it.
+func (in *statusInput) backupSummary() *BackupSummary {
+	if in.cluster.Name != "" && in.cluster.Spec.Backups == nil {
+		if slices.ContainsFunc(slices.Collect(maps.Values(in.claims)), volumes.HasLastingData) {
+			return &BackupSummary{}
+		}
+		return nil
+	}
+	if in.hidesBackups || len(in.backups) == 0 {
+		return nil
+	}
+	s := &BackupSummary{Configured: true}
+	for _, b := range in.backups {
+		switch summary := backup.Summarize(b); {
+		case b.IsOfCluster():
+			s.Cluster = &summary
+		case in.claims[summary.Claim] != nil:
+			s.Claims = append(s.Claims, summary)
+		}
+	}
+	return s
+}
+
+func transfersOf(tasks []*object.VolumeTask) (all []Transfer) {
+	for _, t := range tasks {
+		if t.Spec.Type.IsTransfer() {
+			all = append(all, Transfer{
+				Claim:      volumes.ClaimOfTask(t).String(),
+				Type:       t.Spec.Type,
+				Step:       t.Spec.Step,
+				Node:       t.Spec.Node,
+				DoneBytes:  t.Status.DoneBytes,
+				TotalBytes: t.Status.TotalBytes,
+				Obstacle:   volumes.TaskObstacle(t),
+				task:       t,
+			})
+		}
+	}
+	return all
+}
+
+// backups describes the backups. Claims with a problem come first, then those with the oldest backup.
+func (p *statusPrinter) backups(s *BackupSummary) []output.Cell {
+	switch {
+	case s == nil:
+		return nil
+	case !s.Configured:
+		return output.PlainCells("none: to back up the volumes, set spec.backups in mainstay.yaml")
+	}
+	claims := without(s.Claims, func(c backup.ClaimBackup) bool { return c.Skipped != "" && c.Problem == "" })
+	lastOf := func(c backup.ClaimBackup) time.Time { return cmp.Or(c.LastBackup, &metav1.Time{}).Time }
+	slices.SortStableFunc(claims, func(a, b backup.ClaimBackup) int { return lastOf(a).Compare(lastOf(b)) })
+	claims = preferring(claims, func(c backup.ClaimBackup) bool { return c.Problem != "" })
+	cells := cellsOf(claims, shownItems, "mainstay get backups -A", func(c backup.ClaimBackup) output.Cell {
+		text := knownAs[*corev1.PersistentVolumeClaim](p.find, c.Claim) + ": " + backup.Text(c, p.now)
+		if c.Problem != "" {
+			return output.Yellow.Cell(text + " · failing")
+		}
+		return output.Plain(text)
+	})
+	return append(output.PlainCells(p.backupTotals(s, len(s.Claims)-len(claims))), cells...)
+}
+
+func (p *statusPrinter) backupTotals(s *BackupSummary, skipped int) string {
+	good := without(s.Claims, func(c backup.ClaimBackup) bool {
+		return c.LastBackup == nil || c.Problem != "" || c.Skipped != ""
+	})
+	parts := []string{fmt.Sprintf("%d of %s backed up", len(good), output.Plural(len(s.Claims), "claim"))}
+	if skipped > 0 {
+		parts = append(parts, fmt.Sprintf("%d skipped", skipped))
+	}
+	if c := s.Cluster; c != nil && c.LastBackup != nil {
+		parts = append(parts, "cluster state "+output.Ago(c.LastBackup.Time, p.now))
+	}
+	return strings.Join(parts, " · ")
+}
+
+// transfers describes each transfer that no printed finding describes.
+func (p *statusPrinter) transfers(all []Transfer) []output.Cell {
+	all = without(all, func(t Transfer) bool { return p.explained(health.RefOf(t.task)) })
+	return cellsOf(all, shownItems, "mainstay get volumetasks -A", func(t Transfer) output.Cell {
+		claim := wording.Missing("claim", t.task.Namespace, t.task.Spec.Claim)
+		kind := object.KindFor[*corev1.PersistentVolumeClaim]()
+		if obj := p.find(kind, t.task.Namespace, t.task.Spec.Claim); obj != nil {
+			claim = wording.Name(obj)
+		}
+		return output.Plain(output.OneLine(health.DescribeTask(claim, t.task)))
+	})
+}

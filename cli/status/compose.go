@@ -1,0 +1,95 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// ComposeProject is a Compose project in a Status.
+type ComposeProject struct {
+	Name     string   `json:"name"`
+	Services []string `json:"services"`
+	NotReady []string `json:"notReady,omitempty"` // some of Services
+}
+
+// composeProjects returns the projects, sorted by name.
+func (in *statusInput) composeProjects(notReady []Workload, find composeview.Finder) (projects []ComposeProject) {
+	byName := map[string]*ComposeProject{}
+	for _, obj := range in.workloads {
+		part := composeview.PartOf(obj)
+		if part == nil || part.Kind != composeview.Service || !part.IsMain(object.KindOf(obj).Kind) {
+			continue
+		}
+		p := cmp.Or(byName[part.Project], &ComposeProject{Name: part.Project})
+		byName[p.Name] = p
+		spec, _ := object.PodSpec(obj)
+		names := []string{part.Name}
+		for c := range object.Containers(spec) {
+			if c.Name != obj.GetName() {
+				names = append(names, composeview.ServiceOf(obj.GetNamespace(), c.Name, find))
+			}
+		}
+		p.Services = append(p.Services, names...)
+		if slices.ContainsFunc(notReady, func(w Workload) bool { return w.Compose != nil && *w.Compose == *part }) {
+			p.NotReady = append(p.NotReady, names...)
+		}
+	}
+	for _, p := range byName {
+		slices.Sort(p.Services)
+		projects = append(projects, *p)
+	}
+	slices.SortFunc(projects, func(a, b ComposeProject) int { return cmp.Compare(a.Name, b.Name) })
+	return projects
+}
+
+// finder finds the workloads, Services and claims of Compose projects.
+func (in *statusInput) finder() composeview.Finder {
+	byRef := map[health.Ref]object.Object{}
+	add := func(obj object.Object) {
+		if composeview.PartOf(obj) != nil {
+			byRef[health.RefOf(obj)] = obj
+		}
+	}
+	for _, workload := range in.workloads {
+		add(workload)
+	}
+	for _, service := range in.services {
+		add(service)
+	}
+	for _, claim := range in.claims {
+		add(claim)
+	}
+	return func(kind object.Kind, namespace, name string) object.Object {
+		return byRef[health.Ref{Kind: kind.Kind, Namespace: namespace, Name: name}]
+	}
+}
+
+// knownAs returns PROJECT/NAME for the namespace/name of a Compose project's Service or claim, and otherwise the key.
+func knownAs[T object.Object](find composeview.Finder, key string) string {
+	namespace, name, _ := strings.Cut(key, "/")
+	if part := composeview.NamedPart(find(object.KindFor[T](), namespace, name)); part != nil {
+		return part.Project + "/" + part.Name
+	}
+	return key
+}
+
+// projectCells describes the first projects. Those with services that are not ready come first.
+func projectCells(all []ComposeProject) []output.Cell {
+	all = slices.Clone(all)
+	slices.SortStableFunc(all, func(a, b ComposeProject) int { return len(b.NotReady) - len(a.NotReady) })
+	return cellsOf(all, shownNotReady, "", func(project ComposeProject) output.Cell {
+		names := slices.Clone(project.Services)
+		for i, name := range names {
+			if slices.Contains(project.NotReady, name) {
+				names[i] += " (not ready)"
+			}
+		}
+		return output.Plain(output.OneLine(project.Name + ": " + strings.Join(names, ", ")))
+	})
+}

@@ -1,0 +1,185 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+// shownStatusFindings is how many findings `status` begins with.
+const shownStatusFindings = 5
+
+// statusCommandLine is the command of findings whose details `status` shows.
+const statusCommandLine = "mainstay status"
+
+// readOptionalHealth is like ReadHealth, but returns nil if the server is too old or the user may read nothing.
+func readOptionalHealth(ctx context.Context, c *client.Client, namespace string) (*health.Report, error) {
+	report, err := client.ReadHealth(client.WithOptionalReads(ctx), c, namespace)
+	switch {
+	case errors.Is(err, client.ErrHealthUnsupported), client.IsForbidden(err):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return &report, nil
+}
+
+// addHealth adds the health of what the status covers. report is about all that the user may read, and may be nil.
+func (s *Status) addHealth(ctx context.Context, c *client.Client, report *health.Report) (err error) {
+	s.Health = report
+	if report != nil && s.Namespace != "" && !slices.Equal(report.Namespaces, []string{s.Namespace}) {
+		s.Health, err = readOptionalHealth(ctx, c, s.Namespace)
+	}
+	if report != nil && report.Stale && s.NoQuorum == "" {
+		s.setNoQuorum("the server cannot confirm that its state is current")
+	}
+	return err
+}
+
+// isFailing reports whether something is down or degraded now. Advisory findings do not count.
+func (s Status) isFailing() bool {
+	return s.Health != nil && slices.ContainsFunc(s.Health.Findings, func(f health.Finding) bool {
+		return f.State.IsFailing() && !f.Advisory
+	})
+}
+
+// forbidsGreen is like isFailing, but also counts a subject that stays Down until it has stopped flapping.
+func (s Status) forbidsGreen() bool {
+	return s.isFailing() || s.Health != nil && s.Health.State == health.Down
+}
+
+// failingFindings returns the findings that `status` prints, and those for which it has no room. The verdict on the
+// head commit has a line of its own, so a finding about that commit is omitted unless it is the worst.
+func (s Status) failingFindings() (shown, more []health.Finding) {
+	if s.Health == nil {
+		return nil, nil
+	}
+	var all []health.Finding
+	for i, f := range s.Health.Findings {
+		if f.State.IsFailing() && (i == 0 || !isAboutCommit(f)) {
+			all = append(all, f)
+		}
+	}
+	n := min(len(all), shownStatusFindings)
+	return all[:n], all[n:]
+}
+
+func isAboutCommit(f health.Finding) bool {
+	return f.Root.Kind == object.KindFor[*object.Revision]().Kind
+}
+
+// health prints the first lines of `status`, and remembers the findings so that no later section repeats them.
+func (p *statusPrinter) health(s Status) {
+	if s.Health == nil {
+		return
+	}
+	switch report := s.Health; {
+	case report.State == health.Healthy:
+		p.healthy(*report)
+	case report.State.IsFailing():
+	case len(s.NotReady) > 0 || report.Command == statusCommandLine: // later lines have the cause
+		p.stateLine(report.State, report.Since, "")
+	default:
+		p.stateLine(report.State, report.Since, ": "+output.OneLine(report.Cause))
+	}
+	shown, more := s.failingFindings()
+	p.findings = shown
+	for _, f := range shown {
+		if f.Command == statusCommandLine {
+			f.Command = ""
+		}
+		p.finding(f, p.outputOf(s.NotReady, f.Root)...)
+	}
+	p.moreFindings(more, "mainstay health")
+}
+
+// outputOf returns what the failing container or probe of a workload wrote. Findings never contain that.
+func (p *statusPrinter) outputOf(workloads []Workload, subject health.Ref) []string {
+	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.ref() == subject })
+	if i < 0 {
+		return nil
+	}
+	w := workloads[i]
+	if len(w.LogTail) == 0 && w.output != "" && !p.quoted(w.output) {
+		return []string{w.output}
+	}
+	return w.LogTail
+}
+
+// withoutRepeats returns s without the problems that the printed findings describe.
+func (p *statusPrinter) withoutRepeats(s Status) Status {
+	s.NotReady = without(s.NotReady, func(w Workload) bool { return p.explained(w.ref()) && !w.mayStillRun })
+	s.Nodes.NotReady = without(s.Nodes.NotReady, func(n NodeIssue) bool {
+		return p.explained(health.Ref{Kind: "Node", Name: n.Name}) && p.quoted(n.Reason)
+	})
+	s.Services = without(s.Services, func(issue ServiceIssue) bool {
+		return p.explained(issue.ref()) && p.quoted(issue.Reason)
+	})
+	s.Secrets = without(s.Secrets, func(issue SecretIssue) bool {
+		return p.explained(health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}) &&
+			p.quoted(issue.Reason)
+	})
+	s.Servers = without(s.Servers, func(m Server) bool {
+		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})
+	})
+	s.Volumes = p.withoutExplainedClaims(s.Volumes, s.Transfers)
+	if p.quoted(s.Repository.Error) {
+		s.Repository.Error = ""
+	}
+	if p.quoted(s.Repository.Warning) {
+		s.Repository.Warning = ""
+	}
+	return s
+}
+
+func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary, transfers []Transfer) *VolumeSummary {
+	if all == nil {
+		return nil
+	}
+	hasFinding := func(claim, reason string) bool {
+		return slices.ContainsFunc(p.findings, func(f health.Finding) bool {
+			return f.Reason == reason && f.Root.Namespace+"/"+f.Root.Name == claim
+		})
+	}
+	rest := *all
+	rest.Missing = without(all.Missing, func(v MissingVolume) bool {
+		isRestoring := slices.ContainsFunc(transfers, func(t Transfer) bool { return t.Claim == v.Claim })
+		return isRestoring || hasFinding(v.Claim, health.ReasonVolumeMissing)
+	})
+	rest.Oversized = without(all.Oversized, func(v plan.OversizedClaim) bool {
+		return hasFinding(v.Claim, health.ReasonVolumeOversized)
+	})
+	return &rest
+}
+
+func (w Workload) ref() health.Ref {
+	return health.Ref{Kind: w.Kind, Namespace: w.Namespace, Name: w.Name}
+}
+
+// explained reports whether a finding that was printed affects a subject.
+func (p *statusPrinter) explained(subject health.Ref) bool {
+	return slices.ContainsFunc(p.findings, func(f health.Finding) bool { return slices.Contains(f.Affected, subject) })
+}
+
+// quoted reports whether a finding that was printed contains a message.
+func (p *statusPrinter) quoted(message string) bool {
+	return slices.ContainsFunc(p.findings, func(f health.Finding) bool {
+		return strings.Contains(output.OneLine(f.Cause), output.OneLine(message))
+	})
+}
+
+// reasonOf describes a symptom in a row that names its object.
+func reasonOf(s *health.Symptom) string {
+	if s.Advisory && s.Detail != "" { // the message of a warning does not say what it is about
+		return output.OneLine(s.Summary + ": " + s.Detail)
+	}
+	return output.OneLine(cmp.Or(s.Detail, s.Summary))
+}

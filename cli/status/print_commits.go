@@ -1,0 +1,168 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/mainstay-cluster/mainstay/cli/history"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+)
+
+// commits returns the rows about the branch and the active commit.
+func (p *statusPrinter) commits(s Status) [][]output.Cell {
+	if s.hidesCommits() {
+		return nil
+	}
+	return append(output.Labeled("Branch", p.branch(s.Repository)...),
+		output.Labeled("Active", p.activeCommit(s.Revision)...)...)
+}
+
+func (p *statusPrinter) activeCommit(c *history.Commit) []output.Cell {
+	if c == nil {
+		return output.PlainCells("none yet")
+	}
+	cells := output.PlainCells(output.ShortCommit(c.Commit)+" "+output.OneLine(c.Subject), p.commitDetails(*c))
+	if c.Requested != nil {
+		cells = append(cells, output.Red.Cell("it "+output.OneLine(c.Requested.String())))
+	}
+	const violated = "it stays active, but the next commit must fix its policy violations"
+	return slices.Concat(cells, noteCells(violated, c.Violations), noteCells(upgrade.Advice, c.Deferred))
+}
+
+// noteCells returns a heading and the first few notes, or nothing if there are no notes.
+func noteCells(heading string, notes []object.Problem) []output.Cell {
+	if len(notes) == 0 {
+		return nil
+	}
+	cells := []output.Cell{output.Yellow.Cell(heading)}
+	for _, p := range notes[:min(len(notes), shownItems)] {
+		cells = append(cells, output.Plain(p.Text()))
+	}
+	if len(notes) > shownItems {
+		cells = append(cells, output.Plain("and more; `mainstay plan` lists them all"))
+	}
+	return cells
+}
+
+func (p *statusPrinter) branch(r Repository) []output.Cell {
+	cells := output.PlainCells(branchText(r))
+	if r.Warning != "" {
+		cells = append(cells, output.Yellow.Cell(output.OneLine(r.Warning)))
+	}
+	if r.Error == "" || r.Head == "" {
+		return cells
+	}
+	cells = append(cells, output.Red.Cell(output.OneLine(r.Error)))
+	if r.ErrorAt != nil {
+		cells = append(cells, output.Plain("failing for "+output.AgeText(r.ErrorAt,
+			p.now)+"; running workloads are not affected"))
+	}
+	return cells
+}
+
+func branchText(r Repository) string {
+	if r.URL == "" {
+		return "unknown"
+	}
+	text := fmt.Sprintf("%s of %s", cmp.Or(r.Branch, "the default branch"), r.URL)
+	if r.Path != "" && r.Path != "." {
+		text += ", path " + r.Path
+	}
+	if r.Head != "" {
+		text += ", at " + output.ShortCommit(r.Head)
+	}
+	return output.OneLine(text)
+}
+
+func (p *statusPrinter) commitDetails(c history.Commit) string {
+	text := fmt.Sprintf("by %s, %s · %s", output.AuthorName(c.Author), output.Ago(c.Time.Time, p.now),
+		history.CommitCounts(c))
+	switch {
+	case c.Phase == object.RevisionConverged && history.RolloutDuration(c) != "-":
+		text += " · converged in " + history.RolloutDuration(c)
+	case c.Activated != nil && c.Phase == object.RevisionActive:
+		text += " · active for " + duration.HumanDuration(p.now.Sub(c.Activated.Time))
+	case c.Phase == object.RevisionFailed:
+		text += " · failed"
+	}
+	return text
+}
+
+// unlockedCells names the inputs that a rebuild would have to fetch.
+func unlockedCells(inputs []string) []output.Cell {
+	if len(inputs) == 0 {
+		return nil
+	}
+	return output.PlainCells(output.OneLine(object.FirstFew(inputs)),
+		"a rebuild would have to fetch them: run `mainstay lock`")
+}
+
+// commitHeading begins the section about a commit that the cluster does not run.
+func (p *statusPrinter) commitHeading(outcome string, c *history.Commit) {
+	commit := output.ShortCommit(c.Commit) + " " + output.OneLine(c.Subject)
+	p.heading(fmt.Sprintf("%s: %s (%s, %s)", outcome, commit, output.AuthorName(c.Author),
+		output.Ago(c.Time.Time, p.now)))
+}
+
+func (p *statusPrinter) problems(s Status) {
+	if s.Rejected == nil {
+		return
+	}
+	r := s.Rejected
+	p.commitHeading("Rejected", r)
+	remaining := r.ProblemCount
+	for i, group := range output.GroupProblems(r.Problems) {
+		if i == shownItems {
+			break
+		}
+		p.line("  " + output.WrapIndented(group.Line(), output.WidthOf(p.w), "    "))
+		remaining -= len(group)
+	}
+	if remaining > 0 && len(r.Problems) == 0 {
+		p.line("  " + output.WrapIndented(output.HiddenProblems(remaining), output.WidthOf(p.w), "    "))
+	} else if remaining > 0 {
+		p.line(fmt.Sprintf("  … and %d more: `mainstay describe revision %s`", remaining, r.Name))
+	}
+}
+
+// heldCommit prints why the branch's head is held.
+func (p *statusPrinter) heldCommit(c *history.Commit) {
+	if c == nil {
+		return
+	}
+	p.commitHeading("Held", c)
+	p.err = cmp.Or(p.err, history.PrintHeld(p.w, *c))
+}
+
+// retryAdvice says what to do about a commit that was rolled back.
+const retryAdvice = "Push a fix, or push an empty commit to retry."
+
+// rolledBack prints why the branch's head was rolled back.
+func (p *statusPrinter) rolledBack(s Status) {
+	c := s.RolledBack
+	if c == nil {
+		return
+	}
+	p.commitHeading("Rolled back", c)
+	p.line("  " + output.WrapIndented(output.OneLine(c.Message), output.WidthOf(p.w), "  "))
+	p.line("  `mainstay logs --commit " + output.ShortCommit(c.Commit) + "` shows the logs of its Pods.")
+	p.line("  " + output.WrapIndented(retryAdvice, output.WidthOf(p.w), "  "))
+}
+
+// notes prints the notes on the branch's head commit. If the head has no Revision yet, it prints the notes on the
+// active commit.
+func (p *statusPrinter) notes(s Status) {
+	head := cmp.Or(s.Rejected, s.Held, s.RolledBack, s.Revision)
+	if head == nil || len(head.Notes) == 0 {
+		return
+	}
+	p.heading("Notes")
+	for _, n := range head.Notes {
+		p.line("  " + output.WrapIndented(n.Text(), output.WidthOf(p.w), "    "))
+	}
+}

@@ -1,0 +1,282 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/component-helpers/resource"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+)
+
+func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
+	s := NodeSummary{Total: len(nodes)}
+	for _, n := range nodes {
+		if symptom := health.NodeSymptom(n); symptom != nil {
+			s.NotReady = append(s.NotReady, NodeIssue{n.Name, reasonOf(symptom)})
+		}
+		if object.NodeReady(n) {
+			s.Ready++
+		}
+		s.CPU.Allocatable += n.Status.Allocatable.Cpu().MilliValue()
+		s.Memory.Allocatable += n.Status.Allocatable.Memory().Value()
+		s.Pods.Allocatable += n.Status.Allocatable.Pods().Value()
+	}
+	for _, p := range pods {
+		if p.Spec.NodeName == "" || object.PodFinished(p) {
+			continue
+		}
+		requests := resource.PodRequests(p, resource.PodResourcesOptions{})
+		s.CPU.Requested += requests.Cpu().MilliValue()
+		s.Memory.Requested += requests.Memory().Value()
+		s.Pods.Requested++
+	}
+	return s
+}
+
+func podSummary(pods []*corev1.Pod) PodSummary {
+	s := PodSummary{Phases: map[string]int{}}
+	for _, p := range pods {
+		s.Phases[podPhase(p)]++
+		if p.DeletionTimestamp != nil || object.IsJobPod(p) && object.PodFinished(p) {
+			continue
+		}
+		s.Total++
+		if object.PodReady(p) {
+			s.Ready++
+		}
+	}
+	return s
+}
+
+func podPhase(p *corev1.Pod) string {
+	if p.DeletionTimestamp != nil {
+		return "Terminating"
+	}
+	return string(cmp.Or(p.Status.Phase, corev1.PodPending))
+}
+
+// notReady lists the top-level workloads that are not completely ready, by namespace, kind and name. Pods that are
+// being deleted do not count.
+func (in *statusInput) notReady() []Workload {
+	owned := in.podsByOwner()
+	all := []Workload{}
+	for _, obj := range in.workloads {
+		if metav1.GetControllerOf(obj) != nil {
+			continue
+		}
+		kind := object.KindOf(obj)
+		rollout := kind.Workload.Rollout(obj)
+		w := Workload{
+			Kind:      kind.Kind,
+			Namespace: obj.GetNamespace(),
+			Name:      obj.GetName(),
+			Ready:     rollout.Ready,
+			Updated:   rollout.Updated,
+			Desired:   rollout.Desired,
+			Compose:   composeview.PartOf(obj),
+		}
+		outdated := false
+		if w.Updated != nil {
+			w.Old = rollout.Pods - *w.Updated
+			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
+		}
+		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
+			reason := output.OneLine(cmp.Or(rollout.Message, rollout.Failed))
+			all = append(all, in.withReason(w, owned[obj.GetUID()], reason))
+		}
+	}
+	for _, p := range in.pods {
+		if metav1.GetControllerOf(p) == nil && object.DiagnosePod(p).Severity > object.Healthy {
+			w := Workload{
+				Kind:      "Pod",
+				Namespace: p.Namespace,
+				Name:      p.Name,
+				Desired:   1,
+			}
+			all = append(all, in.withReason(w, []*corev1.Pod{p}, ""))
+		}
+	}
+	slices.SortFunc(all, func(a, b Workload) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// podsByOwner returns the Pods of each workload, keyed by the workload's UID. It omits Pods with an outdated template,
+// because they are about to be replaced.
+func (in *statusInput) podsByOwner() map[types.UID][]*corev1.Pod {
+	byUID := map[types.UID]object.Object{}
+	for _, w := range in.workloads {
+		byUID[w.GetUID()] = w
+	}
+	found := map[types.UID][]*corev1.Pod{}
+	for _, p := range in.pods {
+		controller, top := object.Owners(p, func(ref *metav1.OwnerReference) object.Object { return byUID[ref.UID] })
+		if top != nil && object.IsUpToDate(top, controller, p) {
+			found[top.GetUID()] = append(found[top.GetUID()], p)
+		}
+	}
+	return found
+}
+
+// withReason sets w.Reason from the Pod with the most serious problem. If no Pod has a problem, it uses workloadReason.
+func (in *statusInput) withReason(w Workload, pods []*corev1.Pod, workloadReason string) Workload {
+	w.Reason = workloadReason
+	worst, worstPod := object.Healthy, (*corev1.Pod)(nil)
+	for _, p := range pods {
+		if reason, severity := output.PodProblem(p); severity > worst {
+			worst = severity
+			w.Reason = reason
+			w.Pod = p.Name
+			worstPod = p
+		}
+	}
+	if worstPod != nil {
+		w.crashedContainer = crashedContainer(worstPod)
+		w.output = output.OneLine(object.DiagnosePod(worstPod).Output)
+		w.mayStillRun = object.PodCondition(worstPod, object.MayStillRun).Status == corev1.ConditionTrue
+	}
+	if worst == object.NotReady {
+		if message := in.probeMessage(worstPod); message != "" {
+			w.Reason += ": " + message
+			w.output = message
+		}
+	}
+	if w.Reason == "" {
+		w.Reason = "waiting"
+	}
+	return w
+}
+
+func (p *statusPrinter) notReady(workloads []Workload) {
+	if len(workloads) == 0 {
+		return
+	}
+	p.heading("Not ready")
+	var rows [][]output.Cell
+	for _, w := range workloads[:min(shownNotReady, len(workloads))] {
+		reason := w.Reason
+		if w.Pod != "" && w.Pod != w.Name {
+			reason = w.Pod + ": " + reason
+		}
+		name := strings.ToLower(w.Kind) + "/" + w.Name
+		if w.Compose != nil {
+			name = w.Compose.Kind + " " + w.Compose.Name
+		}
+		rows = append(rows, []output.Cell{
+			output.Plain(w.Namespace),
+			output.Plain(name),
+			output.Yellow.Cell(progressText(w)),
+			output.Plain(reason),
+		})
+	}
+	for i, line := range output.GridLines(p.w, "  ", rows, output.WrapCell) {
+		p.line(line)
+		for _, logged := range workloads[i].LogTail {
+			p.line(output.Faint.Paint(p.w, "      │ "+logged))
+		}
+	}
+	if remaining := len(workloads) - shownNotReady; remaining > 0 {
+		p.line(fmt.Sprintf("  … and %d more", remaining))
+	}
+}
+
+// progressText describes what the workload is waiting for. It counts ready Pods until enough are ready, then updated
+// Pods until enough are updated, then the old Pods that remain.
+func progressText(w Workload) string {
+	switch {
+	case w.Ready >= w.Desired && w.Updated != nil && *w.Updated < w.Desired:
+		return fmt.Sprintf("%d of %d updated", *w.Updated, w.Desired)
+	case w.Ready >= w.Desired && w.Old > 0:
+		return fmt.Sprintf("%d to replace", w.Old)
+	}
+	return fmt.Sprintf("%d of %d", w.Ready, w.Desired)
+}
+
+const (
+	maxWarnings = 5
+	// Older warnings say little about the present state.
+	warningAge = time.Hour
+)
+
+// latestWarnings returns the warnings that may still matter, newest first.
+func (in *statusInput) latestWarnings(now time.Time) []EventSummary {
+	recent := []EventSummary{}
+	slices.SortFunc(in.events, func(a, b *corev1.Event) int { return output.CompareEvents(b, a) })
+	pods := podsByName(in.pods)
+	for _, e := range in.events {
+		if len(recent) == maxWarnings {
+			break
+		}
+		if e.Type != corev1.EventTypeWarning || now.Sub(output.EventTime(e)) > warningAge || isOutdated(e, pods) {
+			continue
+		}
+		pod := pods[types.NamespacedName{Namespace: e.Namespace, Name: e.InvolvedObject.Name}]
+		var reader wording.Reader
+		if pod != nil {
+			reader = wording.For(pod)
+		}
+		recent = append(recent, EventSummary{
+			Time:      metav1.NewTime(output.EventTime(e)),
+			Count:     max(e.Count, 1),
+			Namespace: e.Namespace,
+			Object:    output.EventObject(e),
+			Reason:    output.OneLine(e.Reason),
+			Message:   output.OneLine(reader.Event(e.Reason, e.Message)),
+		})
+	}
+	return recent
+}
+
+func podsByName(pods []*corev1.Pod) map[types.NamespacedName]*corev1.Pod {
+	byName := map[types.NamespacedName]*corev1.Pod{}
+	for _, p := range pods {
+		byName[types.NamespacedName{Namespace: p.Namespace, Name: p.Name}] = p
+	}
+	return byName
+}
+
+// isOutdated reports whether the event is about a deleted Pod, or about a failed probe of a Pod that is Ready now.
+func isOutdated(e *corev1.Event, pods map[types.NamespacedName]*corev1.Pod) bool {
+	if e.InvolvedObject.Kind != "Pod" {
+		return false
+	}
+	pod, ok := pods[types.NamespacedName{Namespace: e.Namespace, Name: e.InvolvedObject.Name}]
+	if !ok || e.InvolvedObject.UID != "" && e.InvolvedObject.UID != pod.UID {
+		return true
+	}
+	return e.Reason == reasonUnhealthy && object.PodReady(pod)
+}
+
+// reasonUnhealthy is the Event reason that agents use for failed probes.
+const reasonUnhealthy = "Unhealthy"
+
+// probeMessage returns the message of the Pod's last failed probe, or "" if none has failed.
+func (in *statusInput) probeMessage(pod *corev1.Pod) string {
+	isAboutPod := func(e *corev1.Event) bool {
+		involved := e.InvolvedObject
+		return involved.Kind == "Pod" && involved.Name == pod.Name && e.Namespace == pod.Namespace &&
+			(involved.UID == "" || involved.UID == pod.UID)
+	}
+	var last *corev1.Event
+	for _, e := range in.events {
+		if e.Reason == reasonUnhealthy && isAboutPod(e) && (last == nil || output.CompareEvents(last, e) < 0) {
+			last = e
+		}
+	}
+	if last == nil {
+		return ""
+	}
+	return output.OneLine(wording.For(pod).Event(last.Reason, last.Message))
+}

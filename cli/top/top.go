@@ -1,0 +1,276 @@
+// Package top implements `top`: resource usage, and the requests that it suggests.
+package top
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const metricsPath = "/apis/metrics.k8s.io/v1beta1/"
+
+// topOptions are the flags of `top`.
+type topOptions struct {
+	client.Connection
+	output     *output.Flag
+	containers bool
+	recommend  bool
+	selector   string
+	sortBy     string
+}
+
+// usageRow is the resource usage of one node, Pod or container.
+type usageRow struct {
+	Namespace  string `json:"namespace,omitempty"`
+	Name       string `json:"name"`
+	Container  string `json:"container,omitempty"`
+	Millicores int64  `json:"millicores"`
+	Memory     int64  `json:"memoryBytes"`
+}
+
+func (r *usageRow) add(used corev1.ResourceList) {
+	r.Millicores += used.Cpu().MilliValue()
+	r.Memory += used.Memory().Value()
+}
+
+func (r *usageRow) cpuText() string    { return fmt.Sprintf("%dm", r.Millicores) }
+func (r *usageRow) memoryText() string { return fmt.Sprintf("%dMi", r.Memory>>20) }
+
+func Command() *cobra.Command {
+	o := &topOptions{}
+	cmd := &cobra.Command{
+		Use:     "top [pods|nodes] [NAME] | PROJECT | [PROJECT/]SERVICE",
+		GroupID: command.GroupInspect,
+		Short:   "Show CPU and memory usage of Pods or nodes",
+		Long: `Show the CPU and memory usage of Pods or nodes. CPU is the average over the last ten seconds, in
+millicores. Memory is the working set, which excludes reclaimable file cache. Autoscalers and
+"kubectl top" use the same metrics.
+
+With --recommend, print the requests to commit for each workload, or for the one named as KIND/NAME.
+They are the 90th percentile of its usage plus 15%, and more after an OOM kill.`,
+		Example: `  # Show Pods in the default namespace
+  mainstay top
+
+  # Show Pods in all namespaces, sorted by memory
+  mainstay top pods -A --sort-by memory
+
+  # Show each container of the Pods with a label
+  mainstay top pods -l app=web --containers
+
+  # Show nodes
+  mainstay top nodes
+
+  # Print the requests to commit for a Deployment
+  mainstay top --recommend deployment/web`,
+		ValidArgs: []string{"pods", "nodes"},
+		Args:      cobra.ArbitraryArgs,
+		RunE:      o.run,
+	}
+	o.AddFlags(cmd)
+	o.AddNamespace(cmd)
+	o.output = output.AddFlag(cmd)
+	f := cmd.Flags()
+	o.AddAllNamespaces(cmd, "Pods")
+	f.BoolVar(&o.containers, "containers", false, "show the usage of each container")
+	f.BoolVar(&o.recommend, "recommend", false, "print the requests to commit for each workload")
+	f.StringVarP(&o.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
+	f.StringVar(&o.sortBy, "sort-by", "", "`RESOURCE` to sort by, highest first: cpu or memory")
+	return cmd
+}
+
+// parse checks the arguments and flags. It returns "pods" or "nodes", and the query for the list request.
+func (o *topOptions) parse(args []string) (resource string, query url.Values, err error) {
+	resource = "pods"
+	if len(args) > 0 {
+		kind, _ := object.ByName(args[0])
+		resource = kind.Resource
+	}
+	if resource != "pods" && resource != "nodes" || len(args) > 2 {
+		return "", nil, errors.New("`mainstay top` accepts pods or nodes, and at most one name")
+	}
+	if !slices.Contains([]string{"", "cpu", "memory"}, o.sortBy) {
+		return "", nil, errors.New("--sort-by must be cpu or memory")
+	}
+	query = url.Values{"labelSelector": {o.selector}}
+	if len(args) == 2 {
+		query.Set("fieldSelector", "metadata.name="+args[1])
+	}
+	return resource, query, nil
+}
+
+// resolveCompose turns the name of a Compose service or project into flags. It returns the remaining arguments.
+func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]string, error) {
+	if len(args) != 1 {
+		return args, nil
+	}
+	if _, isKind := object.ByName(args[0]); isKind {
+		return args, nil
+	}
+	c, err := o.Open()
+	if err != nil {
+		return args, nil // parse reports the unknown resource
+	}
+	s, err := lookup.Service(ctx, c, args[0])
+	switch {
+	case s.Workload != nil:
+		o.selector = object.ComposeServiceLabel + "=" + composeview.PartOf(s.Workload).Name
+	case s.Project == "":
+		return args, err
+	}
+	o.Namespace, o.containers = c.Namespace, true
+	return nil, nil
+}
+
+func (o *topOptions) run(cmd *cobra.Command, args []string) error {
+	if o.recommend {
+		return o.runRecommend(cmd, args)
+	}
+	args, err := o.resolveCompose(cmd.Context(), args)
+	if err != nil {
+		return err
+	}
+	resource, query, err := o.parse(args)
+	if err != nil {
+		return command.UsageError(cmd, err)
+	}
+	c, err := o.Open()
+	if err != nil {
+		return err
+	}
+	read, grid := o.readPods, o.podGrid
+	if resource == "nodes" {
+		read, grid = readNodeUsage, nodeGrid
+	}
+	rows, err := read(cmd.Context(), c, query)
+	switch {
+	case client.IsNotFound(err):
+		return command.Explain(err, "the servers are too old to report resource usage: upgrade all of them")
+	case err != nil:
+		return err
+	case len(rows) == 0 && len(args) == 2:
+		return command.Negativef("no metrics available for %s %q: it must exist and have run for 20 seconds", args[0],
+			args[1])
+	}
+	o.sort(rows)
+	if o.output.IsStructured() {
+		return o.output.Encode(cmd.OutOrStdout(), rows)
+	}
+	if len(rows) == 0 {
+		const text = "No %s found with metrics. The first metrics take 20 seconds.\n"
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), text, resource)
+		return err
+	}
+	cells, err := grid(cmd.Context(), c, rows)
+	if err != nil {
+		return err
+	}
+	return output.WriteGrid(cmd.OutOrStdout(), "", cells)
+}
+
+func (o *topOptions) sort(rows []usageRow) {
+	switch o.sortBy {
+	case "cpu":
+		slices.SortStableFunc(rows, func(a, b usageRow) int { return cmp.Compare(b.Millicores, a.Millicores) })
+	case "memory":
+		slices.SortStableFunc(rows, func(a, b usageRow) int { return cmp.Compare(b.Memory, a.Memory) })
+	}
+}
+
+func (o *topOptions) readPods(ctx context.Context, c *client.Client, query url.Values) ([]usageRow, error) {
+	path := metricsPath + "pods"
+	if !o.AllNamespaces {
+		if err := c.CheckNamespace(ctx); err != nil {
+			return nil, err
+		}
+		path = metricsPath + "namespaces/" + c.Namespace + "/pods"
+	}
+	var response metricsv1beta1.PodMetricsList
+	if err := c.Get(ctx, client.Request{Path: path, Query: query}, &response); err != nil {
+		return nil, err
+	}
+	rows := []usageRow{}
+	for _, pod := range response.Items {
+		for i, container := range pod.Containers {
+			if o.containers {
+				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name, Container: container.Name})
+			} else if i == 0 {
+				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name})
+			}
+			rows[len(rows)-1].add(container.Usage)
+		}
+	}
+	return rows, nil
+}
+
+func (o *topOptions) podGrid(_ context.Context, _ *client.Client, rows []usageRow) ([][]output.Cell, error) {
+	line := func(namespace, name, container, cpu, memory string) []output.Cell {
+		texts := []string{name}
+		if o.AllNamespaces {
+			texts = []string{namespace, name}
+		}
+		if o.containers {
+			texts = append(texts, container)
+		}
+		return output.PlainCells(append(texts, cpu, memory)...)
+	}
+	grid := [][]output.Cell{line("NAMESPACE", "NAME", "CONTAINER", "CPU", "MEMORY")}
+	for _, r := range rows {
+		grid = append(grid, line(r.Namespace, r.Name, output.OneLine(r.Container), r.cpuText(), r.memoryText()))
+	}
+	return grid, nil
+}
+
+func readNodeUsage(ctx context.Context, c *client.Client, query url.Values) ([]usageRow, error) {
+	var response metricsv1beta1.NodeMetricsList
+	if err := c.Get(ctx, client.Request{Path: metricsPath + "nodes", Query: query}, &response); err != nil {
+		return nil, err
+	}
+	rows := make([]usageRow, len(response.Items))
+	for i, node := range response.Items {
+		rows[i].Name = node.Name
+		rows[i].add(node.Usage)
+	}
+	return rows, nil
+}
+
+// nodeGrid also shows each node's usage as a percentage of its allocatable resources, as kubectl does.
+func nodeGrid(ctx context.Context, c *client.Client, rows []usageRow) ([][]output.Cell, error) {
+	nodes, _, err := client.List[*corev1.Node](client.WithOptionalReads(ctx), c, "", nil)
+	if client.IgnoreForbidden(err) != nil { // without the nodes, the percentages are unknown
+		return nil, err
+	}
+	allocatable := map[string]usageRow{}
+	for _, node := range nodes {
+		var capacity usageRow
+		capacity.add(node.Status.Allocatable)
+		allocatable[node.Name] = capacity
+	}
+	grid := [][]output.Cell{output.PlainCells("NAME", "CPU", "CPU%", "MEMORY", "MEMORY%")}
+	for _, r := range rows {
+		capacity := allocatable[r.Name]
+		cpu, memory := percentText(r.Millicores, capacity.Millicores), percentText(r.Memory, capacity.Memory)
+		grid = append(grid, output.PlainCells(r.Name, r.cpuText(), cpu, r.memoryText(), memory))
+	}
+	return grid, nil
+}
+
+func percentText(part, whole int64) string {
+	if whole <= 0 {
+		return "<unknown>"
+	}
+	return fmt.Sprintf("%d%%", 100*part/whole)
+}

@@ -1,0 +1,107 @@
+package wait
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/history"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// printResult prints the commit's outcome.
+func (w *waiter) printResult(out io.Writer, now time.Time) error {
+	printLine := func(colour output.Colour, mark, text string) {
+		fmt.Fprintf(out, "%s %s\n", colour.Paint(out, mark), output.WrapIndented(text, output.WidthOf(out), "  "))
+	}
+	found := w.matches()
+	if len(found) == 0 {
+		printLine(output.Yellow, "✗", output.ShortCommit(w.hash)+" "+w.skippedReason())
+		return command.ErrNegative
+	}
+	r := found[0]
+	commit := history.CommitOf(r, w.cluster.Status.Revision)
+	name := output.ShortCommit(r.Spec.Commit) + " " + output.Quoted(r.Spec.Subject)
+	if commit.Requested != nil {
+		printLine(output.Red, "!", output.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))
+	}
+	switch r.Status.Phase {
+	case object.RevisionConverged:
+		text := fmt.Sprintf("%s converged %s", name, output.AgeText(r.Status.EndedAt, now)+" ago")
+		if t := history.RolloutDuration(commit); t != "-" {
+			text += ", " + t + " after it became active"
+		}
+		if !commit.Active {
+			text += "; another commit is active now"
+		}
+		printLine(output.Green, "✓", text)
+		return nil
+	case object.RevisionRejected:
+		printLine(output.Red, "✗", name+" was rejected:")
+		output.PrintProblems(out, r.Status.Problems, commit.ProblemCount)
+	case object.RevisionHeld:
+		printLine(output.Red, "✗", name+" is held: "+output.OneLine(r.Status.Message))
+		if err := history.PrintHeld(out, commit); err != nil {
+			return err
+		}
+	case object.RevisionSuperseded:
+		printLine(output.Yellow, "✗", name+" was superseded"+w.successor(r)+" before it converged")
+	default:
+		text := name + " failed: " + output.OneLine(r.Status.Message)
+		if commit.RolledBack {
+			text += ". It was rolled back: " + output.ShortCommit(commit.Fallback) + " is active again"
+		}
+		printLine(output.Red, "✗", text)
+		if r.Status.ContainerFailed {
+			const hint = "  `mainstay logs --commit %s` shows the logs of its failed Pods.\n"
+			fmt.Fprintf(out, hint, output.ShortCommit(r.Spec.Commit))
+		}
+	}
+	return command.ErrNegative
+}
+
+// skippedReason says why the commit has no revision and never will.
+func (w *waiter) skippedReason() string {
+	head := output.ShortCommit(newestCommit(&w.cluster.Status))
+	if w.diverged {
+		return fmt.Sprintf("was not applied, and branch %s moved to %s, which is not in the commit's history: "+
+			"run `git fetch` to check whether %[2]s contains the commit; if not, rebase or merge",
+			w.cluster.Status.Branch, head)
+	}
+	return fmt.Sprintf("was superseded by %s before it was applied: "+
+		"`mainstay wait --commit %[1]s` waits for that commit", head)
+}
+
+// successor returns " by COMMIT" for the revision that replaced r, or "" if that revision is gone.
+func (w *waiter) successor(r *object.Revision) string {
+	next := object.Successor(r, maps.Values(w.revisions))
+	if next == nil {
+		return ""
+	}
+	return " by " + output.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
+}
+
+// waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
+const waitHealthTimeout = time.Minute
+
+// printHealth warns if something is failing although the commit has converged. If the health is unknown, it prints what
+// the revision knows.
+func (w *waiter) printHealth(ctx context.Context, c *client.Client, out io.Writer) {
+	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), waitHealthTimeout)
+	defer cancel()
+	var text string
+	switch report, err := client.ReadHealth(ctx, c, ""); {
+	case err != nil:
+		text = output.OneLine(w.matches()[0].Status.Message)
+	case report.State.IsFailing():
+		text = fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, output.OneLine(report.Cause))
+	}
+	if text != "" {
+		fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text, output.WidthOf(out), "  "))
+	}
+}

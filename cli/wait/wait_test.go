@@ -1,0 +1,86 @@
+package wait
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// fiveHoursAgo is when all fixtures were created. Their age is printed as 5h even if a test takes minutes.
+func fiveHoursAgo() metav1.Time { return metav1.NewTime(time.Now().Add(-5 * time.Hour)) }
+
+func meta(namespace, name string) metav1.ObjectMeta {
+	return metav1.ObjectMeta{Namespace: namespace, Name: name, CreationTimestamp: fiveHoursAgo()}
+}
+
+const (
+	commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+	commit2 = "2222222bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+)
+
+func revision(commit string, sequence int64, phase string) *object.Revision {
+	at := fiveHoursAgo()
+	return &object.Revision{
+		ObjectMeta: meta("", commit[:12]),
+		Spec: object.RevisionSpec{
+			Commit:     commit,
+			Author:     "Ada Lovelace <ada@example.org>",
+			Subject:    "Change " + commit[:2],
+			CommitTime: at,
+			Branch:     "main",
+			Sequence:   sequence,
+		},
+		Status: object.RevisionStatus{
+			Phase:       phase,
+			FetchedAt:   &at,
+			ActivatedAt: &at,
+			Created:     2,
+			Changed:     1,
+			Untouched:   7,
+		},
+	}
+}
+
+var testNow = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
+
+const pushQuestion = ". Has it been pushed?"
+
+func TestWaitAsksAboutThePushOnlyAfterAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &waiter{hash: "abcdef0", startedAt: time.Now()}
+		w.cluster.Status.Head = commit1
+		early := w.pendingReason()
+		time.Sleep(pushDoubt)
+		late := w.pendingReason()
+		if late != early+pushQuestion {
+			t.Errorf("first %q, then %q", early, late)
+		}
+	})
+}
+
+func TestWaitSkipsShortLivedStates(t *testing.T) {
+	var out strings.Builder
+	active := revision(commit1, 1, object.RevisionActive)
+	w := &waiter{
+		hash:      commit1,
+		revisions: map[string]*object.Revision{active.Name: active},
+		progress:  output.Progress{W: &out},
+	}
+	for i, missing := range []string{"one", "two", "two", "three", "four", "four", "five", "six", "seven", "eight"} {
+		active.Status.Message = missing
+		w.showProgress(testNow.Add(time.Duration(i) * time.Second))
+	}
+	want := "Waiting for 1111111: one\n" + // the first
+		"Waiting for 1111111: two\n" + // did not change
+		"Waiting for 1111111: four\n" + // did not change
+		"Waiting for 1111111: seven\n" // after 3 seconds without a line
+	if got := out.String(); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+}
