@@ -12,25 +12,15 @@ import (
 // It reads the clock at each change, because the times in a Revision are whole seconds. It runs until ctx is done and
 // returns the cause.
 func (f *follower) observeRevisions(ctx context.Context, after state.Version) error {
-	feed := state.Changes[*object.Revision](f.store, after)
-	buf := make([]state.Change[*object.Revision], 16)
 	var timer convergenceTimer
-	for {
-		n, err := feed.Next(ctx, buf)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
+	observe := func(c state.Change[*object.Revision]) {
+		if took, converged := timer.observe(c, time.Now()); converged {
+			f.metrics.converge.Observe(took.Seconds())
 		}
-		if err != nil { // the feed fell behind: revisions in the gap are not measured
-			feed, timer = state.Changes[*object.Revision](f.store, f.store.View().Version), convergenceTimer{}
-			continue
-		}
-		for _, c := range buf[:n] {
-			if took, converged := timer.observe(c, time.Now()); converged {
-				f.metrics.converge.Observe(took.Seconds())
-			}
-			f.reportRollback(c)
-		}
+		f.reportRollback(c)
 	}
+	skipGap := func(*state.Snapshot) { timer = convergenceTimer{} }
+	return state.Follow(ctx, f.store, after, observe, skipGap)
 }
 
 // reportRollback logs and counts a revision that has just been rolled back.

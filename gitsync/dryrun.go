@@ -77,7 +77,7 @@ func (p Proposal) DryRun(
 			outcome.NewCluster.Status.Branch = p.Branch
 			tx.Create(outcome.NewCluster.DeepCopy())
 		}
-		earlier, known := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(loaded.hash.String())})
+		earlier, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(loaded.hash)})
 		result := f.applyCommit(tx, loaded, time.Now())
 		if !known || earlier.IsRejectedOrHeld() { // a commit message takes effect only once
 			kept := func(claim string) bool { return slices.Contains(result.keptClaims, claim) }

@@ -20,7 +20,7 @@ const holdLevel = 3
 // a head that was already held when the snapshot was saved: it stays held.
 func holdOf(tx *state.Txn, c loadedCommit, p *plan.Plan) *plan.Hold {
 	cluster := tables.Cluster(tx)
-	existing, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(c.hash.String())})
+	existing, ok := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	wasHeld := ok && existing.Status.Phase == object.RevisionHeld
 	if cluster == nil || cluster.Status.Revision == "" && !wasHeld {
 		return nil

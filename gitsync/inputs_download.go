@@ -186,22 +186,17 @@ func (f *follower) awaitHost(ctx context.Context, tip head, down *fetch.HostErro
 	f.failures = 0
 	waiting := &object.WaitingCommit{Commit: tip.hash.String(), Host: down.Host, Reason: sanitizeText(down.Reason)}
 	waiting.Since = *timestamp(time.Now())
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		requireCluster(tx)
-		cluster := f.getOrCreateCluster(tx)
-		status := cluster.Status
+	err := f.updateStatus(ctx, func(status *object.ClusterStatus) {
 		if old := status.Waiting; old != nil && old.Commit == waiting.Commit {
 			waiting.Since = old.Since
 		}
-		if status.Error == "" && status.Waiting != nil && *status.Waiting == *waiting ||
-			tables.Level(tx) < object.RemoteLevel {
-			return nil
+		isRecorded := status.Error == "" && status.Waiting != nil && *status.Waiting == *waiting
+		if isRecorded || status.Level < object.RemoteLevel {
+			return
 		}
 		f.log.Warn("commit waits for a remote input", "commit", shortHash(tip.hash), "err", down)
 		status.Error, status.ErrorAt = "", nil
 		status.Waiting = waiting
-		setStatus(tx, cluster, status)
-		return nil
 	})
 	if err != nil {
 		f.log.Debug("record the waiting commit", "err", err)

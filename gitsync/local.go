@@ -138,7 +138,7 @@ func checkFormat(commonDir string) error {
 	}
 	extensions := cfg.Raw.Section("extensions")
 	if format := extensions.Option("objectFormat"); format != "" && !strings.EqualFold(format, "sha1") {
-		return fmt.Errorf("the repository's object format is %s: only SHA-1 repositories are supported", format)
+		return &objectFormatError{format}
 	}
 	if format := extensions.Option("refStorage"); format != "" && !strings.EqualFold(format, "files") {
 		return fmt.Errorf("the repository stores its refs as %s, which Mainstay cannot read: "+
@@ -186,14 +186,14 @@ func (s *localRepository) head(_ context.Context, branch string) (head, error) {
 		}
 	}
 	if name == "" {
-		return repo.searchRefs(branch, name)
+		return s.searchRefs(branch, name)
 	}
 	if ref, err := storer.ResolveReference(repo, name); err == nil {
 		return head{name.Short(), ref.Hash()}, nil
 	} else if !errors.Is(err, plumbing.ErrReferenceNotFound) {
 		return head{}, fmt.Errorf("read %s: %w", name, err)
 	}
-	return repo.searchRefs(branch, name)
+	return s.searchRefs(branch, name)
 }
 
 // headTarget returns the branch that HEAD points to, or "" if HEAD is detached.
@@ -206,21 +206,12 @@ func (r *localStorage) headTarget() (plumbing.ReferenceName, error) {
 }
 
 // searchRefs lists all refs, so that an error can name the branches that exist.
-func (r *localStorage) searchRefs(branch string, target plumbing.ReferenceName) (head, error) {
-	refs, err := r.IterReferences()
+func (s *localRepository) searchRefs(branch string, target plumbing.ReferenceName) (head, error) {
+	refs, err := s.listRefs()
 	if err != nil {
-		return head{}, fmt.Errorf("list refs: %w", err)
+		return head{}, err
 	}
-	found := map[plumbing.ReferenceName]plumbing.Hash{}
-	if err := refs.ForEach(func(ref *plumbing.Reference) error {
-		if ref.Type() == plumbing.HashReference {
-			found[ref.Name()] = ref.Hash()
-		}
-		return nil
-	}); err != nil {
-		return head{}, fmt.Errorf("list refs: %w", err)
-	}
-	return resolveBranch(branch, target, found)
+	return resolveBranch(branch, target, refs)
 }
 
 func (s *localRepository) objects(_ context.Context, tip head, mode cacheMode) (storer.EncodedObjectStorer, error) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	git "github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/config"
@@ -188,15 +189,10 @@ func (s *remoteRepository) fetchRefs(
 	ctx context.Context, conn connection, depth int, refs ...plumbing.ReferenceName,
 ) error {
 	ctx, stop := context.WithCancelCause(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.enforceCacheLimit(ctx, stop)
-	}()
-	defer func() {
-		stop(nil)
-		<-done
-	}()
+	var limiter sync.WaitGroup
+	limiter.Go(func() { s.enforceCacheLimit(ctx, stop) })
+	defer limiter.Wait()
+	defer stop(nil)
 	var specs []config.RefSpec
 	for _, ref := range refs {
 		specs = append(specs, config.RefSpec("+"+ref.String()+":"+ref.String()))

@@ -20,6 +20,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 	"github.com/go-git/go-git/v5/plumbing/transport"
 	"github.com/go-git/go-git/v5/storage/filesystem"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
 const (
@@ -226,17 +228,9 @@ func (s *remoteRepository) fetchFrom(ctx context.Context, conn connection, tip h
 
 // enforceCacheLimit stops a fetch that would fill the disk.
 func (s *remoteRepository) enforceCacheLimit(ctx context.Context, stop context.CancelCauseFunc) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			if size := dirSize(s.CacheDir); size > maxCacheBytes {
-				stop(&TooLargeError{})
-				return
-			}
+	for backoff.Sleep(ctx, time.Second) {
+		if dirSize(s.CacheDir) > maxCacheBytes {
+			stop(&TooLargeError{})
 		}
 	}
 }

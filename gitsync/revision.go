@@ -30,15 +30,17 @@ func RevisionName(commit string) string { return commit[:min(len(commit), Revisi
 // isActive reports whether the head has been activated already, by this leader or an earlier one. A rejected or held
 // head is tried again: it may be accepted after an upgrade of Mainstay, or after the cluster's state has changed.
 func (f *follower) isActive(tip head) bool {
-	snap := f.store.View()
-	cluster := tables.Cluster(snap)
-	if cluster == nil || cluster.Status.Head != tip.hash.String() {
+	view := f.store.View()
+	return f.isActiveCommit(view, tip) && tables.Cluster(view).Status.Head == tip.hash.String()
+}
+
+// isActiveCommit is like isActive, but the last head may have been another commit.
+func (f *follower) isActiveCommit(r state.Reader, tip head) bool {
+	cluster := tables.Cluster(r)
+	if cluster == nil || cluster.Status.Repo != f.repo || cluster.Status.Path != f.Path {
 		return false
 	}
-	if cluster.Status.Repo != f.repo || cluster.Status.Path != f.Path {
-		return false
-	}
-	rev, ok := state.Get[*object.Revision](snap, state.Key{Name: RevisionName(tip.hash.String())})
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(tip.hash)})
 	return ok && !rev.IsRejectedOrHeld() && cluster.Status.Revision == rev.Name
 }
 
@@ -46,7 +48,7 @@ func (f *follower) isActive(tip head) bool {
 func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
 	cluster := f.getOrCreateCluster(tx)
 	status := f.repositoryStatus(c.head)
-	status.Revision = RevisionName(c.hash.String())
+	status.Revision = shortHash(c.hash)
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: status.Revision})
 	if p.Empty() && known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld() {
 		setStatus(tx, cluster, status) // the branch came back to the active commit
@@ -91,7 +93,7 @@ func (f *follower) recordNotApplied(tx *state.Txn, c loadedCommit, active string
 	status := f.repositoryStatus(c.head)
 	status.Revision = active
 	setStatus(tx, cluster, status)
-	old, known := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(c.hash.String())})
+	old, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if known && old.Status.Phase == outcome.Phase && old.Status.Confirm == outcome.Confirm &&
 		slices.EqualFunc(old.Status.Problems, outcome.Problems, sameLocation) {
 		if old.Status.Message == outcome.Message && slices.Equal(old.Status.Problems, outcome.Problems) {
@@ -160,7 +162,7 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if tables.Level(tx) >= object.RemoteLevel && status.Phase != object.RevisionRejected {
 		rev.Spec.Inputs = c.inputs
 	}
-	rev.Name = RevisionName(c.hash.String())
+	rev.Name = shortHash(c.hash)
 	old, known := state.Get[*object.Revision](tx, state.KeyOf(rev))
 	if known {
 		rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
@@ -264,31 +266,31 @@ func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.Cluster
 	tx.SetStatus(changed)
 }
 
-// clearError clears the Cluster's error once the repository can be read again. It writes nothing if no error is set.
-func (f *follower) clearError(ctx context.Context, tip head) error {
-	if c := tables.Cluster(f.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
-		return nil
-	}
+// updateStatus changes what the Cluster's status says about the repository. It writes nothing if that stays the same.
+func (f *follower) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
 	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		requireCluster(tx)
-		cluster := f.getOrCreateCluster(tx)
-		status := cluster.Status
-		status.Error = ""
-		status.ErrorAt = nil
-		status.Waiting = nil
-		status.Head = tip.hash.String()
-		setStatus(tx, cluster, status)
+		f.getOrCreateCluster(tx)
+		tables.UpdateClusterStatus(tx, change)
 		return nil
 	})
 	return err
 }
 
-// recordError records why the repository cannot be read. It writes nothing if the same error is already recorded.
+// clearError clears the Cluster's error once the repository can be read again.
+func (f *follower) clearError(ctx context.Context, tip head) error {
+	if c := tables.Cluster(f.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
+		return nil
+	}
+	return f.updateStatus(ctx, func(status *object.ClusterStatus) {
+		status.Error, status.ErrorAt = "", nil
+		status.Waiting = nil
+		status.Head = tip.hash.String()
+	})
+}
+
+// recordError records why the repository cannot be read.
 func (f *follower) recordError(ctx context.Context, text string) error {
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		requireCluster(tx)
-		cluster := f.getOrCreateCluster(tx)
-		status := *cluster.Status.DeepCopy()
+	return f.updateStatus(ctx, func(status *object.ClusterStatus) {
 		if status.Repo == "" {
 			status.Repo = f.repo
 			status.Branch = f.Branch
@@ -301,8 +303,5 @@ func (f *follower) recordError(ctx context.Context, text string) error {
 		if status.Waiting != nil && status.Waiting.Host == renderingHost {
 			status.Waiting = nil
 		}
-		setStatus(tx, cluster, status)
-		return nil
 	})
-	return err
 }

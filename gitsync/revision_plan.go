@@ -32,7 +32,7 @@ type effectJob struct {
 // pending simulation, or nil.
 func (f *follower) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, deletes []string) *effectJob {
 	before := f.store.View()
-	rev, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(c.hash.String())})
+	rev, ok := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if !ok {
 		return nil // tx has failed
 	}

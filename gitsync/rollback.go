@@ -97,7 +97,7 @@ func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
 
 // wasRolledBack reports whether a commit has failed and must not be tried again.
 func (f *follower) wasRolledBack(r state.Reader, c loadedCommit) bool {
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: RevisionName(c.hash.String())})
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.hash)})
 	if !ok || !rev.Status.RolledBack {
 		return false
 	}

@@ -64,7 +64,7 @@ func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
 		return err
 	}
 	snap := f.store.View()
-	known, isKnown := state.Get[*object.Revision](snap, state.Key{Name: RevisionName(c.hash.String())})
+	known, isKnown := state.Get[*object.Revision](snap, state.Key{Name: shortHash(c.hash)})
 	if isKnown && known.Spec.Commit != c.hash.String() {
 		return fmt.Errorf("commit %s: %w", c.hash, errNameTaken)
 	}
@@ -150,7 +150,7 @@ func recordVerification(tx *state.Txn, c loadedCommit) {
 		return
 	}
 	verified := c.lastVerified
-	if cluster.Status.Revision != RevisionName(c.hash.String()) {
+	if cluster.Status.Revision != shortHash(c.hash) {
 		verified = cmp.Or(verified, cluster.Status.Verified)
 	}
 	if verified != cluster.Status.Verified {
@@ -166,7 +166,7 @@ func (f *follower) signersChanged() bool { return f.rejectedBy != nil && f.rejec
 // mayBeUntrusted reports whether the leader may have rejected a head without parsing it. Problems have no code while
 // older servers are in the cluster.
 func (f *follower) mayBeUntrusted(r state.Reader, tip head) bool {
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: RevisionName(tip.hash.String())})
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(tip.hash)})
 	if !ok || rev.Status.Phase != object.RevisionRejected {
 		return false
 	}

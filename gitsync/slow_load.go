@@ -8,7 +8,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -93,16 +92,14 @@ func (f *follower) awaitOtherHead(ctx context.Context, tip head) bool {
 
 // recordRendering records that the head is being loaded, unless the status has a better reason for the delay.
 func (f *follower) recordRendering(ctx context.Context, tip head) {
+	if tables.Level(f.store.View()) < object.RemoteLevel || tables.Cluster(f.store.View()) == nil {
+		return
+	}
 	hasInputs := f.downloader.hasDelivered()
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		requireCluster(tx)
-		cluster := tables.Cluster(tx)
-		if cluster == nil || cluster.Status.Error != "" || tables.Level(tx) < object.RemoteLevel {
-			return nil
-		}
-		status := cluster.Status
-		if status.Waiting != nil && status.Waiting.Commit == tip.hash.String() && !hasInputs {
-			return nil
+	err := f.updateStatus(ctx, func(status *object.ClusterStatus) {
+		awaitsHost := status.Waiting != nil && status.Waiting.Commit == tip.hash.String() && !hasInputs
+		if status.Error != "" || awaitsHost {
+			return
 		}
 		status.Waiting = &object.WaitingCommit{
 			Commit: tip.hash.String(),
@@ -110,8 +107,6 @@ func (f *follower) recordRendering(ctx context.Context, tip head) {
 			Reason: "rendering its manifests",
 			Since:  *timestamp(time.Now()),
 		}
-		setStatus(tx, cluster, status)
-		return nil
 	})
 	if err != nil {
 		f.log.Debug("record the rendering commit", "err", err)

@@ -86,13 +86,12 @@ type loadedCommit struct {
 // syncCommit activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing
 // has been written, and step names the step that failed.
 func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
-	upgradeNotes, err := f.checkUpgrade(ctx)
-	if err != nil {
-		return "activate", err
-	}
-	if f.isActive(tip) {
+	isActive, upgradeNotes, err := f.recheckActive(ctx, tip)
+	if isActive {
 		f.rejectedBy = nil
-		return "load", f.warmLoader(ctx, tip)
+	}
+	if err != nil || isActive {
+		return "activate", err
 	}
 	var loaded loadedCommit
 	if err := f.withCommit(ctx, tip, func(c commit) error {
@@ -114,29 +113,6 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 	f.reportResult(loaded, result, since)
 	f.queueEffect(result.effect)
 	return "", nil
-}
-
-// warmLoader loads the active commit into the loader's cache, so that only changed files are decoded for the next
-// commit. It also records whether the commit violates new policies. It never fetches, and its only error is
-// errSuperseded.
-func (f *follower) warmLoader(ctx context.Context, tip head) error {
-	objects, err := f.repository.objects(ctx, tip, cacheOnly)
-	if err != nil {
-		return nil
-	}
-	c, err := readCommit(objects, tip)
-	if err != nil {
-		return nil
-	}
-	loaded := loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}
-	err = f.loadUnlessSuperseded(ctx, &loaded)
-	if errors.Is(err, errSuperseded) {
-		return err
-	}
-	if err == nil {
-		f.checkActive(ctx, loaded)
-	}
-	return nil
 }
 
 // loadManifests verifies a commit, loads its manifests, and finds out who last changed the files of new and changed

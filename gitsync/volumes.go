@@ -26,7 +26,7 @@ func isNewCommit(r state.Reader, c loadedCommit) bool {
 	if cluster := tables.Cluster(r); cluster != nil {
 		active, _ = state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
 	}
-	ownRevision, _ := state.Get[*object.Revision](r, state.Key{Name: RevisionName(c.hash.String())})
+	ownRevision, _ := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.hash)})
 	return plan.MayDeleteData(c.committedAt, ownRevision, active)
 }
 

@@ -2,6 +2,7 @@ package gitsync
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"time"
 
@@ -20,18 +21,11 @@ import (
 // the repository once per commit and does not poll it. Failed reads are retried. It runs until ctx is done and returns
 // the cause. It must not share c.CacheDir with a running Follow.
 func WarmCache(ctx context.Context, c Config, store *state.Store) error {
-	src, err := openRepository(c)
+	f, err := newFollower(c, store, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	defer src.Close()
-	f := &follower{Config: c, repository: src, store: store}
-	if f.repo, err = c.Location(); err != nil {
-		return err
-	}
-	if f.Path, err = c.directory(); err != nil {
-		return err
-	}
+	defer f.repository.Close()
 	moved := make(chan struct{}, 1)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return wakeOnChanges[*object.Cluster](ctx, store, moved) })
@@ -41,17 +35,10 @@ func WarmCache(ctx context.Context, c Config, store *state.Store) error {
 
 // wakeOnChanges signals wake at the start, and whenever an object of type T changes.
 func wakeOnChanges[T object.Object](ctx context.Context, store *state.Store, wake chan<- struct{}) error {
-	buf := make([]state.Change[T], 16)
-	for feed := state.Changes[T](store, store.View().Version); ; {
+	return state.Watch[T](ctx, store, func() error {
 		wakeUp(wake)
-		_, err := feed.Next(ctx, buf)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil { // the feed fell behind
-			feed = state.Changes[T](store, store.View().Version)
-		}
-	}
+		return nil
+	})
 }
 
 // keepWarm reads each head that the leader has seen, and retries a failed read after a delay.

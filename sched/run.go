@@ -81,22 +81,7 @@ type scheduler struct {
 func watch[T object.Object](
 	ctx context.Context, s *scheduler, after state.Version, changed func(state.Change[T]),
 ) error {
-	feed := state.Changes[T](s.store, after)
-	buf := make([]state.Change[T], 64)
-	for {
-		n, err := feed.Next(ctx, buf)
-		if errors.Is(err, state.ErrCompacted) {
-			feed = state.Changes[T](s.store, s.store.View().Version)
-			s.notify(eventResourcesFreed)
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		for _, c := range buf[:n] {
-			changed(c)
-		}
-	}
+	return state.Follow(ctx, s.store, after, changed, func(*state.Snapshot) { s.notify(eventResourcesFreed) })
 }
 
 func (s *scheduler) loop(ctx context.Context) error {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Await blocks until condition returns true for a snapshot of the store.
@@ -23,4 +25,44 @@ func (s *Store) AwaitFor(ctx context.Context, d time.Duration, condition func(Re
 		return nil
 	}
 	return err
+}
+
+// followBatch is how many changes Follow reads at a time.
+const followBatch = 64
+
+// Follow calls visit for each change of T after a version, until ctx is done. If it falls behind and misses changes,
+// it calls resync with the snapshot at which it continues. resync may be nil.
+func Follow[T object.Object](
+	ctx context.Context, s *Store, after Version, visit func(Change[T]), resync func(*Snapshot),
+) error {
+	feed, buf := Changes[T](s, after), make([]Change[T], followBatch)
+	for {
+		n, err := feed.Next(ctx, buf)
+		if errors.Is(err, ErrCompacted) {
+			snap := s.View()
+			feed = Changes[T](s, snap.Version)
+			if resync != nil {
+				resync(snap)
+			}
+		} else if err != nil {
+			return err
+		}
+		for _, c := range buf[:n] {
+			visit(c)
+		}
+		clear(buf[:n])
+	}
+}
+
+// Watch calls do at the start and whenever objects of type T have changed, until ctx is done or do fails.
+func Watch[T object.Object](ctx context.Context, s *Store, do func() error) error {
+	for {
+		feed := Changes[T](s, s.View().Version) // first, so that a change during do causes another call
+		if err := do(); err != nil {
+			return err
+		}
+		if _, err := feed.Next(ctx, make([]Change[T], 1)); err != nil && !errors.Is(err, ErrCompacted) {
+			return err
+		}
+	}
 }

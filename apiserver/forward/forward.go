@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
@@ -47,10 +48,7 @@ func (f *Forwarder) LeaderAddress(ctx context.Context) (address string, err erro
 // leader. A forwarded request is never forwarded again. Otherwise it would loop between two servers that each believe
 // the other is the leader.
 func (f *Forwarder) ForwardToLeader(w http.ResponseWriter, r *http.Request, id auth.Identity) (done bool, err error) {
-	if f.Leader == nil {
-		return false, nil
-	}
-	leader, err := f.Leader(r.Context())
+	leader, err := f.LeaderAddress(r.Context())
 	switch {
 	case err != nil:
 		return true, respond.Unavailable(err.Error())
@@ -67,17 +65,10 @@ func (f *Forwarder) forwardWrite(leader string, w http.ResponseWriter, r *http.R
 	errTimeout := fmt.Errorf("no response within %s", Timeout)
 	ctx, cancel := context.WithTimeoutCause(r.Context(), Timeout, errTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+leader+r.URL.Path, r.Body)
-	if err != nil {
-		return fmt.Errorf("forward to the leader: %w", err)
-	}
-	caller, err := json.Marshal(auth.ForwardedCaller{Identity: id, From: r.RemoteAddr})
-	if err != nil {
-		return fmt.Errorf("forward to the leader: %w", err)
-	}
-	req.ContentLength = r.ContentLength
+	req := onBehalfOf(ctx, r, id, leader)
+	req.Method, req.URL.RawQuery = r.Method, ""
+	req.Body, req.ContentLength = r.Body, r.ContentLength
 	req.Header.Set("Content-Type", r.Header.Get("Content-Type"))
-	req.Header.Set(auth.CallerHeader, string(caller))
 	resp, err := f.Peers.RoundTrip(req)
 	if err != nil {
 		return noResponseError(ctx, leader, err)
@@ -95,6 +86,15 @@ func (f *Forwarder) forwardWrite(leader string, w http.ResponseWriter, r *http.R
 	w.WriteHeader(resp.StatusCode)
 	_, _ = w.Write(body) // an error means that the client has disconnected
 	return nil
+}
+
+// onBehalfOf returns a GET request to the leader for the URL of r, which names the original caller.
+func onBehalfOf(ctx context.Context, r *http.Request, id auth.Identity, leader string) *http.Request {
+	caller, _ := json.Marshal(auth.ForwardedCaller{Identity: id, From: r.RemoteAddr}) // it holds only strings
+	req := &http.Request{Method: http.MethodGet, Host: leader, Header: http.Header{}}
+	req.URL = &url.URL{Scheme: "https", Host: leader, Path: r.URL.Path, RawQuery: r.URL.RawQuery}
+	req.Header.Set(auth.CallerHeader, string(caller))
+	return req.WithContext(ctx)
 }
 
 // noResponseError returns the error to send to the client if the leader did not respond. The leader may have executed
@@ -121,16 +121,7 @@ func (f *Forwarder) ForwardRead(w http.ResponseWriter, r *http.Request, leader s
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+leader+r.URL.RequestURI(), nil)
-	if err != nil {
-		return fmt.Errorf("forward to the leader: %w", err)
-	}
-	caller, err := json.Marshal(auth.ForwardedCaller{Identity: auth.CallerOf(r), From: r.RemoteAddr})
-	if err != nil {
-		return fmt.Errorf("forward to the leader: %w", err)
-	}
-	req.Header.Set(auth.CallerHeader, string(caller))
-	resp, err := f.Peers.RoundTrip(req)
+	resp, err := f.Peers.RoundTrip(onBehalfOf(ctx, r, auth.CallerOf(r), leader))
 	if err != nil {
 		return respond.Unavailable(fmt.Sprintf("the leader at %s did not respond: %v", leader, err))
 	}

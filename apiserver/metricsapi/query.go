@@ -1,9 +1,7 @@
 package metricsapi
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -80,24 +78,5 @@ func (h *Handler) volumeOf(view state.Reader, key state.Key) *usage.Volume {
 
 // post sends JSON to another server. It decodes the response into out, unless out is nil.
 func (h *Handler) post(ctx context.Context, url string, in, out any) error {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	resp, err := h.Forwarder.Peers.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
-		return fmt.Errorf("unexpected status %s", resp.Status)
-	}
-	if out == nil {
-		return nil
-	}
-	return json.NewDecoder(resp.Body).Decode(out)
+	return request.Client{Transport: h.Forwarder.Peers}.Do(ctx, http.MethodPost, url, in, out)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
 // batchInterval is the interval at which reports are written while they keep coming. A Raft log entry has a fixed cost,
@@ -20,16 +22,10 @@ type batcher struct {
 // wait waits until the caller's batch may proceed.
 func (b *batcher) wait(ctx context.Context) error {
 	now := time.Now()
-	wait := b.nextBatchTime(now).Sub(now)
-	if wait <= 0 {
-		return nil
-	}
-	select {
-	case <-time.After(wait):
-		return nil
-	case <-ctx.Done():
+	if wait := b.nextBatchTime(now).Sub(now); wait > 0 && !backoff.Sleep(ctx, wait) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // nextBatchTime returns when a call that arrives now may proceed.

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -103,8 +104,9 @@ func (n *networkPublisher) follow(ctx context.Context, store *state.Store) error
 		}
 		woken := n.publish(view)
 		peers.begin(woken)
-		if err := pauseAfterPublish(ctx, woken); err != nil {
-			return err
+		// The pause is long enough to serve the nodes. Changes that arrive meanwhile are sent together.
+		if woken > 0 && !backoff.Sleep(ctx, min(time.Duration(woken)*pausePerNode, maxPause)) {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -146,20 +148,6 @@ func (t *peerThrottle) shouldDelay(changes []networkChange) bool {
 func (t *peerThrottle) begin(nodes int) {
 	if nodes > 0 {
 		t.end = time.Now().Add(time.Duration(nodes) * peerIntervalPerNode)
-	}
-}
-
-// pauseAfterPublish pauses after a change, long enough to serve the given number of nodes. Changes that arrive
-// meanwhile are sent together.
-func pauseAfterPublish(ctx context.Context, nodes int) error {
-	if nodes == 0 {
-		return nil
-	}
-	select {
-	case <-time.After(min(time.Duration(nodes)*pausePerNode, maxPause)):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

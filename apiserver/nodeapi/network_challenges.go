@@ -1,7 +1,7 @@
 package nodeapi
 
 import (
-	"iter"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -14,18 +14,10 @@ func challengeKind() networkKind {
 	return networkKind{
 		name: nodeproto.KindChallenge,
 		follow: func(store *state.Store, from *state.Snapshot) networkFeed {
-			return feedOf(state.Changes[*object.Certificate](store, from.Version), challengesOf)
+			return feedOf(state.Changes[*object.Certificate](store, from.Version), changedChallenges)
 		},
-		refs: func(r state.Reader) iter.Seq[nodeproto.NetworkRef] {
-			return func(yield func(nodeproto.NetworkRef) bool) {
-				for certificate := range state.List[*object.Certificate](r, "") {
-					for token := range certificate.Status.ChallengeResponses {
-						if !yield(challengeRef(token)) {
-							return
-						}
-					}
-				}
-			}
+		refs: func(r state.Reader) []nodeproto.NetworkRef {
+			return challengesOf(slices.Collect(state.List[*object.Certificate](r, ""))...)
 		},
 		add: func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool {
 			for certificate := range state.List[*object.Certificate](r, "") {
@@ -40,17 +32,17 @@ func challengeKind() networkKind {
 	}
 }
 
-func challengeRef(token string) nodeproto.NetworkRef {
-	return nodeproto.NetworkRef{Kind: nodeproto.KindChallenge, Name: token}
+func changedChallenges(c state.Change[*object.Certificate]) []nodeproto.NetworkRef {
+	return challengesOf(c.Old, c.New)
 }
 
-func challengesOf(c state.Change[*object.Certificate]) (refs []nodeproto.NetworkRef) {
-	for _, certificate := range []*object.Certificate{c.Old, c.New} {
+func challengesOf(certificates ...*object.Certificate) (refs []nodeproto.NetworkRef) {
+	for _, certificate := range certificates {
 		if certificate == nil {
 			continue
 		}
 		for token := range certificate.Status.ChallengeResponses {
-			refs = append(refs, challengeRef(token))
+			refs = append(refs, nodeproto.NetworkRef{Kind: nodeproto.KindChallenge, Name: token})
 		}
 	}
 	return refs

@@ -41,15 +41,7 @@ func hostKind() networkKind {
 				feedOf(state.Changes[*object.TLSStore](store, from.Version), allHosts[*object.TLSStore](store)),
 			)
 		},
-		refs: func(r state.Reader) iter.Seq[nodeproto.NetworkRef] {
-			return func(yield func(nodeproto.NetworkRef) bool) {
-				for key := range hosts.Keys(r) {
-					if !yield(hostRef(key)) {
-						return
-					}
-				}
-			}
-		},
+		refs: func(r state.Reader) []nodeproto.NetworkRef { return hostRefs(hosts.Keys(r)) },
 		add: func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool {
 			host, ok := hosts.Get(r, ref.Name)
 			if ok {

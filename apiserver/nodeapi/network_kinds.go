@@ -1,7 +1,6 @@
 package nodeapi
 
 import (
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -24,7 +23,7 @@ type networkKind struct {
 	// follow returns a feed of the changes after a snapshot.
 	follow func(store *state.Store, from *state.Snapshot) networkFeed
 	// refs returns references to all objects of the kind.
-	refs func(r state.Reader) iter.Seq[nodeproto.NetworkRef]
+	refs func(r state.Reader) []nodeproto.NetworkRef
 	// add appends the object that ref names to resp. It reports whether there is one.
 	add func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool
 }
@@ -63,14 +62,11 @@ func networkKindOf[T object.Object](
 				return []nodeproto.NetworkRef{refTo(c.New)}
 			})
 		},
-		refs: func(r state.Reader) iter.Seq[nodeproto.NetworkRef] {
-			return func(yield func(nodeproto.NetworkRef) bool) {
-				for o := range state.List[T](r, "") {
-					if !yield(refTo(o)) {
-						return
-					}
-				}
+		refs: func(r state.Reader) (refs []nodeproto.NetworkRef) {
+			for o := range state.List[T](r, "") {
+				refs = append(refs, refTo(o))
 			}
+			return refs
 		},
 		add: func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool {
 			o, ok := state.Get[T](r, state.Key{Namespace: ref.Namespace, Name: ref.Name})

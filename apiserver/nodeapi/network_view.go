@@ -159,7 +159,7 @@ func (v *networkView) ranges() nodeproto.Ranges {
 func (v *networkView) addAll(resp *nodeproto.NetworkResponse) {
 	resp.Full = true
 	for _, kind := range networkKinds {
-		for ref := range kind.refs(v.snap) {
+		for _, ref := range kind.refs(v.snap) {
 			kind.add(v.snap, ref, resp)
 		}
 	}

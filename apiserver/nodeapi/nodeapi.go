@@ -13,7 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/forward"
@@ -87,14 +89,13 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, h.routersForSecret))
 	g.Go(notifier(ctx, h, h.routersForIngress))
 	g.Go(notifier(ctx, h, h.routersForGateway))
-	g.Go(notifier(ctx, h, h.routersForGrant))
+	g.Go(notifier(ctx, h, routersFor[*gatewayv1.ReferenceGrant](h)))
 	g.Go(notifier(ctx, h, routersFor[*object.IngressRoute](h)))
 	g.Go(notifier(ctx, h, routersFor[*object.Middleware](h)))
 	g.Go(notifier(ctx, h, routersFor[*object.TLSStore](h)))
 	g.Go(notifier(ctx, h, h.routersForCluster))
 	g.Go(notifier(ctx, h, h.routersForServer))
-	g.Go(notifier(ctx, h, h.routersForIngressClass))
-	g.Go(notifier(ctx, h, h.routersForClassChange))
+	g.Go(notifier(ctx, h, routersFor[*networkingv1.IngressClass](h)))
 	g.Go(notifier(ctx, h, nodeIfLabelsChanged))
 	g.Go(func() error { return h.network.run(ctx, h.Store) })
 	g.Go(func() error { return h.runAdmissions(ctx) })
@@ -119,7 +120,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, id auth.Identity
 		return respond.MethodNotAllowed("node endpoints require POST")
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, request.MaxNodeBodyBytes)
-	if isWriteEndpoint(endpoint) {
+	if slices.Contains(writeEndpoints, endpoint) {
 		if done, err := h.Forwarder.ForwardToLeader(w, r, id); done {
 			return err
 		}
@@ -235,6 +236,3 @@ func (h *Handler) recordHeartbeat(node string) {
 
 // writeEndpoints are the endpoints below node/ that write, or need the cluster key. Only the leader can serve them.
 var writeEndpoints = []string{"register", "report", "events", "renew", "volume-task", "volume-task-report"}
-
-// isWriteEndpoint reports whether only the leader can serve an endpoint below node/.
-func isWriteEndpoint(endpoint string) bool { return slices.Contains(writeEndpoints, endpoint) }

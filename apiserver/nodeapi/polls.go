@@ -127,40 +127,22 @@ func (h *Handler) nodesOfChangedPod(c state.Change[*corev1.Pod]) []string {
 	return nodes
 }
 
-// notifyOnChanges wakes the polls of the nodes affected by changes of T. One feed serves all nodes, since
-// thousands of agents must not each look at every change.
+// notifyOnChanges wakes the polls of the nodes affected by changes of T. One feed serves all nodes, since thousands of
+// agents must not each look at every change.
 func notifyOnChanges[T object.Object](
 	ctx context.Context, h *Handler, reset func(*state.Snapshot), affected func(state.Change[T]) []string,
 ) error {
-	for {
-		snap := h.Store.View()
+	resync := func(snap *state.Snapshot) {
 		reset(snap)
-		feed := state.Changes[T](h.Store, snap.Version)
-		h.polls.wakeAll() // for the changes before the feed began
-		err := wakeAffected(ctx, &h.polls, feed, affected)
-		if !errors.Is(err, state.ErrCompacted) {
-			return err
-		}
+		h.polls.wakeAll() // for the changes before the snapshot
 	}
-}
-
-// wakeAffected wakes the polls of the nodes affected by the changes in a feed.
-func wakeAffected[T object.Object](
-	ctx context.Context, p *pollNotifier, feed *state.Feed[T], affected func(state.Change[T]) []string,
-) error {
-	changes := make([]state.Change[T], feedBatchSize)
-	for {
-		n, err := feed.Next(ctx, changes)
-		if err != nil {
-			return err
+	snap := h.Store.View()
+	resync(snap)
+	return state.Follow(ctx, h.Store, snap.Version, func(c state.Change[T]) {
+		for _, node := range affected(c) {
+			h.polls.wake(node)
 		}
-		for _, c := range changes[:n] {
-			for _, node := range affected(c) {
-				p.wake(node)
-			}
-		}
-		clear(changes[:n])
-	}
+	}, resync)
 }
 
 // nodesOfPod returns the nodes that a Pod was bound to before a change and is bound to after it.

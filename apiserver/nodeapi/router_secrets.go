@@ -35,24 +35,6 @@ func (h *Handler) routersForCluster(c state.Change[*object.Cluster]) []string {
 	return h.routerNodes()
 }
 
-// routersForIngressClass returns all nodes with a router, since an IngressClass may affect which Secrets they need.
-func (h *Handler) routersForIngressClass(state.Change[*networkingv1.IngressClass]) []string {
-	return h.routerNodes()
-}
-
-// routersForClassChange returns all nodes with a router if an Ingress has switched to another class, since that may
-// affect which Secrets they need.
-func (h *Handler) routersForClassChange(c state.Change[*networkingv1.Ingress]) []string {
-	if c.Old == nil || c.New == nil {
-		return nil
-	}
-	before, _ := object.IngressClass(c.Old)
-	if after, _ := object.IngressClass(c.New); after == before {
-		return nil
-	}
-	return h.routerNodes()
-}
-
 // routersForSecret returns all nodes with a router if routers may need the changed Secret.
 func (h *Handler) routersForSecret(c state.Change[*corev1.Secret]) []string {
 	secret := cmp.Or(c.New, c.Old)
@@ -72,9 +54,13 @@ func (h *Handler) routersForSecret(c state.Change[*corev1.Secret]) []string {
 	return nil
 }
 
-// routersForIngress returns all nodes with a router if a change of an Ingress affects which Secrets it uses.
+// routersForIngress returns all nodes with a router if an Ingress has other Secrets, or another class.
 func (h *Handler) routersForIngress(c state.Change[*networkingv1.Ingress]) []string {
-	if c.Old != nil && c.New != nil && slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New)) {
+	if c.Old == nil || c.New == nil || !slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New)) {
+		return h.routerNodes()
+	}
+	before, _ := object.IngressClass(c.Old)
+	if after, _ := object.IngressClass(c.New); after == before {
 		return nil
 	}
 	return h.routerNodes()
@@ -85,11 +71,6 @@ func (h *Handler) routersForGateway(c state.Change[*gatewayv1.Gateway]) []string
 	if c.Old != nil && c.New != nil && slices.Equal(gateway.Secrets(c.Old), gateway.Secrets(c.New)) {
 		return nil
 	}
-	return h.routerNodes()
-}
-
-// routersForGrant returns all nodes with a router, since a ReferenceGrant may affect which Secrets they need.
-func (h *Handler) routersForGrant(state.Change[*gatewayv1.ReferenceGrant]) []string {
 	return h.routerNodes()
 }
 

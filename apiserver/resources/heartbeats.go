@@ -2,8 +2,6 @@ package resources
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -132,21 +130,8 @@ func (b *Heartbeats) fetchFromLeader(ctx context.Context) (HeartbeatTimes, error
 	if leader == "" {
 		return b.Received(), nil
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+leader+HeartbeatsPath, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := b.Forwarder.Peers.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the leader at %s responded with %s", leader, resp.Status)
-	}
 	var times HeartbeatTimes
-	if err := json.NewDecoder(resp.Body).Decode(&times); err != nil {
-		return nil, fmt.Errorf("read the response of the leader at %s: %w", leader, err)
-	}
-	return times, nil
+	client := request.Client{Transport: b.Forwarder.Peers}
+	err = client.Do(ctx, http.MethodGet, "https://"+leader+HeartbeatsPath, nil, &times)
+	return times, err
 }

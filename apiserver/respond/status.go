@@ -37,14 +37,17 @@ func StatusOf(err error) metav1.Status {
 	return status
 }
 
+// Error returns an error that the client receives as a Status.
+func Error(code int32, reason metav1.StatusReason, message string) *apierrors.StatusError {
+	status := metav1.Status{Status: metav1.StatusFailure, Code: code}
+	status.Reason, status.Message = reason, message
+	return &apierrors.StatusError{ErrStatus: status}
+}
+
 // NotFound returns the 404 error for a path that is not served.
 func NotFound(path string) error {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusNotFound,
-		Reason:  metav1.StatusReasonNotFound,
-		Message: fmt.Sprintf("the server could not find the requested resource: nothing is served at %s", path),
-	}}
+	message := "the server could not find the requested resource: nothing is served at " + path
+	return Error(http.StatusNotFound, metav1.StatusReasonNotFound, message)
 }
 
 // Forbidden returns a 403 error with the cause cause.RequestDenied.
@@ -70,20 +73,10 @@ func Unavailable(why string) *apierrors.StatusError {
 
 // MethodNotAllowed returns a 405 error.
 func MethodNotAllowed(message string) *apierrors.StatusError {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusMethodNotAllowed,
-		Reason:  metav1.StatusReasonMethodNotAllowed,
-		Message: message,
-	}}
+	return Error(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, message)
 }
 
 // Expired returns a 410 error, which makes a client list again.
 func Expired(message string) *apierrors.StatusError {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusGone,
-		Reason:  metav1.StatusReasonExpired,
-		Message: message,
-	}}
+	return Error(http.StatusGone, metav1.StatusReasonExpired, message)
 }

@@ -1,11 +1,10 @@
 package uiapi
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -46,27 +45,14 @@ func (h *Handler) ServeServer(w http.ResponseWriter, r *http.Request) error {
 func (h *Handler) callServer(ctx context.Context, address, path string, body, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, forward.Timeout)
 	defer cancel()
-	encoded, err := json.Marshal(body)
-	if err != nil {
-		return fmt.Errorf("encode a request to %s: %w", address, err)
+	client := request.Client{Transport: h.Forwarder.Peers, MaxResponseBytes: maxServerResponseBytes}
+	err := client.Do(ctx, http.MethodPost, "https://"+address+path, body, response)
+	var status metav1.Status
+	if refused, ok := errors.AsType[*request.StatusError](err); ok && json.Unmarshal(refused.Body, &status) == nil {
+		return &apierrors.StatusError{ErrStatus: status}
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+path, bytes.NewReader(encoded))
-	if err != nil {
-		return fmt.Errorf("create a request to %s: %w", address, err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := h.Forwarder.Peers.RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("ask the server at %s: %w", address, err)
 	}
-	defer resp.Body.Close()
-	decoder := json.NewDecoder(io.LimitReader(resp.Body, maxServerResponseBytes))
-	if resp.StatusCode == http.StatusOK {
-		return decoder.Decode(response)
-	}
-	var status metav1.Status
-	if decoder.Decode(&status) != nil {
-		return fmt.Errorf("the server at %s responded with status %d", address, resp.StatusCode)
-	}
-	return &apierrors.StatusError{ErrStatus: status}
+	return nil
 }

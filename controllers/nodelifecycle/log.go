@@ -2,7 +2,6 @@ package nodelifecycle
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,34 +23,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-const eventBatch = 64
-
 // LogEvents logs and counts the controllers' decisions until ctx is done. It follows their Events, since Reconcile
 // functions have neither a logger nor metrics. It ignores Events from before the call.
 func LogEvents(ctx context.Context, s *state.Store, log *slog.Logger, m *Metrics) error {
-	for {
-		err := logEvents(ctx, state.Changes[*corev1.Event](s, s.View().Version), log, m)
-		if !errors.Is(err, state.ErrCompacted) {
-			return err
+	return state.Follow(ctx, s, s.View().Version, func(c state.Change[*corev1.Event]) {
+		happened := c.New != nil && (c.Old == nil || c.Old.Count < c.New.Count)
+		if happened && c.New.Source.Component == component {
+			m.record(c.New, log)
 		}
-	}
-}
-
-func logEvents(ctx context.Context, feed *state.Feed[*corev1.Event], log *slog.Logger, m *Metrics) error {
-	buf := make([]state.Change[*corev1.Event], eventBatch)
-	for {
-		n, err := feed.Next(ctx, buf)
-		if err != nil {
-			return err
-		}
-		for _, c := range buf[:n] {
-			happened := c.New != nil && (c.Old == nil || c.Old.Count < c.New.Count)
-			if happened && c.New.Source.Component == component {
-				m.record(c.New, log)
-			}
-		}
-		clear(buf[:n])
-	}
+	}, nil)
 }
 
 // record logs Events about nodes and the cluster. Evictions are counted but not logged, since there may be thousands.

@@ -142,10 +142,7 @@ func recordEvictionPause(tx *state.Txn, cluster *object.Cluster, c nodeCounts, n
 			c.joined-c.notReady, c.joined)
 		eventType = corev1.EventTypeNormal
 	}
-	changed := cluster.DeepCopy()
-	apimeta.SetStatusCondition(&changed.Status.Conditions, condition)
-	tx.Require(cluster) // Other components write the Cluster's status, too.
-	tx.SetStatus(changed)
+	tables.SetClusterCondition(tx, condition)
 	event.Emit(tx, event.Event{
 		About:   cluster,
 		From:    component,

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -158,21 +157,12 @@ func ownerOf(caPin string) string {
 
 // recordProvider tells plans whether machines can be created.
 func (l *loop) recordProvider(tx *state.Txn) {
-	cluster := tables.Cluster(tx)
-	if cluster.HasNodeProvider() == (l.Provider != nil) {
+	if l.Provider == nil {
+		tables.RemoveClusterCondition(tx, object.NodeProviderConfigured)
 		return
 	}
-	changed := cluster.DeepCopy()
-	apimeta.RemoveStatusCondition(&changed.Status.Conditions, object.NodeProviderConfigured)
-	if l.Provider != nil {
-		apimeta.SetStatusCondition(&changed.Status.Conditions, metav1.Condition{
-			Type:   object.NodeProviderConfigured,
-			Status: metav1.ConditionTrue,
-			Reason: "FlagSet",
-		})
-	}
-	tx.Require(cluster)
-	tx.SetStatus(changed)
+	configured := metav1.Condition{Type: object.NodeProviderConfigured, Status: metav1.ConditionTrue, Reason: "FlagSet"}
+	tables.SetClusterCondition(tx, configured)
 }
 
 func (l *loop) interval() time.Duration {

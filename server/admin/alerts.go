@@ -14,22 +14,16 @@ const requestTestAlerts = "test-alerts"
 
 // Alerts lists the receivers and the problems, as seen by the server on this host.
 func (c Client) Alerts(ctx context.Context) (status alerts.Status, err error) {
-	err = c.call(ctx, http.MethodGet, "/alerts", nil, &status)
-	return status, err
+	return status, c.call(ctx, http.MethodGet, "/alerts", nil, &status)
 }
 
 // TestAlerts sends a test alert to the named receiver, or to all if name is "".
 func (c Client) TestAlerts(ctx context.Context, name string) (results []alerts.TestResult, err error) {
-	err = c.call(ctx, http.MethodPost, "/alerts/test?name="+url.QueryEscape(name), nil, &results)
-	return results, err
+	return results, c.call(ctx, http.MethodPost, "/alerts/test?name="+url.QueryEscape(name), nil, &results)
 }
 
-func (s *Server) listAlerts(w http.ResponseWriter, _ *http.Request) {
-	respond(w, s.Alerts.Status(), nil)
-}
+func (s *Server) listAlerts(*http.Request) (any, error) { return s.Alerts.Status(), nil }
 
-func (s *Server) testAlerts(w http.ResponseWriter, r *http.Request) {
-	name := r.URL.Query().Get("name")
-	results, err := peers.RunOnLeader(r.Context(), s.Peers, requestTestAlerts, name, s.Alerts.Test)
-	respond(w, results, err)
+func (s *Server) testAlerts(r *http.Request) (any, error) {
+	return peers.RunOnLeader(r.Context(), s.Peers, requestTestAlerts, r.URL.Query().Get("name"), s.Alerts.Test)
 }

@@ -17,27 +17,24 @@ const requestBackup = "backup"
 
 // RequestBackup asks for a backup of a claim.
 func (c Client) RequestBackup(ctx context.Context, namespace, claim string) (p volumes.BackupProgress, err error) {
-	err = c.call(ctx, http.MethodPost, "/backups/"+namespace+"/"+claim, nil, &p)
-	return p, err
+	return p, c.call(ctx, http.MethodPost, "/backups/"+namespace+"/"+claim, nil, &p)
 }
 
 // BackupProgress returns how far a requested backup has come.
 func (c Client) BackupProgress(
 	ctx context.Context, namespace, claim string, request int64,
 ) (p volumes.BackupProgress, err error) {
-	err = c.call(ctx, http.MethodGet, fmt.Sprintf("/backups/%s/%s/%d", namespace, claim, request), nil, &p)
-	return p, err
+	return p, c.call(ctx, http.MethodGet, fmt.Sprintf("/backups/%s/%s/%d", namespace, claim, request), nil, &p)
 }
 
 func claimInPath(r *http.Request) state.Key {
 	return state.Key{Namespace: r.PathValue("namespace"), Name: r.PathValue("claim")}
 }
 
-func (s *Server) handleBackupRequest(w http.ResponseWriter, r *http.Request) {
+func (s *Server) requestBackup(r *http.Request) (any, error) {
 	claim := claimInPath(r)
 	s.Log.Info("backup requested through the admin socket", "claim", claim.String())
-	progress, err := peers.RunOnLeader(r.Context(), s.Peers, requestBackup, claim, s.storeBackupRequest)
-	respond(w, progress, err)
+	return peers.RunOnLeader(r.Context(), s.Peers, requestBackup, claim, s.storeBackupRequest)
 }
 
 // storeBackupRequest must run on the leader.
@@ -49,20 +46,18 @@ func (s *Server) storeBackupRequest(ctx context.Context, claim state.Key) (p vol
 	return p, err
 }
 
-// sendBackupProgress outlasts an election, as the backup does. Without a quorum, it fails before the client gives up.
-func (s *Server) sendBackupProgress(w http.ResponseWriter, r *http.Request) {
+// backupProgress outlasts an election, as the backup does. Without a quorum, it fails before the client gives up.
+func (s *Server) backupProgress(r *http.Request) (any, error) {
 	request, err := strconv.ParseInt(r.PathValue("request"), 10, 64)
 	if err != nil {
-		respond(w, nil, fmt.Errorf("decode the request: %w", err))
-		return
+		return nil, fmt.Errorf("decode the request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout*2/3)
 	defer cancel()
 	for err := s.ReadIndex(ctx); err != nil; err = s.ReadIndex(ctx) {
 		if !backoff.Sleep(ctx, time.Second) {
-			respond(w, nil, fmt.Errorf("cannot follow the backup without a quorum: %w", err))
-			return
+			return nil, fmt.Errorf("cannot follow the backup without a quorum: %w", err)
 		}
 	}
-	respond(w, volumes.ProgressOfBackup(s.Store.View(), claimInPath(r), request), nil)
+	return volumes.ProgressOfBackup(s.Store.View(), claimInPath(r), request), nil
 }

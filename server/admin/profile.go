@@ -40,7 +40,7 @@ func (c Client) Profile(ctx context.Context, name string, duration time.Duration
 // sendProfile responds with a profile. It does not use net/http/pprof, whose import adds handlers to the default mux.
 func sendProfile(w http.ResponseWriter, r *http.Request) {
 	if err := writeProfile(r.Context(), w, r.URL.Query()); err != nil {
-		respond(w, nil, err)
+		fail(w, err)
 	}
 }
 

@@ -102,27 +102,29 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /tokens", s.listTokens)
-	mux.HandleFunc("POST /tokens", s.createToken)
-	mux.HandleFunc("DELETE /tokens/{id}", s.revokeToken)
-	mux.HandleFunc("GET /users", s.listUsers)
-	mux.HandleFunc("POST /users", s.createUser)
-	mux.HandleFunc("DELETE /users", s.revokeUser)
-	mux.HandleFunc("POST /session-token", s.createSessionToken)
-	mux.HandleFunc("GET /alerts", s.listAlerts)
-	mux.HandleFunc("POST /alerts/test", s.testAlerts)
-	mux.HandleFunc("POST /backups/{namespace}/{claim}", s.handleBackupRequest)
-	mux.HandleFunc("GET /backups/{namespace}/{claim}/{request}", s.sendBackupProgress)
+	for pattern, handle := range map[string]endpoint{
+		"GET /tokens":                       s.listTokens,
+		"POST /tokens":                      withBody(s.createToken),
+		"DELETE /tokens/{id}":               s.revokeToken,
+		"GET /users":                        s.listUsers,
+		"POST /users":                       withBody(s.createUser),
+		"DELETE /users":                     s.revokeUser,
+		"POST /session-token":               s.createSessionToken,
+		"GET /alerts":                       s.listAlerts,
+		"POST /alerts/test":                 s.testAlerts,
+		"POST /backups/{namespace}/{claim}": s.requestBackup,
+		"GET /backups/{namespace}/{claim}/{request}": s.backupProgress,
+		"GET /servers":           s.listServers,
+		"DELETE /servers/{name}": s.removeServer,
+		"POST /transfer":         s.requestTransfer,
+		"GET /ca":                s.caStatus,
+		"POST /ca/rotate":        s.rotateCA,
+		"POST /ca/finish":        withBody(s.finishRotation),
+	} {
+		mux.Handle(pattern, handle)
+	}
 	mux.HandleFunc("GET /snapshot", s.sendBackup)
 	mux.HandleFunc("GET /profile", sendProfile)
-	mux.HandleFunc("GET /servers", s.listServers)
-	mux.HandleFunc("DELETE /servers/{name}", s.removeServer)
-	mux.HandleFunc("POST /transfer", s.handleTransfer)
-	mux.HandleFunc("GET /ca", func(w http.ResponseWriter, r *http.Request) { s.respondCAStatus(w, r, nil) })
-	mux.HandleFunc("POST /ca/rotate", func(w http.ResponseWriter, r *http.Request) {
-		s.respondCAStatus(w, r, s.Trust.Rotate(r.Context()))
-	})
-	mux.HandleFunc("POST /ca/finish", s.finishRotation)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !mayAdminister(r.Context()) {
 			const text = "only root and the user that the server runs as may use the admin socket"
@@ -133,26 +135,37 @@ func (s *Server) handler() http.Handler {
 	})
 }
 
-// respond writes v as JSON, or err if it is not nil.
-func respond(w http.ResponseWriter, v any, err error) {
+// endpoint returns the response to a request, which is sent as JSON.
+type endpoint func(*http.Request) (any, error)
+
+// ServeHTTP implements http.Handler.
+func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	response, err := e(r)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
+		fail(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the client may have disconnected
+	_ = json.NewEncoder(w).Encode(response) // the client may have disconnected
 }
 
-func (s *Server) listTokens(w http.ResponseWriter, _ *http.Request) { respond(w, s.Gate.Tokens(), nil) }
+func fail(w http.ResponseWriter, err error) { http.Error(w, err.Error(), http.StatusBadRequest) }
 
-func (s *Server) createToken(w http.ResponseWriter, r *http.Request) {
-	var request join.TokenRequest
-	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
-		respond(w, nil, fmt.Errorf("decode the request: %w", err))
-		return
+// withBody returns the endpoint for requests that have a body in JSON.
+func withBody[T any](handle func(context.Context, T) (any, error)) endpoint {
+	return func(r *http.Request) (any, error) {
+		var body T
+		if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+			return nil, fmt.Errorf("decode the request: %w", err)
+		}
+		return handle(r.Context(), body)
 	}
-	token, err := peers.RunOnLeader(r.Context(), s.Peers, requestTokens, request, s.newToken)
-	respond(w, token, err)
+}
+
+func (s *Server) listTokens(*http.Request) (any, error) { return s.Gate.Tokens(), nil }
+
+func (s *Server) createToken(ctx context.Context, request join.TokenRequest) (any, error) {
+	return peers.RunOnLeader(ctx, s.Peers, requestTokens, request, s.newToken)
 }
 
 // newToken creates a join token. It must run on the leader.
@@ -161,30 +174,27 @@ func (s *Server) newToken(ctx context.Context, request join.TokenRequest) (strin
 	return token.String(), err
 }
 
-func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) {
-	found, err := peers.RunOnLeader(r.Context(), s.Peers, requestRevoke, r.PathValue("id"), s.Gate.RevokeToken)
-	respond(w, found, err)
+func (s *Server) revokeToken(r *http.Request) (any, error) {
+	return peers.RunOnLeader(r.Context(), s.Peers, requestRevoke, r.PathValue("id"), s.Gate.RevokeToken)
 }
 
-func (s *Server) listServers(w http.ResponseWriter, r *http.Request) {
-	list, err := s.Members.ListUnlessRemoved(r.Context())
-	respond(w, list, err)
+func (s *Server) listServers(r *http.Request) (any, error) {
+	return s.Members.ListUnlessRemoved(r.Context())
 }
 
-func (s *Server) removeServer(w http.ResponseWriter, r *http.Request) {
+func (s *Server) removeServer(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	s.Log.Info("server removal requested through the admin socket", "server", name)
-	respond(w, true, s.Members.Remove(r.Context(), name))
+	return true, s.Members.Remove(r.Context(), name)
 }
 
-func (s *Server) handleTransfer(w http.ResponseWriter, r *http.Request) {
+func (s *Server) requestTransfer(r *http.Request) (any, error) {
 	name := r.URL.Query().Get("to")
 	s.Log.Info("leadership transfer requested through the admin socket", "to", name)
 	if leader, _ := s.Raft.Leader(); name != "" && name == leader {
-		respond(w, false, nil)
-		return
+		return false, nil
 	}
-	respond(w, true, s.RunNamedOnLeader(r.Context(), requestTransfer, name, s.transferLeadership))
+	return true, s.RunNamedOnLeader(r.Context(), requestTransfer, name, s.transferLeadership)
 }
 
 // transferLeadership makes the named server the leader. It must run on the current leader.
@@ -194,27 +204,25 @@ func (s *Server) transferLeadership(ctx context.Context, name string) error {
 	return s.Raft.TransferLeadership(ctx, name)
 }
 
+func (s *Server) caStatus(r *http.Request) (any, error) { return s.Trust.Status(r.Context()) }
+
+func (s *Server) rotateCA(r *http.Request) (any, error) {
+	if err := s.Trust.Rotate(r.Context()); err != nil {
+		return nil, err
+	}
+	return s.caStatus(r)
+}
+
 // finishRotationRequest is the body of a request to finish the rotation of the CA.
 type finishRotationRequest struct {
 	Exclude []string `json:"leaveBehind"` // names of hosts that may be cut off
 }
 
-func (s *Server) finishRotation(w http.ResponseWriter, r *http.Request) {
-	var request finishRotationRequest
-	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
-		respond(w, nil, fmt.Errorf("decode the request: %w", err))
-		return
+func (s *Server) finishRotation(ctx context.Context, request finishRotationRequest) (any, error) {
+	if err := s.Trust.Finish(ctx, request.Exclude); err != nil {
+		return nil, err
 	}
-	s.respondCAStatus(w, r, s.Trust.Finish(r.Context(), request.Exclude))
-}
-
-// respondCAStatus responds with the CA's status, or with err.
-func (s *Server) respondCAStatus(w http.ResponseWriter, r *http.Request, err error) {
-	var status trust.Status
-	if err == nil {
-		status, err = s.Trust.Status(r.Context())
-	}
-	respond(w, status, err)
+	return s.Trust.Status(ctx)
 }
 
 // sendBackup sends a backup of everything that was acknowledged before the request. After an error in mid-stream, it
@@ -224,24 +232,24 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 	readCtx, cancel := context.WithTimeoutCause(r.Context(), timeout, errTimeout)
 	defer cancel()
 	if err := s.ReadIndex(readCtx); err != nil {
-		respond(w, nil, fmt.Errorf("cannot confirm that this server's state is up to date: %w", err))
+		fail(w, fmt.Errorf("cannot confirm that this server's state is up to date: %w", err))
 		return
 	}
 	view := s.Store.View()
 	header, err := backup.Describe(view, s.Version, time.Now())
 	if err != nil {
-		respond(w, nil, err)
+		fail(w, err)
 		return
 	}
 	cert, key, err := s.Trust.CA.Export()
 	if err != nil {
-		respond(w, nil, err)
+		fail(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	file, err := s.Key.NewWriter(w, r.URL.Query()[verifierParam]...)
 	if err != nil {
-		respond(w, nil, err)
+		fail(w, err)
 		return
 	}
 	err = backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view)

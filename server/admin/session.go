@@ -14,11 +14,10 @@ var loginName = regexp.MustCompile(`^[\pL\pN._@\\$-]+$`)
 
 const maxLoginName = 64
 
-// createSessionToken responds with a token for exec and port-forward. Its client is in package cli, and may be of
+// createSessionToken returns a token for exec and port-forward. Its client is in package cli, and may be of
 // another version.
-func (s *Server) createSessionToken(w http.ResponseWriter, r *http.Request) {
-	token, err := s.LocalTokens.Issue(localAdminName(r.Context(), s.ID, r.URL.Query().Get("sudoUser")))
-	respond(w, token, err)
+func (s *Server) createSessionToken(r *http.Request) (any, error) {
+	return s.LocalTokens.Issue(localAdminName(r.Context(), s.ID, r.URL.Query().Get("sudoUser")))
 }
 
 // localAdminName returns the user name for the socket's peer. No other user can have its prefix. The kernel vouches for

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -33,50 +32,34 @@ type userRequest struct {
 func (c Client) CreateUser(
 	ctx context.Context, request users.TokenRequest, namespace string,
 ) (user NewUser, err error) {
-	err = c.call(ctx, http.MethodPost, "/users", userRequest{request, namespace}, &user)
-	return user, err
+	return user, c.call(ctx, http.MethodPost, "/users", userRequest{request, namespace}, &user)
 }
 
 // Users lists users' tokens, without their secrets.
 func (c Client) Users(ctx context.Context) (list []users.TokenInfo, err error) {
-	err = c.call(ctx, http.MethodGet, "/users", nil, &list)
-	return list, err
+	return list, c.call(ctx, http.MethodGet, "/users", nil, &list)
 }
 
 // RevokeUser revokes all tokens of a user, and returns how many there were.
 func (c Client) RevokeUser(ctx context.Context, name string) (count int, err error) {
-	err = c.call(ctx, http.MethodDelete, "/users?name="+url.QueryEscape(name), nil, &count)
-	return count, err
+	return count, c.call(ctx, http.MethodDelete, "/users?name="+url.QueryEscape(name), nil, &count)
 }
 
-func (s *Server) createUser(w http.ResponseWriter, r *http.Request) {
-	var request userRequest
-	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
-		respond(w, nil, fmt.Errorf("decode the request: %w", err))
-		return
-	}
-	user, err := s.newUser(r.Context(), request)
-	respond(w, user, err)
-}
-
-func (s *Server) newUser(ctx context.Context, request userRequest) (user NewUser, err error) {
+func (s *Server) createUser(ctx context.Context, request userRequest) (_ any, err error) {
 	if err := s.ReadIndex(ctx); err != nil {
-		return NewUser{}, fmt.Errorf("cannot confirm that this server's member list is up to date: %w", err)
+		return nil, fmt.Errorf("cannot confirm that this server's member list is up to date: %w", err)
 	}
+	var user NewUser
 	user.CreatedToken, err = peers.RunOnLeader(ctx, s.Peers, requestCreateUser, request.TokenRequest, s.Users.Create)
 	if err != nil {
-		return NewUser{}, err
+		return nil, err
 	}
 	user.Kubeconfig, err = s.Kubeconfig.ForUser(s.Advertise, request.Name, request.Namespace, user.Token)
 	return user, err
 }
 
-func (s *Server) listUsers(w http.ResponseWriter, r *http.Request) {
-	list, err := s.Users.List(r.Context())
-	respond(w, list, err)
-}
+func (s *Server) listUsers(r *http.Request) (any, error) { return s.Users.List(r.Context()) }
 
-func (s *Server) revokeUser(w http.ResponseWriter, r *http.Request) {
-	count, err := peers.RunOnLeader(r.Context(), s.Peers, requestRevokeUser, r.URL.Query().Get("name"), s.Users.Revoke)
-	respond(w, count, err)
+func (s *Server) revokeUser(r *http.Request) (any, error) {
+	return peers.RunOnLeader(r.Context(), s.Peers, requestRevokeUser, r.URL.Query().Get("name"), s.Users.Revoke)
 }

@@ -5,13 +5,12 @@ package healthcheck
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
+	"errors"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -152,24 +151,13 @@ func (o *Observer) share(context.Context, struct{}) (map[string][]health.Check, 
 }
 
 func (o *Observer) copyFromLeader(ctx context.Context, address string) error {
-	req, err := peers.NewRequest(ctx, address, requestObserved, []byte("{}"))
-	if err != nil {
-		return err
-	}
-	resp, err := o.toPeers.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
 	var shared map[string][]health.Check
-	switch resp.StatusCode {
-	case http.StatusNotFound: // an older version observes nothing
-	case http.StatusOK:
-		if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(&shared); err != nil {
-			return fmt.Errorf("decode its response: %w", err)
-		}
-	default:
-		return fmt.Errorf("it responded with %s", resp.Status)
+	client := request.Client{Transport: o.toPeers, MaxResponseBytes: maxResponseBytes}
+	err := client.Do(ctx, http.MethodPost, peers.URL(address, requestObserved), struct{}{}, &shared)
+	refused, _ := errors.AsType[*request.StatusError](err)
+	isOlder := refused != nil && refused.Code == http.StatusNotFound // it observes nothing
+	if err != nil && !isOlder {
+		return err
 	}
 	for _, source := range o.monitor.Sources() {
 		if _, ok := shared[source]; !ok && source != sourceQuorum {

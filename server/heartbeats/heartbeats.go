@@ -4,8 +4,6 @@ package heartbeats
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -13,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -40,7 +39,7 @@ const requestHeartbeats = "seen"
 // Heartbeats collects the heartbeats that this server receives from nodes. It is safe for concurrent use.
 type Heartbeats struct {
 	*peers.Peers
-	toPeers http.RoundTripper                        // transport to the other servers
+	toPeers request.Client
 	term    atomic.Pointer[nodelifecycle.Heartbeats] // record of the last term as leader; nil before the first term
 
 	wake   chan struct{} // capacity 1: a token, not a queue
@@ -52,7 +51,7 @@ type Heartbeats struct {
 func New(p *peers.Peers, toPeers http.RoundTripper) *Heartbeats {
 	h := &Heartbeats{
 		Peers:   p,
-		toPeers: toPeers,
+		toPeers: request.Client{Transport: toPeers},
 		wake:    make(chan struct{}, 1),
 		unsent:  map[string]time.Time{},
 	}
@@ -160,7 +159,7 @@ func (h *Heartbeats) sendAll(ctx context.Context, unsent map[string]time.Time) e
 		if leader == "" { // this server has become the leader
 			_, err = h.recordForwarded(ctx, ages)
 		} else {
-			err = h.send(ctx, leader, ages)
+			err = h.toPeers.Do(ctx, http.MethodPost, peers.URL(leader, requestHeartbeats), ages, nil)
 		}
 		if err != nil {
 			return err
@@ -168,27 +167,6 @@ func (h *Heartbeats) sendAll(ctx context.Context, unsent map[string]time.Time) e
 		for _, name := range names {
 			delete(unsent, name)
 		}
-	}
-	return nil
-}
-
-// send sends heartbeats to the leader in one request.
-func (h *Heartbeats) send(ctx context.Context, leader string, ages heartbeatAges) error {
-	body, err := json.Marshal(ages)
-	if err != nil {
-		return fmt.Errorf("encode the request: %w", err)
-	}
-	req, err := peers.NewRequest(ctx, leader, requestHeartbeats, body)
-	if err != nil {
-		return err
-	}
-	resp, err := h.toPeers.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the server at %s responded with %s", leader, resp.Status)
 	}
 	return nil
 }

@@ -128,9 +128,7 @@ func (r *Runner) markRecovered(ctx context.Context) error {
 		r.Log.Warn("claims, StatefulSets and Jobs wait for nodes that may have their data; "+volumes.LostNodeAdvice,
 			"nodes", absent)
 	} else if !object.IsRecovering(tables.Cluster(view)) {
-		return r.updateConditions(ctx, func(all *[]metav1.Condition) {
-			apimeta.RemoveStatusCondition(all, object.Recovering)
-		})
+		return r.updateConditions(ctx, func(tx *state.Txn) { tables.RemoveClusterCondition(tx, object.Recovering) })
 	}
 	return r.recordRecovery(ctx, metav1.Condition{
 		Type:   object.Recovering,
@@ -140,16 +138,12 @@ func (r *Runner) markRecovered(ctx context.Context) error {
 }
 
 func (r *Runner) recordRecovery(ctx context.Context, condition metav1.Condition) error {
-	return r.updateConditions(ctx, func(all *[]metav1.Condition) { apimeta.SetStatusCondition(all, condition) })
+	return r.updateConditions(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, condition) })
 }
 
-func (r *Runner) updateConditions(ctx context.Context, update func(*[]metav1.Condition)) error {
+func (r *Runner) updateConditions(ctx context.Context, update func(*state.Txn)) error {
 	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
-		cluster := tables.Cluster(tx)
-		changed := cluster.DeepCopy()
-		update(&changed.Status.Conditions)
-		tx.Require(cluster) // conflict if another writer has changed the status
-		tx.SetStatus(changed)
+		update(tx)
 		return nil
 	})
 	if err != nil {

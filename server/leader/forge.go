@@ -89,11 +89,11 @@ func (r *Runner) warnIfForgeTokenMissing(ctx context.Context) error {
 	}
 	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
 		cluster := tables.Cluster(tx)
-		missing := r.Forge.TokenFile == "" && forgeOf(cluster).Kind != ""
-		if missing == apimeta.IsStatusConditionTrue(cluster.Status.Conditions, object.ForgeTokenMissing) {
-			return nil
+		if r.Forge.TokenFile != "" || forgeOf(cluster).Kind == "" {
+			tables.RemoveClusterCondition(tx, object.ForgeTokenMissing)
+		} else if !apimeta.IsStatusConditionTrue(cluster.Status.Conditions, object.ForgeTokenMissing) {
+			reportMissingToken(tx)
 		}
-		setForgeTokenCondition(tx, cluster, missing)
 		return nil
 	})
 	if err != nil {
@@ -102,27 +102,18 @@ func (r *Runner) warnIfForgeTokenMissing(ctx context.Context) error {
 	return nil
 }
 
-func setForgeTokenCondition(tx *state.Txn, cluster *object.Cluster, missing bool) {
-	changed := cluster.DeepCopy()
-	apimeta.RemoveStatusCondition(&changed.Status.Conditions, object.ForgeTokenMissing)
-	if missing {
-		apimeta.SetStatusCondition(&changed.Status.Conditions, metav1.Condition{
-			Type:               object.ForgeTokenMissing,
-			Status:             metav1.ConditionTrue,
-			Reason:             "NoToken",
-			Message:            missingTokenMessage,
-			LastTransitionTime: metav1.NewTime(time.Now().Truncate(time.Second)),
-		})
-	}
-	tx.Require(cluster) // conflict if another writer has changed the status
-	tx.SetStatus(changed)
-	if missing {
-		event.Emit(tx, event.Event{
-			About:   cluster,
-			From:    "announce",
-			Type:    corev1.EventTypeWarning,
-			Reason:  "NoForgeToken",
-			Message: missingTokenMessage,
-		}, time.Now())
-	}
+func reportMissingToken(tx *state.Txn) {
+	tables.SetClusterCondition(tx, metav1.Condition{
+		Type:    object.ForgeTokenMissing,
+		Status:  metav1.ConditionTrue,
+		Reason:  "NoToken",
+		Message: missingTokenMessage,
+	})
+	event.Emit(tx, event.Event{
+		About:   tables.Cluster(tx),
+		From:    "announce",
+		Type:    corev1.EventTypeWarning,
+		Reason:  "NoForgeToken",
+		Message: missingTokenMessage,
+	}, time.Now())
 }

@@ -84,23 +84,14 @@ func (h *healthCondition) update(ctx context.Context, want metav1.Condition) tim
 		return conditionInterval
 	}
 	defer h.lock.Unlock()
-	if err := h.write(ctx, want); err != nil {
+	_, err := h.store.Update(ctx, func(tx *state.Txn) error {
+		tables.SetClusterCondition(tx, want)
+		return nil
+	})
+	if err != nil {
 		h.log.Debug("cannot update the Healthy condition", "err", err)
 		return conditionInterval
 	}
 	h.writtenAt = time.Now()
 	return 0
-}
-
-func (h *healthCondition) write(ctx context.Context, condition metav1.Condition) error {
-	condition.LastTransitionTime = metav1.NewTime(time.Now().Truncate(time.Second))
-	_, err := h.store.Update(ctx, func(tx *state.Txn) error {
-		cluster := tables.Cluster(tx)
-		changed := cluster.DeepCopy()
-		apimeta.SetStatusCondition(&changed.Status.Conditions, condition)
-		tx.Require(cluster) // conflict if another writer has changed the status
-		tx.SetStatus(changed)
-		return nil
-	})
-	return err
 }

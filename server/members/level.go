@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -30,30 +29,18 @@ func commonLevel(r state.Reader) int {
 // RaiseLevel raises the cluster's storage format level whenever all servers can read a newer one, until ctx is done. If
 // a token admits an older server at the same moment, that server is rejected when it asks for membership.
 func (m *Members) RaiseLevel(ctx context.Context) error {
-	buf := make([]state.Change[*object.Server], 16)
-	for {
-		snap := m.Store.View()
-		if commonLevel(snap) > tables.Level(snap) {
-			if err := m.raiseOnce(ctx); err != nil {
-				return err
-			}
-		}
-		_, err := state.Changes[*object.Server](m.Store, snap.Version).Next(ctx, buf)
-		if err != nil && !errors.Is(err, state.ErrCompacted) {
-			return err
-		}
-	}
+	return state.Watch[*object.Server](ctx, m.Store, func() error { return m.raiseOnce(ctx) })
 }
 
 func (m *Members) raiseOnce(ctx context.Context) error {
+	if view := m.Store.View(); commonLevel(view) <= tables.Level(view) {
+		return nil
+	}
 	_, err := m.Store.Update(ctx, func(tx *state.Txn) error {
 		if cluster := tables.Cluster(tx); cluster != nil && commonLevel(tx) > tables.Level(tx) {
 			upgrade.RecordLevel(tx)
-			raised := cluster.DeepCopy()
-			raised.Status.Level = commonLevel(tx)
-			tx.Require(cluster) // conflict if another writer has changed the status
-			tx.SetStatus(raised)
-			if cluster.Status.Level < object.OutputLevel && raised.Status.Level >= object.OutputLevel {
+			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Level = commonLevel(tx) })
+			if cluster.Status.Level < object.OutputLevel && tables.Level(tx) >= object.OutputLevel {
 				dropOldOutput(tx)
 			}
 		}

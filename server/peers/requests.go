@@ -1,14 +1,11 @@
 package peers
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -110,7 +107,7 @@ func HandleFrom[Q, A any](p *Peers, request string, do func(ctx context.Context,
 // Requests returns the handler for requests from other servers.
 func (p *Peers) Requests() http.Handler { return &p.requests }
 
-// statusOf returns the HTTP status for an error. decodeResponse does the reverse.
+// statusOf returns the HTTP status for an error. Peers.call does the reverse.
 func statusOf(err error) int {
 	switch {
 	case errors.Is(err, ErrNotAdmitted):
@@ -123,34 +120,14 @@ func statusOf(err error) int {
 	return http.StatusConflict
 }
 
-// decodeResponse decodes what HandleFrom wrote. The error is a notLeaderError if another server may be able to handle
-// the request.
-func decodeResponse(status int, content []byte, response any) error {
-	switch status {
-	case http.StatusOK:
-		return json.Unmarshal(content, response)
-	case http.StatusGone:
-		return ErrRemoved
-	case http.StatusUpgradeRequired:
-		return ErrTooOld
-	case http.StatusConflict:
-		return errors.New(strings.TrimSpace(string(content)))
-	}
-	return &notLeaderError{fmt.Errorf("the server responded: %s", strings.TrimSpace(string(content)))}
-}
-
 // CallLeader sends a request to the leader, whichever server that is, and decodes its response.
 func (p *Peers) CallLeader(ctx context.Context, request string, q, response any) error {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return fmt.Errorf("encode the request: %w", err)
-	}
 	var reasons []string
 	if problem := p.Raft.DiskProblem(); problem != "" {
 		reasons = append(reasons, "this server cannot write: "+problem)
 	}
 	for _, address := range p.OtherAddresses(ctx) {
-		err := p.call(ctx, address, request, body, response)
+		err := p.call(ctx, address, request, q, response)
 		var notLeader *notLeaderError
 		if !errors.As(err, &notLeader) {
 			return err
@@ -160,42 +137,32 @@ func (p *Peers) CallLeader(ctx context.Context, request string, q, response any)
 	return fmt.Errorf("%w: %s", errLeaderNotFound, strings.Join(reasons, "; "))
 }
 
-// call sends a request to one server and decodes the response. The error is a notLeaderError if another server may be
-// able to handle the request.
-func (p *Peers) call(ctx context.Context, address, request string, body []byte, response any) error {
+// call sends a request to one server and decodes what HandleFrom wrote. The error is a notLeaderError if another server
+// may be able to handle the request.
+func (p *Peers) call(ctx context.Context, address, request string, q, response any) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no response within %s", requestTimeout))
 	defer cancel()
-	client := &http.Client{Transport: &http.Transport{
-		DialContext:       p.dial,
-		TLSClientConfig:   p.Self.ToServers(),
-		DisableKeepAlives: true,
-	}}
-	req, err := NewRequest(ctx, address, request, body)
-	if err != nil {
-		return err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		var urlErr *url.Error // its text would repeat the address
-		if errors.As(err, &urlErr) {
-			err = urlErr.Err
-		}
+	transport := &http.Transport{DialContext: p.dial, TLSClientConfig: p.Self.ToServers(), DisableKeepAlives: true}
+	client := apirequest.Client{Transport: transport, MaxResponseBytes: maxResponse}
+	var content json.RawMessage
+	err := client.Do(ctx, http.MethodPost, URL(address, request), q, &content)
+	refused, isRefused := errors.AsType[*apirequest.StatusError](err)
+	switch {
+	case err == nil:
+		return json.Unmarshal(content, response)
+	case !isRefused:
 		return &notLeaderError{err}
+	case refused.Code == http.StatusGone:
+		return ErrRemoved
+	case refused.Code == http.StatusUpgradeRequired:
+		return ErrTooOld
+	case refused.Code == http.StatusConflict:
+		return errors.New(strings.TrimSpace(string(refused.Body)))
 	}
-	defer resp.Body.Close()
-	content, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	if err != nil {
-		return &notLeaderError{fmt.Errorf("read the response: %w", err)}
-	}
-	return decodeResponse(resp.StatusCode, content, response)
+	return &notLeaderError{fmt.Errorf("the server responded: %s", strings.TrimSpace(string(refused.Body)))}
 }
 
-// NewRequest returns the HTTP request that a server's Handle serves.
-func NewRequest(ctx context.Context, address, request string, body []byte) (*http.Request, error) {
-	url := "https://" + address + apirequest.ServerPrefix + request
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("create the request: %w", err)
-	}
-	return req, nil
+// URL returns the URL at which a server's Handle serves a request.
+func URL(address, request string) string {
+	return "https://" + address + apirequest.ServerPrefix + request
 }

@@ -97,22 +97,15 @@ func (t *Trust) Run(ctx context.Context) error {
 
 // watchCA keeps this server's copy of the CA equal to the store's until ctx is done.
 func (t *Trust) watchCA(ctx context.Context) error {
-	feed := state.Changes[*object.Authority](t.Store, t.Store.View().Version)
-	buf := make([]state.Change[*object.Authority], 1)
-	for {
+	return state.Watch[*object.Authority](ctx, t.Store, func() error {
 		if stored, ok := storedCA(t.Store.View()); ok {
 			if err := t.adopt(stored); err != nil {
 				return err
 			}
 			t.CloseStaleConnections()
 		}
-		_, err := feed.Next(ctx, buf)
-		if errors.Is(err, state.ErrCompacted) {
-			feed = state.Changes[*object.Authority](t.Store, t.Store.View().Version)
-		} else if err != nil {
-			return err
-		}
-	}
+		return nil
+	})
 }
 
 // adopt switches this server to the store's CA. From the next handshake on, the server presents a certificate signed by

@@ -21,10 +21,7 @@ func RecordRefusedNode(tx *state.Txn, name, id string, now time.Time) *object.Re
 	last := cluster.Status.RefusedNode
 	isRecorded := last != nil && now.Sub(last.At.Time) < object.RefusedNodeTTL/3
 	if !isRecorded && cluster.Status.Level >= object.ClusterIDLevel {
-		updated := cluster.DeepCopy()
-		updated.Status.RefusedNode = refused
-		tx.Require(cluster)
-		tx.SetStatus(updated)
+		UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.RefusedNode = refused })
 	}
 	return refused
 }

@@ -11,11 +11,78 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
+
+// A new leader may judge the active commit differently, after an upgrade or with a new flag. The commit stays active.
+// Its Revision records which changes of the upgrade are deferred, and which violations the next commit has to fix.
+
+// recheckActive loads the active commit again, and records both. It reports whether that commit is the head.
+func (f *follower) recheckActive(ctx context.Context, tip head) (isHead bool, notes []object.Problem, err error) {
+	notes, err = f.checkUpgrade(ctx)
+	if err != nil || !f.isActive(tip) {
+		return false, notes, err
+	}
+	return true, notes, f.checkPolicies(ctx, tip)
+}
+
+// reload opens a commit that the cluster knows, with the inputs that are in the store.
+func (f *follower) reload(ctx context.Context, known head, mode cacheMode) (loadedCommit, error) {
+	objects, err := f.repository.objects(ctx, known, mode)
+	if err != nil {
+		return loadedCommit{}, err
+	}
+	c, err := readCommit(objects, known)
+	return loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}, err
+}
+
+// annotate changes the metadata of a Revision, if it still exists.
+func (f *follower) annotate(ctx context.Context, name string, change func(*object.Revision)) error {
+	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+		annotate(tx, name, change)
+		return nil
+	})
+	return err
+}
+
+func annotate(tx *state.Txn, name string, change func(*object.Revision)) {
+	if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: name}); ok {
+		changed := rev.DeepCopy()
+		change(changed)
+		tx.Update(changed)
+	}
+}
+
+// checkPolicies records the violations of the active head. It also fills the loader's cache, so that only changed files
+// are decoded for the next commit. It never fetches, and its only error is errSuperseded.
+func (f *follower) checkPolicies(ctx context.Context, tip head) error {
+	c, err := f.reload(ctx, tip, cacheOnly)
+	if err == nil {
+		err = f.loadUnlessSuperseded(ctx, &c)
+	}
+	if errors.Is(err, errSuperseded) {
+		return err
+	}
+	if err != nil || !f.isActiveCommit(f.store.View(), tip) {
+		return nil
+	}
+	if violations := violationsIn(c.problems); len(violations) > 0 {
+		f.log.Warn("the active commit violates policies; it stays active, but the next commit must fix them",
+			"commit", shortHash(c.hash), "problems", len(violations), "first", violations[0].Text())
+	}
+	if err := f.annotate(ctx, shortHash(c.hash), c.storeViolations); err != nil {
+		f.log.Debug("record the violations", "err", err) // the next leader tries again
+	}
+	return nil
+}
+
+func (c *loadedCommit) storeViolations(rev *object.Revision) {
+	rev.SetViolations(violationsIn(c.problems))
+}
 
 // checkUpgrade records what this version would do differently to the active commit, if another one has activated it.
 // The notes say why that cannot be deferred. The error is that of the store.
@@ -40,15 +107,7 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
-	_, err = f.store.Update(ctx, func(tx *state.Txn) error {
-		if stored, ok := state.Get[*object.Revision](tx, state.KeyOf(active)); ok {
-			changed := stored.DeepCopy()
-			record.StoreIn(changed)
-			tx.Update(changed)
-		}
-		return nil
-	})
-	return notes, err
+	return notes, f.annotate(ctx, active.Name, record.StoreIn)
 }
 
 // findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.
@@ -56,18 +115,18 @@ func (f *follower) findDeferrals(
 	ctx context.Context, view *state.Snapshot, rev *object.Revision, record upgrade.Record,
 ) ([]upgrade.Deferral, error) {
 	commit := head{branch: rev.Spec.Branch, hash: plumbing.NewHash(rev.Spec.Commit)}
-	objects, err := f.repository.objects(ctx, commit, useCache)
+	c, err := f.reload(ctx, commit, useCache)
 	if err != nil {
-		objects, err = f.repository.objects(ctx, commit, rebuildWithHistory) // the branch may have moved on
+		c, err = f.reload(ctx, commit, rebuildWithHistory) // the branch may have moved on
 	}
 	if err != nil {
 		return nil, err
 	}
-	tree, err := load.Git(objects, commit.hash, f.Path)
+	tree, err := load.Git(c.objects, c.hash, f.Path)
 	if err != nil {
 		return nil, err
 	}
-	tree = remote.WithFetcher(tree, storedInputs{view: view})
+	tree = remote.WithFetcher(tree, c.fetcher)
 	waiveAll := func(object.Problem) bool { return true }
 	set, problems, err := f.loader.LoadDecrypted(ctx, load.AsActivated(tree, record, waiveAll))
 	if err != nil {
@@ -101,6 +160,23 @@ func (f *follower) reportIncomplete(active *object.Revision, err error) []object
 		"commit", active.Name, "err", reason)
 	const text = "this version cannot defer its changes to commit %s: %s"
 	return []object.Problem{{Code: object.CodeSkipped, Message: fmt.Sprintf(text, active.Name, reason)}}
+}
+
+// staysActive reports whether the branch has returned to the active commit, and its only problems are violations.
+func (f *follower) staysActive(r state.Reader, c loadedCommit) bool {
+	return f.isActiveCommit(r, c.head) && len(c.problems) > 0 && len(violationsIn(c.problems)) == len(c.problems)
+}
+
+// keepActive records that the branch is at the active commit.
+func (f *follower) keepActive(tx *state.Txn, c loadedCommit) {
+	status := f.repositoryStatus(c.head)
+	status.Revision = shortHash(c.hash)
+	setStatus(tx, tables.Cluster(tx), status)
+	annotate(tx, status.Revision, c.storeViolations)
+}
+
+func violationsIn(problems []object.Problem) []object.Problem {
+	return slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !policy.IsViolation(p) })
 }
 
 // LoadFunc is a Loader's Load or LoadDecrypted.
