@@ -35,7 +35,7 @@ func recordOf(view state.Reader, name string) object.AlertRecordSpec {
 func (s storedRecord) load() object.AlertRecordSpec { return recordOf(s.store.View(), s.name) }
 
 func (s storedRecord) save(ctx context.Context, record object.AlertRecordSpec) error {
-	_, err := s.store.Update(ctx, func(tx *state.Txn) error {
+	err := s.store.Write(ctx, func(tx *state.Txn) {
 		stored, exists := state.Get[*object.AlertRecord](tx, state.Key{Name: s.name})
 		switch {
 		case exists && isEmpty(record):
@@ -45,7 +45,6 @@ func (s storedRecord) save(ctx context.Context, record object.AlertRecordSpec) e
 		case !isEmpty(record):
 			tx.Create(&object.AlertRecord{ObjectMeta: metav1.ObjectMeta{Name: s.name}, Spec: *record.DeepCopy()})
 		}
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the alerts of %s: %w", s.name, err)

@@ -41,14 +41,6 @@ func (f *follower) reload(ctx context.Context, known head, mode cacheMode) (load
 }
 
 // annotate changes the metadata of a Revision, if it still exists.
-func (f *follower) annotate(ctx context.Context, name string, change func(*object.Revision)) error {
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
-		annotate(tx, name, change)
-		return nil
-	})
-	return err
-}
-
 func annotate(tx *state.Txn, name string, change func(*object.Revision)) {
 	if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: name}); ok {
 		changed := rev.DeepCopy()
@@ -74,7 +66,8 @@ func (f *follower) checkPolicies(ctx context.Context, tip head) error {
 		f.log.Warn("the active commit violates policies; it stays active, but the next commit must fix them",
 			"commit", shortHash(c.hash), "problems", len(violations), "first", violations[0].Text())
 	}
-	if err := f.annotate(ctx, shortHash(c.hash), c.storeViolations); err != nil {
+	err = f.store.Write(ctx, func(tx *state.Txn) { annotate(tx, shortHash(c.hash), c.storeViolations) })
+	if err != nil {
 		f.log.Debug("record the violations", "err", err) // the next leader tries again
 	}
 	return nil
@@ -107,7 +100,7 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
-	return notes, f.annotate(ctx, active.Name, record.StoreIn)
+	return notes, f.store.Write(ctx, func(tx *state.Txn) { annotate(tx, active.Name, record.StoreIn) })
 }
 
 // findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.

@@ -21,7 +21,7 @@ func (f *follower) redactOldRevisions(ctx context.Context) error {
 	if len(revisionsWithLeakedValues(f.store.View())) == 0 {
 		return nil
 	}
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+	return f.store.Write(ctx, func(tx *state.Txn) {
 		for _, rev := range revisionsWithLeakedValues(tx) {
 			clean := rev.DeepCopy()
 			for i := range clean.Status.Problems {
@@ -32,9 +32,7 @@ func (f *follower) redactOldRevisions(ctx context.Context) error {
 			tx.Require(rev)
 			tx.SetStatus(clean)
 		}
-		return nil
 	})
-	return err
 }
 
 // revisionsWithLeakedValues returns the Revisions with a message that matches leakedValuePattern.

@@ -268,12 +268,10 @@ func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.Cluster
 
 // updateStatus changes what the Cluster's status says about the repository. It writes nothing if that stays the same.
 func (f *follower) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
-	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
+	return f.store.Write(ctx, func(tx *state.Txn) {
 		f.getOrCreateCluster(tx)
 		tables.UpdateClusterStatus(tx, change)
-		return nil
 	})
-	return err
 }
 
 // clearError clears the Cluster's error once the repository can be read again.

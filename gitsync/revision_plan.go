@@ -110,12 +110,10 @@ func (f *follower) recordEffect(ctx context.Context, job effectJob) error {
 	}
 	simulated := *job.recorded
 	simulated.Status.Effect = plan.RecordEffect(&report)
-	_, err = f.store.Update(ctx, func(tx *state.Txn) error {
+	return f.store.Write(ctx, func(tx *state.Txn) {
 		stored, ok := state.Get[*object.RevisionPlan](tx, state.KeyOf(&simulated))
 		if ok && stored.UID == simulated.UID {
 			tx.SetStatus(&simulated)
 		}
-		return nil
 	})
-	return err
 }

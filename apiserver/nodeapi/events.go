@@ -69,15 +69,13 @@ func (h *Handler) recordEvents(ctx context.Context, id auth.Identity, req nodepr
 }
 
 func (h *Handler) writeEvents(ctx context.Context, node string, events []corev1.Event) error {
-	_, err := h.Store.Update(ctx, func(tx *state.Txn) error {
+	return h.Store.Write(ctx, func(tx *state.Txn) {
 		for i := range events {
 			if isEventAboutNode(tx, node, &events[i]) {
 				writeEvent(tx, &events[i])
 			}
 		}
-		return nil
 	})
-	return err
 }
 
 // isEventAboutNode reports whether an Event is complete and about the node or one of its Pods.

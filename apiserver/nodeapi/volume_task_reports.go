@@ -42,10 +42,10 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 	if !canComplete(req.Task.Step, req.Status.Completed) {
 		return apierrors.NewBadRequest("the report completes a step that the task has not reached")
 	}
-	_, err := h.Store.Update(ctx, func(tx *state.Txn) error {
+	return h.Store.Write(ctx, func(tx *state.Txn) {
 		task := findTask(tx, req.Task)
 		if task == nil || task.Spec.Node != req.Node || !isCurrent(task, &req) {
-			return nil
+			return
 		}
 		reported := *task
 		status := req.Status
@@ -62,9 +62,7 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 		if task.Spec.Type != object.TaskMove && task.Spec.Type != object.TaskClone {
 			volumes.RecordSnapshots(tx, &reported, time.Now())
 		}
-		return nil
 	})
-	return err
 }
 
 // canComplete reports whether a node can have completed a step while its task is in another.

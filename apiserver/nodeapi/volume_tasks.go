@@ -137,17 +137,16 @@ func (h *Handler) repositoryOf(view state.Reader, task *object.VolumeTask) (*nod
 
 // recordTaskError shows users why a node cannot begin a step. The node's next request repeats a write that fails.
 func (h *Handler) recordTaskError(ctx context.Context, ref nodeproto.TaskRef, cause error) {
-	_, err := h.Store.Update(ctx, func(tx *state.Txn) error {
+	err := h.Store.Write(ctx, func(tx *state.Txn) {
 		task := findTask(tx, ref)
 		if task == nil || task.Status.Completed == task.Spec.Step || task.Status.Error == cause.Error() {
-			return nil
+			return
 		}
 		failed := *task
 		failed.Status.Error = cause.Error()
 		failed.Status.ErrorSince = cmp.Or(task.Status.ErrorSince, new(metav1.NewTime(time.Now().Truncate(time.Second))))
 		tx.Require(task)
 		tx.SetStatus(&failed)
-		return nil
 	})
 	if err != nil {
 		h.Log.Debug("record the error of a volume task", "err", err)

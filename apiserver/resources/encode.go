@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"strings"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -59,12 +59,8 @@ func CheckTableAcceptable(r *http.Request) error {
 	if isResource && isRead && info.Subresource != "log" && negotiate(accept) == asTable {
 		return nil
 	}
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusNotAcceptable,
-		Reason:  metav1.StatusReasonNotAcceptable,
-		Message: "a Table is available only for get, list and watch, as meta.k8s.io/v1 JSON: accept application/json",
-	}}
+	const message = "a Table is available only for get, list and watch, as meta.k8s.io/v1 JSON: accept application/json"
+	return respond.Error(http.StatusNotAcceptable, metav1.StatusReasonNotAcceptable, message)
 }
 
 // encoder encodes objects of one kind in one format.

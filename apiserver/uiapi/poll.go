@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/healthapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -82,9 +83,7 @@ func (h *Handler) confirm(ctx context.Context) (staleSince time.Time, err error)
 // waitForNews rests, and then waits until the store or the health differs from what a viewer has seen. It returns false
 // if ctx is done first.
 func (h *Handler) waitForNews(ctx context.Context, seen *overview.Viewer, rest time.Duration) bool {
-	select {
-	case <-time.After(max(minPollInterval, rest)):
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, max(minPollInterval, rest)) {
 		return false
 	}
 	waiting, stop := context.WithCancel(ctx)

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -181,12 +182,7 @@ func (d *dryRun) patched(view *state.Snapshot, payload jsonMap) ([]byte, error) 
 }
 
 func unsupportedPatchError(why string) error {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusUnsupportedMediaType,
-		Reason:  metav1.StatusReasonUnsupportedMediaType,
-		Message: why,
-	}}
+	return respond.Error(http.StatusUnsupportedMediaType, metav1.StatusReasonUnsupportedMediaType, why)
 }
 
 // patchBase returns what a patch is applied to. For a Secret this is the redacted object, because a patch's test

@@ -139,10 +139,7 @@ func (s *scaler) syncGroup(ctx context.Context, g targetGroup) []autoscalerState
 		before[i] = s.states[a.UID]
 	}
 	var after []autoscalerState
-	_, err := s.store.Update(ctx, func(tx *state.Txn) error {
-		after = s.reconcile(tx, g, before, time.Now())
-		return nil
-	})
+	err := s.store.Write(ctx, func(tx *state.Txn) { after = s.reconcile(tx, g, before, time.Now()) })
 	if err == nil {
 		return after
 	}

@@ -59,10 +59,7 @@ func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator 
 // runIfDue performs at most one run, and returns when to call it again. The error is that of a write to the store.
 func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) (wait time.Duration, err error) {
 	var due *run
-	_, err = store.Update(ctx, func(tx *state.Txn) error {
-		due, wait = cfg.nextRun(tx, time.Now())
-		return nil
-	})
+	err = store.Write(ctx, func(tx *state.Txn) { due, wait = cfg.nextRun(tx, time.Now()) })
 	if err != nil || due == nil {
 		return wait, err
 	}
@@ -80,10 +77,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 		message = object.OneLine(redact.Values(failure.Error(), secrets...))
 		log.Warn("the backup of the cluster's state has failed", "type", due.taskType, "err", message)
 	}
-	_, err = store.Update(ctx, func(tx *state.Txn) error {
-		due.record(tx, message, time.Now())
-		return nil
-	})
+	err = store.Write(ctx, func(tx *state.Txn) { due.record(tx, message, time.Now()) })
 	return engine.Soon, err
 }
 
@@ -156,7 +150,7 @@ func (r *run) record(tx *state.Txn, failure string, now time.Time) {
 		var listed []object.BackupSnapshot
 		backups := restic.Backups(r.snapshots, r.repository.Store)
 		for _, s := range backups[:min(len(backups), object.MaxListedSnapshots)] {
-			listed = append(listed, *describe(s))
+			listed = append(listed, *s.Describe())
 		}
 		volumes.SetSnapshots(tx, &editor.Status, listed, now)
 	}

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -88,7 +86,7 @@ func (r *run) save(ctx context.Context, repo *restic.Repo, view *state.Snapshot)
 		Bytes:       int64(encrypted.Len()),
 	})
 	if err == nil {
-		r.snapshots, r.result = slices.Insert(r.snapshots, 0, saved), describe(saved)
+		r.snapshots, r.result = slices.Insert(r.snapshots, 0, saved), saved.Describe()
 	}
 	return err
 }
@@ -132,16 +130,6 @@ func (r *run) verify(ctx context.Context, repo *restic.Repo) error {
 	if err != nil {
 		return fmt.Errorf("snapshot %s: %w", newest.ShortID(), err)
 	}
-	r.result = describe(newest)
+	r.result = newest.Describe()
 	return nil
-}
-
-func describe(s restic.Snapshot) *object.BackupSnapshot {
-	return &object.BackupSnapshot{
-		ID:          s.ShortID(),
-		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
-		Bytes:       s.Bytes,
-		Consistency: object.Consistency(s.Consistency),
-		History:     s.History,
-	}
 }

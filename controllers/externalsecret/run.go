@@ -104,11 +104,10 @@ func (m *manager) refresh(ctx context.Context, t *task) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	_, err := m.store.Update(ctx, func(tx *state.Txn) error {
+	err := m.store.Write(ctx, func(tx *state.Txn) {
 		if current := t.reload(tx); current != nil {
 			current.record(tx, result, time.Now())
 		}
-		return nil
 	})
 	if err == nil && result.err != nil && result.err.Error() != t.Ready().Message {
 		key := state.KeyOf(t.ExternalSecret).String()

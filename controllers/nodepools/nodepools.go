@@ -124,10 +124,9 @@ func (l *loop) hasWork(r state.Reader) bool {
 
 func (l *loop) reconcile(ctx context.Context) error {
 	heard := l.heardSoFar()
-	_, err := l.store.Update(ctx, func(tx *state.Txn) error {
+	err := l.store.Write(ctx, func(tx *state.Txn) {
 		l.recordProvider(tx)
 		nodepool.Reconcile(tx, heard, time.Now())
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("store the machines: %w", err)

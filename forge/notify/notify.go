@@ -118,13 +118,11 @@ func minNonZero(a, b time.Duration) time.Duration {
 
 // recordNotified records in a Revision the listener's last notification.
 func (n *notifier) recordNotified(ctx context.Context, revision, notification string) error {
-	_, err := n.store.Update(ctx, func(tx *state.Txn) error {
+	return n.store.Write(ctx, func(tx *state.Txn) {
 		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: revision}); ok {
 			n.setLastNotification(tx, rev, notification)
 		}
-		return nil
 	})
-	return err
 }
 
 func (n *notifier) setLastNotification(tx *state.Txn, rev *object.Revision, notification string) {
@@ -138,9 +136,9 @@ func (n *notifier) initListener(ctx context.Context) error {
 	if n.isKnown(n.store.View()) {
 		return nil
 	}
-	_, err := n.store.Update(ctx, func(tx *state.Txn) error {
+	return n.store.Write(ctx, func(tx *state.Txn) {
 		if n.isKnown(tx) {
-			return nil
+			return
 		}
 		all := sortedRevisions(tx)
 		current := ""
@@ -154,9 +152,7 @@ func (n *notifier) initListener(ctx context.Context) error {
 			}
 			n.setLastNotification(tx, rev, notification)
 		}
-		return nil
 	})
-	return err
 }
 
 // isKnown reports whether any Revision mentions the listener. It is also true if there are no Revisions yet.

@@ -121,7 +121,7 @@ func (n *notifier) reportError(ctx context.Context, err error) {
 	}
 	n.lastError = text
 	n.log.Warn("cannot send commit notification; retrying", "err", text)
-	_, err = n.store.Update(ctx, func(tx *state.Txn) error {
+	err = n.store.Write(ctx, func(tx *state.Txn) {
 		if cluster := tables.Cluster(tx); cluster != nil {
 			event.Emit(tx, event.Event{
 				About:   cluster,
@@ -131,7 +131,6 @@ func (n *notifier) reportError(ctx context.Context, err error) {
 				Message: text,
 			}, time.Now())
 		}
-		return nil
 	})
 	if err != nil {
 		n.log.Debug("cannot record the notification error as an Event", "err", err)

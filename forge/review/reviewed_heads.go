@@ -71,18 +71,17 @@ func (r *reviewer) saveReviewedHeads(ctx context.Context, reviewed reviewedHeads
 	for _, ref := range slices.Sorted(maps.Keys(reviewed)) {
 		fmt.Fprintf(&text, "%s %s\n", ref, reviewed[ref])
 	}
-	_, err := r.store.Update(ctx, func(tx *state.Txn) error {
+	err := r.store.Write(ctx, func(tx *state.Txn) {
 		old, ok := state.Get[*corev1.ConfigMap](tx, recordObjectKey)
 		if !ok {
 			record := &corev1.ConfigMap{Data: map[string]string{recordKey: text.String()}}
 			record.Namespace, record.Name = recordObjectKey.Namespace, recordObjectKey.Name
 			tx.Create(record)
-			return nil
+			return
 		}
 		changed := old.DeepCopy()
 		changed.Data = map[string]string{recordKey: text.String()}
 		tx.Update(changed)
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("record reviewed pull requests: %w", err)

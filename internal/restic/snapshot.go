@@ -11,6 +11,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Kind says what a snapshot is for. It is also a tag, so that people can select snapshots by it.
@@ -201,4 +205,21 @@ func findRecords(known []record, ids []string) (found []record, missing []string
 		}
 	}
 	return found, missing
+}
+
+// Describe returns the snapshot as a status shows it.
+func (s Snapshot) Describe() *object.BackupSnapshot {
+	return &object.BackupSnapshot{
+		ID:          s.ShortID(),
+		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
+		Bytes:       s.Bytes,
+		Consistency: object.Consistency(s.Consistency),
+		Dump:        s.Dump,
+		History:     s.History,
+		Generation:  s.Generation,
+		DiskBytes:   s.DiskBytes,
+		DumpBytes:   s.DumpBytes,
+		LiveReason:  s.LiveReason,
+		Warning:     s.Warning,
+	}
 }

@@ -59,7 +59,7 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 		err = run.copy(ctx)
 	}
 	if run.snapshot.ID != "" && run.snapshot.Kind == restic.KindBackup {
-		status.Snapshot = describeSnapshot(run.snapshot)
+		status.Snapshot = run.snapshot.Describe()
 		status.DoneBytes, status.TotalBytes = run.snapshot.Bytes, run.snapshot.Bytes
 		snapshots = slices.Insert(snapshots, 0, run.snapshot)
 	}

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"time"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -90,25 +87,9 @@ func (j *Job) setSnapshots(status *object.VolumeTaskStatus, snapshots []restic.S
 // describeBackups returns the cluster's own backups, newest first.
 func (j *Job) describeBackups(snapshots []restic.Snapshot) (backups []object.BackupSnapshot) {
 	for _, backup := range restic.Backups(snapshots, j.Store) {
-		backups = append(backups, *describeSnapshot(backup))
+		backups = append(backups, *backup.Describe())
 	}
 	return backups
-}
-
-func describeSnapshot(s restic.Snapshot) *object.BackupSnapshot {
-	return &object.BackupSnapshot{
-		ID:          s.ShortID(),
-		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
-		Bytes:       s.Bytes,
-		Consistency: object.Consistency(s.Consistency),
-		Dump:        s.Dump,
-		History:     s.History,
-		Generation:  s.Generation,
-		DiskBytes:   s.DiskBytes,
-		DumpBytes:   s.DumpBytes,
-		LiveReason:  s.LiveReason,
-		Warning:     s.Warning,
-	}
 }
 
 // newestSnapshot returns the first snapshot that matches, or the zero value.
@@ -172,7 +153,7 @@ func (j *Job) verify(ctx context.Context, repo *restic.Repo, status *object.Volu
 				snapshot.ShortID(), err)
 		}
 	}
-	status.Snapshot = describeSnapshot(backup)
+	status.Snapshot = backup.Describe()
 	return nil
 }
 

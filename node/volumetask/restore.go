@@ -59,7 +59,7 @@ func (j *Job) restoreSelected(
 	if err := repo.Restore(ctx, snapshot, dir, j.Progress); err != nil {
 		return err
 	}
-	status.Snapshot = describeSnapshot(snapshot)
+	status.Snapshot = snapshot.Describe()
 	status.DataLosses = snapshot.DataLosses
 	status.DoneBytes, status.TotalBytes = snapshot.Bytes, snapshot.Bytes
 	return nil

@@ -39,10 +39,7 @@ func (s *Server) requestBackup(r *http.Request) (any, error) {
 
 // storeBackupRequest must run on the leader.
 func (s *Server) storeBackupRequest(ctx context.Context, claim state.Key) (p volumes.BackupProgress, err error) {
-	_, err = s.Store.Update(ctx, func(tx *state.Txn) error {
-		p = volumes.RequestBackup(tx, claim)
-		return nil
-	})
+	err = s.Store.Write(ctx, func(tx *state.Txn) { p = volumes.RequestBackup(tx, claim) })
 	return p, err
 }
 

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -128,9 +129,8 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 // before it got its name, health reports the host: it may run this cluster's Pods.
 func (g *Gate) refuseOtherCluster(ctx context.Context, cluster *object.Cluster, req nodeproto.JoinRequest) error {
 	if object.IsDerivedClusterID(req.Cluster) {
-		_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
+		err := g.Store.Write(ctx, func(tx *state.Txn) {
 			tables.RecordRefusedNode(tx, req.Node, req.Cluster, time.Now())
-			return nil
 		})
 		if err != nil {
 			return err
@@ -222,10 +222,5 @@ func withStatus(code int32, err error) error {
 		http.StatusBadRequest:   metav1.StatusReasonBadRequest,
 		http.StatusConflict:     metav1.StatusReasonConflict,
 	}
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    code,
-		Reason:  reasons[code],
-		Message: err.Error(),
-	}}
+	return respond.Error(code, reasons[code], err.Error())
 }

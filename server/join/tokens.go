@@ -87,10 +87,7 @@ func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Tok
 	if req.node != "" {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, nodeAnnotation, req.node)
 	}
-	_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
-		tx.Create(stored)
-		return nil
-	})
+	err := g.Store.Write(ctx, func(tx *state.Txn) { tx.Create(stored) })
 	if err != nil {
 		return jointoken.Token{}, fmt.Errorf("store the token: %w", err)
 	}
@@ -138,15 +135,14 @@ func tokenState(r state.Reader, t *object.JoinToken, now time.Time) string {
 // RevokeToken revokes a token. Hosts that joined with the token stay in the cluster. RevokeToken reports false if there
 // is no token with that id.
 func (g *Gate) RevokeToken(ctx context.Context, id string) (found bool, err error) {
-	_, err = g.Store.Update(ctx, func(tx *state.Txn) error {
+	err = g.Store.Write(ctx, func(tx *state.Txn) {
 		var stored *object.JoinToken
 		if stored, found = state.Get[*object.JoinToken](tx, state.Key{Name: id}); !found {
-			return nil
+			return
 		}
 		revoked := stored.DeepCopy()
 		revoked.Spec.Revoked = true
 		tx.Update(revoked)
-		return nil
 	})
 	if err != nil {
 		return found, fmt.Errorf("revoke token %s: %w", id, err)

@@ -54,13 +54,12 @@ func (r *Runner) beginDrill(ctx context.Context, id string, declared *object.Clu
 	if err := r.Store.WaitForLeadership(ctx); err != nil {
 		return err
 	}
-	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
+	err := r.Store.Write(ctx, func(tx *state.Txn) {
 		if state.Len[*object.Cluster](tx) == 0 {
 			cluster := r.newCluster(gitsync.DerivedClusterID(r.Git), declared)
 			cluster.Status.ID = id
 			tx.Create(cluster)
 		}
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the cluster: %w", err)

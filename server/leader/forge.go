@@ -87,14 +87,13 @@ func (r *Runner) warnIfForgeTokenMissing(ctx context.Context) error {
 	if err := r.Store.Await(ctx, known); err != nil {
 		return err
 	}
-	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
+	err := r.Store.Write(ctx, func(tx *state.Txn) {
 		cluster := tables.Cluster(tx)
 		if r.Forge.TokenFile != "" || forgeOf(cluster).Kind == "" {
 			tables.RemoveClusterCondition(tx, object.ForgeTokenMissing)
 		} else if !apimeta.IsStatusConditionTrue(cluster.Status.Conditions, object.ForgeTokenMissing) {
 			reportMissingToken(tx)
 		}
-		return nil
 	})
 	if err != nil {
 		r.Log.Debug("cannot record whether the Git host's token is missing", "err", err) // the next leader tries again

@@ -84,10 +84,7 @@ func (h *healthCondition) update(ctx context.Context, want metav1.Condition) tim
 		return conditionInterval
 	}
 	defer h.lock.Unlock()
-	_, err := h.store.Update(ctx, func(tx *state.Txn) error {
-		tables.SetClusterCondition(tx, want)
-		return nil
-	})
+	err := h.store.Write(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, want) })
 	if err != nil {
 		h.log.Debug("cannot update the Healthy condition", "err", err)
 		return conditionInterval

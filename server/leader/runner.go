@@ -337,10 +337,7 @@ func (r *Runner) ensureCluster(ctx context.Context) (*object.Cluster, error) {
 	if err := datadir.MarkInitialized(r.DataDir); err != nil {
 		return nil, err
 	}
-	_, err = r.Store.Update(ctx, func(tx *state.Txn) error {
-		tx.Create(cluster)
-		return nil
-	})
+	err = r.Store.Write(ctx, func(tx *state.Txn) { tx.Create(cluster) })
 	if err != nil {
 		return nil, fmt.Errorf("record the cluster: %w", err)
 	}

@@ -12,10 +12,9 @@ import (
 
 // recoverScale gives a rebuilt cluster's autoscalers the number and the size of the Pods that are running.
 func (r *Runner) recoverScale(ctx context.Context) error {
-	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
+	err := r.Store.Write(ctx, func(tx *state.Txn) {
 		autoscaler.Recover(tx)
 		vertical.Recover(tx, time.Now())
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("recover the scale of autoscaled workloads: %w", err)

@@ -74,7 +74,7 @@ func (r *Runner) recordProbe(ctx context.Context, probed raftlog.Server) error {
 	} else {
 		r.Log.Warn("server is unreachable: Pods use the other servers until it recovers", "server", probed.ID)
 	}
-	_, err := r.Store.Update(ctx, func(tx *state.Txn) error {
+	return r.Store.Write(ctx, func(tx *state.Txn) {
 		if stored, ok := outdated(tx); ok {
 			marked := stored.DeepCopy()
 			delete(marked.Annotations, builtinservices.UnreachableAnnotation)
@@ -83,7 +83,5 @@ func (r *Runner) recordProbe(ctx context.Context, probed raftlog.Server) error {
 			}
 			tx.Update(marked)
 		}
-		return nil
 	})
-	return err
 }

@@ -36,7 +36,7 @@ func (m *Members) raiseOnce(ctx context.Context) error {
 	if view := m.Store.View(); commonLevel(view) <= tables.Level(view) {
 		return nil
 	}
-	_, err := m.Store.Update(ctx, func(tx *state.Txn) error {
+	err := m.Store.Write(ctx, func(tx *state.Txn) {
 		if cluster := tables.Cluster(tx); cluster != nil && commonLevel(tx) > tables.Level(tx) {
 			upgrade.RecordLevel(tx)
 			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Level = commonLevel(tx) })
@@ -44,7 +44,6 @@ func (m *Members) raiseOnce(ctx context.Context) error {
 				dropOldOutput(tx)
 			}
 		}
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("raise the storage format level: %w", err)

@@ -155,7 +155,7 @@ func (m *Members) Announce(ctx context.Context) error {
 			UIURL:    recordableUIURL(m.Store.View(), m.UIURL),
 		},
 	}
-	_, err := m.Store.Update(ctx, func(tx *state.Txn) error {
+	err := m.Store.Write(ctx, func(tx *state.Txn) {
 		before, ok := state.Get[*object.Server](tx, state.KeyOf(self))
 		switch {
 		case !ok:
@@ -165,7 +165,6 @@ func (m *Members) Announce(ctx context.Context) error {
 			after.Spec = self.Spec
 			tx.Update(after)
 		}
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("record this server's address: %w", err)
@@ -191,12 +190,11 @@ func (m *Members) remove(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	_, err = m.Store.Update(ctx, func(tx *state.Txn) error {
+	err = m.Store.Write(ctx, func(tx *state.Txn) {
 		if stored, ok := state.Get[*object.Server](tx, state.Key{Name: name}); ok {
 			tx.Delete(stored)
 		}
 		trust.Revoke(tx, name)
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("delete the record of server %s: %w", name, err)
@@ -212,10 +210,7 @@ func (m *Members) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = m.Store.Update(ctx, func(tx *state.Txn) error {
-		reconcileServers(tx, raftMembers)
-		return nil
-	})
+	err = m.Store.Write(ctx, func(tx *state.Txn) { reconcileServers(tx, raftMembers) })
 	if err != nil {
 		return fmt.Errorf("reconcile the server list with the Raft configuration: %w", err)
 	}

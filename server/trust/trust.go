@@ -71,14 +71,13 @@ func (t *Trust) Record(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.Store.Update(ctx, func(tx *state.Txn) error {
+	err = t.Store.Write(ctx, func(tx *state.Txn) {
 		if _, ok := storedCA(tx); !ok {
 			tx.Create(&object.Authority{
 				ObjectMeta: metav1.ObjectMeta{Name: object.AuthorityName},
 				Spec:       object.AuthoritySpec{Certificates: cert, Key: key},
 			})
 		}
-		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the cluster CA: %w", err)

@@ -73,10 +73,9 @@ func (u *Users) Create(ctx context.Context, req TokenRequest) (CreatedToken, err
 		Hash:    hash(created.Token),
 		Expires: metav1.NewTime(created.Expires),
 	}
-	_, err := u.Store.Update(ctx, func(tx *state.Txn) error {
+	err := u.Store.Write(ctx, func(tx *state.Txn) {
 		created.Earlier = len(slices.DeleteFunc(tokensOf(tx, req.Name), hasExpired))
 		tx.Create(stored)
-		return nil
 	})
 	if errors.Is(err, state.ErrLevelTooLow) && tables.Cluster(u.Store.View()) == nil {
 		err = errors.New("the cluster is not initialized yet: `mainstay status` shows what it is waiting for")
@@ -115,13 +114,12 @@ func (u *Users) Revoke(ctx context.Context, name string) (count int, err error) 
 	if err := u.catchUp(ctx); err != nil { // a new leader may not have applied the user's last token yet
 		return 0, err
 	}
-	_, err = u.Store.Update(ctx, func(tx *state.Txn) error {
+	err = u.Store.Write(ctx, func(tx *state.Txn) {
 		tokens := tokensOf(tx, name)
 		count = len(tokens)
 		for _, t := range tokens {
 			tx.Delete(t)
 		}
-		return nil
 	})
 	if err != nil {
 		return 0, fmt.Errorf("revoke user %s: %w", name, err)

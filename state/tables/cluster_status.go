@@ -15,10 +15,13 @@ func UpdateClusterStatus(tx *state.Txn, change func(*object.ClusterStatus)) {
 	cluster := Cluster(tx)
 	changed := cluster.DeepCopy()
 	change(&changed.Status)
-	if !equality.Semantic.DeepEqual(cluster.Status, changed.Status) {
-		tx.Require(cluster)
-		tx.SetStatus(changed)
+	if equality.Semantic.DeepEqual(cluster.Status, changed.Status) {
+		return
 	}
+	if cluster.ResourceVersion != "" { // otherwise tx has created it
+		tx.Require(cluster)
+	}
+	tx.SetStatus(changed)
 }
 
 // SetClusterCondition is UpdateClusterStatus for one condition.

@@ -157,15 +157,13 @@ func (m *manager) updateAccount(ctx context.Context, s *signer, change func(*obj
 
 // updateStatus updates a certificate's status. There is no other writer, so no update can be lost.
 func (m *manager) updateStatus(ctx context.Context, t *implied, change func(*object.CertificateStatus)) error {
-	_, err := m.store.Update(ctx, func(tx *state.Txn) error {
+	return m.store.Write(ctx, func(tx *state.Txn) {
 		if current, ok := state.Get[*object.Certificate](tx, state.KeyOf(t)); ok && current.UID == t.UID {
 			current = current.DeepCopy()
 			change(&current.Status)
 			tx.SetStatus(current)
 		}
-		return nil
 	})
-	return err
 }
 
 // placeOrder makes one attempt to get a certificate, and records the result.

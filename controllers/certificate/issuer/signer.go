@@ -181,9 +181,5 @@ func (m *manager) syncIssuer(ctx context.Context, s *signer) error {
 			status.ACME.RetryTime = timestamp(time.Now().Add(delay))
 		}
 	}
-	_, err := m.store.Update(ctx, func(tx *state.Txn) error {
-		setIssuerStatus(tx, s.Issuer, status)
-		return nil
-	})
-	return err
+	return m.store.Write(ctx, func(tx *state.Txn) { setIssuerStatus(tx, s.Issuer, status) })
 }
