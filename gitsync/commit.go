@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
@@ -58,10 +57,5 @@ func sanitizeText(text string) string {
 	if len(text) <= maxTextBytes {
 		return text
 	}
-	const ellipsis = "…"
-	end := maxTextBytes - len(ellipsis)
-	for !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + ellipsis
+	return strings.ToValidUTF8(text[:maxTextBytes-len("…")], "") + "…"
 }

@@ -264,7 +264,8 @@ func (f *follower) handleFailure(ctx context.Context, step string, err error) ti
 	if ctx.Err() != nil || errors.Is(err, state.ErrNotLeader) {
 		return writeRetryDelay
 	}
-	if f.failures++; f.failures == 1 {
+	f.failures++
+	if f.failures == 1 {
 		f.failingSince = time.Now()
 	}
 	f.metrics.errors.WithLabelValues(step).Inc()

@@ -239,7 +239,8 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		f.recordRejected(tx, c, result.problems, now)
 		return result
 	}
-	if result.hold = holdOf(tx, c, &p); result.hold != nil {
+	result.hold = holdOf(tx, c, &p)
+	if result.hold != nil {
 		deletes, _ := allowedDeletes(tx, c)
 		f.recordHeld(tx, c, &p, result.hold, now)
 		storeInputs(tx, c.downloads, now)

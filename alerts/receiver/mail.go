@@ -46,7 +46,8 @@ func parseMailAddress(text string) (*mailAddress, error) {
 	}
 	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", "%2B")) // as in ops+alerts@example.com
 	a := &mailAddress{host: u.Hostname(), port: cmp.Or(u.Port(), "587"), user: u.User}
-	if a.implicit = u.Scheme == "smtps"; a.implicit {
+	a.implicit = u.Scheme == "smtps"
+	if a.implicit {
 		a.port = cmp.Or(u.Port(), "465")
 	}
 	a.plainText = query.Get("tls") == "false"

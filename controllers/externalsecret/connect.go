@@ -112,7 +112,8 @@ func resolveHost(r state.Reader, address string) (host, resolved string, err err
 		return host, address, nil
 	}
 	named := net.JoinHostPort(host, port)
-	if resolved, err = tables.ResolveService(r, named); err != nil || resolved == named {
+	resolved, err = tables.ResolveService(r, named)
+	if err != nil || resolved == named {
 		return "", "", ErrNoService
 	}
 	return host, resolved, nil

@@ -137,7 +137,8 @@ func tokenState(r state.Reader, t *object.JoinToken, now time.Time) string {
 func (g *Gate) RevokeToken(ctx context.Context, id string) (found bool, err error) {
 	err = g.Store.Write(ctx, func(tx *state.Txn) {
 		var stored *object.JoinToken
-		if stored, found = state.Get[*object.JoinToken](tx, state.Key{Name: id}); !found {
+		stored, found = state.Get[*object.JoinToken](tx, state.Key{Name: id})
+		if !found {
 			return
 		}
 		revoked := stored.DeepCopy()

@@ -72,7 +72,8 @@ func (a *Client) directoryAndCertID(
 	if id, err = certificateID(chain); err != nil {
 		return dir, "", fmt.Errorf("%w: %w", ErrNoRenewalInfo, err)
 	}
-	if _, err = a.getJSON(ctx, directoryURL, &dir); err == nil && dir.RenewalInfo == "" {
+	_, err = a.getJSON(ctx, directoryURL, &dir)
+	if err == nil && dir.RenewalInfo == "" {
 		err = ErrNoRenewalInfo
 	}
 	return dir, id, err

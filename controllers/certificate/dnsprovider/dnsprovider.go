@@ -42,7 +42,8 @@ func newProviders(nameservers []string) *providers {
 	os.Setenv("LEGO_DISABLE_CNAME_SUPPORT", "true")
 	os.Unsetenv("LEGO_DEBUG_DNS_API_HTTP_CLIENT")
 	p := &providers{resolver: net.DefaultResolver, port: "53"}
-	if nameservers = dns01.ParseNameservers(nameservers); len(nameservers) > 0 {
+	nameservers = dns01.ParseNameservers(nameservers)
+	if len(nameservers) > 0 {
 		_ = dns01.AddRecursiveNameservers(nameservers)(nil) // it sets a variable
 		p.resolver = resolverAt(nameservers[0], new(net.Dialer).DialContext)
 	}

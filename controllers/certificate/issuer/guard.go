@@ -81,7 +81,8 @@ func (n Network) Resolve(ctx context.Context, address string) (allowed []netip.A
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 	for _, ip := range ips {
 		candidate := netip.AddrPortFrom(ip.Unmap(), uint16(port))
-		if err = n.check(host, candidate); err == nil {
+		err = n.check(host, candidate)
+		if err == nil {
 			allowed = append(allowed, candidate)
 		}
 	}

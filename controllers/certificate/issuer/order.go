@@ -89,13 +89,14 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 	if err != nil {
 		return nil, err
 	}
-	_, err = m.store.Update(ctx, func(tx *state.Txn) (err error) {
+	der := encodeKey(key, object.PrivateKeySpec{Encoding: object.EncodingPKCS8}).Bytes
+	err = m.store.Write(ctx, func(tx *state.Txn) {
 		if stored, ok := state.Get[*object.CertificateAccount](tx, state.KeyOf(account)); ok {
 			account.Spec.Key = stored.Spec.Key
-		} else if account.Spec.Key, err = x509.MarshalPKCS8PrivateKey(key); err == nil {
+		} else {
+			account.Spec.Key = der
 			tx.Create(account.DeepCopy())
 		}
-		return err
 	})
 	return account, err
 }

@@ -102,7 +102,8 @@ type response struct {
 }
 
 func (c *Client) do(ctx context.Context, r request) (response, error) {
-	if c.requests++; c.requests > maxRequests || c.bytes > maxTotalBytes {
+	c.requests++
+	if c.requests > maxRequests || c.bytes > maxTotalBytes {
 		const text = "a refresh may send %d requests and receive %d MiB: fetch fewer secrets"
 		return response{}, fmt.Errorf(text, maxRequests, maxTotalBytes>>20)
 	}
@@ -122,7 +123,8 @@ func (c *Client) do(ctx context.Context, r request) (response, error) {
 	if err != nil {
 		return response{}, explain(err)
 	}
-	if c.bytes += len(body); len(body) > MaxBytes {
+	c.bytes += len(body)
+	if len(body) > MaxBytes {
 		return response{}, fmt.Errorf("the response is larger than %d MiB", MaxBytes>>20)
 	}
 	return response{resp.StatusCode, body}, nil
