@@ -35,7 +35,7 @@ func recordOf(view state.Reader, name string) object.AlertRecordSpec {
 func (s storedRecord) load() object.AlertRecordSpec { return recordOf(s.store.View(), s.name) }
 
 func (s storedRecord) save(ctx context.Context, record object.AlertRecordSpec) error {
-	err := s.store.Write(ctx, func(tx *state.Txn) {
+	err := s.store.Mutate(ctx, func(tx *state.Txn) {
 		stored, exists := state.Get[*object.AlertRecord](tx, state.Key{Name: s.name})
 		switch {
 		case exists && isEmpty(record):

@@ -66,7 +66,7 @@ func (f *follower) checkPolicies(ctx context.Context, tip head) error {
 		f.log.Warn("the active commit violates policies; it stays active, but the next commit must fix them",
 			"commit", shortHash(c.hash), "problems", len(violations), "first", violations[0].Text())
 	}
-	err = f.store.Write(ctx, func(tx *state.Txn) { annotate(tx, shortHash(c.hash), c.storeViolations) })
+	err = f.store.Mutate(ctx, func(tx *state.Txn) { annotate(tx, shortHash(c.hash), c.storeViolations) })
 	if err != nil {
 		f.log.Debug("record the violations", "err", err) // the next leader tries again
 	}
@@ -100,7 +100,7 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
-	return notes, f.store.Write(ctx, func(tx *state.Txn) { annotate(tx, active.Name, record.StoreIn) })
+	return notes, f.store.Mutate(ctx, func(tx *state.Txn) { annotate(tx, active.Name, record.StoreIn) })
 }
 
 // findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.

@@ -21,7 +21,7 @@ func (f *follower) redactOldRevisions(ctx context.Context) error {
 	if len(revisionsWithLeakedValues(f.store.View())) == 0 {
 		return nil
 	}
-	return f.store.Write(ctx, func(tx *state.Txn) {
+	return f.store.Mutate(ctx, func(tx *state.Txn) {
 		for _, rev := range revisionsWithLeakedValues(tx) {
 			clean := rev.DeepCopy()
 			for i := range clean.Status.Problems {

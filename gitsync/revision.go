@@ -268,7 +268,7 @@ func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.Cluster
 
 // updateStatus changes what the Cluster's status says about the repository. It writes nothing if that stays the same.
 func (f *follower) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
-	return f.store.Write(ctx, func(tx *state.Txn) {
+	return f.store.Mutate(ctx, func(tx *state.Txn) {
 		f.getOrCreateCluster(tx)
 		tables.UpdateClusterStatus(tx, change)
 	})

@@ -110,7 +110,7 @@ func (f *follower) recordEffect(ctx context.Context, job effectJob) error {
 	}
 	simulated := *job.recorded
 	simulated.Status.Effect = plan.RecordEffect(&report)
-	return f.store.Write(ctx, func(tx *state.Txn) {
+	return f.store.Mutate(ctx, func(tx *state.Txn) {
 		stored, ok := state.Get[*object.RevisionPlan](tx, state.KeyOf(&simulated))
 		if ok && stored.UID == simulated.UID {
 			tx.SetStatus(&simulated)

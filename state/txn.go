@@ -114,8 +114,8 @@ func (s *Store) Update(ctx context.Context, fn func(*Txn) error) (Version, error
 	return 0, fmt.Errorf("gave up after %d attempts: %w", maxUpdateAttempts, err)
 }
 
-// Write is Update for a function that cannot fail.
-func (s *Store) Write(ctx context.Context, fn func(*Txn)) error {
+// Mutate is Update for a function that cannot fail.
+func (s *Store) Mutate(ctx context.Context, fn func(*Txn)) error {
 	_, err := s.Update(ctx, func(tx *Txn) error {
 		fn(tx)
 		return nil

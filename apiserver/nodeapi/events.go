@@ -69,7 +69,7 @@ func (h *Handler) recordEvents(ctx context.Context, id auth.Identity, req nodepr
 }
 
 func (h *Handler) writeEvents(ctx context.Context, node string, events []corev1.Event) error {
-	return h.Store.Write(ctx, func(tx *state.Txn) {
+	return h.Store.Mutate(ctx, func(tx *state.Txn) {
 		for i := range events {
 			if isEventAboutNode(tx, node, &events[i]) {
 				writeEvent(tx, &events[i])

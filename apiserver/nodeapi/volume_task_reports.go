@@ -42,7 +42,7 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 	if !canComplete(req.Task.Step, req.Status.Completed) {
 		return apierrors.NewBadRequest("the report completes a step that the task has not reached")
 	}
-	return h.Store.Write(ctx, func(tx *state.Txn) {
+	return h.Store.Mutate(ctx, func(tx *state.Txn) {
 		task := findTask(tx, req.Task)
 		if task == nil || task.Spec.Node != req.Node || !isCurrent(task, &req) {
 			return

@@ -137,7 +137,7 @@ func (h *Handler) repositoryOf(view state.Reader, task *object.VolumeTask) (*nod
 
 // recordTaskError shows users why a node cannot begin a step. The node's next request repeats a write that fails.
 func (h *Handler) recordTaskError(ctx context.Context, ref nodeproto.TaskRef, cause error) {
-	err := h.Store.Write(ctx, func(tx *state.Txn) {
+	err := h.Store.Mutate(ctx, func(tx *state.Txn) {
 		task := findTask(tx, ref)
 		if task == nil || task.Status.Completed == task.Spec.Step || task.Status.Error == cause.Error() {
 			return

@@ -139,7 +139,7 @@ func (s *scaler) syncGroup(ctx context.Context, g targetGroup) []autoscalerState
 		before[i] = s.states[a.UID]
 	}
 	var after []autoscalerState
-	err := s.store.Write(ctx, func(tx *state.Txn) { after = s.reconcile(tx, g, before, time.Now()) })
+	err := s.store.Mutate(ctx, func(tx *state.Txn) { after = s.reconcile(tx, g, before, time.Now()) })
 	if err == nil {
 		return after
 	}

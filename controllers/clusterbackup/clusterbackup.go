@@ -59,7 +59,7 @@ func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator 
 // runIfDue performs at most one run, and returns when to call it again. The error is that of a write to the store.
 func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Logger) (wait time.Duration, err error) {
 	var due *run
-	err = store.Write(ctx, func(tx *state.Txn) { due, wait = cfg.nextRun(tx, time.Now()) })
+	err = store.Mutate(ctx, func(tx *state.Txn) { due, wait = cfg.nextRun(tx, time.Now()) })
 	if err != nil || due == nil {
 		return wait, err
 	}
@@ -77,7 +77,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 		message = object.OneLine(redact.Values(failure.Error(), secrets...))
 		log.Warn("the backup of the cluster's state has failed", "type", due.taskType, "err", message)
 	}
-	err = store.Write(ctx, func(tx *state.Txn) { due.record(tx, message, time.Now()) })
+	err = store.Mutate(ctx, func(tx *state.Txn) { due.record(tx, message, time.Now()) })
 	return engine.Soon, err
 }
 

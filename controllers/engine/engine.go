@@ -57,7 +57,7 @@ type Controller struct {
 func (c Controller) Run(ctx context.Context, store *state.Store, log *slog.Logger, metrics *Metrics) error {
 	g, ctx := errgroup.WithContext(ctx)
 	m := metrics.forController(c.Name)
-	q := newQueue(m.depth)
+	q := newQueue(m.depth.Set)
 	defer context.AfterFunc(ctx, q.close)()
 	watchAll(ctx, g, store, c.Triggers, q.add)
 	w := worker{

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/state"
@@ -47,7 +46,7 @@ func (t Task) isDue() bool { return t.Do != nil && !t.At.After(time.Now()) }
 // Run runs Tasks until ctx is done. It returns the cause after all Tasks have returned. No key has two Tasks at once.
 func (o Operator) Run(ctx context.Context, store *state.Store, log *slog.Logger) error {
 	g, ctx := errgroup.WithContext(ctx)
-	q := newQueue(prometheus.NewGauge(prometheus.GaugeOpts{})) // the metrics cover only pure controllers
+	q := newQueue(func(float64) {}) // the metrics cover only pure controllers
 	defer context.AfterFunc(ctx, q.close)()
 	watchAll(ctx, g, store, o.Triggers, q.add)
 	r := &taskRunner{Operator: o, store: store}

@@ -59,7 +59,7 @@ func TestOperatorRetriesAfterADelayDespiteChanges(t *testing.T) {
 		var attempts atomic.Int32
 		fail := func(ctx context.Context) (time.Duration, error) {
 			labels := map[string]string{"attempt": string('0' + attempts.Add(1))}
-			err := store.Write(ctx, func(tx *state.Txn) {
+			err := store.Mutate(ctx, func(tx *state.Txn) {
 				changed, _ := state.Get[*corev1.ConfigMap](tx, key("a"))
 				changed = changed.DeepCopy()
 				changed.Labels = labels

@@ -4,15 +4,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // queue holds the keys to reconcile, each at most once, in the order in which they were added. A key that is added
 // while a worker has it is queued again when that worker is done.
 type queue struct {
-	depth prometheus.Gauge
+	setDepth func(float64)
 
 	mu       sync.Mutex
 	nonEmpty *sync.Cond // signalled when order grows or the queue is closed
@@ -31,8 +29,8 @@ type item struct {
 	timer       *time.Timer
 }
 
-func newQueue(depth prometheus.Gauge) *queue {
-	q := &queue{depth: depth, items: map[state.Key]*item{}}
+func newQueue(setDepth func(float64)) *queue {
+	q := &queue{setDepth: setDepth, items: map[state.Key]*item{}}
 	q.nonEmpty = sync.NewCond(&q.mu)
 	return q
 }
@@ -61,7 +59,7 @@ func (q *queue) push(key state.Key, it *item) {
 		it.queued = true
 		it.stopTimer()
 		q.order = append(q.order, key)
-		q.depth.Set(float64(len(q.order)))
+		q.setDepth(float64(len(q.order)))
 		q.nonEmpty.Signal()
 	}
 }
@@ -78,7 +76,7 @@ func (q *queue) get() (state.Key, bool) {
 	}
 	key := q.order[0]
 	q.order = q.order[1:]
-	q.depth.Set(float64(len(q.order)))
+	q.setDepth(float64(len(q.order)))
 	it := q.items[key]
 	it.queued = false
 	it.running = true
@@ -141,7 +139,7 @@ func (q *queue) close() {
 	defer q.mu.Unlock()
 	q.closed = true
 	q.order = nil
-	q.depth.Set(0)
+	q.setDepth(0)
 	for _, it := range q.items {
 		it.stopTimer()
 	}

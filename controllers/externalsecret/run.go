@@ -104,7 +104,7 @@ func (m *manager) refresh(ctx context.Context, t *task) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	err := m.store.Write(ctx, func(tx *state.Txn) {
+	err := m.store.Mutate(ctx, func(tx *state.Txn) {
 		if current := t.reload(tx); current != nil {
 			current.record(tx, result, time.Now())
 		}

@@ -124,7 +124,7 @@ func (l *loop) hasWork(r state.Reader) bool {
 
 func (l *loop) reconcile(ctx context.Context) error {
 	heard := l.heardSoFar()
-	err := l.store.Write(ctx, func(tx *state.Txn) {
+	err := l.store.Mutate(ctx, func(tx *state.Txn) {
 		l.recordProvider(tx)
 		nodepool.Reconcile(tx, heard, time.Now())
 	})

@@ -118,7 +118,7 @@ func minNonZero(a, b time.Duration) time.Duration {
 
 // recordNotified records in a Revision the listener's last notification.
 func (n *notifier) recordNotified(ctx context.Context, revision, notification string) error {
-	return n.store.Write(ctx, func(tx *state.Txn) {
+	return n.store.Mutate(ctx, func(tx *state.Txn) {
 		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: revision}); ok {
 			n.setLastNotification(tx, rev, notification)
 		}
@@ -136,7 +136,7 @@ func (n *notifier) initListener(ctx context.Context) error {
 	if n.isKnown(n.store.View()) {
 		return nil
 	}
-	return n.store.Write(ctx, func(tx *state.Txn) {
+	return n.store.Mutate(ctx, func(tx *state.Txn) {
 		if n.isKnown(tx) {
 			return
 		}

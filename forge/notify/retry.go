@@ -121,7 +121,7 @@ func (n *notifier) reportError(ctx context.Context, err error) {
 	}
 	n.lastError = text
 	n.log.Warn("cannot send commit notification; retrying", "err", text)
-	err = n.store.Write(ctx, func(tx *state.Txn) {
+	err = n.store.Mutate(ctx, func(tx *state.Txn) {
 		if cluster := tables.Cluster(tx); cluster != nil {
 			event.Emit(tx, event.Event{
 				About:   cluster,

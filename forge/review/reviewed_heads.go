@@ -71,7 +71,7 @@ func (r *reviewer) saveReviewedHeads(ctx context.Context, reviewed reviewedHeads
 	for _, ref := range slices.Sorted(maps.Keys(reviewed)) {
 		fmt.Fprintf(&text, "%s %s\n", ref, reviewed[ref])
 	}
-	err := r.store.Write(ctx, func(tx *state.Txn) {
+	err := r.store.Mutate(ctx, func(tx *state.Txn) {
 		old, ok := state.Get[*corev1.ConfigMap](tx, recordObjectKey)
 		if !ok {
 			record := &corev1.ConfigMap{Data: map[string]string{recordKey: text.String()}}

@@ -39,7 +39,7 @@ func (s *Server) requestBackup(r *http.Request) (any, error) {
 
 // storeBackupRequest must run on the leader.
 func (s *Server) storeBackupRequest(ctx context.Context, claim state.Key) (p volumes.BackupProgress, err error) {
-	err = s.Store.Write(ctx, func(tx *state.Txn) { p = volumes.RequestBackup(tx, claim) })
+	err = s.Store.Mutate(ctx, func(tx *state.Txn) { p = volumes.RequestBackup(tx, claim) })
 	return p, err
 }
 

@@ -129,7 +129,7 @@ func (g *Gate) join(ctx context.Context, req nodeproto.JoinRequest, from netip.A
 // before it got its name, health reports the host: it may run this cluster's Pods.
 func (g *Gate) refuseOtherCluster(ctx context.Context, cluster *object.Cluster, req nodeproto.JoinRequest) error {
 	if object.IsDerivedClusterID(req.Cluster) {
-		err := g.Store.Write(ctx, func(tx *state.Txn) {
+		err := g.Store.Mutate(ctx, func(tx *state.Txn) {
 			tables.RecordRefusedNode(tx, req.Node, req.Cluster, time.Now())
 		})
 		if err != nil {

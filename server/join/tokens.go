@@ -87,7 +87,7 @@ func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Tok
 	if req.node != "" {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, nodeAnnotation, req.node)
 	}
-	err := g.Store.Write(ctx, func(tx *state.Txn) { tx.Create(stored) })
+	err := g.Store.Mutate(ctx, func(tx *state.Txn) { tx.Create(stored) })
 	if err != nil {
 		return jointoken.Token{}, fmt.Errorf("store the token: %w", err)
 	}
@@ -135,7 +135,7 @@ func tokenState(r state.Reader, t *object.JoinToken, now time.Time) string {
 // RevokeToken revokes a token. Hosts that joined with the token stay in the cluster. RevokeToken reports false if there
 // is no token with that id.
 func (g *Gate) RevokeToken(ctx context.Context, id string) (found bool, err error) {
-	err = g.Store.Write(ctx, func(tx *state.Txn) {
+	err = g.Store.Mutate(ctx, func(tx *state.Txn) {
 		var stored *object.JoinToken
 		stored, found = state.Get[*object.JoinToken](tx, state.Key{Name: id})
 		if !found {

@@ -142,7 +142,7 @@ func (r *Runner) recordRecovery(ctx context.Context, condition metav1.Condition)
 }
 
 func (r *Runner) updateConditions(ctx context.Context, update func(*state.Txn)) error {
-	err := r.Store.Write(ctx, func(tx *state.Txn) { update(tx) })
+	err := r.Store.Mutate(ctx, func(tx *state.Txn) { update(tx) })
 	if err != nil {
 		return fmt.Errorf("update the Recovering condition: %w", err)
 	}

@@ -54,7 +54,7 @@ func (r *Runner) beginDrill(ctx context.Context, id string, declared *object.Clu
 	if err := r.Store.WaitForLeadership(ctx); err != nil {
 		return err
 	}
-	err := r.Store.Write(ctx, func(tx *state.Txn) {
+	err := r.Store.Mutate(ctx, func(tx *state.Txn) {
 		if state.Len[*object.Cluster](tx) == 0 {
 			cluster := r.newCluster(gitsync.DerivedClusterID(r.Git), declared)
 			cluster.Status.ID = id

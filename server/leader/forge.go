@@ -87,7 +87,7 @@ func (r *Runner) warnIfForgeTokenMissing(ctx context.Context) error {
 	if err := r.Store.Await(ctx, known); err != nil {
 		return err
 	}
-	err := r.Store.Write(ctx, func(tx *state.Txn) {
+	err := r.Store.Mutate(ctx, func(tx *state.Txn) {
 		cluster := tables.Cluster(tx)
 		if r.Forge.TokenFile != "" || forgeOf(cluster).Kind == "" {
 			tables.RemoveClusterCondition(tx, object.ForgeTokenMissing)

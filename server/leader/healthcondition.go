@@ -84,7 +84,7 @@ func (h *healthCondition) update(ctx context.Context, want metav1.Condition) tim
 		return conditionInterval
 	}
 	defer h.lock.Unlock()
-	err := h.store.Write(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, want) })
+	err := h.store.Mutate(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, want) })
 	if err != nil {
 		h.log.Debug("cannot update the Healthy condition", "err", err)
 		return conditionInterval

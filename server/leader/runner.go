@@ -337,7 +337,7 @@ func (r *Runner) ensureCluster(ctx context.Context) (*object.Cluster, error) {
 	if err := datadir.MarkInitialized(r.DataDir); err != nil {
 		return nil, err
 	}
-	err = r.Store.Write(ctx, func(tx *state.Txn) { tx.Create(cluster) })
+	err = r.Store.Mutate(ctx, func(tx *state.Txn) { tx.Create(cluster) })
 	if err != nil {
 		return nil, fmt.Errorf("record the cluster: %w", err)
 	}

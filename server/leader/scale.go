@@ -12,7 +12,7 @@ import (
 
 // recoverScale gives a rebuilt cluster's autoscalers the number and the size of the Pods that are running.
 func (r *Runner) recoverScale(ctx context.Context) error {
-	err := r.Store.Write(ctx, func(tx *state.Txn) {
+	err := r.Store.Mutate(ctx, func(tx *state.Txn) {
 		autoscaler.Recover(tx)
 		vertical.Recover(tx, time.Now())
 	})

@@ -74,7 +74,7 @@ func (r *Runner) recordProbe(ctx context.Context, probed raftlog.Server) error {
 	} else {
 		r.Log.Warn("server is unreachable: Pods use the other servers until it recovers", "server", probed.ID)
 	}
-	return r.Store.Write(ctx, func(tx *state.Txn) {
+	return r.Store.Mutate(ctx, func(tx *state.Txn) {
 		if stored, ok := outdated(tx); ok {
 			marked := stored.DeepCopy()
 			delete(marked.Annotations, builtinservices.UnreachableAnnotation)

@@ -36,7 +36,7 @@ func (m *Members) raiseOnce(ctx context.Context) error {
 	if view := m.Store.View(); commonLevel(view) <= tables.Level(view) {
 		return nil
 	}
-	err := m.Store.Write(ctx, func(tx *state.Txn) {
+	err := m.Store.Mutate(ctx, func(tx *state.Txn) {
 		if cluster := tables.Cluster(tx); cluster != nil && commonLevel(tx) > tables.Level(tx) {
 			upgrade.RecordLevel(tx)
 			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Level = commonLevel(tx) })

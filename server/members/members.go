@@ -155,7 +155,7 @@ func (m *Members) Announce(ctx context.Context) error {
 			UIURL:    recordableUIURL(m.Store.View(), m.UIURL),
 		},
 	}
-	err := m.Store.Write(ctx, func(tx *state.Txn) {
+	err := m.Store.Mutate(ctx, func(tx *state.Txn) {
 		before, ok := state.Get[*object.Server](tx, state.KeyOf(self))
 		switch {
 		case !ok:
@@ -190,7 +190,7 @@ func (m *Members) remove(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	err = m.Store.Write(ctx, func(tx *state.Txn) {
+	err = m.Store.Mutate(ctx, func(tx *state.Txn) {
 		if stored, ok := state.Get[*object.Server](tx, state.Key{Name: name}); ok {
 			tx.Delete(stored)
 		}
@@ -210,7 +210,7 @@ func (m *Members) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = m.Store.Write(ctx, func(tx *state.Txn) { reconcileServers(tx, raftMembers) })
+	err = m.Store.Mutate(ctx, func(tx *state.Txn) { reconcileServers(tx, raftMembers) })
 	if err != nil {
 		return fmt.Errorf("reconcile the server list with the Raft configuration: %w", err)
 	}

@@ -71,7 +71,7 @@ func (t *Trust) Record(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = t.Store.Write(ctx, func(tx *state.Txn) {
+	err = t.Store.Mutate(ctx, func(tx *state.Txn) {
 		if _, ok := storedCA(tx); !ok {
 			tx.Create(&object.Authority{
 				ObjectMeta: metav1.ObjectMeta{Name: object.AuthorityName},

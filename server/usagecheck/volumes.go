@@ -75,7 +75,7 @@ func emit(ctx context.Context, store *state.Store, checks []health.Check) error 
 	if len(checks) == 0 {
 		return nil
 	}
-	return store.Write(ctx, func(tx *state.Txn) {
+	return store.Mutate(ctx, func(tx *state.Txn) {
 		for _, check := range checks {
 			if claim := boundClaim(tx, check.Subject); claim != nil {
 				e := event.Event{About: claim, From: "volume-monitor", Type: corev1.EventTypeWarning}

@@ -73,7 +73,7 @@ func (u *Users) Create(ctx context.Context, req TokenRequest) (CreatedToken, err
 		Hash:    hash(created.Token),
 		Expires: metav1.NewTime(created.Expires),
 	}
-	err := u.Store.Write(ctx, func(tx *state.Txn) {
+	err := u.Store.Mutate(ctx, func(tx *state.Txn) {
 		created.Earlier = len(slices.DeleteFunc(tokensOf(tx, req.Name), hasExpired))
 		tx.Create(stored)
 	})
@@ -114,7 +114,7 @@ func (u *Users) Revoke(ctx context.Context, name string) (count int, err error) 
 	if err := u.catchUp(ctx); err != nil { // a new leader may not have applied the user's last token yet
 		return 0, err
 	}
-	err = u.Store.Write(ctx, func(tx *state.Txn) {
+	err = u.Store.Mutate(ctx, func(tx *state.Txn) {
 		tokens := tokensOf(tx, name)
 		count = len(tokens)
 		for _, t := range tokens {

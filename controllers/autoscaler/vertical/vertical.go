@@ -106,7 +106,7 @@ func (s *scaler) syncAll(ctx context.Context, now time.Time) {
 
 // write reports whether a transaction has succeeded. The next round is the retry.
 func (s *scaler) write(ctx context.Context, about object.Object, fn func(*state.Txn)) bool {
-	err := s.store.Write(ctx, func(tx *state.Txn) { fn(tx) })
+	err := s.store.Mutate(ctx, func(tx *state.Txn) { fn(tx) })
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("scaling failed", "key", state.KeyOf(about).String(), "err", err, "retry", syncPeriod)
 	}

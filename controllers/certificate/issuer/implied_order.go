@@ -157,7 +157,7 @@ func (m *manager) updateAccount(ctx context.Context, s *signer, change func(*obj
 
 // updateStatus updates a certificate's status. There is no other writer, so no update can be lost.
 func (m *manager) updateStatus(ctx context.Context, t *implied, change func(*object.CertificateStatus)) error {
-	return m.store.Write(ctx, func(tx *state.Txn) {
+	return m.store.Mutate(ctx, func(tx *state.Txn) {
 		if current, ok := state.Get[*object.Certificate](tx, state.KeyOf(t)); ok && current.UID == t.UID {
 			current = current.DeepCopy()
 			change(&current.Status)

@@ -90,7 +90,7 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 		return nil, err
 	}
 	der := encodeKey(key, object.PrivateKeySpec{Encoding: object.EncodingPKCS8}).Bytes
-	err = m.store.Write(ctx, func(tx *state.Txn) {
+	err = m.store.Mutate(ctx, func(tx *state.Txn) {
 		if stored, ok := state.Get[*object.CertificateAccount](tx, state.KeyOf(account)); ok {
 			account.Spec.Key = stored.Spec.Key
 		} else {

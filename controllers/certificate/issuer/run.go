@@ -130,7 +130,7 @@ func (m *manager) nextForImplied(r state.Reader, key state.Key, now time.Time) e
 
 // update calls write with the current state of a task, unless its Certificate is gone or requests something else.
 func (m *manager) update(ctx context.Context, t *task, write func(*task, *state.Txn)) error {
-	return m.store.Write(ctx, func(tx *state.Txn) {
+	return m.store.Mutate(ctx, func(tx *state.Txn) {
 		if c, ok := state.Get[*object.ManagedCertificate](tx, state.KeyOf(t)); ok {
 			if current := m.taskOf(tx, c, time.Now()); current.request == t.request && current.inert == t.inert {
 				write(current, tx)

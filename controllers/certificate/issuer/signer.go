@@ -181,5 +181,5 @@ func (m *manager) syncIssuer(ctx context.Context, s *signer) error {
 			status.ACME.RetryTime = timestamp(time.Now().Add(delay))
 		}
 	}
-	return m.store.Write(ctx, func(tx *state.Txn) { setIssuerStatus(tx, s.Issuer, status) })
+	return m.store.Mutate(ctx, func(tx *state.Txn) { setIssuerStatus(tx, s.Issuer, status) })
 }
