@@ -51,7 +51,9 @@ func newChangeSet(view state.Reader) *changeSet {
 
 // checkedKinds returns the kinds that have rules, and some more. It omits those that the store does not have.
 func checkedKinds(view state.Reader, more ...string) (kinds []object.Kind) {
-	for _, name := range append(slices.Sorted(maps.Keys(rulesByKind)), more...) {
+	names := slices.AppendSeq(more, maps.Keys(rulesByKind))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		if kind, known := kindsByName[name]; known && state.HasKind(view, kind) {
 			kinds = append(kinds, kind)
 		}
@@ -84,7 +86,6 @@ func (s *changeSet) add(kind object.Kind, c state.Change[object.Object]) {
 	}
 	if slices.Contains(routeKinds, kind.Kind) {
 		s.routes = s.routes || !c.StatusOnly()
-		return
 	}
 	s.addObject(obj)
 	if c.Old != nil && c.New != nil && ownerUID(c.Old) != ownerUID(c.New) {
@@ -110,23 +111,20 @@ func ownerUID(obj object.Object) types.UID {
 	return ""
 }
 
-// addObject adds the subjects whose checks read an object.
+// addObject adds the subjects of an object, and the others whose checks read it.
 func (s *changeSet) addObject(obj object.Object) {
+	s.addWorkload(obj)
 	namespace := obj.GetNamespace()
 	switch o := obj.(type) {
 	case *corev1.Pod:
-		s.addWorkload(o)
 		for _, claim := range claimsOf(o) {
 			s.addClaim(claim, partPods)
 		}
 	case *object.VolumeTask:
-		s.addSubjects(RefOf(o))
 		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
 	case *object.Backup:
-		s.addSubjects(RefOf(o))
 		s.read[Ref{Kind: kindBackup}] = true
 	case *corev1.PersistentVolumeClaim:
-		s.addSubjects(RefOf(o))
 		s.read[Ref{Kind: kindBackup}] = true
 		for _, subject := range BackupSubjects(namespace, o.Name) {
 			s.subjects[subject] = true
@@ -146,13 +144,10 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *corev1.Secret, *object.Certificate:
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: obj.GetName()}] = true
 	case *object.ManagedCertificate:
-		s.addSubjects(RefOf(o))
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: o.Spec.SecretName}] = true
 	case *corev1.Node:
-		s.addSubjects(RefOf(o))
 		s.read[RefOf(o)], s.read[Ref{Kind: kindNode}] = true, true
 	case *object.NodePool:
-		s.addSubjects(RefOf(o))
 		s.read[Ref{Kind: kindNodePool}] = true
 	case *object.Source:
 		declared := Ref{Kind: o.Spec.Kind, Namespace: namespace, Name: o.Spec.Name}
@@ -165,8 +160,6 @@ func (s *changeSet) addObject(obj object.Object) {
 		s.subjects[Ref{Kind: kindUserToken, Name: o.Spec.User}] = true
 	case *object.Cluster, *object.Authority:
 		s.addCluster()
-	default:
-		s.addWorkload(obj)
 	}
 }
 

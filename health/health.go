@@ -186,7 +186,6 @@ const (
 	kindNode      = "Node"
 	kindNodePool  = "NodePool"
 	kindPod       = "Pod"
-	kindRevision  = "Revision"
 	kindSecret    = "Secret"
 	kindServer    = "Server"
 	kindService   = "Service"
