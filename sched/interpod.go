@@ -53,7 +53,7 @@ func (x *topologyCounts) interPodRulesOf(in *incomingPod) *interPodRules {
 		x.addIncomingTerms(&rules, p, in.affinity)
 	}
 	x.addExistingTerms(&rules, p)
-	if !rules.hasFilters() && len(rules.softSpread)+len(rules.preferred) == 0 {
+	if !rules.hasFilters() && len(rules.softSpread) == 0 && len(rules.preferred) == 0 {
 		return nil
 	}
 	return new(rules)
@@ -61,12 +61,12 @@ func (x *topologyCounts) interPodRulesOf(in *incomingPod) *interPodRules {
 
 // hasFilters reports whether other Pods can exclude a node. r may be nil.
 func (r *interPodRules) hasFilters() bool {
-	return r != nil && len(r.hardSpread)+len(r.affinity)+len(r.antiAffinity)+len(r.existingAntiAffinity) > 0
+	return r != nil && (r.dependsOnOtherPods() || len(r.antiAffinity) > 0 || len(r.existingAntiAffinity) > 0)
 }
 
 // dependsOnOtherPods reports whether binding another Pod, or terminating one, can make a node feasible. r may be nil.
 func (r *interPodRules) dependsOnOtherPods() bool {
-	return r != nil && len(r.hardSpread)+len(r.affinity) > 0
+	return r != nil && (len(r.hardSpread) > 0 || len(r.affinity) > 0)
 }
 
 // filter returns why the rules reject node i, or "" if they allow it.

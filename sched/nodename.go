@@ -24,7 +24,7 @@ func splitRequiredNode(p *corev1.Pod) (name string, rest *corev1.Pod) {
 		}
 		name = t.MatchFields[index].Values[0]
 		t.MatchFields = slices.Delete(slices.Clone(t.MatchFields), index, index+1)
-		unconditional = unconditional || len(t.MatchFields)+len(t.MatchExpressions) == 0
+		unconditional = unconditional || len(t.MatchFields) == 0 && len(t.MatchExpressions) == 0
 		terms = append(terms, t)
 	}
 	if name == "" {
