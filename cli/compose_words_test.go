@@ -226,7 +226,7 @@ func TestCommandsTakeComposeNamesOfVolumesAndProjects(t *testing.T) {
 			t.Errorf("%s: %+v", command, got)
 		}
 	}
-	if namespace, claim, err := backup.ParseBackupArg("my_blog/db_data"); namespace != "my-blog" || claim != "db-data" {
+	if namespace, claim, err := backup.ParseArg("my_blog/db_data"); namespace != "my-blog" || claim != "db-data" {
 		t.Errorf("backup opens %s/%s: %v", namespace, claim, err)
 	}
 }

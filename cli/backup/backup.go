@@ -54,7 +54,7 @@ The key is read from ` + secrets.KeyLocations,
   mainstay backup password cluster --key-file ~/mainstay.key`,
 		Args: command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			namespace, claim, err := ParseBackupArg(args[0])
+			namespace, claim, err := ParseArg(args[0])
 			if err != nil {
 				return command.UsageError(cmd, err)
 			}
@@ -73,7 +73,7 @@ func backupRepositoryCommand() *cobra.Command {
 		Example: `  mainstay backup repository shop/data`,
 		Args:    command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			namespace, claim, err := ParseBackupArg(args[0])
+			namespace, claim, err := ParseArg(args[0])
 			if err != nil {
 				return command.UsageError(cmd, err)
 			}
@@ -84,7 +84,7 @@ func backupRepositoryCommand() *cobra.Command {
 	return cmd
 }
 
-func ParseBackupArg(arg string) (namespace, claim string, err error) {
+func ParseArg(arg string) (namespace, claim string, err error) {
 	if arg == clusterBackupArg {
 		return object.ClusterBackupNamespace, object.ClusterBackupName, nil
 	}
@@ -126,7 +126,7 @@ Exit codes:
 	}
 	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		namespace, claim, err := ParseBackupArg(args[0])
+		namespace, claim, err := ParseArg(args[0])
 		if err != nil {
 			return command.UsageError(cmd, err)
 		}

@@ -53,7 +53,7 @@ The command exits with 1 if a claim is named and has no backup.`,
 func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 	query := url.Values{}
 	if len(args) > 0 {
-		namespace, claim, err := ParseBackupArg(args[0])
+		namespace, claim, err := ParseArg(args[0])
 		if err != nil {
 			return command.UsageError(cmd, err)
 		}

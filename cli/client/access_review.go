@@ -49,7 +49,7 @@ func (c *Client) checkOptionalRead(ctx context.Context, r Request) error {
 		return err
 	}
 	message := "you cannot " + accessText(spec)
-	return APIError{code: http.StatusForbidden, status: metav1.Status{Message: message}, text: message}
+	return apiError{code: http.StatusForbidden, status: metav1.Status{Message: message}, text: message}
 }
 
 type accessSpec = authorizationv1.SelfSubjectAccessReviewSpec

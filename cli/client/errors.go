@@ -20,27 +20,27 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 )
 
-// APIError is an API response that reports an error.
-type APIError struct {
+// apiError is an API response that reports an error.
+type apiError struct {
 	code   int
 	status metav1.Status
 	text   string
 }
 
-func (apiErr APIError) Error() string { return apiErr.text }
+func (apiErr apiError) Error() string { return apiErr.text }
 
 func IsNotFound(err error) bool { return HasCode(err, http.StatusNotFound) }
 
 func IsGone(err error) bool { return HasCode(err, http.StatusGone) }
 
 func HasCode(err error, code int) bool {
-	var apiErr APIError
+	var apiErr apiError
 	return errors.As(err, &apiErr) && apiErr.code == code
 }
 
 // IsUnavailable reports whether err is specific to this server, so that another server is worth trying.
 func IsUnavailable(err error) bool {
-	var apiErr APIError
+	var apiErr apiError
 	if !errors.As(err, &apiErr) {
 		return true
 	}
@@ -59,13 +59,13 @@ func FirstUnexpected(errs ...error) error {
 // maxErrorBytes limits how much of an error response is read.
 const maxErrorBytes = 1 << 20
 
-// errorFromResponse converts an error response to an APIError. For 401 and 403, the error includes a remedy.
+// errorFromResponse converts an error response to an apiError. For 401 and 403, the error includes a remedy.
 func (c *Client) errorFromResponse(resp *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
 	if err != nil {
 		return c.TransportError(resp.Request.Context(), err)
 	}
-	apiErr := APIError{code: resp.StatusCode}
+	apiErr := apiError{code: resp.StatusCode}
 	if json.Unmarshal(data, &apiErr.status) != nil || apiErr.status.Message == "" {
 		apiErr.status.Message = output.OneLine(string(data))
 	}
@@ -121,7 +121,7 @@ func IgnoreForbidden(err error) error {
 
 // ForbiddenReason returns the server's explanation of a 403, such as `User "ada" cannot list resource "nodes" …`.
 func ForbiddenReason(err error) string {
-	var apiErr APIError
+	var apiErr apiError
 	errors.As(err, &apiErr)
 	return output.OneLine(forbiddenCause(apiErr.status).Message)
 }
@@ -165,7 +165,7 @@ func (c *Client) pluginFailure(err error) error {
 		return nil
 	}
 	text := fmt.Sprintf("the credential plugin in %s failed: %s", c.kubeconfig, reason)
-	return APIError{code: http.StatusUnauthorized, text: text} // so that no other server is tried
+	return apiError{code: http.StatusUnauthorized, text: text} // so that no other server is tried
 }
 
 // legacyForbiddenCause derives the cause of a 403 from its message, for servers that predate package cause. The strings

@@ -188,7 +188,7 @@ func (c *Client) CheckReport(report health.Report) error {
 // ExplainHealthError recognizes a missing namespace and an older server. An older server responds with 404, or with
 // 403 if no role of the user allows the unknown path.
 func (c *Client) ExplainHealthError(err error) error {
-	var apiErr APIError
+	var apiErr apiError
 	switch {
 	case !errors.As(err, &apiErr):
 		return err
@@ -199,4 +199,12 @@ func (c *Client) ExplainHealthError(err error) error {
 		return command.Explain(ErrHealthUnsupported, text, c.Server().Host)
 	}
 	return err
+}
+
+// Table returns the server's table of one object or, if name is "", of the objects that query selects.
+func (c *Client) Table(
+	ctx context.Context, k object.Kind, namespace, name string, query url.Values,
+) (*metav1.Table, error) {
+	table := &metav1.Table{}
+	return table, c.Get(ctx, Request{Path: Path(k, namespace, name), Query: query, Accept: AcceptTable}, table)
 }

@@ -40,7 +40,7 @@ func (c *Client) SessionURL(pod *corev1.Pod, subresource string) *url.URL {
 // response to a WebSocket request. It returns nil if the server suggests none.
 func (c *Client) DenialWithBinding(ctx context.Context, pod, subresource string) error {
 	_, err := c.GetRaw(ctx, Request{Path: Path(object.KindFor[*corev1.Pod](), c.Namespace, pod) + "/" + subresource})
-	apiErr, _ := errors.AsType[APIError](err)
+	apiErr, _ := errors.AsType[apiError](err)
 	denial := &apierrors.StatusError{ErrStatus: apiErr.status}
 	if !apierrors.HasStatusCause(denial, cause.SuggestedBinding) {
 		return nil
@@ -83,7 +83,7 @@ func (c *Client) SessionError(ctx context.Context, pod *corev1.Pod, subresource 
 // reason.
 func (c *Client) DisconnectReason(ctx context.Context, pod *corev1.Pod, subresource string) error {
 	allowed, err := c.MayOpenSession(ctx, pod.Name, subresource)
-	var apiErr APIError
+	var apiErr apiError
 	switch {
 	case errors.As(err, &apiErr) && apiErr.code == http.StatusUnauthorized && apiErr.status.Message != "":
 		return command.Explain(err, "%s", output.OneLine(apiErr.status.Message))

@@ -52,7 +52,7 @@ func Negativef(format string, args ...any) error { return negativeResult{fmt.Spr
 // ErrNegative is the negative result of a command that has already printed the reason.
 var ErrNegative error = negativeResult{}
 
-// userError is the result of explain.
+// userError is the result of Explain.
 type userError struct {
 	text string
 	err  error

@@ -202,7 +202,8 @@ func (o *Options) OpenObject(
 	if notAnObject != nil && !strings.Contains(name, "/") {
 		notAnObject = fmt.Errorf("%w, or a Compose service in the current clone", notAnObject)
 	}
-	if r, commit, err = o.OpenCommits(ctx, at); err != nil || notAnObject != nil && !isService {
+	r, commit, err = o.OpenCommits(ctx, at)
+	if err != nil || notAnObject != nil && !isService {
 		return nil, nil, ref, cmp.Or(notAnObject, err)
 	}
 	if notAnObject == nil {

@@ -95,9 +95,9 @@ func changeLocation(c plan.ObjectChange) string {
 	case c.Path == "":
 		return ""
 	case c.Action == plan.Delete:
-		return fmt.Sprintf("was at %s:%d", output.OneLine(c.Path), c.Line)
+		return "was at " + output.Location(c.Path, c.Line)
 	}
-	return fmt.Sprintf("%s:%d", output.OneLine(c.Path), c.Line)
+	return output.Location(c.Path, c.Line)
 }
 
 // encryptedText is shown in place of a value that is encrypted in Git.

@@ -116,7 +116,8 @@ func (e *Editor) Run(
 
 // after returns now in whole seconds, or the second after last if that is later.
 func after(last, now time.Time) time.Time {
-	if now = now.Truncate(time.Second); now.After(last) {
+	now = now.Truncate(time.Second)
+	if now.After(last) {
 		return now
 	}
 	return last.Add(time.Second)
@@ -138,7 +139,8 @@ func (e *Editor) SetImages(ctx context.Context, targets []Target, images map[str
 		count, first := len(wanted), len(names)
 		for _, a := range containers {
 			names = append(names, a.container)
-			if a.value = cmp.Or(images[a.container], images["*"]); a.value != "" {
+			a.value = cmp.Or(images[a.container], images["*"])
+			if a.value != "" {
 				wanted = append(wanted, a)
 			}
 		}

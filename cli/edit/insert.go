@@ -141,7 +141,8 @@ func (f file) lastTokenEnd(open int) (end int, ok bool) {
 		case '{', '[':
 			depth++
 		case '}', ']':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return end, true
 			}
 		}

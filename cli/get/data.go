@@ -66,8 +66,8 @@ func (o *getOptions) objects(ctx context.Context, c *client.Client, t lookup.Tar
 // listData returns the objects that t selects. It sets their apiVersion and kind, which the items of a list lack.
 func (o *getOptions) listData(ctx context.Context, c *client.Client, t lookup.Target) ([]rawObject, error) {
 	var response client.RawList
-	if err := c.Get(ctx, client.Request{Path: client.Path(t.Kind, o.NamespaceFor(c), ""), Query: o.query()},
-		&response); err != nil {
+	request := client.Request{Path: client.Path(t.Kind, o.NamespaceFor(c), ""), Query: o.query()}
+	if err := c.Get(ctx, request, &response); err != nil {
 		return nil, err
 	}
 	var objs []rawObject

@@ -97,9 +97,8 @@ var unsetCells = []string{"", "<none>", "<unset>"}
 // summary prints the cells that `get -o wide` shows, except for empty cells and the columns that d.metadata has
 // printed.
 func (d *description) summary(ctx context.Context) error {
-	var table metav1.Table
-	asTable := client.Request{Path: client.Path(d.ref.Kind, d.ref.Namespace, d.ref.Name), Accept: client.AcceptTable}
-	if err := d.client.Get(ctx, asTable, &table); err != nil {
+	table, err := d.client.Table(ctx, d.ref.Kind, d.ref.Namespace, d.ref.Name, nil)
+	if err != nil {
 		return err
 	}
 	for _, row := range table.Rows {
@@ -144,8 +143,8 @@ func (d *description) conditions() error {
 		if !c.LastTransitionTime.IsZero() {
 			since = duration.HumanDuration(d.now.Sub(c.LastTransitionTime.Time))
 		}
-		rows = append(rows, []string{c.Type, c.Status, since, output.OneLine(output.OrDash(c.Reason)),
-			output.OneLine(c.Message)})
+		reason := output.OneLine(output.OrDash(c.Reason))
+		rows = append(rows, []string{c.Type, c.Status, since, reason, output.OneLine(c.Message)})
 	}
 	return d.table("Conditions", rows)
 }
@@ -183,10 +182,8 @@ func (d *description) table(title string, rows [][]string) error {
 
 // relation prints a table of the objects that belong to the described object.
 func (d *description) relation(ctx context.Context, r relation) error {
-	var table metav1.Table
-	asTable := client.Request{Path: client.Path(r.kind, d.ref.Namespace, ""), Query: r.query,
-		Accept: client.AcceptTable}
-	if err := d.client.Get(ctx, asTable, &table); err != nil {
+	table, err := d.client.Table(ctx, r.kind, d.ref.Namespace, "", r.query)
+	if err != nil {
 		return err
 	}
 	if r.owned {
@@ -198,7 +195,7 @@ func (d *description) relation(ctx context.Context, r relation) error {
 	}
 	fmt.Fprintf(d, "%s:\n", r.title)
 	out := &output.TableWriter{W: d, Indent: "  ", Columns: output.Columns{Namespace: !d.ref.Kind.Namespaced}}
-	return out.Write(&table)
+	return out.Write(table)
 }
 
 // owns reports whether the described object is the controller of the object in row.
@@ -210,8 +207,8 @@ func (d *description) owns(row metav1.TableRow) bool {
 // events prints the events about this object. It omits events about an earlier object of the same name.
 func (d *description) events(ctx context.Context) error {
 	selector := "involvedObject.name=" + d.ref.Name + ",involvedObject.kind=" + d.ref.Kind.Kind
-	events, _, err := client.List[*corev1.Event](ctx, d.client, d.ref.Namespace,
-		url.Values{"fieldSelector": {selector}})
+	query := url.Values{"fieldSelector": {selector}}
+	events, _, err := client.List[*corev1.Event](ctx, d.client, d.ref.Namespace, query)
 	if err != nil {
 		return err
 	}
@@ -223,8 +220,7 @@ func (d *description) events(ctx context.Context) error {
 		return nil
 	}
 	slices.SortStableFunc(events, output.CompareEvents)
-	return d.table("Events", output.EventRows(events, d.now,
-		[]output.EventColumn{output.EventSeen, output.EventType, output.EventReason, output.EventMessage}))
+	return d.table("Events", output.EventRows(events, d.now, []string{"LAST SEEN", "TYPE", "REASON", "MESSAGE"}))
 }
 
 // lines prints one value per line, or nothing if there is none.

@@ -178,13 +178,12 @@ func (o *eventsOptions) follow(
 	}
 }
 
-func (o *eventsOptions) columns() []output.EventColumn {
-	cols := []output.EventColumn{output.EventSeen, output.EventType, output.EventReason, output.EventObjectColumn,
-		output.EventMessage}
+func (o *eventsOptions) columns() []string {
+	all := []string{"NAMESPACE", "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"}
 	if o.AllNamespaces {
-		return append([]output.EventColumn{output.EventNamespace}, cols...)
+		return all
 	}
-	return cols
+	return all[1:]
 }
 
 func eventList(events []*corev1.Event) corev1.EventList {

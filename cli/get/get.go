@@ -262,21 +262,18 @@ func (o *getOptions) existAnywhere(ctx context.Context, c *client.Client, target
 
 // table returns one table of everything that t selects, and an error for each name that does not exist.
 func (o *getOptions) table(ctx context.Context, c *client.Client, t lookup.Target) (*metav1.Table, []error, error) {
-	table := &metav1.Table{}
 	query := o.query()
 	if isNode(t.Kind) {
 		maps.Copy(query, includeObjectQuery)
 	}
 	if len(t.Names) == 0 {
-		all := client.Request{Path: client.Path(t.Kind, o.NamespaceFor(c), ""), Query: query,
-			Accept: client.AcceptTable}
-		return table, nil, c.Get(ctx, all, table)
+		table, err := c.Table(ctx, t.Kind, o.NamespaceFor(c), "", query)
+		return table, nil, err
 	}
+	table := &metav1.Table{}
 	var missing []error
 	for _, name := range t.Names {
-		var row metav1.Table
-		req := client.Request{Path: client.Path(t.Kind, c.Namespace, name), Query: query, Accept: client.AcceptTable}
-		err := c.Get(ctx, req, &row)
+		row, err := c.Table(ctx, t.Kind, c.Namespace, name, query)
 		switch {
 		case client.IsNotFound(err):
 			missing = append(missing, errors.New(c.NotFoundText(ctx, t.Kind, name)))

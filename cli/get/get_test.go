@@ -103,10 +103,7 @@ func clusterAt(head, revision string) *object.Cluster {
 	}
 }
 
-const (
-	commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-	commit2 = "2222222bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
-)
+const commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 
 func readyPod(namespace, name string) *corev1.Pod {
 	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}

@@ -61,14 +61,12 @@ func addNodeColumns(ctx context.Context, c *client.Client, table *metav1.Table) 
 
 // podsByNode returns the number of running Pods on each node.
 func podsByNode(ctx context.Context, c *client.Client) (map[string]int, error) {
-	var table metav1.Table
-	all := client.Request{Path: client.Path(object.KindFor[*corev1.Pod](), "", ""), Query: runningPods,
-		Accept: client.AcceptTable}
-	if err := c.Get(ctx, all, &table); err != nil {
+	table, err := c.Table(ctx, object.KindFor[*corev1.Pod](), "", "", runningPods)
+	if err != nil {
 		return nil, err
 	}
 	count := map[string]int{}
-	column := columnNamed(&table, "Node")
+	column := columnNamed(table, "Node")
 	for _, row := range table.Rows {
 		if column < len(row.Cells) {
 			count[output.TableCellText(row.Cells[column])]++

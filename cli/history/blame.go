@@ -162,7 +162,7 @@ func unknownFieldError(o *load.Object, field, ancestorPath string, ancestor any)
 func printBlame(w io.Writer, fields []BlamedField) error {
 	rows := [][]output.Cell{output.PlainCells("COMMIT", "AUTHOR", "DATE", "LOCATION", "FIELD")}
 	for _, f := range fields {
-		location := fmt.Sprintf("%s:%d", output.OneLine(f.Path), f.Line)
+		location := output.Location(f.Path, f.Line)
 		date := f.Time.Format("2006-01-02")
 		rows = append(rows, output.PlainCells(output.ShortCommit(f.Commit), output.AuthorName(f.Author), date, location,
 			output.OneLine(f.Field)))

@@ -116,12 +116,13 @@ func printDifference(w io.Writer, found Difference) error {
 			return commits.FieldRows(changes[i].Fields)
 		}
 		for _, f := range located[changes[i].APIVersion+changes[i].Title()] {
-			location := fmt.Sprintf("%s:%d", output.OneLine(f.File), f.Line)
+			location := output.Location(f.File, f.Line)
 			if f.New == "" {
 				location = "was at " + location
 			}
-			rows = append(rows, []output.Cell{output.Plain(output.OneLine(f.Path)), output.Faint.Cell(location),
-				output.Plain(commits.FieldText(f.FieldChange))})
+			row := output.PlainCells(output.OneLine(f.Path), location, commits.FieldText(f.FieldChange))
+			row[1].Colour = output.Faint
+			rows = append(rows, row)
 		}
 		return rows
 	})

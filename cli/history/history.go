@@ -220,8 +220,8 @@ func (o *historyOptions) runForObject(cmd *cobra.Command, name string) error {
 func printObjectHistory(w io.Writer, changes []ObjectCommit, now time.Time) error {
 	rows := [][]output.Cell{output.PlainCells("COMMIT", "AGE", "AUTHOR", "CHANGE")}
 	for _, c := range changes {
-		row := output.PlainCells(output.ShortCommit(c.Commit), output.AgeText(&c.Time, now),
-			output.AuthorName(c.Author),
+		age := output.AgeText(&c.Time, now)
+		row := output.PlainCells(output.ShortCommit(c.Commit), age, output.AuthorName(c.Author),
 			ChangeText(c.ObjectDifference))
 		row[3].Colour = commits.StyleOf(c.Action).Colour
 		rows = append(rows, row)
@@ -233,9 +233,9 @@ func printObjectHistory(w io.Writer, changes []ObjectCommit, now time.Time) erro
 func ChangeText(d commits.ObjectDifference) string {
 	switch d.Action {
 	case plan.Create:
-		return fmt.Sprintf("created in %s:%d", output.OneLine(d.Path), d.Line)
+		return "created in " + output.Location(d.Path, d.Line)
 	case plan.Delete:
-		return fmt.Sprintf("deleted from %s:%d", output.OneLine(d.Path), d.Line)
+		return "deleted from " + output.Location(d.Path, d.Line)
 	}
 	fields := d.Change().Fields
 	if d.Compose != nil {

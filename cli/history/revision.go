@@ -174,6 +174,6 @@ func PrintHeld(w io.Writer, c Commit) error {
 }
 
 func deletionRow(p object.Problem) []output.Cell {
-	return []output.Cell{output.Red.Cell("- " + output.OneLine(p.Object)),
-		output.Faint.Cell(fmt.Sprintf("was at %s:%d", output.OneLine(p.Path), p.Line))}
+	location := "was at " + output.Location(p.Path, p.Line)
+	return []output.Cell{output.Red.Cell("- " + output.OneLine(p.Object)), output.Faint.Cell(location)}
 }

@@ -169,7 +169,8 @@ func (w *objectWalk) nearestValid(
 		case len(c.ParentHashes) == 0:
 			return nil, nil
 		}
-		if c, err = w.parent(c, 0); c == nil || err != nil {
+		c, err = w.parent(c, 0)
+		if c == nil || err != nil {
 			return nil, err
 		}
 	}

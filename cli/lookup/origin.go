@@ -55,14 +55,14 @@ func OriginOf(ctx context.Context, c *client.Client, ref Ref) (*origin, error) {
 // Lines describes the origin, starting with the file and commit. It adds the commit's subject if the cluster still has
 // the Revision. For an object that is not declared itself, it names the declared owner.
 func (o *origin) Lines(ctx context.Context, c *client.Client, now time.Time) []string {
-	location := fmt.Sprintf("%s:%d", output.OneLine(o.Path), o.Line)
+	location := output.Location(o.Path, o.Line)
 	lines := []string{fmt.Sprintf("%s · commit %s by %s", location, output.ShortCommit(o.Commit),
 		output.AuthorName(o.Author))}
 	if o.Commit == "" && o.Latest != "" {
 		lines[0] = location + " · an earlier commit that is no longer in the cluster's history"
 	}
 	if moved := o.MovedTo; moved != nil {
-		lines = append(lines, fmt.Sprintf("now at %s:%d", output.OneLine(moved.Path), moved.Line))
+		lines = append(lines, "now at "+output.Location(moved.Path, moved.Line))
 	}
 	// The subject is optional.
 	revisions, _, _ := client.List[*object.Revision](client.WithOptionalReads(ctx), c, "", nil)

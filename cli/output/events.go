@@ -11,29 +11,23 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 )
 
-// EventColumn is one column of a table of events.
-type EventColumn struct {
-	title string
-	cell  func(e *corev1.Event, now time.Time) string
-}
-
-var (
-	EventNamespace    = EventColumn{"NAMESPACE", func(e *corev1.Event, _ time.Time) string { return e.Namespace }}
-	EventSeen         = EventColumn{"LAST SEEN", lastSeen}
-	EventType         = EventColumn{"TYPE", func(e *corev1.Event, _ time.Time) string { return e.Type }}
-	EventReason       = EventColumn{"REASON", func(e *corev1.Event, _ time.Time) string { return OneLine(e.Reason) }}
-	EventObjectColumn = EventColumn{"OBJECT", func(e *corev1.Event, _ time.Time) string { return EventObject(e) }}
-	EventMessage      = EventColumn{"MESSAGE", func(e *corev1.Event, _ time.Time) string { return OneLine(e.Message) }}
-)
-
-// EventRows returns the header and a row per event.
-func EventRows(events []*corev1.Event, now time.Time, cols []EventColumn) [][]string {
-	rows := make([][]string, 1+len(events))
-	for _, column := range cols {
-		rows[0] = append(rows[0], column.title)
-		for i, e := range events {
-			rows[1+i] = append(rows[1+i], column.cell(e, now))
+// EventRows returns the header and a row per event. columns are titles, such as "LAST SEEN".
+func EventRows(events []*corev1.Event, now time.Time, columns []string) [][]string {
+	rows := [][]string{columns}
+	for _, e := range events {
+		cells := map[string]string{
+			"NAMESPACE": e.Namespace,
+			"LAST SEEN": lastSeen(e, now),
+			"TYPE":      e.Type,
+			"REASON":    OneLine(e.Reason),
+			"OBJECT":    EventObject(e),
+			"MESSAGE":   OneLine(e.Message),
 		}
+		var row []string
+		for _, title := range columns {
+			row = append(row, cells[title])
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

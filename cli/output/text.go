@@ -116,3 +116,6 @@ func PodProblem(p *corev1.Pod) (string, object.Severity) {
 	}
 	return reason, problem.Severity
 }
+
+// Location returns path:line.
+func Location(path string, line int) string { return fmt.Sprintf("%s:%d", OneLine(path), line) }

@@ -26,19 +26,17 @@ func Print(w io.Writer, r *plan.Report) error {
 		return err
 	}
 	changes := plan.Fold(r.Objects)
-	if err := commits.PrintChanges(w, changes,
-		func(i int) [][]output.Cell { return commits.FieldRows(changes[i].Fields) }); err != nil {
+	rowsOf := func(i int) [][]output.Cell { return commits.FieldRows(changes[i].Fields) }
+	if err := commits.PrintChanges(w, changes, rowsOf); err != nil {
 		return err
 	}
 	var rows [][]output.Cell
 	for _, c := range r.Charts {
-		rows = append(rows, []output.Cell{output.Cyan.Cell("Chart"),
-			output.Plain(output.OneLine(c.Namespace + "/" + c.Release + ": " + c.String()))})
+		chart := output.OneLine(c.Namespace + "/" + c.Release + ": " + c.String())
+		rows = append(rows, output.Labeled("Chart", output.Plain(chart))...)
 	}
-	rows = append(rows,
-		[]output.Cell{output.Cyan.Cell("Objects"), output.Plain(objectCounts(r.Counts))},
-		[]output.Cell{output.Cyan.Cell(r.Words().Pods), output.Plain(podCounts(r.Pods))},
-	)
+	rows = append(rows, output.Labeled("Objects", output.Plain(objectCounts(r.Counts)))...)
+	rows = append(rows, output.Labeled(r.Words().Pods, output.Plain(podCounts(r.Pods)))...)
 	if err := output.WriteGrid(w, "", rows); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // PrintBackupRepository prints the location of a claim's restic repository. It needs no key.
@@ -51,8 +52,10 @@ func (w *Workspace) backupSettings() (s backupSettings, err error) {
 	if err != nil {
 		return s, err
 	}
-	if s.file = filepath.Join(dir, clusterFile); !exists(s.file) {
-		return s, fmt.Errorf("there is no %s: run this command in a clone of the cluster's repository", clusterFile)
+	s.file = filepath.Join(dir, source.ClusterFile)
+	if !exists(s.file) {
+		return s, fmt.Errorf("there is no %s: run this command in a clone of the cluster's repository",
+			source.ClusterFile)
 	}
 	text, err := readFile(s.file)
 	if err != nil {
@@ -63,7 +66,8 @@ func (w *Workspace) backupSettings() (s backupSettings, err error) {
 		return s, inFile(s.file, err)
 	}
 	for _, doc := range docs {
-		if s.cluster = stringAt(doc, "metadata", "name"); stringAt(doc, "kind") == "Cluster" && s.cluster != "" {
+		s.cluster = stringAt(doc, "metadata", "name")
+		if stringAt(doc, "kind") == "Cluster" && s.cluster != "" {
 			s.target = stringAt(doc, "spec", "backups", "repository")
 			return s, nil
 		}
@@ -88,7 +92,8 @@ func (w *Workspace) openClusterKey(ctx context.Context, path string) (*clusterke
 		return nil, err
 	}
 	opened, problems := file.Open(key)
-	switch problems = append(problems, file.Check("", "")...); {
+	problems = append(problems, file.Check("", "")...)
+	switch {
 	case opened != nil:
 		return opened, nil
 	case key == nil:

@@ -46,13 +46,13 @@ func (s *Secret) complete() error {
 		return errors.New("--file must end in .yaml or .yml")
 	case s.Registry != "" && s.Username == "":
 		return errors.New("--docker-registry needs --docker-username")
-	case s.Registry == "" && s.Username+s.Password != "":
+	case s.Registry == "" && (s.Username != "" || s.Password != ""):
 		return errors.New("--docker-username and --docker-password need --docker-registry HOST")
 	case strings.ContainsAny(s.Registry, "@ ="):
 		return errors.New("--docker-registry must be a host, such as registry.example.com")
 	case s.Certificate == "" && s.CertificateKey != "":
 		return errors.New("--tls-key needs --tls FILE, the certificate")
-	case s.Registry != "" && s.Certificate != "", s.Registry+s.Certificate != "" && s.Type != "":
+	case s.Registry != "" && s.Certificate != "", s.Type != "" && (s.Registry != "" || s.Certificate != ""):
 		return errors.New("a Secret has one type: use only one of --docker-registry, --tls and --type")
 	case s.Registry != "":
 		s.Type = string(corev1.SecretTypeDockerConfigJson)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -160,7 +161,7 @@ func checkEncryptable(path string, plain []byte) error {
 		return errors.New("a Compose file must stay readable: move its secrets to .env, and encrypt that")
 	case len(plain) == 0:
 		return errors.New("the file is empty")
-	case name == clusterFile, name == sopsConfigFile:
+	case name == source.ClusterFile, name == sopsConfigFile:
 		return errors.New("this file must stay readable")
 	case bytes.HasPrefix(plain, []byte("AGE-SECRET-KEY-")), bytes.Contains(plain, []byte("\nAGE-SECRET-KEY-")):
 		return errors.New("this is an age key, and encrypting it in place could lock you out: keep it outside Git")

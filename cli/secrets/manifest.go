@@ -118,7 +118,8 @@ func field(node *yaml.Node, path ...string) *yaml.Node {
 
 // stringAt returns the scalar at a path of keys, or "".
 func stringAt(node *yaml.Node, path ...string) string {
-	if node = field(node, path...); node == nil {
+	node = field(node, path...)
+	if node == nil {
 		return ""
 	}
 	return node.Value

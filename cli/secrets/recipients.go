@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // errNoRecipients means that neither .sops.yaml nor mainstay.yaml names any public key.
@@ -71,7 +72,7 @@ func (w *Workspace) rulesFor(dir string) (config string, rules []creationRule, e
 // clusterRecipients returns spec.secrets.recipients of the cluster that a file in dir belongs to.
 func (w *Workspace) clusterRecipients(dir string) ([]string, error) {
 	dir, err := w.clusterDir(dir)
-	path := filepath.Join(dir, clusterFile)
+	path := filepath.Join(dir, source.ClusterFile)
 	if err != nil || dir == "" || !exists(path) {
 		return nil, err
 	}

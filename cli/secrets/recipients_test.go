@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 func clusterWith(id identity) string {
@@ -14,7 +15,7 @@ func clusterWith(id identity) string {
 func TestRecipientsComeFromTheFirstMatchingRule(t *testing.T) {
 	f := newFixture(t)
 	a, b, fallback := f.newIdentity(), f.newIdentity(), f.newIdentity()
-	f.write(clusterFile, clusterWith(fallback))
+	f.write(source.ClusterFile, clusterWith(fallback))
 	f.write("nested/"+sopsConfigFile, "creation_rules: [{path_regex: ^db, age: "+b.public+"}]")
 	f.write(sopsConfigFile, strings.NewReplacer("$A", a.public, "$B", b.public).Replace(`keys: [&a $A]
 creation_rules:
@@ -56,7 +57,7 @@ func TestUnusableRulesAreRefused(t *testing.T) {
 func TestClusterKeyIsWrittenBesideMainstayYAML(t *testing.T) {
 	f := newFixture(t)
 	id := f.newIdentity()
-	f.write("clusters/prod/"+clusterFile, "")
+	f.write("clusters/prod/"+source.ClusterFile, "")
 	// This is the rule from Flux's manual, which does not match the cluster key.
 	f.write(sopsConfigFile, "creation_rules: [{path_regex: .*.yaml, encrypted_regex: ^(data|stringData)$, age: "+
 		id.public+"}]")
@@ -67,8 +68,8 @@ func TestClusterKeyIsWrittenBesideMainstayYAML(t *testing.T) {
 func TestSeveralClustersHaveTheirOwnKeys(t *testing.T) {
 	f := newFixture(t)
 	prod, test := f.newIdentity(), f.newIdentity()
-	f.write("prod/"+clusterFile, clusterWith(prod))
-	f.write("test/"+clusterFile, clusterWith(test))
+	f.write("prod/"+source.ClusterFile, clusterWith(prod))
+	f.write("test/"+source.ClusterFile, clusterWith(test))
 	f.expectError("choose one with --path prod or --path test", func() error { return f.create(literals("a=b")) })
 	f.expectError("choose one with --path", func() error { return f.workspace().CreateKey("") })
 

@@ -84,7 +84,8 @@ func (v values) addFile(argument string) error {
 	if err != nil {
 		return err
 	}
-	if err = v.add(key, value); errors.Is(err, errInvalidKey) {
+	err = v.add(key, value)
+	if errors.Is(err, errInvalidKey) {
 		return fmt.Errorf("%s: %w: choose one with KEY=PATH", path, err)
 	}
 	return err

@@ -13,10 +13,8 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
-
-// clusterFile holds a cluster's settings, at the root of the servers' --path.
-const clusterFile = "mainstay.yaml"
 
 // Workspace holds what the commands share. Its methods resolve relative paths against the current directory.
 type Workspace struct {
@@ -50,7 +48,7 @@ func (w *Workspace) Manifests() (root, dir string, err error) {
 // if dir is neither in a repository nor below a mainstay.yaml.
 func (w *Workspace) clusterDir(dir string) (string, error) {
 	root := worktreeRoot(dir)
-	nearest := findUpward(dir, clusterFile)
+	nearest := findUpward(dir, source.ClusterFile)
 	if root != "" && !isBelow(root, nearest) {
 		nearest = ""
 	}
@@ -103,7 +101,7 @@ func (w *Workspace) findClusters(root string) []string {
 		if dir, ok := clusterKeyDir(file); ok {
 			keyed = append(keyed, dir)
 		}
-		if filepath.Base(file) == clusterFile && !strings.Contains("/"+relativeTo(root, file), "/.") {
+		if filepath.Base(file) == source.ClusterFile && !strings.Contains("/"+relativeTo(root, file), "/.") {
 			declared = append(declared, filepath.Dir(file))
 		}
 	}

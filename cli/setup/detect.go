@@ -126,7 +126,8 @@ func (r *Repository) scan(name string, text []byte) {
 				r.addURL(textAt(document, "spec", "url"))
 			}
 		case "Kustomization":
-			if target = path.Join(".", target); isRoot && target != "." && r.dirs[target] {
+			target = path.Join(".", target)
+			if isRoot && target != "." && r.dirs[target] {
 				r.bootstrap = append(r.bootstrap, target)
 			}
 			r.addTarget(dir, target)
@@ -160,7 +161,8 @@ func (r *Repository) addTarget(dir, target string) bool {
 }
 
 func (r *Repository) addURL(url string) {
-	if url = WithoutCredentials(url); url != "" && !strings.ContainsAny(url, "{$ ") && !slices.Contains(r.URLs, url) {
+	url = WithoutCredentials(url)
+	if url != "" && !strings.ContainsAny(url, "{$ ") && !slices.Contains(r.URLs, url) {
 		r.URLs = append(r.URLs, url)
 	}
 }

@@ -85,7 +85,8 @@ func (s Setting) addTo(node *yaml.Node) bool {
 		if child.Tag == "!!null" {
 			child.Kind, child.Tag, child.Value = kind, "", ""
 		}
-		if node = child; node.Kind != kind {
+		node = child
+		if node.Kind != kind {
 			return false
 		}
 	}

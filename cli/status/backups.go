@@ -51,7 +51,7 @@ type backupInput struct {
 }
 
 // readBackups records nothing as hidden, because most clusters have nothing to show here.
-func (r *statusReader) readBackups(ctx context.Context) error {
+func (r *reader) readBackups(ctx context.Context) error {
 	in, namespace := &r.input.backupInput, r.input.namespace
 	claims, _, claimsErr := client.List[*corev1.PersistentVolumeClaim](ctx, r.client, namespace, r.query)
 	backups, _, backupsErr := client.List[*object.Backup](ctx, r.client, namespace, r.query)
@@ -107,7 +107,7 @@ func transfersOf(tasks []*object.VolumeTask) (all []Transfer) {
 }
 
 // backups describes the backups. Claims with a problem come first, then those with the oldest backup.
-func (p *statusPrinter) backups(s *BackupSummary) []output.Cell {
+func (p *printer) backups(s *BackupSummary) []output.Cell {
 	switch {
 	case s == nil:
 		return nil
@@ -128,7 +128,7 @@ func (p *statusPrinter) backups(s *BackupSummary) []output.Cell {
 	return append(output.PlainCells(p.backupTotals(s, len(s.Claims)-len(claims))), cells...)
 }
 
-func (p *statusPrinter) backupTotals(s *BackupSummary, skipped int) string {
+func (p *printer) backupTotals(s *BackupSummary, skipped int) string {
 	good := without(s.Claims, func(c backup.ClaimBackup) bool {
 		return c.LastBackup == nil || c.Problem != "" || c.Skipped != ""
 	})
@@ -143,7 +143,7 @@ func (p *statusPrinter) backupTotals(s *BackupSummary, skipped int) string {
 }
 
 // transfers describes each transfer that no printed finding describes.
-func (p *statusPrinter) transfers(all []Transfer) []output.Cell {
+func (p *printer) transfers(all []Transfer) []output.Cell {
 	all = without(all, func(t Transfer) bool { return p.explained(health.RefOf(t.task)) })
 	return cellsOf(all, shownItems, "mainstay get volumetasks -A", func(t Transfer) output.Cell {
 		claim := wording.Missing("claim", t.task.Namespace, t.task.Spec.Claim)

@@ -62,7 +62,7 @@ func TestStatusNamesTheComposeServiceOfAHost(t *testing.T) {
 			in.services = append(in.services, service)
 		}
 	}
-	p := &statusPrinter{find: in.finder()}
+	p := &printer{find: in.finder()}
 	if got := p.servicesText([]ingress.Target{{Services: []string{"shop/route-db:80"}}}); got != "shop/db" {
 		t.Errorf("the host routes to %s", got)
 	}

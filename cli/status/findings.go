@@ -77,7 +77,7 @@ func isAboutCommit(f health.Finding) bool {
 }
 
 // health prints the first lines of `status`, and remembers the findings so that no later section repeats them.
-func (p *statusPrinter) health(s Status) {
+func (p *printer) health(s Status) {
 	if s.Health == nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (p *statusPrinter) health(s Status) {
 }
 
 // outputOf returns what the failing container or probe of a workload wrote. Findings never contain that.
-func (p *statusPrinter) outputOf(workloads []Workload, subject health.Ref) []string {
+func (p *printer) outputOf(workloads []Workload, subject health.Ref) []string {
 	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.ref() == subject })
 	if i < 0 {
 		return nil
@@ -115,7 +115,7 @@ func (p *statusPrinter) outputOf(workloads []Workload, subject health.Ref) []str
 }
 
 // withoutRepeats returns s without the problems that the printed findings describe.
-func (p *statusPrinter) withoutRepeats(s Status) Status {
+func (p *printer) withoutRepeats(s Status) Status {
 	s.NotReady = without(s.NotReady, func(w Workload) bool { return p.explained(w.ref()) && !w.mayStillRun })
 	s.Nodes.NotReady = without(s.Nodes.NotReady, func(n NodeIssue) bool {
 		return p.explained(health.Ref{Kind: "Node", Name: n.Name}) && p.quoted(n.Reason)
@@ -140,7 +140,7 @@ func (p *statusPrinter) withoutRepeats(s Status) Status {
 	return s
 }
 
-func (p *statusPrinter) withoutExplainedClaims(all *VolumeSummary, transfers []Transfer) *VolumeSummary {
+func (p *printer) withoutExplainedClaims(all *VolumeSummary, transfers []Transfer) *VolumeSummary {
 	if all == nil {
 		return nil
 	}
@@ -165,12 +165,12 @@ func (w Workload) ref() health.Ref {
 }
 
 // explained reports whether a finding that was printed affects a subject.
-func (p *statusPrinter) explained(subject health.Ref) bool {
+func (p *printer) explained(subject health.Ref) bool {
 	return slices.ContainsFunc(p.findings, func(f health.Finding) bool { return slices.Contains(f.Affected, subject) })
 }
 
 // quoted reports whether a finding that was printed contains a message.
-func (p *statusPrinter) quoted(message string) bool {
+func (p *printer) quoted(message string) bool {
 	return slices.ContainsFunc(p.findings, func(f health.Finding) bool {
 		return strings.Contains(output.OneLine(f.Cause), output.OneLine(message))
 	})

@@ -89,7 +89,7 @@ func (o *healthOptions) run(cmd *cobra.Command) error {
 
 // printHealth prints the output of `health`.
 func printHealth(w io.Writer, report health.Report, now time.Time) error {
-	p := &statusPrinter{w: w, now: now}
+	p := &printer{w: w, now: now}
 	active, suspended := splitSuspended(report.Findings)
 	shown := active[:min(len(active), shownFindings)]
 	if len(active) == 0 {
@@ -106,7 +106,7 @@ func printHealth(w io.Writer, report health.Report, now time.Time) error {
 }
 
 // recoveryPoints prints how much the claims with the oldest backups would lose with their volumes.
-func (p *statusPrinter) recoveryPoints(points []health.RecoveryPoint) {
+func (p *printer) recoveryPoints(points []health.RecoveryPoint) {
 	var claims []string
 	for _, point := range points {
 		age := "none"
@@ -130,7 +130,7 @@ func splitSuspended(findings []health.Finding) (active, suspended []health.Findi
 }
 
 // stateLine prints a line such as "✗ Down for 5m: cause". rest is appended as it is.
-func (p *statusPrinter) stateLine(state health.State, since time.Time, rest string) {
+func (p *printer) stateLine(state health.State, since time.Time, rest string) {
 	mark, colour := "●", output.Yellow
 	switch {
 	case state == health.Healthy:
@@ -147,7 +147,7 @@ func (p *statusPrinter) stateLine(state health.State, since time.Time, rest stri
 }
 
 // healthy prints the first line for a report in which nothing is wrong. It names the namespaces if there may be others.
-func (p *statusPrinter) healthy(report health.Report) {
+func (p *printer) healthy(report health.Report) {
 	switch len(report.Namespaces) {
 	case 0:
 		p.stateLine(report.State, report.Since, "")
@@ -159,14 +159,14 @@ func (p *statusPrinter) healthy(report health.Report) {
 }
 
 // finding prints the state and cause of a finding, any lines that a container wrote, and what to do.
-func (p *statusPrinter) finding(f health.Finding, written ...string) {
+func (p *printer) finding(f health.Finding, written ...string) {
 	p.stateLine(f.State, f.Since, ": "+output.OneLine(f.Cause))
 	for _, line := range written {
 		p.line(output.Faint.Paint(p.w, "  │ "+line))
 	}
 	if others := otherSubjects(f); len(others) > 0 {
-		p.line("  " + output.WrapIndented("Also affects "+output.OneLine(object.FirstFew(others)), output.WidthOf(p.w),
-			"  "))
+		text := "Also affects " + output.OneLine(object.FirstFew(others))
+		p.line("  " + output.WrapIndented(text, output.WidthOf(p.w), "  "))
 	}
 	if f.Command != "" {
 		p.line("  Next: " + output.Cyan.Paint(p.w, output.OneLine(f.Command))) // not wrapped, so that it can be copied
@@ -193,14 +193,14 @@ func otherSubjects(f health.Finding) []string {
 }
 
 // moreFindings counts the findings that are not shown, by state.
-func (p *statusPrinter) moreFindings(findings []health.Finding, command string) {
+func (p *printer) moreFindings(findings []health.Finding, command string) {
 	if len(findings) > 0 {
 		p.line(fmt.Sprintf("… and %d more (%s): `%s`", len(findings), health.CountByState(findings), command))
 	}
 }
 
 // suspended names what was stopped on purpose, in one line.
-func (p *statusPrinter) suspended(findings []health.Finding) {
+func (p *printer) suspended(findings []health.Finding) {
 	var names []string
 	for _, f := range findings {
 		names = append(names, f.NameOf(f.Root))
@@ -211,7 +211,7 @@ func (p *statusPrinter) suspended(findings []health.Finding) {
 }
 
 // limits prints how far a report can be trusted.
-func (p *statusPrinter) limits(report health.Report) {
+func (p *printer) limits(report health.Report) {
 	if report.Stale {
 		p.note("This is the local state of one server, and may be stale.")
 	}
@@ -220,6 +220,6 @@ func (p *statusPrinter) limits(report health.Report) {
 	}
 }
 
-func (p *statusPrinter) note(text string) {
+func (p *printer) note(text string) {
 	p.line(output.Faint.Paint(p.w, output.WrapIndented(output.OneLine(text), output.WidthOf(p.w), "  ")))
 }

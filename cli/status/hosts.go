@@ -211,7 +211,7 @@ func endpointsOf(names []ingress.Name) dnsEndpoint {
 }
 
 // hosts describes the cluster's host names. Those with a certificate problem come first.
-func (p *statusPrinter) hosts(names []ingress.Name) []output.Cell {
+func (p *printer) hosts(names []ingress.Name) []output.Cell {
 	hasProblem := func(name ingress.Name) bool { return name.Certificate != nil && name.Certificate.Problem != "" }
 	return cellsOf(preferring(names, hasProblem), shownItems, "mainstay hosts", func(name ingress.Name) output.Cell {
 		text := name.Name + " routes to " + p.servicesText(name.Targets)
@@ -226,7 +226,7 @@ func (p *statusPrinter) hosts(names []ingress.Name) []output.Cell {
 }
 
 // servicesText lists up to three distinct Services that a host routes to, and counts the rest.
-func (p *statusPrinter) servicesText(routes []ingress.Target) string {
+func (p *printer) servicesText(routes []ingress.Target) string {
 	var services []string
 	for _, route := range routes {
 		for _, service := range route.Services {

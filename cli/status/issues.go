@@ -37,7 +37,7 @@ func (i ServiceIssue) ref() health.Ref {
 	return health.Ref{Kind: "Service", Namespace: i.Namespace, Name: i.Name}
 }
 
-func (p *statusPrinter) services(issues []ServiceIssue) []output.Cell {
+func (p *printer) services(issues []ServiceIssue) []output.Cell {
 	if len(issues) == 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ type SecretIssue struct {
 }
 
 // readSecretIssues returns nothing if the server is too old for ExternalSecrets, or if the user may not list them.
-func (r *statusReader) readSecretIssues(ctx context.Context) error {
+func (r *reader) readSecretIssues(ctx context.Context) error {
 	all, _, err := client.List[*object.ExternalSecret](ctx, r.client, r.input.namespace, r.query)
 	for _, e := range all {
 		if symptom := health.ExternalSecretSymptom(e); symptom != nil {
@@ -104,12 +104,12 @@ func customResourceCells(all []CustomResource) []output.Cell {
 	all = without(all, func(r CustomResource) bool {
 		return r.Objects == 0 || isUnread(r) && decode.IsReadByMainstay(r.Name)
 	})
-	return cellsOf(preferring(all, isUnread), shownItems, "mainstay status -o yaml",
-		func(r CustomResource) output.Cell {
-			text := output.OneLine(r.Name) + ": " + output.Plural(r.Objects, "object")
-			if isUnread(r) {
-				return output.Yellow.Cell(text + " · not readable by any running Pod")
-			}
-			return output.Plain(text + " · readable by Pods of " + output.OneLine(object.FirstFew(r.Readers)))
-		})
+	all = preferring(all, isUnread)
+	return cellsOf(all, shownItems, "mainstay status -o yaml", func(r CustomResource) output.Cell {
+		text := output.OneLine(r.Name) + ": " + output.Plural(r.Objects, "object")
+		if isUnread(r) {
+			return output.Yellow.Cell(text + " · not readable by any running Pod")
+		}
+		return output.Plain(text + " · readable by Pods of " + output.OneLine(object.FirstFew(r.Readers)))
+	})
 }

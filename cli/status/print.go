@@ -25,8 +25,8 @@ const (
 	shownVolumes  = 3
 )
 
-// statusPrinter prints a Status. It stops printing after the first write error.
-type statusPrinter struct {
+// printer prints a Status. It stops printing after the first write error.
+type printer struct {
 	w   io.Writer
 	now time.Time
 	err error
@@ -36,7 +36,7 @@ type statusPrinter struct {
 }
 
 func printStatus(w io.Writer, s Status, now time.Time) error {
-	p := &statusPrinter{w: w, now: now, find: s.find}
+	p := &printer{w: w, now: now, find: s.find}
 	p.health(s)
 	p.printHeadline(s)
 	s = p.withoutRepeats(s)
@@ -53,25 +53,25 @@ func printStatus(w io.Writer, s Status, now time.Time) error {
 }
 
 // line prints one line, and never truncates it.
-func (p *statusPrinter) line(text string) {
+func (p *printer) line(text string) {
 	if p.err == nil {
 		_, p.err = fmt.Fprintln(p.w, text)
 	}
 }
 
-func (p *statusPrinter) grid(indent string, rows [][]output.Cell) {
+func (p *printer) grid(indent string, rows [][]output.Cell) {
 	if p.err == nil && len(rows) > 0 {
 		p.err = output.WriteGrid(p.w, indent, rows)
 	}
 }
 
-func (p *statusPrinter) heading(text string) {
+func (p *printer) heading(text string) {
 	p.line("")
 	p.line(output.Bold.Paint(p.w, output.WrapIndented(text, output.WidthOf(p.w), "  ")))
 }
 
 // printHeadline prints whether the cluster has converged and, if it has not, the reason.
-func (p *statusPrinter) printHeadline(s Status) {
+func (p *printer) printHeadline(s Status) {
 	mark, colour, text := "✓", output.Green, "Converged: the cluster is in sync with the branch"
 	switch {
 	case s.hidesCommits():
@@ -87,7 +87,7 @@ func (p *statusPrinter) printHeadline(s Status) {
 }
 
 // why returns ": " and the reason why the cluster has not converged, without what other lines say.
-func (p *statusPrinter) why(s Status) string {
+func (p *printer) why(s Status) string {
 	switch {
 	case s.NoQuorum != "" || s.Repository.Error != "" || s.Revision != nil && s.Revision.Phase == object.RevisionFailed:
 	case s.Repository.Waiting != nil:
@@ -114,7 +114,7 @@ func needsAttention(s Status) bool {
 }
 
 // summary returns the rows with labels.
-func (p *statusPrinter) summary(s Status) [][]output.Cell {
+func (p *printer) summary(s Status) [][]output.Cell {
 	return slices.Concat(
 		p.commits(s),
 		output.Labeled("Unlocked", unlockedCells(s.Repository.Unlocked)...),
@@ -187,7 +187,7 @@ func podsText(s PodSummary) string {
 	return fmt.Sprintf("%d of %d ready · %s", s.Ready, s.Total, strings.Join(parts, ", "))
 }
 
-func (p *statusPrinter) warnings(events []EventSummary) {
+func (p *printer) warnings(events []EventSummary) {
 	if len(events) == 0 {
 		return
 	}

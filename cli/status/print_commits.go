@@ -14,7 +14,7 @@ import (
 )
 
 // commits returns the rows about the branch and the active commit.
-func (p *statusPrinter) commits(s Status) [][]output.Cell {
+func (p *printer) commits(s Status) [][]output.Cell {
 	if s.hidesCommits() {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (p *statusPrinter) commits(s Status) [][]output.Cell {
 		output.Labeled("Active", p.activeCommit(s.Revision)...)...)
 }
 
-func (p *statusPrinter) activeCommit(c *history.Commit) []output.Cell {
+func (p *printer) activeCommit(c *history.Commit) []output.Cell {
 	if c == nil {
 		return output.PlainCells("none yet")
 	}
@@ -49,7 +49,7 @@ func noteCells(heading string, notes []object.Problem) []output.Cell {
 	return cells
 }
 
-func (p *statusPrinter) branch(r Repository) []output.Cell {
+func (p *printer) branch(r Repository) []output.Cell {
 	cells := output.PlainCells(branchText(r))
 	if r.Warning != "" {
 		cells = append(cells, output.Yellow.Cell(output.OneLine(r.Warning)))
@@ -59,8 +59,8 @@ func (p *statusPrinter) branch(r Repository) []output.Cell {
 	}
 	cells = append(cells, output.Red.Cell(output.OneLine(r.Error)))
 	if r.ErrorAt != nil {
-		cells = append(cells, output.Plain("failing for "+output.AgeText(r.ErrorAt,
-			p.now)+"; running workloads are not affected"))
+		age := output.AgeText(r.ErrorAt, p.now)
+		cells = append(cells, output.Plain("failing for "+age+"; running workloads are not affected"))
 	}
 	return cells
 }
@@ -79,7 +79,7 @@ func branchText(r Repository) string {
 	return output.OneLine(text)
 }
 
-func (p *statusPrinter) commitDetails(c history.Commit) string {
+func (p *printer) commitDetails(c history.Commit) string {
 	text := fmt.Sprintf("by %s, %s · %s", output.AuthorName(c.Author), output.Ago(c.Time.Time, p.now),
 		history.CommitCounts(c))
 	switch {
@@ -103,13 +103,13 @@ func unlockedCells(inputs []string) []output.Cell {
 }
 
 // commitHeading begins the section about a commit that the cluster does not run.
-func (p *statusPrinter) commitHeading(outcome string, c *history.Commit) {
+func (p *printer) commitHeading(outcome string, c *history.Commit) {
 	commit := output.ShortCommit(c.Commit) + " " + output.OneLine(c.Subject)
 	p.heading(fmt.Sprintf("%s: %s (%s, %s)", outcome, commit, output.AuthorName(c.Author),
 		output.Ago(c.Time.Time, p.now)))
 }
 
-func (p *statusPrinter) problems(s Status) {
+func (p *printer) problems(s Status) {
 	if s.Rejected == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func (p *statusPrinter) problems(s Status) {
 }
 
 // heldCommit prints why the branch's head is held.
-func (p *statusPrinter) heldCommit(c *history.Commit) {
+func (p *printer) heldCommit(c *history.Commit) {
 	if c == nil {
 		return
 	}
@@ -143,7 +143,7 @@ func (p *statusPrinter) heldCommit(c *history.Commit) {
 const retryAdvice = "Push a fix, or push an empty commit to retry."
 
 // rolledBack prints why the branch's head was rolled back.
-func (p *statusPrinter) rolledBack(s Status) {
+func (p *printer) rolledBack(s Status) {
 	c := s.RolledBack
 	if c == nil {
 		return
@@ -156,7 +156,7 @@ func (p *statusPrinter) rolledBack(s Status) {
 
 // notes prints the notes on the branch's head commit. If the head has no Revision yet, it prints the notes on the
 // active commit.
-func (p *statusPrinter) notes(s Status) {
+func (p *printer) notes(s Status) {
 	head := cmp.Or(s.Rejected, s.Held, s.RolledBack, s.Revision)
 	if head == nil || len(head.Notes) == 0 {
 		return

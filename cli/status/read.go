@@ -18,8 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// statusReader reads the parts of a statusInput that the user has permission to see.
-type statusReader struct {
+// reader reads the parts of a statusInput that the user has permission to see.
+type reader struct {
 	client *client.Client
 	query  url.Values
 
@@ -30,11 +30,11 @@ type statusReader struct {
 // readStatusInput reads the statusInput for the whole cluster. If the user may not list all Pods, it reads only the
 // client's namespace. Other kinds that the user may not list are recorded as hidden.
 func readStatusInput(ctx context.Context, c *client.Client, query url.Values) (*statusInput, error) {
-	r := &statusReader{client: c, query: query}
+	r := &reader{client: c, query: query}
 	in := &r.input
 	var err error
-	if in.pods, _, err = client.List[*corev1.Pod](client.WithOptionalReads(ctx), c, "",
-		query); client.IsForbidden(err) {
+	in.pods, _, err = client.List[*corev1.Pod](client.WithOptionalReads(ctx), c, "", query)
+	if client.IsForbidden(err) {
 		in.namespace = c.Namespace
 		in.pods, _, err = client.List[*corev1.Pod](ctx, c, in.namespace, query)
 	}
@@ -60,12 +60,12 @@ func readStatusInput(ctx context.Context, c *client.Client, query url.Values) (*
 	return in, g.Wait()
 }
 
-func readInto[T object.Object](ctx context.Context, r *statusReader, into *[]T) (err error) {
+func readInto[T object.Object](ctx context.Context, r *reader, into *[]T) (err error) {
 	*into, _, err = client.List[T](ctx, r.client, r.input.namespace, r.query)
 	return r.recordIfForbidden(object.KindFor[T]().Resource, err)
 }
 
-func (r *statusReader) readWorkloads(ctx context.Context, kind object.Kind) error {
+func (r *reader) readWorkloads(ctx context.Context, kind object.Kind) error {
 	found, err := client.ListKind(ctx, r.client, kind, r.input.namespace, r.query)
 	r.mu.Lock()
 	r.input.workloads = append(r.input.workloads, found...)
@@ -74,7 +74,7 @@ func (r *statusReader) readWorkloads(ctx context.Context, kind object.Kind) erro
 }
 
 // recordIfForbidden records a resource as hidden if err is a 403. It returns any other error.
-func (r *statusReader) recordIfForbidden(resource string, err error) error {
+func (r *reader) recordIfForbidden(resource string, err error) error {
 	if !client.IsForbidden(err) {
 		return err
 	}
@@ -145,7 +145,7 @@ func (s Status) workloadHeadline() (mark string, colour output.Colour, text stri
 }
 
 // hidden prints what the status omits because the user lacks permissions.
-func (p *statusPrinter) hidden(s Status) {
+func (p *printer) hidden(s Status) {
 	var parts []string
 	if s.Namespace != "" {
 		parts = append(parts, "Pods outside namespace "+s.Namespace)

@@ -33,7 +33,8 @@ type ServerList []Server
 // readServers asks one server for the list of all servers. The request needs no quorum. The list is empty if the server
 // is too old to have the endpoint.
 func readServers(ctx context.Context, c *client.Client) (list ServerList, err error) {
-	if err = c.Get(ctx, client.Request{Path: "/mainstay/v1/servers"}, &list); client.IsNotFound(err) {
+	err = c.Get(ctx, client.Request{Path: "/mainstay/v1/servers"}, &list)
+	if client.IsNotFound(err) {
 		return nil, nil
 	}
 	return list, err

@@ -38,7 +38,7 @@ func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 		volumeFor("last", "n1", corev1.VolumeReleased, "2027-03-01T08:00:00Z"),
 	}}).volumeSummary()
 	var out strings.Builder
-	p := &statusPrinter{w: &out}
+	p := &printer{w: &out}
 	p.grid("", output.Labeled("Volumes", volumeCells(summary)...))
 	const want = `Volumes   4 bound (2 on n2, 1 on n1) · 4 released (data retained)
           shop/soon 2Gi on n1 until 2027-01-01
@@ -65,7 +65,7 @@ func TestStatusShowsVolumeWarnings(t *testing.T) {
 	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data-db-0"}
 	volumes := []*corev1.PersistentVolume{unwanted, huge}
 	var out strings.Builder
-	p := &statusPrinter{w: &out}
+	p := &printer{w: &out}
 	in := &statusInput{volumes: volumes, nodes: []*corev1.Node{small, node("n2")}, pods: []*corev1.Pod{db}}
 	p.grid("", output.Labeled("Volumes", volumeCells(in.volumeSummary())...))
 	const want = `Volumes   2 bound (2 on n1)
@@ -98,7 +98,7 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "forgotten"}
 	volumes := []*corev1.PersistentVolume{pruned}
 	var out strings.Builder
-	p := &statusPrinter{w: &out}
+	p := &printer{w: &out}
 	p.grid("", output.Labeled("Volumes", volumeCells((&statusInput{volumes: volumes,
 		pods: []*corev1.Pod{db}}).volumeSummary())...))
 	const want = `Volumes   0 bound · 2 missing

@@ -159,7 +159,7 @@ func (in *statusInput) withReason(w Workload, pods []*corev1.Pod, workloadReason
 	return w
 }
 
-func (p *statusPrinter) notReady(workloads []Workload) {
+func (p *printer) notReady(workloads []Workload) {
 	if len(workloads) == 0 {
 		return
 	}

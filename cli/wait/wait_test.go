@@ -19,10 +19,7 @@ func meta(namespace, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: namespace, Name: name, CreationTimestamp: fiveHoursAgo()}
 }
 
-const (
-	commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-	commit2 = "2222222bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
-)
+const commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 
 func revision(commit string, sequence int64, phase string) *object.Revision {
 	at := fiveHoursAgo()

@@ -33,9 +33,8 @@ func OpenRepository() (*git.Repository, error) {
 func ResolveCommit(repo *git.Repository, text string) (plumbing.Hash, error) {
 	hash, err := repo.ResolveRevision(plumbing.Revision(text))
 	if errors.Is(err, plumbing.ErrReferenceNotFound) || errors.Is(err, io.EOF) { // EOF: HEAD~N is past the root
-		return plumbing.ZeroHash, command.Explain(plumbing.ErrReferenceNotFound,
-			"%q is not a commit in the local repository",
-			text)
+		const format = "%q is not a commit in the local repository"
+		return plumbing.ZeroHash, command.Explain(plumbing.ErrReferenceNotFound, format, text)
 	}
 	if err != nil {
 		return plumbing.ZeroHash, fmt.Errorf("%q is not a commit in the local repository: %w", text, err)
