@@ -169,6 +169,52 @@ func TestComposePlansAndProblemsUseComposeWords(t *testing.T) {
 	}
 }
 
+func TestPlanShowsFieldsIfEarlierReleaseKeptNoKeys(t *testing.T) {
+	c := newBlogCluster(t)
+	statetest.Update(t, c.store, func(tx *state.Txn) {
+		for _, source := range slices.Collect(state.List[*object.Source](tx, "my-blog")) {
+			source = source.DeepCopy()
+			source.Spec.Keys = ""
+			tx.Update(source)
+		}
+	})
+	if got, _ := c.plan(t, blogEdit{}); !strings.Contains(got, "No changes") {
+		t.Errorf("the plan for the active commit is:\n%s", got)
+	}
+	got, _ := c.plan(t, blogEdit{Edits: []string{"web:1", "web:2", "blog.example", "www.example"}})
+	for _, want := range []string{"~ service my_blog/web", `.image "web:1" → "web:2"`, "www.example.com", "1 replaced"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+	if strings.Contains(got, "main_db blog") || strings.Contains(got, "set to") {
+		t.Errorf("the plan lists what does not change:\n%s", got)
+	}
+}
+
+func TestP11KeptKeysHoldNoSecretValue(t *testing.T) {
+	edit := blogEdit{
+		Web: `command: [run, "${PASSWORD}"]; entrypoint: "sh ${PASSWORD}"; healthcheck: {test: "check ${PASSWORD}"}; ` +
+			`post_start: [{command: "login ${PASSWORD}"}]; build: {context: ., args: {A: hunter3}}; x-own: hunter4; ` +
+			`logging: {driver: splunk, options: {splunk-token: hunter5}}; env_file: .env; ` +
+			`labels: {a: "${PASSWORD}", widget.password: hunter6, url: "http://a:hunter7@b", ` +
+			`traefik.http.middlewares.m.basicauth.users: "a:{SHA}hunter8"}`,
+		DB: "secrets: [pass]; configs: [conf]",
+		Edits: []string{
+			"#volume", "share: {driver_opts: {type: cifs, device: //nas/a, o: 'username=a,password=hunter9'}}",
+			"#top", "secrets: {pass: {environment: PASSWORD}}\nconfigs: {conf: {content: 'password: hunter10'}}",
+		},
+	}
+	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(edit.files(), ""))
+	if err != nil || len(problems) > 0 {
+		t.Fatal(err, problems)
+	}
+	keys := set.Inventories[0].Keys
+	if strings.Contains(keys, "hunter") || !strings.Contains(keys, "web:1") {
+		t.Errorf("the keys are %s", keys)
+	}
+}
+
 func TestPlanRefusesChangeOfBoundComposeVolume(t *testing.T) {
 	c := newBlogCluster(t)
 	key := state.Key{Namespace: "my-blog", Name: "db-data"}

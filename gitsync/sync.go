@@ -50,6 +50,7 @@ func Desired(set load.Set) []plan.Desired {
 			Object:   inventory.Inventory,
 			Kind:     object.KindOf(inventory.Inventory),
 			Declared: inventory.JSON,
+			Keys:     inventory.Keys,
 			Path:     inventory.Path,
 			Line:     inventory.Line,
 			Hidden:   plan.HiddenValues{Application: inventory.Title(), Digest: inventory.Spec.Digest},

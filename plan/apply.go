@@ -169,6 +169,7 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 		spec := c.Source.Spec
 		if bytes.Equal(source.Spec.Declared, spec.Declared) {
 			source.Move(spec.Path, spec.Line)
+			source.Spec.Keys = spec.Keys
 		} else {
 			spec.Commit, spec.Author = commit.lastChange(c.Source)
 			source.Change(spec)

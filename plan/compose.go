@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -23,22 +22,6 @@ type ComposeChange struct {
 	Uses []string `json:"uses,omitempty"`
 }
 
-// Projects holds the objects of Compose projects before and after a commit.
-type Projects struct{ Before, After composeview.Objects }
-
-// projects returns the objects that the changes of a plan may refer to.
-func (p *Plan) projects() Projects {
-	all := Projects{After: composeview.Objects{}}
-	for i := range p.desired {
-		all.After.Add(p.desired[i].Object)
-	}
-	all.Before = maps.Clone(all.After)
-	for i := range p.Changes {
-		all.Before.Add(p.Changes[i].Before)
-	}
-	return all
-}
-
 // Versions are two versions of an object, of which one may be nil.
 type Versions struct {
 	Before, After object.Object
@@ -50,14 +33,15 @@ type Versions struct {
 }
 
 // ChangeOf translates the change of an object. It returns nil unless the object belongs to a Compose project. It shows
-// no value that v.Fields hides.
+// no value that v.Fields hides. It falls back to v.Fields if no key is known to have changed: the cause may lie outside
+// the project, or an earlier release has recorded no keys.
 func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	obj := cmp.Or(v.After, v.Before)
 	if obj == nil || composeview.PartOf(obj) == nil {
 		return nil
 	}
 	c, kind := &ComposeChange{Part: *composeview.PartOf(obj)}, object.KindOf(obj)
-	fields := slices.Clone(v.Fields)
+	changed, fields := p[composeview.ObjectName(c.Project)], slices.Clone(v.Fields)
 	if kind.Workload != nil {
 		fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return !v.IsManifest && isDerived(f) })
 		c.Reloads, c.Uses = slices.ContainsFunc(v.Fields, isDerived), usedData(v.Before, v.After)
@@ -65,18 +49,31 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	switch {
 	case kind.Kind == "ConfigMap" || kind.Kind == "Secret":
 		c.addData(v.Before, v.After, fields)
-	case kind.Kind == "Namespace" && !v.IsEncrypted:
-		isTranslated := func(f FieldChange) bool { return composeview.IsProjectField(f.Path) }
-		c.Fields = append(p.diffKeys(v), slices.DeleteFunc(fields, isTranslated)...)
-	case v.IsManifest || v.IsEncrypted:
+	case len(changed) == 0 || v.IsEncrypted:
 		c.addFields(v, fields)
+	case kind.Kind == "Namespace":
+		isFromKey := func(f FieldChange) bool { return composeview.IsProjectField(f.Path) }
+		c.Fields = slices.Concat(changed[""], slices.DeleteFunc(fields, isFromKey))
+	case v.IsManifest:
+		c.addFields(v, fields)
+	case !c.IsMain(kind.Kind):
+		c.Fields = changed.ofSupporting(c.Part)
 	default:
-		c.Fields = p.diffKeys(v)
+		c.Fields = changed.ofMain(c.Part, v)
+		if len(c.Fields) == 0 {
+			c.Fields = changed.explain(slices.DeleteFunc(fields, followsOtherService))
+		}
 	}
 	return c
 }
 
 func isDerived(f FieldChange) bool { return composeview.IsDerived(f.Path) }
+
+// followsOtherService reports whether a field changes with the deploy.mode of a dependency, or with a mounted path.
+func followsOtherService(f FieldChange) bool {
+	return f.Path == "metadata.annotations["+object.AfterAnnotation+"]" ||
+		f.Path == "metadata.annotations["+object.ComposeSourceAnnotation+"]"
+}
 
 // addFields adds fields as they are. Those of a supporting object begin with that object.
 func (c *ComposeChange) addFields(v Versions, fields []FieldChange) {
@@ -91,29 +88,6 @@ func (c *ComposeChange) addFields(v Versions, fields []FieldChange) {
 		}
 		c.Fields = append(c.Fields, f)
 	}
-}
-
-// diffKeys returns the keys of the Compose file in which two versions differ, in sorted order.
-func (p Projects) diffKeys(v Versions) (fields []FieldChange) {
-	before, after := p.Before.KeysOf(v.Before), p.After.KeysOf(v.After)
-	keys := maps.Clone(before)
-	maps.Copy(keys, after)
-	differs := func(key string) bool { return !reflect.DeepEqual(before[key], after[key]) }
-	if differs("ports") || differs("network_mode") {
-		delete(keys, "expose") // it has only the ports that are not open anyway
-	}
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		if differs(key) {
-			fields = append(fields, FieldChange{Path: key, Old: keyText(key, before), New: keyText(key, after)})
-		}
-	}
-	return fields
-}
-
-func keyText(key string, keys composeview.Keys) string {
-	_, variable, _ := strings.Cut(key, "environment.")
-	_, isHidden := keys[key].(composeview.Hidden)
-	return formatValue(path{redacted: isHidden || secretNamePattern.MatchString(variable)}, reflect.ValueOf(keys[key]))
 }
 
 func usedData(workloads ...object.Object) (names []string) {

@@ -97,7 +97,10 @@ func joinModeChanges(changes []ObjectChange) (joined []ObjectChange) {
 	return joined
 }
 
-func modeText(kind string) string { return strconv.Quote(composeview.Mode(kind)) }
+// modeText returns the deploy.mode of a kind of workload.
+func modeText(kind string) string {
+	return strconv.Quote(cmp.Or(map[string]string{"DaemonSet": "global", "Job": "replicated-job"}[kind], "replicated"))
+}
 
 // absorb adds the change of another object of the same part.
 func (c *ObjectChange) absorb(other ObjectChange) {
@@ -110,22 +113,14 @@ func (c *ObjectChange) absorb(other ObjectChange) {
 	}
 }
 
-// addKeys adds changes of keys. A key may be in two objects, like a variable from .env, or move from one to another,
-// like the ports of a service that gets a second replica.
+// addKeys adds the changes of keys that are not listed yet. Several objects may follow one key.
 func (c *ObjectChange) addKeys(fields []FieldChange) {
 	for _, f := range fields {
-		i := slices.IndexFunc(c.Fields, func(known FieldChange) bool { return known.Path == f.Path })
-		if i < 0 {
-			c.Fields = append(c.Fields, f)
-			continue
+		repeats := func(known FieldChange) bool {
+			isSame := f.Old == known.Old && f.New == known.New
+			return known.Path == f.Path && (isSame || isPresence(f) || isRedacted(f) && isRedacted(known))
 		}
-		switch known := &c.Fields[i]; {
-		case f.Old == known.Old && f.New == known.New, isPresence(f):
-		case known.Old == "" && f.New == "" || known.New == "" && f.Old == "":
-			if known.Old, known.New = cmp.Or(known.Old, f.Old), cmp.Or(known.New, f.New); known.Old == known.New {
-				c.Fields = slices.Delete(c.Fields, i, i+1)
-			}
-		case !isRedacted(f) || !isRedacted(*known):
+		if !slices.ContainsFunc(c.Fields, repeats) {
 			c.Fields = append(c.Fields, f)
 		}
 	}

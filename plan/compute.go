@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Compute compares everything that a repository declares with a snapshot. An object is deleted only if it has a Source
@@ -104,9 +105,14 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 		return
 	}
 	unchanged := hasSource && bytes.Equal(source.Spec.Declared, d.Declared)
-	if !unchanged || source.Spec.Path != d.Path || source.Spec.Line != d.Line ||
-		source.Annotations[encryptedAnnotation] != d.annotation() {
+	keys := d.Keys
+	if keys != "" && tables.Level(c.reader) < object.ComposeKeysLevel {
+		keys = ""
+	}
+	isRecorded := unchanged && source.Spec.Keys == keys && source.Annotations[encryptedAnnotation] == d.annotation()
+	if !isRecorded || source.Spec.Path != d.Path || source.Spec.Line != d.Line {
 		change.Source = sourceOf(d, key)
+		change.Source.Spec.Keys = keys
 	}
 	switch {
 	case c.planCluster(d, &change):

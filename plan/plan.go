@@ -15,6 +15,7 @@ type Desired struct {
 	Object   object.Object // the object with defaults applied; never modified
 	Kind     object.Kind
 	Declared []byte // the manifest as JSON, without defaults
+	Keys     string // see object.SourceSpec
 	Path     string
 	Line     int
 	// Position returns where a field is set, so that problems can give the location. The location may be in a file

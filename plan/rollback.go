@@ -97,6 +97,7 @@ func (c *planner) addRecordedDeclaration(namespace string, spec *object.SourceSp
 		Object:   declared,
 		Kind:     kind,
 		Declared: spec.Declared,
+		Keys:     spec.Keys,
 		Path:     spec.Path,
 		Line:     spec.Line,
 	})

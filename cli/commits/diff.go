@@ -10,7 +10,6 @@ import (
 
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -71,13 +70,21 @@ func DiffObjects(before, after []load.Object) (diffs []ObjectDifference, unchang
 	return diffs, unchanged
 }
 
+// ProjectsOf compares the keys of the Compose projects among two lists of objects.
 func ProjectsOf(before, after []load.Object) plan.Projects {
-	projects := plan.Projects{Before: composeview.Objects{}, After: composeview.Objects{}}
-	for i := range before {
-		projects.Before.Add(before[i].Object)
+	versions := map[string][2]string{}
+	for side, objects := range [][]load.Object{before, after} {
+		for i := range objects {
+			if o := &objects[i]; o.IsFromCompose() {
+				keys := versions[o.Application.Namespace]
+				keys[side] = o.Application.Keys
+				versions[o.Application.Namespace] = keys
+			}
+		}
 	}
-	for i := range after {
-		projects.After.Add(after[i].Object)
+	projects := plan.Projects{}
+	for namespace, keys := range versions {
+		projects.Compare(namespace, keys[0], keys[1])
 	}
 	return projects
 }

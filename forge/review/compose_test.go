@@ -1,6 +1,7 @@
 package review
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -16,7 +17,10 @@ func composeUpdate(before, after object.Object) plan.ObjectChange {
 	before.SetLabels(labels)
 	after.SetLabels(labels)
 	c := inShop(plan.Update, object.KindOf(after).Kind, after.GetName(), plan.Diff(before, after)...)
-	c.Compose = plan.Projects{}.ChangeOf(plan.Versions{Before: before, After: after, Fields: c.Fields})
+	const keys = `{"services.web": {"image": "\"web:%d\"", "environment.NOTE": "\"%s\""}}`
+	projects := plan.Projects{}
+	projects.Compare("shop", fmt.Sprintf(keys, 1, "none"), fmt.Sprintf(keys, 2, "hunter3"))
+	c.Compose = projects.ChangeOf(plan.Versions{Before: before, After: after, Fields: c.Fields})
 	return c
 }
 

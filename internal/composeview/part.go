@@ -1,6 +1,5 @@
 // Package composeview shows the objects of a Compose project in Compose's terms: which service or volume an object
-// belongs to, and which key a field comes from. It needs only the objects, so it also works for those of earlier
-// commits. Start at PartOf and Objects.KeysOf.
+// belongs to. It needs only the objects, so it also works for those of earlier commits. Start at PartOf.
 package composeview
 
 import (

@@ -19,7 +19,7 @@ var (
 
 // IsDerived reports whether a field only follows the files and secret values that services use.
 func IsDerived(field string) bool {
-	return derivedField.MatchString(field) || field == "metadata.annotations["+object.ComposeFilesAnnotation+"]"
+	return derivedField.MatchString(field) || field == annotationField(object.ComposeFilesAnnotation)
 }
 
 // DataKeyOf names a field with data of a ConfigMap or Secret: by the path of the mounted file, or as a variable. It

@@ -28,6 +28,9 @@ const EncryptedAnnotation = "mainstay.dev/encrypted"
 // sourceRequiredLevel returns the format level that a Source needs. An older server would not know which values are
 // encrypted, and would show them in plans.
 func sourceRequiredLevel(obj Object) int {
+	if obj.(*Source).Spec.Keys != "" {
+		return ComposeKeysLevel
+	}
 	if _, encrypted := obj.GetAnnotations()[EncryptedAnnotation]; encrypted {
 		return SecretsLevel
 	}

@@ -26,6 +26,6 @@ func redactSecret(obj Object) Object {
 
 func redactSource(obj Object) Object {
 	source := *obj.(*Source)
-	source.Spec.Declared = nil
+	source.Spec.Declared, source.Spec.Keys = nil, ""
 	return &source
 }

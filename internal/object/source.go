@@ -32,7 +32,13 @@ type SourceSpec struct {
 	// Declared is the object exactly as the repository declares it, as JSON, without defaults: the "last applied"
 	// configuration of a three-way merge.
 	Declared []byte `json:"declared,omitempty"`
+	// Keys is set for the Inventory of a Compose project. It is what the project's files set, which plans compare: a
+	// composeview.Keys, as JSON.
+	Keys string `json:"keys,omitempty"`
 }
+
+// ComposeKeysLevel added SourceSpec.Keys.
+const ComposeKeysLevel = 7
 
 // LastGood holds an object as the last converged revision declared it, if later revisions differ. It has the
 // namespace, name and annotations of the object's Source. Its spec is empty if that revision did not declare the

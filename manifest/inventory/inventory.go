@@ -23,6 +23,7 @@ import (
 type Declared struct {
 	*object.Inventory
 	JSON []byte // of the Inventory
+	Keys string // see source.Application
 	Path string
 	Line int
 }
@@ -106,7 +107,7 @@ func (apps *applications) addDeclared(declared *source.Application, hasNamespace
 	}
 	place := declared.Object.Locate(declared.Object.Value.Position)
 	a := apps.add(declared.ID, place.Path, place.Line)
-	a.declared = declared
+	a.declared, a.Keys = declared, declared.Keys
 	if !hasNamespace { // objects in a namespace that does not exist are deleted
 		a.Name += "." + a.Namespace
 		a.Namespace = metav1.NamespaceSystem

@@ -24,6 +24,7 @@ type Application struct {
 	// Origins say where its manifests come from, as far as that is known without fetching.
 	Origins         []Origin
 	TargetNamespace string // "" if it has none
+	Keys            string // the composeview.Keys of a Compose project, as JSON
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
 	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
 	DependsOn []Dependency

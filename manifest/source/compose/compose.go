@@ -126,6 +126,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 		MadeOf: r.madeOf,
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
+	app.Keys = r.keys
 	app.TargetNamespace, app.Origins = r.namespace, []source.Origin{{Path: r.dir}}
 	return &Project{rendering: r, Application: app, Used: used}
 }

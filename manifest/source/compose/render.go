@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"path"
 	"slices"
@@ -33,6 +34,7 @@ type rendering struct {
 	mounted   []string // the paths in the repository that services mount
 	isRead    bool     // the Compose files are valid, so mounted is known
 
+	keys      string            // see source.Application
 	documents []source.Document // without their values
 	output    source.Output
 }
@@ -91,6 +93,8 @@ func (r *rendering) convert(ctx context.Context, p *project.Project, cluster obj
 	r.output = source.Output{Problems: result.Problems, Encrypted: p.Encrypted}
 	r.output.Findings = slices.Concat(p.Notes, result.Notes)
 	r.addSettings(p)
+	keys, _ := json.Marshal(result.Keys) // it has only texts
+	r.keys = string(keys)
 	for _, o := range result.Objects {
 		document, err := r.add(p, o)
 		if err != nil {

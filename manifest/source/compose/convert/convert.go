@@ -4,6 +4,7 @@ package convert
 import (
 	"context"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -14,6 +15,7 @@ type Result struct {
 	Objects  []*Object
 	Problems []object.Problem
 	Notes    []source.Finding
+	Keys     composeview.Keys
 }
 
 // Object is a generated object, with the keys that it comes from.
@@ -48,7 +50,7 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.addRoutes(traefik)
 	c.addWorkloads()
 	c.checkKeys()
-	return Result{Objects: c.objects, Problems: c.problems, Notes: c.notes}, nil
+	return Result{Objects: c.objects, Problems: c.problems, Notes: c.notes, Keys: c.keptKeys()}, nil
 }
 
 // Namespace returns the namespace of the project with this name.

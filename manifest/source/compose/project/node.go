@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ type node struct {
 
 	place     source.Place   // of its key, or of the list item
 	variables []source.Place // the lines of .env and env files that a scalar has text from
+	short     string         // the short syntax that an object was written in
 	isImplied bool           // a default that short syntax has added
 }
 
@@ -135,6 +137,7 @@ func attach(raw any, key Key, sources []*node) *node {
 	switch raw := raw.(type) {
 	case map[string]any:
 		n.fields, n.place = make(map[string]*node, len(raw)), sources[0].place
+		n.short = cmp.Or(last.short, last.text())
 		for name, field := range raw {
 			n.fields[name] = attach(field, append(key, name), sourcesOfField(sources, name))
 		}
@@ -210,7 +213,7 @@ func pairsOf(list []any) map[string]any {
 
 // tree returns n without its defaults, for Project.Tree.
 func (n *node) tree() *yamltree.Value {
-	v := &yamltree.Value{Position: n.place.Position, Text: n.text(), Type: n.kind()}
+	v := &yamltree.Value{Position: n.place.Position, Text: cmp.Or(n.short, n.text()), Type: n.kind()}
 	for _, name := range n.names() {
 		if field := n.fields[name]; !field.isImplied {
 			v.Keys = append(v.Keys, yamltree.Key{Name: name, Position: field.place.Position})

@@ -31,7 +31,8 @@ type Project struct {
 	*types.Project
 	Dir  string // the project's directory, relative to the repository's root
 	Root string // the main Compose file, as problems show it
-	// Tree holds the merged document, with the keys that are written and no defaults.
+	// Tree holds the merged document, with the keys that are written and no defaults. The Text of an object is the
+	// short syntax that it was written in, if any.
 	Tree *yamltree.Value
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository

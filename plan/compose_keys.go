@@ -1,0 +1,117 @@
+package plan
+
+import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Projects holds the keys that a commit changes in Compose projects, by namespace.
+type Projects map[string]changedKeys
+
+// changedKeys has the sorted changes of each section of a composeview.Keys that has any.
+type changedKeys map[string][]FieldChange
+
+// projects compares the keys in the Sources that a plan changes.
+func (p *Plan) projects() Projects {
+	all := Projects{}
+	for i := range p.Changes {
+		switch c := &p.Changes[i]; {
+		case !isInventory(c.Kind):
+		case c.Undeclared:
+			all.Compare(c.Key.Namespace, c.OldSource.Spec.Keys, "")
+		case c.OldSource == nil && c.desired != nil:
+			all.Compare(c.Key.Namespace, "", c.desired.Keys)
+		case c.Source != nil && c.OldSource.Spec.Keys != "":
+			all.Compare(c.Key.Namespace, c.OldSource.Spec.Keys, c.desired.Keys)
+		}
+	}
+	return all
+}
+
+// Compare adds the differences between two versions of object.SourceSpec.Keys. That of a missing project is "".
+func (p Projects) Compare(namespace, before, after string) {
+	if before == after {
+		return
+	}
+	var old, current composeview.Keys
+	_ = json.Unmarshal([]byte(before), &old) // "" leaves it empty
+	_ = json.Unmarshal([]byte(after), &current)
+	p[namespace] = changedKeys{}
+	for _, section := range keysOfBoth(old, current) {
+		for _, key := range keysOfBoth(old[section], current[section]) {
+			was, wasSet := old[section][key]
+			is, isSet := current[section][key]
+			if was != is || wasSet != isSet {
+				change := FieldChange{Path: key, Old: keyText(old[section], key), New: keyText(current[section], key)}
+				p[namespace][section] = append(p[namespace][section], change)
+			}
+		}
+	}
+}
+
+func keysOfBoth[V any](a, b map[string]V) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func keyText(keys map[string]string, key string) string {
+	value, isSet := keys[key]
+	variable, isVariable := strings.CutPrefix(key, "environment.")
+	if isSet && (value == "" || isVariable && secretNamePattern.MatchString(variable)) {
+		return Redacted
+	}
+	return value
+}
+
+// ofMain returns the changes of a part. Those of the other services in its Pods begin with their section.
+func (k changedKeys) ofMain(part composeview.Part, v Versions) []FieldChange {
+	fields := slices.Clone(k[part.Section()])
+	for _, section := range slices.Sorted(maps.Keys(k)) {
+		service, isService := strings.CutPrefix(section, "services.")
+		runs := func(obj object.Object) bool { return obj != nil && composeview.ContainerOf(obj, service) != "" }
+		if isService && service != part.Name && (runs(v.Before) || runs(v.After)) {
+			fields = append(fields, k.qualified(section)...)
+		}
+	}
+	if len(fields) > 0 && part.Kind == composeview.Service {
+		isOther := func(f FieldChange) bool { return !mountKey.MatchString(f.Path) }
+		fields = append(fields, slices.DeleteFunc(slices.Clone(k[""]), isOther)...)
+	}
+	return fields
+}
+
+// explain returns the project's own keys for the changed fields of a part whose keys stay, or else those fields.
+func (k changedKeys) explain(fields []FieldChange) []FieldChange {
+	if len(fields) > 0 && len(k[""]) > 0 {
+		return slices.Clone(k[""])
+	}
+	return fields
+}
+
+// mountKey matches the keys of a project that change what its services mount.
+var mountKey = regexp.MustCompile(`^(x-mainstay\.directory|volumes\..*\.driver_opts)\b`)
+
+// routingKey matches the keys of a service that reach other objects than its workload.
+var routingKey = regexp.MustCompile(`^(networks|container_name|hostname|(external_)?links|dns|ports|expose|` +
+	`(deploy\.)?labels\.traefik|x-mainstay\.(host|port))\b`)
+
+// ofSupporting returns the changes for a Service or a route. Whoever may read these need not see the other keys.
+func (k changedKeys) ofSupporting(part composeview.Part) []FieldChange {
+	isOther := func(f FieldChange) bool { return !routingKey.MatchString(f.Path) }
+	return slices.DeleteFunc(slices.Clone(k[part.Section()]), isOther)
+}
+
+func (k changedKeys) qualified(section string) (fields []FieldChange) {
+	for _, f := range k[section] {
+		f.Path = section + "." + f.Path
+		fields = append(fields, f)
+	}
+	return fields
+}
