@@ -48,7 +48,7 @@ func applyWidgets(t *testing.T, s *state.Store, size int, names ...string) (chan
 		t.Fatal(problems)
 	}
 	statetest.Update(t, s, func(tx *state.Txn) {
-		plan.DeleteLastGood(tx)
+		tables.DeleteLastGood(tx)
 		p.SaveLastGood(tx)
 		plan.Apply(tx, p, plan.Commit{}, time.Unix(0, 0))
 	})

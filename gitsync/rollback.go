@@ -88,7 +88,7 @@ func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
 		target = rollbackTarget(active)
 	}
 	if target == "" || target == name { // there is no fallback, or the new revision is the fallback
-		plan.DeleteLastGood(tx)
+		tables.DeleteLastGood(tx)
 		return target
 	}
 	p.SaveLastGood(tx)

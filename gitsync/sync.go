@@ -7,8 +7,6 @@ import (
 	"errors"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
@@ -306,10 +304,7 @@ func kustomizeSourceFiles(set load.Set) map[state.Key][]string {
 }
 
 func sourceKey(kind object.Kind, obj object.Object) state.Key {
-	return state.KeyOf(&object.Source{ObjectMeta: metav1.ObjectMeta{
-		Namespace: obj.GetNamespace(),
-		Name:      object.SourceName(kind, obj.GetName()),
-	}})
+	return tables.SourceKey(kind, state.KeyOf(obj))
 }
 
 // reportResult logs the outcome of a commit and updates the metrics. since is when its head was first seen.

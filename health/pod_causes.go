@@ -176,16 +176,9 @@ func externalSecretsOf(view state.Reader, pod *corev1.Pod) (refs []Ref) {
 // lastProbeFailure returns a step for the Pod's last failed probe, if there is one. It omits the probe's output.
 func lastProbeFailure(in *inputs, pod *corev1.Pod) []Step {
 	in.watch(RefOf(pod))
-	var last *corev1.Event
-	for e := range state.ListBy(in.view, tables.EventsByObject, string(pod.UID)) {
-		if e.Reason == eventUnhealthy && (last == nil || last.LastTimestamp.Before(&e.LastTimestamp)) {
-			last = e
-		}
-	}
-	if last == nil {
+	text := tables.LastProbeFailure(in.view, pod)
+	if text == "" {
 		return nil
 	}
-	ref := Ref{Kind: kindEvent, Namespace: pod.Namespace}
-	text := wording.For(pod).Event(last.Reason, object.EventWithoutOutput(last.Reason, last.Message))
-	return []Step{{Ref: ref, Text: text}}
+	return []Step{{Ref: Ref{Kind: kindEvent, Namespace: pod.Namespace}, Text: text}}
 }

@@ -104,7 +104,7 @@ func (c *planner) checkRuntimes() {
 
 // declarationChanged reports whether a declaration is new or has changed.
 func (c *planner) declarationChanged(d *Desired) bool {
-	previous, known := state.Get[*object.Source](c.reader, sourceKey(d.Kind, state.KeyOf(d.Object)))
+	previous, known := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(d.Object)))
 	return !known || !slices.Equal(previous.Spec.Declared, d.Declared)
 }
 
@@ -211,7 +211,7 @@ func (c *planner) undeclaredClaims(namespaces []string) (claims []*corev1.Persis
 	for _, namespace := range namespaces {
 		for claim := range state.List[*corev1.PersistentVolumeClaim](c.reader, namespace) {
 			key := state.KeyOf(claim)
-			_, wasDeclared := state.Get[*object.Source](c.reader, sourceKey(kind, key))
+			_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
 			stays := claim.DeletionTimestamp == nil && len(claim.OwnerReferences) == 0
 			if stays && !wasDeclared && !c.isDeclared(kind.Resource, key) {
 				claims = append(claims, claim)

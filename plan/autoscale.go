@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // preserveAutoscaledReplicas sets the replicas of autoscaled workloads. Each workload keeps its live replica count,
@@ -58,7 +59,7 @@ func (c *planner) clampUnchangedWorkload(
 		return // validation rejects such an autoscaler
 	}
 	live, exists := state.GetKind(c.reader, kind, key)
-	source, declared := state.Get[*object.Source](c.reader, sourceKey(kind, key))
+	source, declared := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
 	if !exists || !declared {
 		return
 	}

@@ -311,10 +311,6 @@ func DeclaredObject(s *object.Source) (object.Kind, state.Key, bool) {
 	return kind, state.Key{Namespace: s.Namespace, Name: s.Spec.Name}, ok
 }
 
-func sourceKey(kind object.Kind, key state.Key) state.Key {
-	return state.Key{Namespace: key.Namespace, Name: object.SourceName(kind, key.Name)}
-}
-
 func sourceOf(d *Desired, key state.Key) *object.Source {
 	apiVersion, kind := d.Kind.ToAPIVersionAndKind()
 	source := &object.Source{Spec: object.SourceSpec{

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // configData is the data of a ConfigMap or Secret before and after a plan. A map is nil if the object does not exist.
@@ -83,7 +84,7 @@ func (c *planner) changeOf(live object.Object, indexes map[objectID]int) *Change
 	id := objectID{kind.Resource, key}
 	if _, planned := indexes[id]; !planned {
 		indexes[id] = len(c.plan.Changes)
-		previous, _ := state.Get[*object.Source](c.reader, sourceKey(kind, key))
+		previous, _ := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
 		c.plan.Changes = append(c.plan.Changes, Change{
 			Action:    Record,
 			Kind:      kind,

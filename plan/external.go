@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // RollOnSecretChange triggers the same rollouts as a commit that makes this change to a Secret. Either before or after
@@ -37,7 +38,7 @@ func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
 			if _, ok := rollPolicyOf(live); !ok || isDeferred(live) {
 				continue
 			}
-			_, declared := state.Get[*object.Source](tx, sourceKey(kind, state.KeyOf(live)))
+			_, declared := state.Get[*object.Source](tx, tables.SourceKey(kind, state.KeyOf(live)))
 			if declared && usesChangedConfig(live, live, changed) {
 				rolled = append(rolled, withConfigChange(live))
 			}

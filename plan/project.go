@@ -28,7 +28,7 @@ func (c *planner) checkProjectNodes() {
 		if !exists { // after a rebuild, its Pods may be there already
 			live = namespace
 		}
-		_, wasDeclared := state.Get[*object.Source](c.reader, sourceKey(d.Kind, state.KeyOf(namespace)))
+		_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(namespace)))
 		node := tables.KnownProjectNode(c.reader, live)
 		if node == "" || wasDeclared && !object.LacksNode(live) {
 			const text = "%s, and the cluster has %d: %s"

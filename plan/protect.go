@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // The annotation and label keys that other tools use to protect an object from deletion.
@@ -109,10 +110,10 @@ func preservedOnRollback(r state.Reader) (names []string, sources map[state.Key]
 		displayKind, displayKey := (&Change{Kind: kind, Key: key, Before: live}).displayKindAndKey()
 		names = append(names, objectName(displayKind, displayKey))
 		preserve(state.KeyOf(source))
-		preserve(sourceKey(object.KindFor[*corev1.Namespace](), state.Key{Name: key.Namespace}))
+		preserve(tables.SourceKey(object.KindFor[*corev1.Namespace](), state.Key{Name: key.Namespace}))
 		if displayKind.Custom {
 			definition := state.Key{Name: displayKind.Resource + "." + displayKind.Group}
-			preserve(sourceKey(object.KindFor[*object.Definition](), definition))
+			preserve(tables.SourceKey(object.KindFor[*object.Definition](), definition))
 		}
 	}
 	return names, sources

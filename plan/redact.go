@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Secrets also hold ports and names, such as 5432 and postgres. Such short values must not hide every field that
@@ -62,7 +63,7 @@ func PlainSecrets(desired []Desired, r state.Reader) (secrets []*corev1.Secret) 
 	}
 	kind := object.KindFor[*corev1.Secret]()
 	for secret := range state.List[*corev1.Secret](r, "") {
-		if source, declared := state.Get[*object.Source](r, sourceKey(kind, state.KeyOf(secret))); declared {
+		if source, declared := state.Get[*object.Source](r, tables.SourceKey(kind, state.KeyOf(secret))); declared {
 			add(secret, EncryptedFields(source))
 		}
 	}

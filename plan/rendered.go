@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // A chart's real output depends on secrets that a plan does not have. So Sources record what it was rendered from.
@@ -105,7 +106,7 @@ func sourceKeys(desired []Desired) map[state.Key]bool {
 }
 
 func sourceKeyOf(d *Desired) state.Key {
-	return state.Key{Namespace: d.Object.GetNamespace(), Name: object.SourceName(d.Kind, d.Object.GetName())}
+	return tables.SourceKey(d.Kind, state.KeyOf(d.Object))
 }
 
 // recordedDesired returns the declaration that a Source records.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // SaveLastGood saves the previous declaration of each object that the plan changes, so that RollBack can restore that
@@ -18,7 +19,7 @@ func (p *Plan) SaveLastGood(tx *state.Txn) {
 			continue
 		}
 		lastGood := &object.LastGood{}
-		key := sourceKey(c.Kind, c.Key)
+		key := tables.SourceKey(c.Kind, c.Key)
 		lastGood.Namespace, lastGood.Name = key.Namespace, key.Name
 		if c.OldSource != nil {
 			lastGood.Annotations, lastGood.Spec = c.OldSource.Annotations, c.OldSource.Spec
@@ -26,13 +27,6 @@ func (p *Plan) SaveLastGood(tx *state.Txn) {
 		if _, known := state.Get[*object.LastGood](tx, key); !known {
 			tx.Create(lastGood)
 		}
-	}
-}
-
-// DeleteLastGood deletes the declarations that SaveLastGood has saved.
-func DeleteLastGood(tx *state.Txn) {
-	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
-		tx.Delete(lastGood)
 	}
 }
 

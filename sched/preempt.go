@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"encoding/json"
 	"math"
 
 	corev1 "k8s.io/api/core/v1"
@@ -197,10 +196,5 @@ func declaredNode(r state.Reader, p *corev1.Pod) string {
 		}
 		return ""
 	}
-	key := state.Key{Namespace: p.Namespace, Name: object.SourceName(object.KindOf(p), p.Name)}
-	var declared struct{ Spec struct{ NodeName string } }
-	if source, ok := state.Get[*object.Source](r, key); !ok || json.Unmarshal(source.Spec.Declared, &declared) != nil {
-		return ""
-	}
-	return declared.Spec.NodeName
+	return tables.DeclaredNode(r, p)
 }

@@ -2,7 +2,6 @@ package nodeapi
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -95,14 +94,8 @@ func replacementSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
 // declaredSpec returns the spec that the repository declares for a Pod. The stored Pod keeps its old spec until it is
 // replaced.
 func declaredSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
-	key := state.Key{Namespace: pod.Namespace, Name: object.SourceName(object.KindOf(pod), pod.Name)}
-	source, ok := state.Get[*object.Source](view, key)
-	if !ok {
-		return nil
+	if declared := tables.DeclaredPod(view, pod); declared != nil {
+		return &declared.Spec
 	}
-	var declared corev1.Pod
-	if json.Unmarshal(source.Spec.Declared, &declared) != nil {
-		return nil // written by another version of Mainstay
-	}
-	return &declared.Spec
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // autoscalerV1Manifest returns the active manifest for an autoscaler, as far as autoscaling/v1 can express it. A v1
@@ -31,7 +32,7 @@ func ActiveManifest(view *state.Snapshot, kind object.Kind, key state.Key) ([]by
 	if catalog.IsAutoscalerV1(kind) {
 		return autoscalerV1Manifest(view, key)
 	}
-	source := sourceOf(view, kind, key)
+	source := tables.Source(view, kind, key)
 	if source == nil {
 		return nil, false
 	}
@@ -40,14 +41,7 @@ func ActiveManifest(view *state.Snapshot, kind object.Kind, key state.Key) ([]by
 
 // EncryptedFields returns the fields of an object that the active revision has encrypted.
 func EncryptedFields(view *state.Snapshot, kind object.Kind, key state.Key) []object.EncryptedField {
-	return plan.EncryptedFields(sourceOf(view, kind, key))
-}
-
-// sourceOf returns nil if the object is not declared.
-func sourceOf(view *state.Snapshot, kind object.Kind, key state.Key) *object.Source {
-	key.Name = object.SourceName(kind, key.Name)
-	source, _ := state.Get[*object.Source](view, key)
-	return source
+	return plan.EncryptedFields(tables.Source(view, kind, key))
 }
 
 // ManifestOf returns the manifest that a Source records. A custom object's manifest includes its schema's defaults.

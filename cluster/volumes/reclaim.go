@@ -92,9 +92,7 @@ func CancelDeletions(tx *state.Txn, since time.Time) {
 
 // IsDeclared reports whether the repository declares a claim itself. Claims that a StatefulSet creates do not count.
 func IsDeclared(r state.Reader, claim state.Key) bool {
-	source := object.SourceName(object.KindFor[*corev1.PersistentVolumeClaim](), claim.Name)
-	_, ok := state.Get[*object.Source](r, state.Key{Namespace: claim.Namespace, Name: source})
-	return ok
+	return tables.Source(r, object.KindFor[*corev1.PersistentVolumeClaim](), claim) != nil
 }
 
 // IsOrphaned reports whether a claim had owners and all of them are gone. An owner of an unknown kind counts as

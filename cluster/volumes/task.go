@@ -118,11 +118,6 @@ func IsLocal(volume *corev1.PersistentVolume) bool {
 	return object.IsProvisionedVolume(volume) && volume.Spec.CSI.Driver == object.LocalVolumes
 }
 
-// IsMovable reports whether a claim has a volume that can be moved to another node.
-func IsMovable(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
-	return WhyNotMovable(r, claim) == ""
-}
-
 // WhyNotMovable says why a claim's volume cannot be moved to another node, or returns "".
 func WhyNotMovable(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 	volume := BoundVolume(r, claim)

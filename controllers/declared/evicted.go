@@ -46,7 +46,7 @@ func evictedByNode(pod *corev1.Pod) bool {
 
 func deleteEvictedPod(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	pod, ok := state.Get[*corev1.Pod](tx, key)
-	if !ok || !evictedByNode(pod) || !podcontrol.Declared(tx, pod) {
+	if !ok || !evictedByNode(pod) || !tables.IsDeclared(tx, pod) {
 		return 0, nil
 	}
 	evictedAt := object.PodCondition(pod, corev1.DisruptionTarget).LastTransitionTime

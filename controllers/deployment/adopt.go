@@ -17,7 +17,7 @@ import (
 func (r *deploymentSync) canAdopt(rs *appsv1.ReplicaSet) bool {
 	return rs.Namespace == r.d.Namespace &&
 		podcontrol.Selects(r.d.Spec.Selector, rs.Labels) &&
-		(r.d.Status.ObservedGeneration == 0 || !podcontrol.Declared(r.tx, rs))
+		(r.d.Status.ObservedGeneration == 0 || !tables.IsDeclared(r.tx, rs))
 }
 
 // adopt makes the Deployment the controller of rs.

@@ -38,7 +38,7 @@ func deploymentsForReplicaSet(r state.Reader, rs *appsv1.ReplicaSet, add func(st
 func (r *deploymentSync) claimReplicaSets() {
 	for _, rs := range slices.Collect(state.ListBy(r.tx, tables.ReplicaSetsByOwner, string(r.d.UID))) {
 		if !podcontrol.Selects(r.d.Spec.Selector, rs.Labels) {
-			r.release(rs)
+			podcontrol.Release(r.tx, r.d, rs)
 		}
 	}
 	for _, rs := range slices.Collect(state.ListBy(r.tx, tables.ReplicaSetsByOwner, "")) {
@@ -46,15 +46,6 @@ func (r *deploymentSync) claimReplicaSets() {
 			r.adopt(rs)
 		}
 	}
-}
-
-// release removes the Deployment from the owners of rs.
-func (r *deploymentSync) release(rs *appsv1.ReplicaSet) {
-	released := rs.DeepCopy()
-	released.OwnerReferences = slices.DeleteFunc(released.OwnerReferences, func(ref metav1.OwnerReference) bool {
-		return ref.UID == r.d.UID
-	})
-	r.tx.Update(released)
 }
 
 // loadReplicaSets reads the Deployment's ReplicaSets and finds the current one: the oldest that has the Deployment's
@@ -171,7 +162,7 @@ func (r *deploymentSync) cleanUpHistory() {
 		return cmp.Compare(revisionOf(a), revisionOf(b))
 	})
 	for _, rs := range history[:max(len(history)-int(*r.d.Spec.RevisionHistoryLimit), 0)] {
-		if r.isUnused(rs) && !podcontrol.Declared(r.tx, rs) { // a declared ReplicaSet would be recreated
+		if r.isUnused(rs) && !tables.IsDeclared(r.tx, rs) { // a declared ReplicaSet would be recreated
 			r.tx.Delete(rs)
 		}
 	}

@@ -28,7 +28,7 @@ func (r *deploymentSync) deleteOldOrphans() {
 	const hash = appsv1.DefaultDeploymentUniqueLabelKey
 	for _, pod := range slices.Collect(state.ListBy(r.tx, tables.OrphanPods, r.d.Namespace)) {
 		old := createdBy(r.d, pod) && pod.Labels[hash] != r.newRS.Labels[hash]
-		if old && pod.DeletionTimestamp == nil && !podcontrol.Declared(r.tx, pod) {
+		if old && pod.DeletionTimestamp == nil && !tables.IsDeclared(r.tx, pod) {
 			podcontrol.Delete(r.tx, pod, r.now)
 		}
 	}

@@ -45,7 +45,7 @@ func deleteOrphans(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, er
 	}
 	var unwanted []*corev1.Pod
 	for pod := range state.ListBy(tx, tables.PodsByOwner, "") {
-		if pod.DeletionTimestamp == nil && !podcontrol.Declared(tx, pod) {
+		if pod.DeletionTimestamp == nil && !tables.IsDeclared(tx, pod) {
 			unwanted = append(unwanted, pod)
 		}
 	}

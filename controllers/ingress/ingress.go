@@ -12,7 +12,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -97,7 +96,7 @@ func reconcileClass(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, e
 		class = object.BuiltInIngressClass()
 		object.SetDefaultIngressClass(class, isDefault)
 		tx.Create(class)
-	case !podcontrol.Declared(tx, class) && object.IsDefaultIngressClass(class) != isDefault:
+	case !tables.IsDeclared(tx, class) && object.IsDefaultIngressClass(class) != isDefault:
 		class = class.DeepCopy()
 		object.SetDefaultIngressClass(class, isDefault)
 		tx.Update(class)

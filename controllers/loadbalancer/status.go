@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,8 +27,6 @@ const (
 	reasonAddress = "NoAddress"
 	// errorInUse marks a port in a Service's status that the node cannot serve for that Service.
 	errorInUse = "mainstay.dev/PortInUse"
-	// maxNodesInMessage is the maximum number of nodes listed in a message.
-	maxNodesInMessage = 3
 	// maxHosts is the maximum number of nodes listed in a status. It is enough for DNS, and keeps writes small when a
 	// node joins or leaves a cluster of thousands.
 	maxHosts = 100
@@ -197,18 +196,10 @@ func portConflicts(ports []string, hosts []host) (messages []string) {
 		}
 		for _, program := range slices.Sorted(maps.Keys(nodes)) {
 			messages = append(messages,
-				fmt.Sprintf("port %s is used by %s on %s", port, program, joinTruncated(nodes[program])))
+				fmt.Sprintf("port %s is used by %s on %s", port, program, display.FirstFew(nodes[program])))
 		}
 	}
 	return messages
-}
-
-// joinTruncated joins the first maxNodesInMessage names and counts the rest.
-func joinTruncated(names []string) string {
-	if more := len(names) - maxNodesInMessage; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNodesInMessage], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }
 
 // reportProblems sets or clears the Service's error condition. It emits an Event if the condition or its reason is new.

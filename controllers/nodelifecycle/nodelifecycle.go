@@ -15,7 +15,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -104,7 +103,7 @@ func (l *lifecycle) nextCheck(node *corev1.Node, now time.Time) time.Duration {
 // and is not declared in Git. Until then, claims wait for any volume data on the node. node may be nil. The result is
 // when to check again.
 func deleteStaleRestoredNode(tx *state.Txn, node *corev1.Node, now time.Time) time.Duration {
-	if node == nil || podcontrol.Declared(tx, node) {
+	if node == nil || tables.IsDeclared(tx, node) {
 		return 0
 	}
 	restored := object.NodeCondition(node, object.NodeRestored)
@@ -122,7 +121,7 @@ func deleteStaleRestoredNode(tx *state.Txn, node *corev1.Node, now time.Time) ti
 // Pods, and Git does not declare it. If its agent comes back, it joins again.
 func isAbandoned(r state.Reader, node *corev1.Node, now time.Time) bool {
 	since := object.NodeCondition(node, corev1.NodeReady).LastTransitionTime.Time
-	return now.Sub(since) >= nodeRetention && !podcontrol.Declared(r, node) && !hasPods(r, node.Name)
+	return now.Sub(since) >= nodeRetention && !tables.IsDeclared(r, node) && !hasPods(r, node.Name)
 }
 
 // agentConditions lists the conditions that become unknown when a node is unreachable.

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -258,20 +257,8 @@ func (p *evictionPass) deferUntil(deadline time.Time) bool {
 // terminate asks the Pod's node to stop it.
 func (p *evictionPass) terminate(pod *corev1.Pod, why string) {
 	p.recordEviction(pod, why)
-	podcontrol.Delete(p.tx, pod, p.now)
-	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))
-	if !ok {
-		return
-	}
-	terminating = terminating.DeepCopy()
-	terminating.Status.Conditions = append(terminating.Status.Conditions, corev1.PodCondition{
-		Type:               corev1.DisruptionTarget,
-		Status:             corev1.ConditionTrue,
-		Reason:             "DeletionByTaintManager",
-		Message:            why,
-		LastTransitionTime: metav1.NewTime(p.now.Truncate(time.Second)),
-	})
-	p.tx.SetStatus(terminating)
+	cause := corev1.PodCondition{Type: corev1.DisruptionTarget, Reason: "DeletionByTaintManager", Message: why}
+	podcontrol.DeleteBecause(p.tx, pod, cause, p.now)
 }
 
 // recordEviction counts the Pod as evicted and emits an Event with the reason.

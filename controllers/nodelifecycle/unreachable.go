@@ -5,13 +5,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
-	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -43,20 +41,10 @@ func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
 	const format = "the %s may still be running on node %s, which is unreachable, so it is not replaced until " +
 		"the node recovers; if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
 	message := wording.For(pod).Sprintf(format, wording.Pod, node.Name, corev1.TaintNodeOutOfService)
-	podcontrol.Delete(p.tx, pod, p.now)
-	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))
-	if !ok {
+	cause := corev1.PodCondition{Type: object.MayStillRun, Reason: reasonNodeNotReady, Message: message}
+	if !podcontrol.DeleteBecause(p.tx, pod, cause, p.now) {
 		return
 	}
-	terminating = terminating.DeepCopy()
-	terminating.Status.Conditions = append(terminating.Status.Conditions, corev1.PodCondition{
-		Type:               object.MayStillRun,
-		Status:             corev1.ConditionTrue,
-		Reason:             reasonNodeNotReady,
-		Message:            message,
-		LastTransitionTime: metav1.NewTime(p.now.Truncate(time.Second)),
-	})
-	p.tx.SetStatus(terminating)
 	p.evicted++
 	event.Emit(p.tx, event.Event{
 		About:   pod,

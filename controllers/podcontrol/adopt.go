@@ -54,7 +54,7 @@ func CanAdopt(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 		return false
 	}
 	selector := kind.Selector(workload)
-	return Active(pod) && Selects(selector, pod.Labels) && !Declared(r, pod) &&
+	return Active(pod) && Selects(selector, pod.Labels) && !tables.IsDeclared(r, pod) &&
 		!createdByOtherWorkload(r, workload, pod)
 }
 
@@ -75,7 +75,7 @@ func createdByOtherWorkload(r state.Reader, workload object.Object, pod *corev1.
 	}
 	d, ok := DeploymentOf(r, pod)
 	// A declared ReplicaSet may have been adopted by d, but d's own ReplicaSet created the Pod.
-	return ok && (!metav1.IsControlledBy(workload, d) || Declared(r, workload))
+	return ok && (!metav1.IsControlledBy(workload, d) || tables.IsDeclared(r, workload))
 }
 
 // DeploymentOf returns the Deployment that a Pod was created for, according to the Pod's generateName. It returns false

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
@@ -63,7 +62,7 @@ func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 	selectProjectNode(r, c.Next)
 	owner, top := tables.Owners(r, pod)
 	if top == nil {
-		c.Next.Spec.NodeName = declaredNodeName(r, pod)
+		c.Next.Spec.NodeName = tables.DeclaredNode(r, pod)
 		return c
 	}
 	_, isDaemon := top.(*appsv1.DaemonSet) // Each of its Pods has one node, but the volume can be on any of them.
@@ -81,7 +80,7 @@ func IsPinned(r state.Reader, pod *corev1.Pod) bool {
 	if owner, _ := tables.Owners(r, pod); owner != nil {
 		return tables.TemplateOf(r, owner, pod).Spec.NodeName != ""
 	}
-	return declaredNodeName(r, pod) != ""
+	return tables.DeclaredNode(r, pod) != ""
 }
 
 // isOutdated reports whether a rollout will replace a Pod, even if the workload's controller has not noticed yet.
@@ -97,21 +96,6 @@ func isOutdated(r state.Reader, top, owner object.Object, pod *corev1.Pod) bool 
 	// A Deployment that recreates its Pods gets its new ReplicaSet only after the old Pods have stopped.
 	mayLag := !rollout.Observed || owner.GetUID() != top.GetUID() && !rollout.Completed
 	return mayLag && !SameTemplate(tables.TemplateOf(r, owner, pod), workload.Template(top))
-}
-
-// declaredNodeName returns the nodeName with which Git declares a standalone Pod, or "".
-func declaredNodeName(r state.Reader, pod *corev1.Pod) string {
-	key := state.Key{Namespace: pod.Namespace, Name: object.SourceName(object.KindOf(pod), pod.Name)}
-	var declared struct {
-		Spec struct {
-			NodeName string `json:"nodeName"`
-		} `json:"spec"`
-	}
-	source, ok := state.Get[*object.Source](r, key)
-	if !ok || json.Unmarshal(source.Spec.Declared, &declared) != nil {
-		return ""
-	}
-	return declared.Spec.NodeName
 }
 
 // nextPod returns the Pod of this name that a workload would create now.

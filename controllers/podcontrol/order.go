@@ -76,7 +76,7 @@ func (s *waitSearch) inNamespace(workload object.Object) *wait {
 	for source := range sources {
 		why := s.awaitEarlier(source, order)
 		if why != nil && s.isOrderedByNamespace(declaredBy(source)) {
-			if !Declared(s, workload) || !s.isOrderedByNamespace(s.waiter) {
+			if !tables.IsDeclared(s, workload) || !s.isOrderedByNamespace(s.waiter) {
 				return nil
 			}
 			return why

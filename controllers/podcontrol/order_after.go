@@ -39,9 +39,7 @@ func (s *waitSearch) sourceOf(id tables.WorkloadID) *object.Source {
 	if !ok {
 		return nil
 	}
-	key := state.Key{Namespace: id.Key.Namespace, Name: object.SourceName(kind, id.Key.Name)}
-	source, _ := state.Get[*object.Source](s, key)
-	return source
+	return tables.Source(s, kind, id.Key)
 }
 
 // awaitDependency is awaitSource with the options of a dependency.

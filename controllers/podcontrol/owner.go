@@ -10,12 +10,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// Release removes a workload from the owners of a Pod.
-func Release(tx *state.Txn, workload object.Object, pod *corev1.Pod) {
-	released := pod.DeepCopy()
-	released.OwnerReferences = slices.DeleteFunc(released.OwnerReferences, func(ref metav1.OwnerReference) bool {
-		return ref.UID == workload.GetUID()
-	})
+// Release removes a workload from the owners of a Pod or a ReplicaSet.
+func Release(tx *state.Txn, workload, owned object.Object) {
+	isWorkload := func(ref metav1.OwnerReference) bool { return ref.UID == workload.GetUID() }
+	released := object.ShallowCopy(owned)
+	released.SetOwnerReferences(slices.DeleteFunc(slices.Clone(owned.GetOwnerReferences()), isWorkload))
 	tx.Update(released)
 }
 

@@ -43,13 +43,6 @@ func AvailableIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.D
 	return max(ready.LastTransitionTime.Add(minReady).Sub(now), 0), true
 }
 
-// Declared reports whether the repository declares the object itself, and not only its owner.
-func Declared(r state.Reader, o object.Object) bool {
-	source := state.Key{Namespace: o.GetNamespace(), Name: object.SourceName(object.KindOf(o), o.GetName())}
-	_, ok := state.Get[*object.Source](r, source)
-	return ok
-}
-
 // Selects reports whether a selector matches the labels. A selector that is nil, empty or invalid matches nothing.
 // Selects is called for every selector of a namespace, so it compiles a selector only if it has expressions.
 func Selects(s *metav1.LabelSelector, set map[string]string) bool {
@@ -82,4 +75,18 @@ func PodsMessage(verb string, names []string) string {
 		message += ", …"
 	}
 	return message
+}
+
+// DeleteBecause is like Delete, and records the cause as a true condition. It returns false if the Pod is gone already.
+func DeleteBecause(tx *state.Txn, pod *corev1.Pod, cause corev1.PodCondition, now time.Time) (isTerminating bool) {
+	Delete(tx, pod, now)
+	terminating, ok := state.Get[*corev1.Pod](tx, state.KeyOf(pod))
+	if !ok {
+		return false
+	}
+	cause.Status, cause.LastTransitionTime = corev1.ConditionTrue, metav1.NewTime(now.Truncate(time.Second))
+	terminating = terminating.DeepCopy()
+	terminating.Status.Conditions = append(terminating.Status.Conditions, cause)
+	tx.SetStatus(terminating)
+	return true
 }

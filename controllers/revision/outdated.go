@@ -27,7 +27,7 @@ func (c *progressCheck) outdatedStatus() []pendingWorkload {
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(c, kind, "") {
 			if metav1.GetControllerOfNoCopy(workload) != nil || c.matchesStatus(workload) ||
-				c.isUnaffected(workload) || !podcontrol.Declared(c, workload) {
+				c.isUnaffected(workload) || !tables.IsDeclared(c, workload) {
 				continue
 			}
 			c.requeueAfter(outdatedRecheckInterval)

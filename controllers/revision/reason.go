@@ -56,9 +56,9 @@ func notReadyReason(r state.Reader, pod *corev1.Pod) string {
 	why := stuckReason(pod)
 	switch {
 	case slices.ContainsFunc(pod.Status.ContainerStatuses, runningButNotReady):
-		return joinReason(cmp.Or(why, "running, not ready"), lastProbeFailure(r, pod))
+		return joinReason(cmp.Or(why, "running, not ready"), tables.LastProbeFailure(r, pod))
 	case why != "" && killedByProbe(r, pod): // Otherwise the probe fails only because the container has exited.
-		return joinReason(why, lastProbeFailure(r, pod))
+		return joinReason(why, tables.LastProbeFailure(r, pod))
 	}
 	return why
 }
@@ -87,21 +87,6 @@ func killedByProbe(r state.Reader, pod *corev1.Pod) bool {
 
 // reasonUnhealthy is the reason of Events about failed probes.
 const reasonUnhealthy = "Unhealthy"
-
-// lastProbeFailure returns the last failure of the Pod's probes, or "" if none has failed. The probe's output is
-// redacted, since it may contain secrets.
-func lastProbeFailure(r state.Reader, pod *corev1.Pod) string {
-	var last *corev1.Event
-	for e := range state.ListBy(r, tables.EventsByObject, string(pod.UID)) {
-		if e.Reason == reasonUnhealthy && (last == nil || last.LastTimestamp.Before(&e.LastTimestamp)) {
-			last = e
-		}
-	}
-	if last == nil {
-		return ""
-	}
-	return wording.For(pod).Event(last.Reason, object.EventWithoutOutput(last.Reason, last.Message))
-}
 
 // stuckReason returns why a Pod will not become ready by itself, or "" if it still might.
 func stuckReason(pod *corev1.Pod) string {

@@ -87,7 +87,7 @@ func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.
 	updated.Status.ContainerFailed = tables.Level(tx) >= object.HealthLevel && containerFailed(tx, pending)
 	if updated.Status.Phase == object.RevisionConverged {
 		updated.Status.Message = check.ignoredMessage()
-		deleteLastGood(tx)
+		tables.DeleteLastGood(tx)
 	}
 	if rollBack != nil && wantsRollback(cluster, updated, pending) {
 		return rollBackOnFailure(tx, updated, pending, now, rollBack)

@@ -169,11 +169,3 @@ func (c rollbackCheck) nodeProblem(node *corev1.Node) string {
 func (c rollbackCheck) recoveredRecently(recovered time.Time) bool {
 	return recovered.After(c.activatedAt) && c.now.Before(recovered.Add(nodeRecoveryGracePeriod))
 }
-
-// deleteLastGood deletes the earlier declarations that were kept for a rollback. The active revision works, so no
-// rollback will need an earlier one.
-func deleteLastGood(tx *state.Txn) {
-	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
-		tx.Delete(lastGood)
-	}
-}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Controller returns the controller. Its keys are the names of namespaces.
@@ -63,7 +63,7 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 		return 0, nil
 	}
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: key.Name, Name: object.DefaultAccount}}
-	if !hasDefaultAccount(tx, key.Name) && !podcontrol.Declared(tx, account) {
+	if !hasDefaultAccount(tx, key.Name) && !tables.IsDeclared(tx, account) {
 		tx.Create(account)
 	}
 	if authority, ok := state.Get[*object.Authority](tx, state.Key{Name: object.AuthorityName}); ok {
@@ -80,7 +80,7 @@ func publishRootCA(tx *state.Txn, namespace, certificates string) {
 	}
 	live, exists := state.Get[*corev1.ConfigMap](tx, state.KeyOf(wanted))
 	switch {
-	case podcontrol.Declared(tx, wanted):
+	case tables.IsDeclared(tx, wanted):
 	case !exists:
 		tx.Create(wanted)
 	case !maps.Equal(live.Data, wanted.Data):

@@ -11,10 +11,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // statefulSetsForClaim adds the StatefulSets whose claim templates match the claim's name. They may be waiting for the
@@ -106,7 +106,7 @@ func (r *statefulSetSync) syncClaimsOf(ordinal int, condemned *corev1.Pod) {
 		template := &r.set.Spec.VolumeClaimTemplates[i]
 		key := state.Key{Namespace: r.set.Namespace, Name: r.claimName(template, ordinal)}
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.tx, key)
-		if !ok || claim.DeletionTimestamp != nil || podcontrol.Declared(r.tx, claim) {
+		if !ok || claim.DeletionTimestamp != nil || tables.IsDeclared(r.tx, claim) {
 			continue // A claim that Git declares is managed only by Git.
 		}
 		updated := claim.DeepCopy()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -42,7 +41,7 @@ func syncLocalClass(tx *state.Txn, key state.Key) {
 		class = object.LocalClass()
 		object.SetDefaultClass(class, isDefault)
 		tx.Create(class)
-	case !podcontrol.Declared(tx, class) && object.IsDefaultClass(class) != isDefault:
+	case !tables.IsDeclared(tx, class) && object.IsDefaultClass(class) != isDefault:
 		class = class.DeepCopy()
 		object.SetDefaultClass(class, isDefault)
 		tx.Update(class)

@@ -96,7 +96,7 @@ func (p *pass) whyBackupWaits(task *object.VolumeTask) string {
 		case !podcontrol.Active(pod):
 		case runsToCompletion(pod):
 			return fmt.Sprintf("%s has not finished", wording.Short(pod))
-		case owner == nil && !podcontrol.Declared(p.tx, pod):
+		case owner == nil && !tables.IsDeclared(p.tx, pod):
 			return fmt.Sprintf("nothing would recreate %s", wording.Short(pod))
 		}
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -148,18 +146,6 @@ func (p *pass) evictFor(pod *corev1.Pod, why string) {
 		Reason:  reasonEvicted,
 		Message: fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why),
 	}, p.now)
-	podcontrol.Delete(p.tx, pod, p.now)
-	terminating, ok := state.Get[*corev1.Pod](p.tx, state.KeyOf(pod))
-	if !ok {
-		return
-	}
-	terminating = terminating.DeepCopy()
-	terminating.Status.Conditions = append(terminating.Status.Conditions, corev1.PodCondition{
-		Type:               corev1.DisruptionTarget,
-		Status:             corev1.ConditionTrue,
-		Reason:             reasonEvicted,
-		Message:            why,
-		LastTransitionTime: metav1.NewTime(p.now.Truncate(time.Second)),
-	})
-	p.tx.SetStatus(terminating)
+	cause := corev1.PodCondition{Type: corev1.DisruptionTarget, Reason: reasonEvicted, Message: why}
+	podcontrol.DeleteBecause(p.tx, pod, cause, p.now)
 }

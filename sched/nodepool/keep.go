@@ -26,7 +26,7 @@ func (p *pass) whyKept(node *corev1.Node) string {
 	if why := p.holdsData(node.Name); why != "" {
 		return why
 	}
-	if podcontrol.Declared(p, node) {
+	if tables.IsDeclared(p, node) {
 		return "Git declares its Node"
 	}
 	for server := range state.List[*object.Server](p, "") {

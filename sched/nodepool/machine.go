@@ -229,7 +229,7 @@ func (p *pass) forget(m *object.Machine) {
 // deleteNode deletes the Node and the Pods of a machine that no longer exists.
 func (p *pass) deleteNode(m *object.Machine) {
 	node, ok := state.Get[*corev1.Node](p, state.KeyOf(m))
-	if !ok || podcontrol.Declared(p, node) {
+	if !ok || tables.IsDeclared(p, node) {
 		return
 	}
 	p.tx.Delete(node)

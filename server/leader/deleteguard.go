@@ -77,7 +77,7 @@ func findOrphanedWorkloads(view state.Reader) orphanedWorkloads {
 		found.all[workload] = true
 		matches := func(s *metav1.LabelSelector) bool { return podcontrol.Selects(s, pod.Labels) }
 		_, ownedByCronJob := podcontrol.CronJobOf(view, pod)
-		if ownedByCronJob || podcontrol.Declared(view, pod) ||
+		if ownedByCronJob || tables.IsDeclared(view, pod) ||
 			slices.ContainsFunc(byNamespace[pod.Namespace], matches) {
 			continue
 		}

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -36,11 +35,5 @@ func DeclaredTemplate(r state.Reader, pod *corev1.Pod) *corev1.PodTemplateSpec {
 		}
 		return nil
 	}
-	key := state.Key{Namespace: pod.Namespace, Name: object.SourceName(object.KindOf(pod), pod.Name)}
-	source, ok := state.Get[*object.Source](r, key)
-	var declared corev1.PodTemplateSpec
-	if !ok || json.Unmarshal(source.Spec.Declared, &declared) != nil {
-		return nil
-	}
-	return &declared
+	return DeclaredPod(r, pod)
 }

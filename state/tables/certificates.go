@@ -47,9 +47,7 @@ func certificateOf(r state.Reader, secret state.Key, depth int) *object.ManagedC
 
 // IsSecretProvided reports whether the repository declares a Secret, or an ExternalSecret that creates it.
 func IsSecretProvided(r state.Reader, secret state.Key) bool {
-	name := object.SourceName(object.KindFor[*corev1.Secret](), secret.Name)
-	_, declared := state.Get[*object.Source](r, state.Key{Namespace: secret.Namespace, Name: name})
-	return declared || ExternalSecretOf(r, secret) != nil
+	return Source(r, object.KindFor[*corev1.Secret](), secret) != nil || ExternalSecretOf(r, secret) != nil
 }
 
 // WhyUnusable returns why a Certificate cannot be issued until a commit repairs it, or "". That passes the checks only

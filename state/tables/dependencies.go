@@ -77,14 +77,14 @@ func podSpecs(r state.Reader, namespace string) iter.Seq2[*corev1.PodSpec, bool]
 	return func(yield func(*corev1.PodSpec, bool) bool) {
 		for pod := range state.List[*corev1.Pod](r, namespace) {
 			_, replaced := object.ReplacementImages(pod)
-			declared := len(pod.OwnerReferences) == 0 && !replaced && hasSource(r, pod)
+			declared := len(pod.OwnerReferences) == 0 && !replaced && IsDeclared(r, pod)
 			if !object.PodFinished(pod) && !yield(&pod.Spec, declared) {
 				return
 			}
 		}
 		for _, kind := range object.Workloads() {
 			for workload := range state.ListKind(r, kind, namespace) {
-				if mayCreatePods(workload) && !yield(&kind.Workload.Template(workload).Spec, hasSource(r, workload)) {
+				if mayCreatePods(workload) && !yield(&kind.Workload.Template(workload).Spec, IsDeclared(r, workload)) {
 					return
 				}
 				for _, template := range earlierTemplates(r, workload) {
@@ -95,12 +95,6 @@ func podSpecs(r state.Reader, namespace string) iter.Seq2[*corev1.PodSpec, bool]
 			}
 		}
 	}
-}
-
-func hasSource(r state.Reader, o object.Object) bool {
-	key := state.Key{Namespace: o.GetNamespace(), Name: object.SourceName(object.KindOf(o), o.GetName())}
-	_, ok := state.Get[*object.Source](r, key)
-	return ok
 }
 
 // mayCreatePods reports whether a workload may still create Pods, unlike an old ReplicaSet or a finished Job.

@@ -16,9 +16,7 @@ var ExternalSecretsByTarget = state.NewIndex("target", func(e *object.ExternalSe
 // repository declares the Secret itself.
 func ExternalSecretOf(r state.Reader, secret state.Key) *object.ExternalSecret {
 	for e := range state.ListBy(r, ExternalSecretsByTarget, secret.String()) {
-		source := secret
-		source.Name = object.SourceName(object.KindFor[*corev1.Secret](), secret.Name)
-		if _, declared := state.Get[*object.Source](r, source); !declared {
+		if Source(r, object.KindFor[*corev1.Secret](), secret) == nil {
 			return e
 		}
 	}

@@ -41,9 +41,7 @@ func addDeclaredJobIndexes(s *state.Schema) {
 
 // JobSource returns the Source of a Job, or nil if the repository does not declare the Job.
 func JobSource(r state.Reader, job state.Key) *object.Source {
-	job.Name = object.SourceName(object.KindFor[*batchv1.Job](), job.Name)
-	source, _ := state.Get[*object.Source](r, job)
-	return source
+	return Source(r, object.KindFor[*batchv1.Job](), job)
 }
 
 // ResultOf returns the result of the run that a Source declares. It is nil if that run has not finished, or if the

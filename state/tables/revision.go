@@ -1,6 +1,8 @@
 package tables
 
 import (
+	"slices"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -18,4 +20,11 @@ func LastGoodRevision(r state.Reader) string {
 		}
 	}
 	return name
+}
+
+// DeleteLastGood deletes the earlier declarations that were kept for a rollback.
+func DeleteLastGood(tx *state.Txn) {
+	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
+		tx.Delete(lastGood)
+	}
 }
