@@ -2,8 +2,6 @@ package health
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -102,12 +100,7 @@ func cannotPrePull(in *inputs, workload object.Object) bool {
 	in.watch(Ref{Kind: kindNode})
 	for pod := range tables.PodsOf(in.view, workload) {
 		node, ok := state.Get[*corev1.Node](in.view, state.Key{Name: pod.Spec.NodeName})
-		if !ok {
-			continue
-		}
-		pulled := object.NodeCondition(node, object.PullCondition)
-		isNamed := func(image string) bool { return strings.Contains(pulled.Message, image) }
-		if pulled.Status == corev1.ConditionFalse && slices.ContainsFunc(images, isNamed) {
+		if ok && object.FailsToPull(node, images) {
 			return true
 		}
 	}

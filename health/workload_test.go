@@ -252,7 +252,8 @@ func TestImageThatCannotBePulledIsOneFindingOfItsWorkload(t *testing.T) {
 		failPull := func(image string) {
 			change(s, "n1", func(node *corev1.Node) {
 				failed := corev1.NodeCondition{Type: object.PullCondition, Status: "False", Message: "pull " + image}
-				node.Status.Conditions = append(readyNode("").Status.Conditions, failed)
+				list := corev1.NodeCondition{Type: object.FailedPullsCondition, Status: "True", Message: image}
+				node.Status.Conditions = append(readyNode("").Status.Conditions, failed, list)
 			})
 		}
 		failPull("other:1")

@@ -217,21 +217,23 @@ func (p *prePuller) verify(ctx context.Context) {
 // prePullStatus is what a node reports about pre-pulled images.
 type prePullStatus struct {
 	Pulled   []string // images on the node, under the names that servers requested
-	Failures string   // why other images could not be pulled; "" if none has failed
+	Failed   []string // the images that could not be pulled
+	Failures string   // why; "" if none has failed
 }
 
 // status returns what the node reports now.
 func (p *prePuller) status() prePullStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var failures []string
+	var failed, failures []string
 	for _, image := range p.wanted {
 		if message := p.pulls[image].Failure.Message; message != "" {
+			failed = append(failed, image)
 			failures = append(failures, "pull image "+image+": "+message)
 		}
 	}
 	if more := len(failures) - maxFailuresShown; more > 0 {
 		failures = append(failures[:maxFailuresShown], fmt.Sprintf("and %d more", more))
 	}
-	return prePullStatus{Pulled: slices.Clone(p.pulled), Failures: strings.Join(failures, "; ")}
+	return prePullStatus{Pulled: slices.Clone(p.pulled), Failed: failed, Failures: strings.Join(failures, "; ")}
 }

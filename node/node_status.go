@@ -189,6 +189,14 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 		routed.Message = state.RoutingError
 	}
 	all := []corev1.NodeCondition{ready, engine, liveRestore, pulled, routed}
+	if images := strings.Join(state.PrePull.Failed, ","); images != "" {
+		all = append(all, corev1.NodeCondition{
+			Type:    object.FailedPullsCondition,
+			Status:  corev1.ConditionTrue,
+			Reason:  pulled.Reason,
+			Message: images,
+		})
+	}
 	all = append(all, state.Pressure.conditions(state.Info.Available, now.Time)...)
 	if len(state.Ports.conflicts) > 0 {
 		all = append(all, corev1.NodeCondition{

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -117,13 +116,14 @@ func (c *checker) addViolation(i int, field string, v violation, l *corev1.Limit
 	advice := "change this value or the LimitRange"
 	if part := composeview.PartOf(c.all[i].Object); part != nil {
 		v, advice = v.forCompose(part)
+	} else {
+		v.rule += " per " + string(v.per)
 	}
 	c.add(i, field, "%s, but %s %s: %s", v.fact, c.describe(l), v.rule, advice)
 }
 
 // forCompose returns the violation in the terms of a Compose service or volume, and what to do about it.
 func (v violation) forCompose(part *composeview.Part) (_ violation, advice string) {
-	v.rule, _, _ = strings.Cut(v.rule, " per ")
 	switch {
 	case part.Kind == composeview.Volume:
 		v.fact = "the volume counts as " + v.size.String()
@@ -177,7 +177,8 @@ type violation struct {
 	amount
 	field string // field path relative to resources, such as limits[cpu]
 	fact  string // such as "the cpu limit is 4"
-	rule  string // such as "allows at most 2 per Container"
+	rule  string // such as "allows at most 2"
+	per   corev1.LimitType
 }
 
 // amount is a request or a limit, which may be missing.
@@ -205,7 +206,8 @@ func (a amount) violates(rule string, bound resource.Quantity, per corev1.LimitT
 		amount: a,
 		field:  fmt.Sprintf("%ss[%s]", a.list, a.name),
 		fact:   fact,
-		rule:   fmt.Sprintf(rule, &bound) + " per " + string(per),
+		rule:   fmt.Sprintf(rule, &bound),
+		per:    per,
 	}
 }
 

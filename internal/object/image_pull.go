@@ -16,6 +16,22 @@ const PullAnnotation = "mainstay.dev/pull"
 // images on a node without this condition.
 const PullCondition = "ImagesPulled"
 
+// FailedPullsCondition exists on a Node while PullCondition is False. Its message is no sentence, but the images that
+// cannot be pulled, separated by commas.
+const FailedPullsCondition = "ImagePullsFailed"
+
+// FailsToPull reports whether a node cannot pre-pull one of the images. An older agent does not say which ones fail.
+func FailsToPull(node *corev1.Node, images []string) bool {
+	if NodeCondition(node, PullCondition).Status != corev1.ConditionFalse {
+		return false
+	}
+	failed := SplitList(NodeCondition(node, FailedPullsCondition).Message)
+	if len(failed) == 0 {
+		failed = WantedImages(node)
+	}
+	return slices.ContainsFunc(images, func(image string) bool { return slices.Contains(failed, image) })
+}
+
 // awaitingImagesPrefix is the prefix of a workload's Progressing message while its old Pods wait for images. The
 // condition's reason cannot say this, because it describes the progress deadline. Conditions are stored, so this text
 // must not change.

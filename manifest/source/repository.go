@@ -53,6 +53,8 @@ func (r *Repository) DisplayPath(name string) string { return DisplayPath(r.pref
 type PathError struct {
 	Message  string // fits after the name of a field
 	NotExist bool
+	// IsUnknown is set with NotExist if nothing is known about the path, so that Message has no advice.
+	IsUnknown bool
 }
 
 func (e *PathError) Error() string { return e.Message }
@@ -128,7 +130,7 @@ func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, err
 func checkMode(mode filetree.Mode) error {
 	switch mode {
 	case filetree.ModeOther:
-		return &PathError{Message: "there is no such file or directory", NotExist: true}
+		return &PathError{Message: "there is no such file or directory", NotExist: true, IsUnknown: true}
 	case filetree.ModeIgnored:
 		const text = "is ignored by Git, so no commit has it: add it with `git add --force`, or use another file"
 		return &PathError{Message: text, NotExist: true}

@@ -33,7 +33,8 @@ type Item struct {
 	Details []string
 	Backup  *object.BackupSnapshot // the backup that a claim was restored from
 
-	deadline time.Duration // how long a workload may make no progress
+	deadline   time.Duration // how long a workload may make no progress
+	hasSubject bool          // Text names what it is about
 }
 
 func (i Item) with(s State, text string) Item {
@@ -41,9 +42,15 @@ func (i Item) with(s State, text string) Item {
 	return i
 }
 
-// sentence returns Text with its subject. The texts of package health already have one.
+// withCause is like with for the cause of a finding, which names its subject.
+func (i Item) withCause(s State, cause string) Item {
+	i.hasSubject = true
+	return i.with(s, cause)
+}
+
+// sentence returns Text with its subject.
 func (i Item) sentence() string {
-	if strings.HasPrefix(i.Text, i.Name) {
+	if i.hasSubject {
 		return i.Text
 	}
 	return i.Name + ": " + i.Text

@@ -102,9 +102,9 @@ func workloadItem(r state.Reader, checks *health.Checks, kind object.Kind, key s
 	case !hasProblem:
 		return item.with(Back, "ready")
 	case finding.State == health.Suspended:
-		return item.with(Skipped, finding.Cause)
+		return item.withCause(Skipped, finding.Cause)
 	case isFinished:
-		return item.with(Missing, finding.Cause)
+		return item.withCause(Missing, finding.Cause)
 	}
-	return item.with(Waiting, finding.Cause)
+	return item.withCause(Waiting, finding.Cause)
 }

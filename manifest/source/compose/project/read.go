@@ -298,7 +298,7 @@ func (r *reader) checkFile(err error, key Key, n *node, name string) bool {
 		problem = problemAt(object.CodeInvalidFile, key, n, "%s: %s", name, failure.Message)
 		problem.Subject = "file " + name
 	}
-	if failure.NotExist && !strings.Contains(failure.Message, ": ") {
+	if failure.IsUnknown {
 		problem.Message += ": commit it, with `git add --force` if Git ignores it"
 	}
 	r.addProblem(problem)
