@@ -182,7 +182,8 @@ func TestPlanShowsFieldsIfEarlierReleaseKeptNoKeys(t *testing.T) {
 		t.Errorf("the plan for the active commit is:\n%s", got)
 	}
 	got, _ := c.plan(t, blogEdit{Edits: []string{"web:1", "web:2", "blog.example", "www.example"}})
-	for _, want := range []string{"~ service my_blog/web", `.image "web:1" → "web:2"`, "www.example.com", "1 replaced"} {
+	wants := []string{"~ service my_blog/web", `.image "web:1" → "web:2"`, "www.example.com", "1 replaced"}
+	for _, want := range wants {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}

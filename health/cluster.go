@@ -29,13 +29,13 @@ const (
 	reasonNotInitialized       = "NotInitialized"
 	reasonNodeRefused          = "NodeRefused"
 	reasonRecovering           = "Recovering"
-	reasonRepositoryUnreadable = "RepositoryUnreadable"
-	reasonRepositoryNearlyFull = "RepositoryNearlyFull"
+	ReasonRepositoryUnreadable = "RepositoryUnreadable"
+	ReasonRepositoryNearlyFull = "RepositoryNearlyFull"
 	reasonCommitRejected       = "CommitRejected"
 	reasonCommitWaiting        = "CommitWaiting"
 	reasonCommitHeld           = "CommitHeld"
 	reasonCommitRolledBack     = "CommitRolledBack"
-	reasonRefreshFailed        = "RefreshFailed"
+	ReasonRefreshFailed        = "RefreshFailed"
 )
 
 func clusterPart(part string) Ref { return Ref{Kind: kindCluster, Part: part} }
@@ -81,7 +81,7 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 			return verdict{recheckAt: deadline}
 		}
 		text := withDetail("the repository cannot be read", status.Error)
-		v := newAdvisory(subject, reasonRepositoryUnreadable, text, command)
+		v := newAdvisory(subject, ReasonRepositoryUnreadable, text, command)
 		v.Since = status.ErrorAt.Time
 		return v
 	}
@@ -95,7 +95,7 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 		return v
 	}
 	if c := apimeta.FindStatusCondition(status.Conditions, object.RepositoryNearlyFull); c != nil {
-		v := newAdvisory(subject, reasonRepositoryNearlyFull, object.OneLine(c.Message), command)
+		v := newAdvisory(subject, ReasonRepositoryNearlyFull, object.OneLine(c.Message), command)
 		v.Since = c.LastTransitionTime.Time
 		return v
 	}
@@ -145,7 +145,7 @@ func judgeExternalSecret(in *inputs, e *object.ExternalSecret) verdict {
 // ExternalSecretSymptom returns nil unless the last refresh has failed.
 func ExternalSecretSymptom(e *object.ExternalSecret) *Symptom {
 	if ready := e.Ready(); ready.Status == metav1.ConditionFalse {
-		return degradedBy(&ready, reasonRefreshFailed, "cannot be refreshed")
+		return degradedBy(&ready, ReasonRefreshFailed, "cannot be refreshed")
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func judgeHost(in *inputs, subject Ref) verdict {
 	}
 	var unready []Check
 	for _, service := range r.services {
-		if check := in.checkOf(service); check.State != Healthy && check.Reason != reasonNotExposed {
+		if check := in.checkOf(service); check.State != Healthy && check.Reason != ReasonNotExposed {
 			unready = append(unready, check)
 		}
 	}

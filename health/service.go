@@ -24,7 +24,7 @@ const (
 	reasonNoReadyPods      = "NoReadyPods"
 	reasonSelectsNothing   = "SelectsNothing"
 	reasonNoEndpoints      = "NoEndpoints"
-	reasonNotExposed       = "NotExposed"
+	ReasonNotExposed       = "NotExposed"
 	partWorkloadsAndLabels = "workloads" // with a namespace: watches which workloads exist, and their labels
 )
 
@@ -47,7 +47,7 @@ func judgeService(in *inputs, svc *corev1.Service) verdict {
 // ServiceSymptom returns nil unless a Service of type LoadBalancer lacks a port or an address.
 func ServiceSymptom(svc *corev1.Service) *Symptom {
 	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
-		return degradedBy(c, reasonNotExposed, "is not exposed as declared")
+		return degradedBy(c, ReasonNotExposed, "is not exposed as declared")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ type changedKeys map[string][]FieldChange
 
 // projects compares the keys in the Sources that a plan changes.
 func (p *Plan) projects() Projects {
-	all := Projects{}
+	all, isNew := Projects{}, map[string]bool{}
 	for i := range p.Changes {
 		switch c := &p.Changes[i]; {
 		case !isInventory(c.Kind):
@@ -27,8 +27,14 @@ func (p *Plan) projects() Projects {
 			all.Compare(c.Key.Namespace, c.OldSource.Spec.Keys, "")
 		case c.OldSource == nil && c.desired != nil:
 			all.Compare(c.Key.Namespace, "", c.desired.Keys)
+			isNew[c.Key.Namespace] = true
 		case c.Source != nil && c.OldSource.Spec.Keys != "":
 			all.Compare(c.Key.Namespace, c.OldSource.Spec.Keys, c.desired.Keys)
+		}
+	}
+	for i := range p.Changes {
+		if c := &p.Changes[i]; isNew[c.Key.Namespace] && c.Before != nil {
+			delete(all, c.Key.Namespace) // it takes over objects, and no keys say how those were
 		}
 	}
 	return all

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -108,7 +107,10 @@ func (p *printer) outputOf(workloads []Workload, subject health.Ref) []string {
 		return nil
 	}
 	w := workloads[i]
-	if len(w.LogTail) == 0 && w.output != "" && !p.quoted(w.output) {
+	isPrinted := slices.ContainsFunc(p.findings, func(f health.Finding) bool {
+		return slices.ContainsFunc(f.Steps, func(step health.Step) bool { return step.Text == w.output })
+	})
+	if len(w.LogTail) == 0 && w.output != "" && !isPrinted {
 		return []string{w.output}
 	}
 	return w.LogTail
@@ -118,24 +120,26 @@ func (p *printer) outputOf(workloads []Workload, subject health.Ref) []string {
 func (p *printer) withoutRepeats(s Status) Status {
 	s.NotReady = without(s.NotReady, func(w Workload) bool { return p.explained(w.ref()) && !w.mayStillRun })
 	s.Nodes.NotReady = without(s.Nodes.NotReady, func(n NodeIssue) bool {
-		return p.explained(health.Ref{Kind: "Node", Name: n.Name}) && p.quoted(n.Reason)
+		return p.found(health.Ref{Kind: "Node", Name: n.Name}, n.code)
 	})
 	s.Services = without(s.Services, func(issue ServiceIssue) bool {
-		return p.explained(issue.ref()) && p.quoted(issue.Reason)
+		return p.found(issue.ref(), health.ReasonNotExposed)
 	})
 	s.Secrets = without(s.Secrets, func(issue SecretIssue) bool {
-		return p.explained(health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}) &&
-			p.quoted(issue.Reason)
+		secret := health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}
+		return p.found(secret, health.ReasonRefreshFailed)
 	})
 	s.Servers = without(s.Servers, func(m Server) bool {
 		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})
 	})
 	s.Volumes = p.withoutExplainedClaims(s.Volumes, s.Transfers)
-	if p.quoted(s.Repository.Error) {
-		s.Repository.Error = ""
-	}
-	if p.quoted(s.Repository.Warning) {
-		s.Repository.Warning = ""
+	for _, f := range p.findings {
+		switch f.Reason {
+		case health.ReasonRepositoryUnreadable:
+			s.Repository.Error = ""
+		case health.ReasonRepositoryNearlyFull:
+			s.Repository.Warning = ""
+		}
 	}
 	return s
 }
@@ -169,11 +173,9 @@ func (p *printer) explained(subject health.Ref) bool {
 	return slices.ContainsFunc(p.findings, func(f health.Finding) bool { return slices.Contains(f.Affected, subject) })
 }
 
-// quoted reports whether a finding that was printed contains a message.
-func (p *printer) quoted(message string) bool {
-	return slices.ContainsFunc(p.findings, func(f health.Finding) bool {
-		return strings.Contains(output.OneLine(f.Cause), output.OneLine(message))
-	})
+// found reports whether a finding that was printed has this root and reason.
+func (p *printer) found(root health.Ref, reason string) bool {
+	return slices.ContainsFunc(p.findings, func(f health.Finding) bool { return f.Root == root && f.Reason == reason })
 }
 
 // reasonOf describes a symptom in a row that names its object.

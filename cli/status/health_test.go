@@ -108,10 +108,12 @@ func TestStatusSaysEachProblemOnce(t *testing.T) {
 	notApplied := advisory(checkOf("Revision", commit2[:12], health.Degraded, "commit 2222222 was rejected"))
 	lost := checkOf("PersistentVolumeClaim", "data", health.Down, "claim default/data has lost its data")
 	lost.Reason = "VolumeMissing"
+	notReady := checkOf("Node", "n2", health.Down, "node n2 is NotReady: the agent has not been heard of for 40s")
+	notReady.Reason = "NodeNotReady"
 	for name, checks := range map[string][]health.Check{
 		"status-health": {
 			checkOf("Deployment", "web", health.Down, "Pod web-abc-3 keeps crashing"),
-			checkOf("Node", "n2", health.Down, "node n2 is NotReady: the agent has not been heard of for 40s"),
+			notReady,
 			checkOf("Pod", "alone", health.Progressing, "Pod alone is starting"),
 			advisory(checkOf("Server", "s3", health.Down, "server s3 is unreachable")),
 			lost,

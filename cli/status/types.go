@@ -83,6 +83,8 @@ type NodeSummary struct {
 type NodeIssue struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
+
+	code string // the Reason of its health.Symptom
 }
 
 // ResourceUsage is how much of a resource Pods request, and how much is allocatable.

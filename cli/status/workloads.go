@@ -23,7 +23,7 @@ func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
 	s := NodeSummary{Total: len(nodes)}
 	for _, n := range nodes {
 		if symptom := health.NodeSymptom(n); symptom != nil {
-			s.NotReady = append(s.NotReady, NodeIssue{n.Name, reasonOf(symptom)})
+			s.NotReady = append(s.NotReady, NodeIssue{n.Name, reasonOf(symptom), symptom.Reason})
 		}
 		if object.NodeReady(n) {
 			s.Ready++

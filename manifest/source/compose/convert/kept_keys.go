@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 var (
-	// omittedKeys of a service only say where other keys come from, or follow from the kind of its workload.
-	omittedKeys = []string{"env_file", "label_file", "extends", "profiles", "scale", "deploy.mode"}
+	// omittedKeys of a service only say where other keys come from, or repeat them.
+	omittedKeys = []string{"env_file", "label_file", "extends", "profiles", "scale"}
 	// privateKey matches the keys in which a value from .env stays secret.
 	privateKey = lazyPattern(`^(environment|labels|deploy\.labels|logging|command|entrypoint|healthcheck\.test|` +
 		`post_start|pre_stop|volumes\..*\.driver_opts)\b`)
@@ -37,6 +38,7 @@ func (c *converter) keptKeys() composeview.Keys {
 	for _, s := range c.all {
 		k := keyKeeper{report: c.report, root: s.key, kept: map[string]string{}}
 		k.kept["deploy.replicas"], k.kept["restart"] = strconv.Itoa(s.GetScale()), `"no"`
+		k.kept["deploy.mode"] = `"replicated"`
 		k.keep(s.written, s.key, "services.*")
 		keys["services."+s.Name] = k.kept
 	}
@@ -138,7 +140,7 @@ func (k keyKeeper) plain(v *yamltree.Value, key project.Key) any {
 		}
 		return fields
 	case k.isSecret(v, key):
-		return "(hidden)"
+		return redact.Hidden
 	case (v.Type == yamltree.Number || v.Type == yamltree.Bool) && json.Valid([]byte(v.Text)):
 		return json.RawMessage(v.Text)
 	}
