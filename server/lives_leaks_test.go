@@ -142,13 +142,35 @@ immutable: 5
 	}
 }
 
-func TestP11LintWarnsOfEncryptedContainerName(t *testing.T) {
+func TestP11LintWarnsOfEncryptedValuesThatAreShown(t *testing.T) {
 	t.Parallel()
-	const pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: app, image: app}]}\n"
-	files := map[string][]byte{"pod.yaml": newLifeKey(t).encrypt(sops.YAML, []byte(pod), "^containers$")}
+	const manifests = `{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: app, image: app}]}}
+---
+{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: a}, spec: {rules: [{host: a.example.com}]}}
+`
+	files := map[string][]byte{"a.yaml": newLifeKey(t).encrypt(sops.YAML, []byte(manifests), "^(containers|host)$")}
 	set, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
 	must(t, err)
-	if !strings.Contains(fmt.Sprint(set.Notes), "the name of a container is shown") {
-		t.Errorf("notes: %v, problems: %v", set.Notes, problems)
+	for _, want := range []string{"the name of a container is shown", "host names are shown"} {
+		if !strings.Contains(fmt.Sprint(set.Notes), want) {
+			t.Errorf("no note says %q: %v, problems: %v", want, set.Notes, problems)
+		}
+	}
+}
+
+func TestP11KeyMadeFromSecretIsRejected(t *testing.T) {
+	t.Parallel()
+	const configMap = "{apiVersion: v1, kind: ConfigMap, metadata: {name: keyed, namespace: shop}, data: {%q: a}}"
+	for name, key := range map[string]string{
+		"report/templates/keyed.yaml": "{{ .Values.referenced }}",
+		"substituted/keyed.yaml":      "${TOKEN}",
+	} {
+		files := (&life{t: t, key: newLifeKey(t)}).files(firstVariables())
+		files[name] = fmt.Appendf(nil, configMap, key)
+		_, problems, err := new(load.Loader).Load(t.Context(), load.Files(files, ""))
+		must(t, err)
+		if len(problems) != 1 || !strings.Contains(problems[0].Message, "a key is made from an encrypted value") {
+			t.Errorf("%s has the problems %v", name, problems)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -230,19 +231,24 @@ func (v *Viewer) knownNames(route *object.Route, hidden []string) []string {
 func (v *Viewer) hostOf(origin object.Object, name string, at endpoint, served []ingress.Rule) Host {
 	ref := health.RefOf(origin)
 	ref.Host = name
-	h := Host{Item: v.Health.itemOf(ref), TLS: at.tls, URL: urlOf(name, at, served)}
+	h := Host{Item: v.Health.itemOf(ref), TLS: at.tls}
 	if certificate := v.Health.itemOf(certificateOf(ref)); certificate.State.Compare(h.State) > 0 {
 		h.Item, h.Ref = certificate, ref
 	}
+	var public []ingress.Rule
 	for _, rule := range served {
+		path, isPublic := conceal.Path(v.Objects.View, origin, cmp.Or(rule.Match.Path.Value, "/"))
+		if isPublic {
+			public = append(public, rule)
+		}
 		for _, b := range rule.Backends {
 			service := health.Ref{Kind: "Service", Namespace: b.Namespace, Name: b.Service}
 			if b.Service != "" {
-				path := cmp.Or(rule.Match.Path.Value, "/")
 				h.Paths = append(h.Paths, Path{path, service, composeServiceOf(v.Objects, service)})
 			}
 		}
 	}
+	h.URL = urlOf(name, at, public)
 	h.Paths, h.Compose = slices.Compact(h.Paths), composeview.NamedPart(origin)
 	return h
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// maxOwners is the longest chain of controllers above an object: a Job and its CronJob.
-const maxOwners = 2
+// maxParents is the longest chain above an object: a claim's Pod, its Job and its CronJob.
+const maxParents = 3
 
 // Hide returns a copy of obj without the values that are encrypted in Git, or obj itself if it has none.
 func (s *Sources) Hide(kind object.Kind, obj object.Object) object.Object {
@@ -32,19 +32,15 @@ func (s *Sources) Hide(kind object.Kind, obj object.Object) object.Object {
 	return hideCopies(hidden, append(copies, []string{"status"}), values)
 }
 
-// pathsOf returns the fields of obj that are encrypted in its declaration, or in that of its controller.
+// pathsOf returns the fields of obj that are encrypted in its declaration, or in that of a parent.
 func (s *Sources) pathsOf(kind object.Kind, obj object.Object) (paths [][]string) {
 	if _, isSource := obj.(*object.Source); isSource {
 		return nil // its annotation describes another object
 	}
 	fields := s.fieldsOf(kind, obj)
 	child := obj
-	for range maxOwners {
-		ref := metav1.GetControllerOfNoCopy(child)
-		if ref == nil {
-			break
-		}
-		child = s.find(ref.APIVersion, ref.Kind, state.Key{Namespace: obj.GetNamespace(), Name: ref.Name})
+	for range maxParents {
+		child = s.parentOf(child)
 		if child == nil {
 			break
 		}
@@ -58,6 +54,37 @@ func (s *Sources) pathsOf(kind object.Kind, obj object.Object) (paths [][]string
 	return paths
 }
 
+// parentOf returns the object from whose template or metadata obj is made, or nil.
+func (s *Sources) parentOf(obj object.Object) object.Object {
+	key := state.KeyOf(obj)
+	if ref := metav1.GetControllerOfNoCopy(obj); ref != nil {
+		return s.find(ref.APIVersion, ref.Kind, state.Key{Namespace: key.Namespace, Name: ref.Name})
+	}
+	switch object.KindOf(obj).Kind {
+	case "Endpoints":
+		return s.find("v1", "Service", key)
+	case "PersistentVolumeClaim":
+		return s.statefulSetOf(key)
+	}
+	return nil
+}
+
+// statefulSetOf returns the StatefulSet that may have created the claim <template>-<StatefulSet>-<ordinal>, or nil.
+func (s *Sources) statefulSetOf(claim state.Key) object.Object {
+	prefix, _, _ := object.SplitOrdinal(claim.Name)
+	for i, c := range prefix {
+		if c != '-' {
+			continue
+		}
+		set, ok := state.Get[*appsv1.StatefulSet](s.View, state.Key{Namespace: claim.Namespace, Name: prefix[i+1:]})
+		isTemplate := func(t corev1.PersistentVolumeClaim) bool { return t.Name == prefix[:i] }
+		if ok && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, isTemplate) {
+			return set
+		}
+	}
+	return nil
+}
+
 // isExempt reports whether a field is a Secret's data, which is hidden in its own way, or the name of a container,
 // which clients need in order to ask for a log.
 func isExempt(kind object.Kind, path []string) bool {
@@ -68,8 +95,11 @@ func isExempt(kind object.Kind, path []string) bool {
 	return n > 3 && path[n-1] == "name" && (path[n-3] == "containers" || path[n-3] == "initContainers")
 }
 
-// relocate returns where obj has a field of its controller's template.
+// relocate returns where obj has a field of its parent's template.
 func relocate(kind object.Kind, obj object.Object, path []string) []string {
+	if _, isClaim := obj.(*corev1.PersistentVolumeClaim); isClaim {
+		return withinClaimTemplate(path)
+	}
 	_, isPod := obj.(*corev1.Pod)
 	_, isRevision := obj.(*appsv1.ControllerRevision)
 	if isPod || kind.Workload != nil && !strings.HasPrefix(kind.Workload.PodSpec, "spec.jobTemplate.") {
@@ -80,6 +110,17 @@ func relocate(kind object.Kind, obj object.Object, path []string) []string {
 		return trimPrefix(path, "spec", "template")
 	case isRevision && path[0] == "spec":
 		return slices.Concat([]string{"data"}, path)
+	}
+	return path
+}
+
+// withinClaimTemplate returns the part of a path below a template for claims, or else the whole path.
+func withinClaimTemplate(path []string) []string {
+	if i := slices.Index(path, "volumeClaimTemplate"); i >= 0 && i+1 < len(path) {
+		return path[i+1:]
+	}
+	if i := slices.Index(path, "volumeClaimTemplates"); i >= 0 && i+2 < len(path) {
+		return path[i+2:]
 	}
 	return path
 }

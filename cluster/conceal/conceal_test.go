@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -45,6 +47,33 @@ func TestP11PodsOfEveryWorkloadAreHidden(t *testing.T) {
 		pod.Status.Message = "cannot use canary"
 		if !strings.Contains(wantHidden(t, pod, record), `"priority":7`) {
 			t.Errorf("%s: a number is lost", kind.Kind)
+		}
+	}
+}
+
+func TestP11DerivedObjectsAreHidden(t *testing.T) {
+	meta := func(name, record string) metav1.ObjectMeta {
+		m := metav1.ObjectMeta{Namespace: "default", Name: name, Labels: map[string]string{"a": "canary"}}
+		m.Annotations = map[string]string{object.EncryptedAnnotation: record}
+		return m
+	}
+	const label = `{"metadata": {"labels": {"a": "digest"}}}`
+	set := &appsv1.StatefulSet{ObjectMeta: meta("my-db", `{"spec": {"volumeClaimTemplates": {"0": `+label+`}}}`)}
+	set.Spec.VolumeClaimTemplates = []corev1.PersistentVolumeClaim{{ObjectMeta: meta("its-data", "")}}
+	pod := &corev1.Pod{}
+	pod.ObjectMeta = meta("tool", `{"spec": {"volumes": {"0": {"ephemeral": {"volumeClaimTemplate": `+label+`}}}}}`)
+	ephemeral := &corev1.PersistentVolumeClaim{ObjectMeta: meta("tool-tmp", "")}
+	ephemeral.OwnerReferences = []metav1.OwnerReference{
+		*metav1.NewControllerRef(pod, object.KindOf(pod).GroupVersionKind),
+	}
+	endpointsKind, _ := object.ByName("endpoints")
+	endpoints := endpointsKind.New()
+	*endpoints.(metav1.ObjectMetaAccessor).GetObjectMeta().(*metav1.ObjectMeta) = meta("web", "")
+	sources := Sources{View: statetest.New(t, set, pod, &corev1.Service{ObjectMeta: meta("web", label)}).View()}
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("its-data-my-db-0", "")}
+	for _, derived := range []object.Object{claim, ephemeral, endpoints} {
+		if got := sources.Hide(object.KindOf(derived), derived).GetLabels()["a"]; got != hiddenValue {
+			t.Errorf("%T %s has the label %s", derived, derived.GetName(), got)
 		}
 	}
 }

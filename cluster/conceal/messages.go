@@ -1,6 +1,9 @@
 package conceal
 
 import (
+	"slices"
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -22,6 +25,16 @@ func Message(r state.Reader, message string, about ...object.Object) string {
 		return message
 	}
 	return replacerOf(values).Replace(message)
+}
+
+// Path returns the path of a rule of a route, unless it comes from an encrypted value. ok is false if it is hidden.
+func Path(r state.Reader, route object.Object, path string) (shown string, ok bool) {
+	sources := Sources{View: r}
+	hasPath := func(value string) bool { return strings.Contains(value, path) }
+	if len(path) > len("/") && slices.ContainsFunc(sources.valuesOf(route), hasPath) {
+		return hiddenValue, false
+	}
+	return path, true
 }
 
 // valuesOf returns the encrypted texts of obj, which may be nil.

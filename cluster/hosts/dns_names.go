@@ -13,9 +13,11 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -43,7 +45,7 @@ func DNSNames(r state.Reader, now time.Time) []ingress.Name {
 			name.Certificate = certificateState(r, host, now)
 		}
 		if host.TLS != nil || name.Targets == nil { // prefer the HTTPS Host: the HTTP one may only redirect
-			name.Targets = backendsOf(host)
+			name.Targets = backendsOf(r, host)
 		}
 	}
 	serves := IngressFilter(r)
@@ -137,10 +139,13 @@ func (all nameSet) addService(svc *corev1.Service) {
 	}
 }
 
-func backendsOf(host *ingress.Host) []ingress.Target {
+func backendsOf(r state.Reader, host *ingress.Host) []ingress.Target {
 	targets := []ingress.Target{}
 	for _, rule := range host.Rules {
 		target := ingress.Target{Path: rule.Match.Path.Value, From: rule.Origin}
+		if route := routeAt(r, rule.Origin); route != nil {
+			target.Path, _ = conceal.Path(r, route, target.Path)
+		}
 		for _, b := range rule.Backends {
 			if b.Service == "" {
 				continue
@@ -154,6 +159,16 @@ func backendsOf(host *ingress.Host) []ingress.Target {
 		targets = append(targets, target)
 	}
 	return targets
+}
+
+// routeAt returns the object that a rule comes from, or nil.
+func routeAt(r state.Reader, origin ingress.Origin) object.Object {
+	kind, ok := object.ByName(origin.Kind)
+	if !ok {
+		return nil
+	}
+	route, _ := state.GetKind(r, kind, state.Key{Namespace: origin.Namespace, Name: origin.Name})
+	return route
 }
 
 // certificateState returns the state of the host's first certificate without a problem. If every certificate has a

@@ -131,3 +131,14 @@ func TestDNSNamesIncludeTLSOnlyHost(t *testing.T) {
 		t.Errorf("the names are %+v", names)
 	}
 }
+
+func TestP11DNSNamesHideEncryptedPath(t *testing.T) {
+	ing := ingressTo("shop.example.com", "/hook/canary", "web")
+	ing.Annotations = map[string]string{
+		object.EncryptedAnnotation: `{"spec": {"rules": {"0": {"http": {"paths": {"0": {"path": "digest"}}}}}}}`,
+	}
+	names := DNSNames(statetest.New(t, cluster(), ing).View(), time.Now())
+	if len(names) != 1 || names[0].Targets[0].Path != "redacted" {
+		t.Errorf("the names are %+v", names)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +38,7 @@ func TLS(ctx context.Context, server *http.Server, listener net.Listener, log *s
 func HTTP(ctx context.Context, server *http.Server, listener net.Listener, log *slog.Logger) error {
 	server.ReadHeaderTimeout = readHeaderTimeout
 	server.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // failed handshakes are the client's problem
+	server.Handler = logPanics(server.Handler, log)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -54,6 +56,23 @@ func HTTP(ctx context.Context, server *http.Server, listener net.Listener, log *
 		return nil
 	})
 	return g.Wait()
+}
+
+// logPanics logs a bug in a handler as an error. The server's own log has too low a level.
+func logPanics(next http.Handler, log *slog.Logger) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			reason := recover()
+			if reason == nil {
+				return
+			}
+			if reason != http.ErrAbortHandler {
+				log.Error("request panicked", "path", r.URL.Path, "err", reason, "stack", string(debug.Stack()))
+			}
+			panic(http.ErrAbortHandler)
+		}()
+		next.ServeHTTP(w, r)
+	})
 }
 
 // RequireGroups rejects clients whose certificate is not in one of the groups.

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -55,4 +57,15 @@ func TestShutdownDoesNotWaitForIdleConnections(t *testing.T) {
 			t.Errorf("it ended after %s with %v, want at most %s", time.Since(begun), err, drainTimeout)
 		}
 	})
+}
+
+func TestPanicIsLoggedAsError(t *testing.T) {
+	var logged strings.Builder
+	broken := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") })
+	defer func() {
+		if reason := recover(); reason != http.ErrAbortHandler || !strings.Contains(logged.String(), "level=ERROR") {
+			t.Errorf("it ended with %v, and logged %q", reason, &logged)
+		}
+	}()
+	logPanics(broken, slog.New(slog.NewTextHandler(&logged, nil))).ServeHTTP(nil, httptest.NewRequest("GET", "/", nil))
 }

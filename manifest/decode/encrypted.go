@@ -42,6 +42,7 @@ func (d *Decoder) declare(v *yamltree.Value) {
 			v = a.Trim(v)
 		}
 	}
+	d.rejectEncryptedKey(v)
 	size := d.placeholders.SizeIn(v)
 	if size == 0 {
 		d.declareObject(v)
@@ -66,6 +67,18 @@ func (d *Decoder) declare(v *yamltree.Value) {
 		declared.Unverified = true
 		declared.Remarks = append(declared.Remarks, Remark{Pos: setting.Position, Message: text})
 	}
+}
+
+// rejectEncryptedKey reports a key that is made from an encrypted value. Like a name, it could not be hidden.
+func (d *Decoder) rejectEncryptedKey(v *yamltree.Value) {
+	at, found := d.placeholders.FirstKeyIn(v)
+	if !found {
+		return
+	}
+	p := source.NewProblem(object.CodeInvalidValue, "", at, "a key is made from an encrypted value, "+
+		"but keys are shown to everyone who may read the object: use the value only as a value, or do not encrypt it")
+	p.Object = TitleOf(v)
+	d.Problems.Add(p)
 }
 
 // acceptEncrypted reports an object that must not be encrypted as it is. size is the total of its encrypted values.

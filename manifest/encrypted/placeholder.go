@@ -85,6 +85,22 @@ func (p Placeholders) SizeIn(v *yamltree.Value) (size int) {
 	return size
 }
 
+// FirstKeyIn returns the position of the first key in v that has a placeholder.
+func (p Placeholders) FirstKeyIn(v *yamltree.Value) (at yamltree.Position, found bool) {
+	if len(p) == 0 {
+		return at, false
+	}
+	for i, item := range v.Items {
+		if v.Type == yamltree.Object && HasPlaceholder(v.Keys[i].Name) {
+			return v.Keys[i].Position, true
+		}
+		if at, found := p.FirstKeyIn(item); found {
+			return at, true
+		}
+	}
+	return at, false
+}
+
 // Mark returns a deep copy of v in which each value with a placeholder has Encrypted set. The placeholder of a number
 // or a boolean becomes an arbitrary value of that type.
 func (p Placeholders) Mark(v *yamltree.Value) *yamltree.Value {

@@ -323,7 +323,8 @@ func TestRuleAppliesToEveryInputAndRedirect(t *testing.T) {
 			artifact,
 		} {
 			_, err := client.Fetch(t.Context(), request)
-			if !strings.Contains(fmt.Sprint(err), "--allowed-hosts") {
+			want := "add " + strings.TrimPrefix(internal, "http://") + " to the servers' --allowed-hosts"
+			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: error is %v", request.Ref, err)
 			}
 		}

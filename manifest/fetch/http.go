@@ -42,8 +42,12 @@ func explainRefusal(request remote.Request, err error) error {
 		const text = "inputs may not come from link-local, unspecified, multicast or metadata addresses"
 		return remote.Failf(object.CodeInvalidValue, text)
 	case errors.Is(err, netguard.ErrNotAllowed):
-		const text = "%s leads to an internal address: add that host to the servers' --allowed-hosts"
-		return remote.Failf(object.CodeInvalidValue, text, request.Ref)
+		host := "that host"
+		if last, ok := errors.AsType[*url.Error](err); ok && remote.ParseURL(last.URL) != nil {
+			host = display.Shorten(remote.ParseURL(last.URL).Host) // it differs after a redirect
+		}
+		const text = "%s leads to an internal address: add %s to the servers' --allowed-hosts"
+		return remote.Failf(object.CodeInvalidValue, text, request.Ref, host)
 	}
 	return err
 }

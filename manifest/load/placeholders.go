@@ -1,7 +1,9 @@
 package load
 
 import (
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/addon/sealed"
@@ -72,25 +74,53 @@ func (r *result) setAside(certain []object.Problem) {
 	}
 	r.Problems = slices.DeleteFunc(r.Problems, isDoubtful)
 	r.Notes = slices.DeleteFunc(r.Notes, isDoubtful)
-	r.Notes = append(r.Notes, containerNameNotes(r.Objects)...)
+	r.Notes = append(r.Notes, publicValueNotes(r.Objects)...)
 }
 
-// containerNameNotes warns of encrypted names of containers. They cannot be hidden, because logs, exec and metrics
-// identify a container by its name.
-func containerNameNotes(all []decode.Located) []object.Problem {
-	const text = "is encrypted, but the name of a container is shown to everyone who may read its Pod"
+// publicValues are the fields that cannot be hidden, because other things are identified by them. A pattern matches the
+// kind and the path of a field.
+var publicValues = []struct {
+	pattern *regexp.Regexp
+	shownTo string
+}{
+	{
+		regexp.MustCompile(`\.(containers|initContainers)\[\d+\]\.name$`),
+		"the name of a container is shown to everyone who may read its Pod",
+	},
+	{
+		regexp.MustCompile(`^(Ingress|IngressRoute|Gateway|HTTPRoute|GRPCRoute|Certificate) spec.*` +
+			`\.(host|hosts|hostname|hostnames|dnsNames|match)(\[\d+\])?$|` +
+			`\.external-dns\.alpha\.kubernetes\.io/hostname$`),
+		"host names are shown by `mainstay hosts` and `status`, and in health reports, alerts and metrics",
+	},
+}
+
+// publicValueNotes warns of the encrypted fields that are publicValues.
+func publicValueNotes(all []decode.Located) []object.Problem {
 	var found manifest.NoteGroups
 	for _, d := range all {
 		for _, f := range d.Encrypted {
-			n := len(f.Path)
-			isInContainer := n > 3 && (f.Path[n-3] == "containers" || f.Path[n-3] == "initContainers")
-			if isInContainer && f.Path[n-1] == "name" {
-				field := strings.Join(f.Path[:n-2], ".") + "[" + f.Path[n-2] + "].name"
-				found.AddField(object.CodeSuspiciousValue, d, field, text)
+			field := fieldOf(f.Path)
+			for _, public := range publicValues {
+				if public.pattern.MatchString(d.Kind.Kind + " " + field) {
+					found.AddField(object.CodeSuspiciousValue, d, field, "is encrypted, but "+public.shownTo)
+				}
 			}
 		}
 	}
 	return found.Notes()
+}
+
+// fieldOf returns a path in the form spec.rules[0].host.
+func fieldOf(path []string) (field string) {
+	for _, step := range path {
+		if _, err := strconv.Atoi(step); err == nil {
+			field += "[" + step + "]"
+		} else {
+			field += "." + step
+		}
+	}
+	return strings.TrimPrefix(field, ".")
 }
 
 // hideValues redacts the messages that may contain a decrypted value from the result for a decrypted tree. public is

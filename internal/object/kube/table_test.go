@@ -102,3 +102,18 @@ func TestTableOfRevisions(t *testing.T) {
 		t.Errorf("a failed revision shows %v as the time it took to converge, want <none>", took)
 	}
 }
+
+// An object of a foreign tool stays a custom resource if Mainstay cannot act on it, or if an upgrade defers that.
+func TestP17StoredObjectOfForeignToolIsListed(t *testing.T) {
+	for _, builtIn := range object.Kinds() {
+		if builtIn.Addon == nil {
+			continue
+		}
+		stored := &object.Custom{Resource: builtIn.Resource}
+		stored.SetGroupVersionKind(builtIn.GroupVersionKind)
+		stored.Name = "a"
+		if table := Table(object.KindOf(stored), []object.Object{stored}); table.Rows[0].Cells[0] != "a" {
+			t.Errorf("%s has the rows %v", builtIn.Kind, table.Rows)
+		}
+	}
+}
