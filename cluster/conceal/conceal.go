@@ -60,10 +60,11 @@ func (s *Sources) parentOf(obj object.Object) object.Object {
 	if ref := metav1.GetControllerOfNoCopy(obj); ref != nil {
 		return s.find(ref.APIVersion, ref.Kind, state.Key{Namespace: key.Namespace, Name: ref.Name})
 	}
-	switch object.KindOf(obj).Kind {
-	case "Endpoints":
+	switch obj.(type) {
+	//lint:ignore SA1019 Endpoints are deprecated, but the API still serves them
+	case *corev1.Endpoints:
 		return s.find("v1", "Service", key)
-	case "PersistentVolumeClaim":
+	case *corev1.PersistentVolumeClaim:
 		return s.statefulSetOf(key)
 	}
 	return nil

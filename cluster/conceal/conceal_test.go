@@ -66,10 +66,13 @@ func TestP11DerivedObjectsAreHidden(t *testing.T) {
 	ephemeral.OwnerReferences = []metav1.OwnerReference{
 		*metav1.NewControllerRef(pod, object.KindOf(pod).GroupVersionKind),
 	}
-	endpointsKind, _ := object.ByName("endpoints")
-	endpoints := endpointsKind.New()
-	*endpoints.(metav1.ObjectMetaAccessor).GetObjectMeta().(*metav1.ObjectMeta) = meta("web", "")
-	sources := Sources{View: statetest.New(t, set, pod, &corev1.Service{ObjectMeta: meta("web", label)}).View()}
+	//lint:ignore SA1019 Endpoints are deprecated, but the API still serves them
+	endpoints := &corev1.Endpoints{ObjectMeta: meta("web", "")}
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
+	cluster.Status.Level = object.Level
+	store := statetest.New(t, cluster)
+	statetest.Put(t, store, set, pod, &corev1.Service{ObjectMeta: meta("web", label)})
+	sources := Sources{View: store.View()}
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("its-data-my-db-0", "")}
 	for _, derived := range []object.Object{claim, ephemeral, endpoints} {
 		if got := sources.Hide(object.KindOf(derived), derived).GetLabels()["a"]; got != hiddenValue {

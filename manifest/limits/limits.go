@@ -20,6 +20,11 @@ const (
 	Rounds       = 64    // how often applications may lead to further ones, or to new values
 	ChartDepth   = 6     // releases of one chart that declare each other
 
+	// DenseValues limits the values of a document that has fewer than DenseBytes for each. Parsing takes about 500
+	// bytes for each value. The largest ConfigMap stays below the limit, even with only digits and commas.
+	DenseValues = 600_000
+	DenseBytes  = 8 // manifests have about 20, and 13 as compact JSON
+
 	// AliasGrowth is how many bytes a document may grow by when all aliases are expanded.
 	AliasGrowth = 1 << 20
 	// ValueCost is added to the size of each value's text, so that aliases of tiny values are limited too.

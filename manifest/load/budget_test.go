@@ -3,10 +3,12 @@ package load_test
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
@@ -162,5 +164,36 @@ func expectRefusal(t *testing.T, files map[string][]byte, budget limits.Budget, 
 	_, problems, err := l.LoadDecrypted(t.Context(), load.Files(files, ""))
 	if err != nil || len(problems) != 1 || !strings.Contains(problems[0].Message, want) {
 		t.Errorf("LoadDecrypted: %v, %v", problems, err)
+	}
+}
+
+func TestDenseDocumentIsRefusedBeforeItIsParsed(t *testing.T) {
+	list := "[" + strings.Repeat("1,", 4_000_000) + "1]"
+	const header = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+	for name, files := range map[string]map[string]string{
+		"YAML":     {"a.yaml": header + "x: " + list},
+		"JSON":     {"a.json": `{"x": ` + list + "}"},
+		"Compose":  {"shop/compose.yaml": "services: {web: {image: web}}\nx-a: " + list},
+		"resource": {"kustomization.yaml": "resources: [a.yaml]", "a.yaml": header + "x: " + list},
+		"patch":    {"kustomization.yaml": "patches: [{path: a.yaml}]", "a.yaml": header + "x: " + list},
+		"values": {
+			"Chart.yaml":  "{apiVersion: v2, name: a, version: 1.0.0}",
+			"values.yaml": "x: " + list,
+		},
+	} {
+		content := map[string][]byte{}
+		for path, text := range files {
+			content[path] = []byte(text)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, problems, err := new(load.Loader).Load(t.Context(), load.Files(content, ""))
+		runtime.ReadMemStats(&after)
+		if err != nil || len(problems) == 0 || problems[0].Code != object.CodeLimitExceeded {
+			t.Errorf("%s: problems %.200v, error %v", name, problems, err)
+		}
+		if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; allocated > 200 {
+			t.Errorf("%s: the load allocated %d MiB", name, allocated)
+		}
 	}
 }

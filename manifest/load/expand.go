@@ -20,12 +20,14 @@ import (
 // concurrentExpansions is how many objects are expanded at once. They may wait for remote hosts.
 const concurrentExpansions = 8
 
-// expansion is what one object of Flux or Argo CD deploys.
+// expansion is what one object of Flux or Argo CD deploys, or what the Compose files do.
 type expansion struct {
 	from    indexed
-	object  *source.Object
+	object  *source.Object // nil for the Compose files
 	lookups *lookups
 	used    []Entry // the files of the repository that it uses
+	taken []string // the files that are no longer manifests, by their paths as problems show them
+	notes []source.Finding
 	// problems are those of the object itself. It then has no applications.
 	problems     []object.Problem
 	applications []*application
@@ -62,15 +64,37 @@ func (e *expansion) hasFailed() bool {
 	return failed
 }
 
-// expandAll expands the objects of Flux and Argo CD, and those that they declare, until nothing changes. An expansion
-// is repeated if its object has changed, or anything that it has looked up.
-func (p *pass) expandAll(ctx context.Context) error {
+// expandAll renders the applications of all sources.
+func (p *pass) expandAll(ctx context.Context) (err error) {
+	if err := p.expandObjects(ctx); err != nil {
+		return err
+	}
+	if p.projects, err = p.expandProjects(ctx); err != nil {
+		return err
+	}
+	if len(p.projects.taken) > 0 && len(p.problems) == 0 { // the others may have seen the objects of these files
+		if err := p.expandObjects(ctx); err != nil {
+			return err
+		}
+	}
+	for _, e := range p.sortedExpansions() {
+		if e.err != nil {
+			return e.err
+		}
+	}
+	return nil
+}
+
+// expandObjects expands the objects of Flux and Argo CD, and those that they declare, until nothing changes. An
+// expansion is repeated if its object has changed, or anything that it has looked up.
+func (p *pass) expandObjects(ctx context.Context) error {
 	for round := 0; ; round++ {
 		x := p.newIndex()
 		next, stale := p.sortOut(x)
-		if problem, exceeded := p.checkLimits(round, next, stale); exceeded {
+		problem, exceeded := p.checkLimits(round, next, stale)
+		if exceeded {
 			p.problems = append(p.problems, problem)
-			break
+			return nil
 		}
 		if !p.rootLookups.holdIn(&index{definitions: x.definitions}) {
 			if err := p.renderRootsAgain(ctx); err != nil {
@@ -79,7 +103,7 @@ func (p *pass) expandAll(ctx context.Context) error {
 			continue
 		}
 		if len(stale) == 0 && maps.Equal(next, p.expansions) {
-			break
+			return nil
 		}
 		results := make([]*expansion, len(stale))
 		inParallel(len(stale), concurrentExpansions, func(i int) { results[i] = p.expand(ctx, x, stale[i]) })
@@ -91,12 +115,6 @@ func (p *pass) expandAll(ctx context.Context) error {
 		}
 		p.expansions = next
 	}
-	for _, e := range p.sortedExpansions() {
-		if e.err != nil {
-			return e.err
-		}
-	}
-	return nil
 }
 
 // sortedExpansions returns the expansions with parents before their children, and otherwise by ID.
@@ -113,21 +131,20 @@ func depthOf(o *source.Object) (depth int) {
 	return depth
 }
 
-// claimed returns the files that applications have taken over, by their paths as problems show them. A tenant's objects
-// take over nothing: they could otherwise remove the objects that restrict the tenant, by using their files as data.
+// claimed returns the files that applications have taken over, by their paths as problems show them.
 func (p *pass) claimed() map[string]bool {
 	paths := map[string]bool{}
-	for _, e := range p.expansions {
-		if !e.object.Owner.Trusts(e.object.ID) {
-			continue
-		}
-		for _, file := range e.used {
-			paths[p.scope.Repository.DisplayPath(file.Path)] = true
+	for _, e := range p.allExpansions() {
+		for _, name := range e.taken {
+			paths[name] = true
 		}
 	}
 	delete(paths, path.Join(p.prefix, source.ClusterFile))
 	return paths
 }
+
+// allExpansions is like sortedExpansions, but includes that of the Compose files.
+func (p *pass) allExpansions() []*expansion { return append(p.sortedExpansions(), p.projects) }
 
 // newIndex returns the objects that are declared, as far as is known.
 func (p *pass) newIndex() *index {
@@ -256,22 +273,38 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 			e.problems = []object.Problem{e.object.Problem(object.CodeInternalError, "", source.BugMessage, reason)}
 		}
 		e.used = scope.Repository.Used()
+		// A tenant could otherwise remove the objects that restrict it, by using their files as data.
+		if e.object.Owner.Trusts(e.object.ID) {
+			for _, file := range e.used {
+				e.taken = append(e.taken, scope.Repository.DisplayPath(file.Path))
+			}
+		}
 	}()
 	ctx = chargedAt(ctx, e.object.Place("metadata.name"))
 	declared, err := metered(ctx, func(ctx context.Context) ([]*source.Application, error) {
 		return p.expanderOf(e.object.ID).Expand(ctx, &scope, e.object)
 	})
-	if e.problems, e.err = splitError(err); err != nil {
+	if err != nil {
+		e.problems, e.err = splitError(err)
 		return e
 	}
 	for _, app := range declared {
+		app.Skipped = skip.Application(app, scope.Cluster)
+	}
+	e.err = p.buildAll(ctx, e, declared)
+	return e
+}
+
+// buildAll adds applications to an expansion, and renders those that are not skipped.
+func (p *pass) buildAll(ctx context.Context, e *expansion, apps []*source.Application) (err error) {
+	for _, app := range apps {
 		built := &application{Application: app}
 		e.applications = append(e.applications, built)
-		if app.Skipped = skip.Application(app, scope.Cluster); app.Skipped == nil && e.err == nil {
-			built.problems, e.err = splitError(p.build(ctx, built))
+		if app.Skipped == nil && err == nil {
+			built.problems, err = splitError(p.build(ctx, built))
 		}
 	}
-	return e
+	return err
 }
 
 // build renders the units of an application.

@@ -43,7 +43,8 @@ type pass struct {
 	definitions definitions        // those of the current round
 	charts      []*decode.Manifest // see implicitCharts
 	expansions  map[source.ID]*expansion
-	projects    projects
+	composeFiles []string // the main files of projects
+	projects    *expansion
 	problems    []object.Problem
 
 	// Only in the second pass:
@@ -60,6 +61,7 @@ func (l *Loader) newPass(prefix string, scope source.Scope) *pass {
 			flux.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
 			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm, Templates: &l.templates},
 		},
+		projects: &expansion{},
 		credentials: plainCredentials,
 		slots:       make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
@@ -102,8 +104,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err
 	}
-	projectFiles, err := compose.Find(ctx, repository, p.listing)
-	if err != nil {
+	if p.composeFiles, err = compose.Find(ctx, repository, p.listing); err != nil {
 		return nil, err
 	}
 	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
@@ -116,10 +117,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.charts, err = p.implicitCharts(ctx); err != nil {
 		return nil, err
 	}
-	if err := p.expandAll(ctx); err != nil {
-		return nil, err
-	}
-	return p, p.readProjects(ctx, projectFiles)
+	return p, p.expandAll(ctx)
 }
 
 // resetRootLookups lets the kustomizations below --path see the current definitions, and no other objects.
@@ -176,10 +174,9 @@ func (p *pass) tree() manifest.Decoded {
 			t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: unit.Manifest, Charts: charts})
 		}
 	}
-	for _, e := range p.sortedExpansions() {
+	for _, e := range p.allExpansions() {
 		e.addTo(&t)
 	}
-	p.projects.addTo(&t)
 	slices.SortFunc(t.Applications, func(a, b *source.Application) int { return a.ID.Compare(b.ID) })
 	p.listInputs(&listing)
 	return t
@@ -189,6 +186,9 @@ func (p *pass) tree() manifest.Decoded {
 func (e *expansion) addTo(t *manifest.Decoded) {
 	add := func(app *source.Application, m *decode.Manifest) {
 		t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: m, Application: app})
+	}
+	if len(e.notes) > 0 {
+		add(nil, &decode.Manifest{Findings: e.notes})
 	}
 	if len(e.problems) > 0 { // it counts as an application that cannot run
 		app := &source.Application{ID: e.object.ID, Object: e.object}
@@ -233,9 +233,8 @@ func (p *pass) listInputs(listing *source.Listing) {
 		}
 	}
 	add(listing.Inputs)
-	add(p.projects.used)
 	add(p.scope.Repository.Used())
-	for _, e := range p.expansions {
+	for _, e := range p.allExpansions() {
 		add(e.used)
 	}
 	listing.Inputs = slices.SortedFunc(maps.Values(inputs), func(a, b Entry) int {

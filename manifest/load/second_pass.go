@@ -188,7 +188,7 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	p.deferrer = first.deferrer
 	p.files, p.charts = slices.Clone(first.files), first.charts
 	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
-	p.definitions, p.projects = first.definitions, first.projects.decrypted(d)
+	p.definitions, p.composeFiles = first.definitions, first.composeFiles
 	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
 	var err error
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {
@@ -209,11 +209,12 @@ func (d *decryption) remember(first *pass) map[source.ID]*expansion {
 		d.first[unitID{index: i}] = unit
 	}
 	reusable := maps.Clone(first.expansions)
-	for id, e := range first.expansions {
+	for _, e := range first.allExpansions() {
 		for _, app := range e.applications {
 			for i, unit := range app.units {
-				if d.first[unitID{app.ID, i}] = unit; involvesSecrets(unit.Manifest) {
-					delete(reusable, id)
+				d.first[unitID{app.ID, i}] = unit
+				if e.object != nil && involvesSecrets(unit.Manifest) {
+					delete(reusable, e.object.ID)
 				}
 			}
 		}
@@ -228,10 +229,12 @@ type renderingKey struct{ first, second, clusterKey string }
 func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*decode.Manifest, error) {
 	d := p.decryption
 	first, isKnown := d.first[id]
-	switch {
-	case !isKnown:
+	if !isKnown {
 		return failedManifest([]object.Problem{secretName(startOf(unit))}), nil
-	case first.key == unit.CacheKey() && !isRenderedAgain(first.Manifest) && (first.key != "" || id.app == source.ID{}):
+	}
+	// Without a cache key, only a unit below --path is known to have the same inputs: no object can change them.
+	hasSameInputs := first.key == unit.CacheKey() && (first.key != "" || id.app == source.ID{})
+	if hasSameInputs && !isRenderedAgain(first.Manifest) { // filling in the placeholders is enough
 		return d.decrypt(first.Manifest), nil
 	}
 	key := renderingKey{first.key, unit.CacheKey(), p.scope.KeyID}

@@ -17,6 +17,9 @@ import (
 
 // ParseJSON reads all values of a .json file. Most files hold one, but several in a row are fine.
 func ParseJSON(text []byte, p *Problems) []*Value {
+	if isTooDense(text, Start(), p) {
+		return nil
+	}
 	r := jsonReader{
 		text:     text,
 		decoder:  json.NewDecoder(bytes.NewReader(text)),

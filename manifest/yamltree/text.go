@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 // ByteOrderMark may be at the beginning of a file, and is removed.
@@ -118,4 +119,23 @@ func LineOf(text []byte, line int) []byte {
 	}
 	text, _, _ = bytes.Cut(text, []byte("\n"))
 	return bytes.TrimSuffix(text, []byte("\r"))
+}
+
+// isTooDense reports a document that may hold so many values that parsing would take too much memory. It counts what
+// can separate or begin a value, also within strings.
+func isTooDense(text []byte, at Position, p *Problems) bool {
+	if len(text) <= limits.DenseValues {
+		return false
+	}
+	values := -bytes.Count(text, []byte("\r\n"))
+	for _, separator := range []string{"\n", "\r", "\u0085", "\u2028", "\u2029", ",", "[", "{", "- ", "? "} {
+		values += bytes.Count(text, []byte(separator))
+	}
+	if values <= max(limits.DenseValues, len(text)/limits.DenseBytes) {
+		return false
+	}
+	const format = "has more than %d values or lines in one document: " +
+		"split it; if it is data, list it in .mainstayignore"
+	p.FailFile(object.CodeLimitExceeded, at, format, limits.DenseValues)
+	return true
 }

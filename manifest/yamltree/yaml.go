@@ -35,6 +35,9 @@ func ParseCompose(text []byte, p *Problems) []*Value {
 
 // parse returns the values in a document, or nil if the document is empty. It reports syntax errors to p.
 func (d Section) parse(p *Problems) (values []*Value) {
+	if isTooDense(d.Text, Position{Line: d.LinesBefore + 1, Column: 1}, p) {
+		return nil
+	}
 	decoder := yaml.NewDecoder(bytes.NewReader(d.Text))
 	for {
 		var node yaml.Node

@@ -1,6 +1,6 @@
 // Package compose is the source for Compose projects. It finds them in a tree, lets package project read them and
 // package convert turn them into objects, and maps the fields of these back to the Compose files. Start at Find, then
-// Source.Projects.
+// Source.Applications.
 package compose
 
 import (
@@ -38,16 +38,31 @@ type Source struct {
 // Project is a Compose project of one tree. It implements source.Unit.
 type Project struct {
 	*rendering
-	Application *source.Application
-	Used        []filetree.Entry // the files that it has read
+	application *source.Application
+	used        []filetree.Entry // the files that it has read
 	conflict    []object.Problem
 }
 
-// Projects returns the projects that have these main files, except for those that another one includes.
-func (s *Source) Projects(ctx context.Context, scope *source.Scope, files []string) ([]*Project, error) {
-	if len(files) == 0 {
-		return nil, nil
+// Applications returns an application for each project that has one of these main files, and the files that they use.
+func (s *Source) Applications(
+	ctx context.Context, scope *source.Scope, mains []string,
+) ([]*source.Application, *Files, error) {
+	projects, err := s.projects(ctx, scope, mains)
+	if err != nil {
+		return nil, nil, err
 	}
+	var apps []*source.Application
+	for _, p := range projects {
+		p.application.Skipped = skip.Project(p.application, scope.Cluster)
+		p.application.Build = func(context.Context) ([]source.Unit, error) { return []source.Unit{p}, nil }
+		apps = append(apps, p.application)
+	}
+	checkNames(projects)
+	return apps, filesOf(scope.Repository, projects), nil
+}
+
+// projects returns the projects that have these main files, except for those that another one includes.
+func (s *Source) projects(ctx context.Context, scope *source.Scope, files []string) ([]*Project, error) {
 	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
 	settings := encrypted.Digest(string(cluster))
 	projects := make([]*Project, len(files))
@@ -128,7 +143,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
 	app.Keys = r.keys
 	app.TargetNamespace, app.Origins = r.namespace, []source.Origin{{Path: r.dir}}
-	return &Project{rendering: r, Application: app, Used: used}
+	return &Project{rendering: r, application: app, used: used}
 }
 
 // withoutIncluded removes the projects that are part of another. Those that include each other stay, with the problem.
@@ -145,11 +160,11 @@ func withoutIncluded(projects []*Project) []*Project {
 	})
 }
 
-// CheckNames gives a problem to each project that has the namespace of an earlier one, unless one of them is skipped.
-func CheckNames(projects []*Project) {
+// checkNames gives a problem to each project that has the namespace of an earlier one, unless one of them is skipped.
+func checkNames(projects []*Project) {
 	first := map[string]*Project{}
 	for _, p := range projects {
-		if p.Application.Skipped != nil {
+		if p.application.Skipped != nil {
 			continue
 		}
 		if other := first[p.namespace]; other != nil {
@@ -168,7 +183,7 @@ func (p *Project) CacheKey() string {
 	return p.key
 }
 
-// Read implements source.Unit. Source.Projects has read everything.
+// Read implements source.Unit. Source.Applications has read everything.
 func (p *Project) Read(context.Context) error { return nil }
 
 // Render implements source.Unit.

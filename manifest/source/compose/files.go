@@ -105,17 +105,20 @@ type Files struct {
 	repository *source.Repository
 	inputs     map[string]*Project // the files and directories that projects read or mount
 	dirs       map[string]*Project
+
+	Used []filetree.Entry // those that projects have read
 	Notes      []source.Finding
 }
 
-// FilesOf returns the Files of projects.
-func FilesOf(r *source.Repository, projects []*Project) *Files {
+// filesOf returns the Files of projects.
+func filesOf(r *source.Repository, projects []*Project) *Files {
 	f := &Files{repository: r, inputs: map[string]*Project{}, dirs: map[string]*Project{}}
 	for _, p := range projects {
 		for _, name := range p.mounted {
 			f.inputs[name] = p
 		}
-		for _, e := range p.Used {
+		f.Used = append(f.Used, p.used...)
+		for _, e := range p.used {
 			f.inputs[e.Path] = p
 		}
 		for _, name := range append([]string{p.file}, p.included...) {
@@ -137,19 +140,19 @@ func (f *Files) owner(of map[string]*Project, name string) *Project {
 }
 
 // Takes reports whether a file of a Listing is not a manifest, and adds a note if that may be a surprise.
-func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded Decoded) (bool, error) {
+func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded *decode.Manifest) (bool, error) {
 	note := func(text string) {
 		at := source.Place{Path: f.repository.DisplayPath(path.Join(f.repository.Subdir(), file.Path))}
 		f.Notes = append(f.Notes, source.Finding{Note: at.Problem(object.CodeSkipped, "%s", text), Cause: text})
 	}
 	if p := f.owner(f.inputs, file.Path); p != nil {
-		if decoded == Objects {
+		if len(decoded.Problems) == 0 && decoded.Count() > 0 {
 			note("is not deployed as a manifest, because " + p.root + " mounts it: to deploy it, move it elsewhere")
 		}
 		return true, nil
 	}
 	p := f.owner(f.dirs, file.Path)
-	if p == nil || decoded != Invalid {
+	if p == nil || len(decoded.Problems) == 0 {
 		return false, nil
 	}
 	switch c, err := contentOf(ctx, f.repository, file); {
@@ -163,14 +166,7 @@ func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded Decoded)
 	return true, nil
 }
 
-// Decoded is the result of decoding a file as a manifest.
-type Decoded uint8
 
-const (
-	Empty Decoded = iota
-	Invalid
-	Objects
-)
 
 // Clean removes what a listing says about the files of projects: links in a mounted directory, and names such as
 // config.yml.example.
