@@ -25,9 +25,9 @@ type expansion struct {
 	from    indexed
 	object  *source.Object // nil for the Compose files
 	lookups *lookups
-	used    []Entry // the files of the repository that it uses
-	taken []string // the files that are no longer manifests, by their paths as problems show them
-	notes []source.Finding
+	used    []Entry  // the files of the repository that it uses
+	taken   []string // the files that are no longer manifests, by their paths as problems show them
+	notes   []source.Finding
 	// problems are those of the object itself. It then has no applications.
 	problems     []object.Problem
 	applications []*application
@@ -65,11 +65,11 @@ func (e *expansion) hasFailed() bool {
 }
 
 // expandAll renders the applications of all sources.
-func (p *pass) expandAll(ctx context.Context) (err error) {
+func (p *pass) expandAll(ctx context.Context) error {
 	if err := p.expandObjects(ctx); err != nil {
 		return err
 	}
-	if p.projects, err = p.expandProjects(ctx); err != nil {
+	if err := p.expandProjects(ctx); err != nil {
 		return err
 	}
 	if len(p.projects.taken) > 0 && len(p.problems) == 0 { // the others may have seen the objects of these files
@@ -290,25 +290,20 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 	}
 	for _, app := range declared {
 		app.Skipped = skip.Application(app, scope.Cluster)
+		built := &application{Application: app}
+		e.applications = append(e.applications, built)
+		if e.err == nil {
+			built.problems, e.err = splitError(p.build(ctx, built))
+		}
 	}
-	e.err = p.buildAll(ctx, e, declared)
 	return e
 }
 
-// buildAll adds applications to an expansion, and renders those that are not skipped.
-func (p *pass) buildAll(ctx context.Context, e *expansion, apps []*source.Application) (err error) {
-	for _, app := range apps {
-		built := &application{Application: app}
-		e.applications = append(e.applications, built)
-		if app.Skipped == nil && err == nil {
-			built.problems, err = splitError(p.build(ctx, built))
-		}
-	}
-	return err
-}
-
-// build renders the units of an application.
+// build renders the units of an application, unless it is skipped.
 func (p *pass) build(ctx context.Context, app *application) error {
+	if app.Skipped != nil {
+		return nil
+	}
 	units, err := metered(ctx, app.Build)
 	if err != nil {
 		return err

@@ -35,17 +35,17 @@ type pass struct {
 	slots       chan struct{} // holds a value for each unit that is being rendered
 	rendered    sync.Map      // this pass's manifests by cache key, including those with problems
 
-	listing     *source.Listing
-	files       []*decode.Manifest // for each of listing.Files
-	rootUnits   []source.Unit      // the kustomizations below --path
-	roots       []renderedUnit
-	rootLookups *lookups           // what rootUnits depend on
-	definitions definitions        // those of the current round
-	charts      []*decode.Manifest // see implicitCharts
-	expansions  map[source.ID]*expansion
+	listing      *source.Listing
+	files        []*decode.Manifest // for each of listing.Files
+	rootUnits    []source.Unit      // the kustomizations below --path
+	roots        []renderedUnit
+	rootLookups  *lookups           // what rootUnits depend on
+	definitions  definitions        // those of the current round
+	charts       []*decode.Manifest // see implicitCharts
+	expansions   map[source.ID]*expansion
 	composeFiles []string // the main files of projects
-	projects    *expansion
-	problems    []object.Problem
+	projects     *expansion
+	problems     []object.Problem
 
 	// Only in the second pass:
 	decryption *decryption
@@ -61,7 +61,7 @@ func (l *Loader) newPass(prefix string, scope source.Scope) *pass {
 			flux.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm},
 			argo.Source{Kustomize: &l.kustomize, Helm: &l.kustomize.Helm, Templates: &l.templates},
 		},
-		projects: &expansion{},
+		projects:    &expansion{},
 		credentials: plainCredentials,
 		slots:       make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}

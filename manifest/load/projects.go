@@ -1,21 +1,35 @@
 package load
 
-// expandProjects returns the expansion of the Compose files. It needs those of Flux and Argo CD, because a file that
-// one of their applications takes over is not a project.
-func (p *pass) expandProjects(ctx context.Context) (*expansion, error) {
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+)
+
+// expandProjects sets p.projects. It needs the expansions of Flux and Argo CD, because a file that one of their
+// applications takes over is not a project.
+func (p *pass) expandProjects(ctx context.Context) error {
+	e := &expansion{}
+	p.projects = e
 	claimed := p.claimed()
 	isClaimed := func(name string) bool { return claimed[p.scope.Repository.DisplayPath(name)] }
 	mains := slices.DeleteFunc(slices.Clone(p.composeFiles), isClaimed)
-	e := &expansion{}
 	if len(mains) == 0 {
-		return e, nil
+		return nil
 	}
 	apps, files, err := p.compose.Applications(ctx, &p.scope, mains)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := p.buildAll(ctx, e, apps); err != nil {
-		return nil, err
+	e.applications = make([]*application, len(apps))
+	errs := make([]error, len(apps))
+	inParallel(len(apps), cap(p.slots), func(i int) {
+		e.applications[i] = &application{Application: apps[i]}
+		errs[i] = p.build(ctx, e.applications[i])
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return err
 	}
 	for i, m := range p.files {
 		name := path.Join(p.prefix, p.listing.Files[i].Path)
@@ -24,7 +38,7 @@ func (p *pass) expandProjects(ctx context.Context) (*expansion, error) {
 		}
 		isTaken, err := files.Takes(ctx, p.listing.Files[i], m)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if isTaken {
 			e.taken = append(e.taken, name)
@@ -32,5 +46,5 @@ func (p *pass) expandProjects(ctx context.Context) (*expansion, error) {
 	}
 	files.Clean(p.listing)
 	e.used, e.notes = files.Used, files.Notes
-	return e, nil
+	return nil
 }

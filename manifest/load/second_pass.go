@@ -188,7 +188,8 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	p.deferrer = first.deferrer
 	p.files, p.charts = slices.Clone(first.files), first.charts
 	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
-	p.definitions, p.composeFiles = first.definitions, first.composeFiles
+	p.definitions = first.definitions
+	p.composeFiles, p.projects = first.composeFiles, first.projects
 	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
 	var err error
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -106,8 +107,8 @@ type Files struct {
 	inputs     map[string]*Project // the files and directories that projects read or mount
 	dirs       map[string]*Project
 
-	Used []filetree.Entry // those that projects have read
-	Notes      []source.Finding
+	Used  []filetree.Entry // those that projects have read
+	Notes []source.Finding
 }
 
 // filesOf returns the Files of projects.
@@ -165,8 +166,6 @@ func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded *decode.
 		"to silence this note, list it in .mainstayignore")
 	return true, nil
 }
-
-
 
 // Clean removes what a listing says about the files of projects: links in a mounted directory, and names such as
 // config.yml.example.
