@@ -263,7 +263,8 @@ func (r *run) renderAll(ctx context.Context, jobs []job) ([]Failure, error) {
 		size += len(output)
 	}
 	for i, j := range jobs {
-		if size += len(outputs[i]); size > gotemplate.MaxOutput {
+		size += len(outputs[i])
+		if size > gotemplate.MaxOutput {
 			return j.fail("the output of all templates exceeds %d bytes", gotemplate.MaxOutput), nil
 		}
 		r.outputs[j.placeholder] = outputs[i]

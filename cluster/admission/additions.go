@@ -94,7 +94,8 @@ func (a additions) unsetIn(pod *corev1.Pod) additions {
 // instead of modifying them.
 func (a additions) addTo(pod *corev1.Pod) {
 	a.AccountFields.fill(&pod.Spec)
-	if a.AccountFields = a.AccountFields.toRecord(); a.empty() {
+	a.AccountFields = a.AccountFields.toRecord()
+	if a.empty() {
 		return
 	}
 	a.fill(&pod.Spec)

@@ -122,7 +122,8 @@ func rangeKey(set *appsv1.StatefulSet, template int) [2]string {
 // that range.
 func (c *demandCounter) rangeOf(claim *corev1.PersistentVolumeClaim) (claims *claimRange, within bool) {
 	name, ordinal, ok := object.SplitOrdinal(claim.Name)
-	if claims = c.claimRanges[[2]string{claim.Namespace, name}]; !ok || claims == nil {
+	claims = c.claimRanges[[2]string{claim.Namespace, name}]
+	if !ok || claims == nil {
 		return nil, false
 	}
 	return claims, ordinal >= claims.first && ordinal < claims.first+claims.count

@@ -40,7 +40,8 @@ func PullSecrets(r state.Reader, namespace string, spec *corev1.PodSpec) []corev
 
 // addAccountOf adds the store's ServiceAccount for a Pod to the policy.
 func (p *Policy) addAccountOf(r state.Reader, pod *corev1.Pod) {
-	if p.Accounts = SupportsServiceAccounts(r); !p.Accounts {
+	p.Accounts = SupportsServiceAccounts(r)
+	if !p.Accounts {
 		return
 	}
 	key := state.Key{Namespace: pod.Namespace, Name: object.AccountOf(&pod.Spec)}

@@ -75,7 +75,7 @@ func TestP11DerivedObjectsAreHidden(t *testing.T) {
 	sources := Sources{View: store.View()}
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("its-data-my-db-0", "")}
 	for _, derived := range []object.Object{claim, ephemeral, endpoints} {
-		if got := sources.Hide(object.KindOf(derived), derived).GetLabels()["a"]; got != hiddenValue {
+		if got := sources.Hide(object.KindOf(derived), derived).GetLabels()["a"]; got != redact.HiddenField {
 			t.Errorf("%T %s has the label %s", derived, derived.GetName(), got)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -32,7 +33,7 @@ func Path(r state.Reader, route object.Object, path string) (shown string, ok bo
 	sources := Sources{View: r}
 	hasPath := func(value string) bool { return strings.Contains(value, path) }
 	if len(path) > len("/") && slices.ContainsFunc(sources.valuesOf(route), hasPath) {
-		return hiddenValue, false
+		return redact.HiddenField, false
 	}
 	return path, true
 }

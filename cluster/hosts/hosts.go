@@ -36,7 +36,8 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 	}
 	parts = append(parts, gatewayParts(r, name)...)
 	parts = slices.DeleteFunc(parts, func(part ingress.Host) bool { return part.Key() != key })
-	if parts = withIngressRoutes(r, key, parts); len(parts) == 0 {
+	parts = withIngressRoutes(r, key, parts)
+	if len(parts) == 0 {
 		return nil, false
 	}
 	return complete(r, rules.Join(parts...)), true

@@ -47,7 +47,8 @@ func isExcludedByPods(r state.Reader, claim *corev1.PersistentVolumeClaim) (excl
 			if name != claim.Name {
 				continue
 			}
-			if excluded = slices.Contains(object.SplitList(template.Annotations[veleroExcludes]), volume); !excluded {
+			excluded = slices.Contains(object.SplitList(template.Annotations[veleroExcludes]), volume)
+			if !excluded {
 				return false
 			}
 		}

@@ -28,7 +28,7 @@ const loginTokenTTL = 10 * time.Minute
 func (t *task) checkStore() error {
 	switch {
 	case t.store == nil:
-		return errors.New("it does not exist")
+		return errors.New("it does not exist, or is only stored: `mainstay status` says how to accept a deferred one")
 	case t.store.Spec.Provider.Unsupported != "":
 		return fmt.Errorf("its provider %s is not supported", t.store.Spec.Provider.Unsupported)
 	case !t.admitted:

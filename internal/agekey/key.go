@@ -77,7 +77,8 @@ const secretPrefix = "AGE-SECRET-KEY-"
 func Parse(text []byte) (*Key, error) {
 	key := &Key{}
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		id, err := parseIdentity(line)

@@ -80,7 +80,8 @@ func (t *tuner) observe(stats heapStats) (changed bool) {
 	if rate := float64(stats.allocated-first.allocated) / stats.at.Sub(first.at).Seconds(); rate >= busyAllocRate {
 		t.busyAt = stats.at
 	}
-	if t.readings = append(t.readings, stats); stats.at.Sub(first.at) >= busyWindow {
+	t.readings = append(t.readings, stats)
+	if stats.at.Sub(first.at) >= busyWindow {
 		t.readings = t.readings[1:]
 	}
 	before := t.percent

@@ -170,7 +170,8 @@ func (c *Client) recordResult(url string, err error) {
 	if err == nil && !c.pinned {
 		c.rebalanceAt = time.Now().Add(rand.N(maxRebalanceInterval))
 	}
-	if c.pinned = err == nil; !c.pinned {
+	c.pinned = err == nil
+	if !c.pinned {
 		c.servers = append(slices.Clone(c.servers[1:]), url)
 	}
 }

@@ -24,7 +24,8 @@ func outputOf(terminated *corev1.ContainerStateTerminated) string {
 
 // SplitMessage returns the message of a terminated container: as nodeMessage if the node wrote it, otherwise as output.
 func SplitMessage(terminated *corev1.ContainerStateTerminated) (nodeMessage, output string) {
-	if output = outputOf(terminated); output != "" {
+	output = outputOf(terminated)
+	if output != "" {
 		return "", output
 	}
 	return terminated.Message, ""

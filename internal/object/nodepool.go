@@ -191,7 +191,8 @@ func ParseMachineName(name string) (pool, owner string, ok bool) {
 	if ownerAt < 2 || name[ownerAt-1] != '-' || name[suffixAt-1] != '-' {
 		return "", "", false
 	}
-	if owner = name[ownerAt : suffixAt-1]; strings.Trim(owner, "0123456789abcdef") != "" {
+	owner = name[ownerAt : suffixAt-1]
+	if strings.Trim(owner, "0123456789abcdef") != "" {
 		return "", "", false
 	}
 	return name[:ownerAt-1], owner, true

@@ -183,7 +183,8 @@ func Owners(pod *corev1.Pod, find func(ref *metav1.OwnerReference) Object) (owne
 	if owner == nil || KindOf(owner).Workload == nil {
 		return nil, nil
 	}
-	if ref = metav1.GetControllerOfNoCopy(owner); ref == nil {
+	ref = metav1.GetControllerOfNoCopy(owner)
+	if ref == nil {
 		return owner, owner
 	}
 	top = find(ref)

@@ -182,7 +182,8 @@ func (c *NodeCertificate) BundleHash() string {
 func (c *NodeCertificate) ObserveBundleHash(hash string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.announced = hash; hash == "" || hash == c.confirmed {
+	c.announced = hash
+	if hash == "" || hash == c.confirmed {
 		return
 	}
 	select {

@@ -158,7 +158,8 @@ func hostPathGrants(spec *corev1.PodSpec, at Path) (grants []Grant) {
 			continue
 		}
 		g := Grant{Field: at.Item("volumes", i).To("hostPath", "path")}
-		if g.Message = "can write to the host path " + volume.HostPath.Path; !writable[volume.Name] {
+		g.Message = "can write to the host path " + volume.HostPath.Path
+		if !writable[volume.Name] {
 			g.Message, g.Broader = "can read the host path "+volume.HostPath.Path, g.Message
 		}
 		grants = append(grants, g)

@@ -66,7 +66,8 @@ func clusterRoleGrants(role *rbacv1.ClusterRole) (grants []Grant) {
 		}
 		return grants
 	}
-	if grants = ruleGrants(role.Rules); len(grants) == 0 {
+	grants = ruleGrants(role.Rules)
+	if len(grants) == 0 {
 		return nil
 	}
 	for _, label := range slices.Sorted(maps.Keys(role.Labels)) {

@@ -147,7 +147,8 @@ type skippedFiles struct {
 // add takes a line of restic's error output, and returns unreadable.
 func (s *skippedFiles) add(line []byte) error {
 	if m := parseMessage(line); m.Type == "error" && m.During != "scan" && s.unreadable == nil {
-		if s.unreadable = fileError(m, s.dir, s.start); s.unreadable == nil {
+		s.unreadable = fileError(m, s.dir, s.start)
+		if s.unreadable == nil {
 			s.vanished++
 		}
 	}

@@ -198,7 +198,8 @@ func findRecords(known []record, ids []string) (found []record, missing []string
 		if !ok {
 			record, ok = byID[id[:shortIDLength]]
 		}
-		if record.ID = id; ok {
+		record.ID = id
+		if ok {
 			found = append(found, record)
 		} else {
 			missing = append(missing, id)

@@ -75,7 +75,8 @@ func Parse(kind, namespace, name string, fields []byte) (*Monitor, *FieldError) 
 	if m.selector, err = metav1.LabelSelectorAsSelector(&m.spec.Selector); err != nil {
 		return nil, &FieldError{"spec.selector", "is not a valid label selector"}
 	}
-	if m.endpoints = m.spec.Endpoints; kind == PodMonitor {
+	m.endpoints = m.spec.Endpoints
+	if kind == PodMonitor {
 		m.endpoints = m.spec.PodMetricsEndpoints
 	}
 	for i := range m.endpoints {

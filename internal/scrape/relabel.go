@@ -57,7 +57,8 @@ func (r *rule) apply(labels labelSet) bool {
 	size := 0
 	for _, name := range r.SourceLabels {
 		values = append(values, labels[name])
-		if size += len(labels[name]) + len(*r.Separator); size > maxLabels*maxLabelBytes {
+		size += len(labels[name]) + len(*r.Separator)
+		if size > maxLabels*maxLabelBytes {
 			return false
 		}
 	}
@@ -106,7 +107,8 @@ func (r *rule) expand(template, value string) string {
 type labelSet map[string]string
 
 func (l labelSet) set(name, value string) {
-	if l[name] = value; name == "" || value == "" {
+	l[name] = value
+	if name == "" || value == "" {
 		delete(l, name)
 	}
 }

@@ -97,7 +97,8 @@ func (r *jsonReader) readChildren(n *node, depth int) error {
 			if child, err = r.read(depth); err != nil {
 				return err
 			}
-			if child.key = key.text(); depth == 1 && child.key == metadataKey {
+			child.key = key.text()
+			if depth == 1 && child.key == metadataKey {
 				child.start = key.start
 			}
 		}

@@ -52,7 +52,8 @@ func toYAML(n *node) (*yaml.Node, error) {
 		if err != nil {
 			return nil, err
 		}
-		if last = value; n.kind == mapNode {
+		last = value
+		if n.kind == mapNode {
 			if last, err = scalarToYAML(child.key); err != nil {
 				return nil, err
 			}

@@ -81,7 +81,8 @@ func (g *cgroup) read() (Sample, error) {
 		s.CPU = time.Duration(r.field(g.cpu, "cpu.stat", "usage_usec")) * time.Microsecond
 		inactive = r.field(g.memory, "memory.stat", "inactive_file")
 		var exists bool
-		if total, exists = r.optional(g.memory, "memory.current"); !exists { // the root cgroup lacks this file
+		total, exists = r.optional(g.memory, "memory.current")
+		if !exists { // the root cgroup lacks this file
 			total = r.field(g.memory, "memory.stat", "anon") + r.field(g.memory, "memory.stat", "file")
 		}
 	} else {
@@ -161,7 +162,8 @@ func (r *statReader) optional(dir, file string) (n uint64, exists bool) {
 	if r.err != nil {
 		return 0, false
 	}
-	if n = r.number(dir, file); errors.Is(r.err, fs.ErrNotExist) {
+	n = r.number(dir, file)
+	if errors.Is(r.err, fs.ErrNotExist) {
 		r.err = nil
 		return 0, false
 	}

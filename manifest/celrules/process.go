@@ -84,7 +84,8 @@ func (p *Process) Check(ctx context.Context, crd *object.Definition, req Request
 		if err = p.process.Receive(&next); err != nil {
 			break
 		}
-		if last = &next; next.Working == nil {
+		last = &next
+		if next.Working == nil {
 			break
 		}
 	}

@@ -73,7 +73,8 @@ func readFile(ctx context.Context, tree filetree.Tree) ([]byte, error) {
 		if i < 0 || entries[i].Mode == filetree.ModeIgnored {
 			return nil, errMissing
 		}
-		if entry = entries[i]; name == directory && entry.Mode != filetree.ModeDir {
+		entry = entries[i]
+		if name == directory && entry.Mode != filetree.ModeDir {
 			return nil, errMissing
 		}
 	}

@@ -33,7 +33,8 @@ func (r *CustomResolver) compileRules(ctx context.Context, d Located, crd *objec
 	}
 	response := d.rules.last.Load()
 	if response == nil {
-		if response = r.runRules(ctx, d, crd, celrules.Request{}); response == nil {
+		response = r.runRules(ctx, d, crd, celrules.Request{})
+		if response == nil {
 			return false
 		}
 		d.rules.last.Store(response)
@@ -52,7 +53,8 @@ func (r *CustomResolver) evaluateRules(ctx context.Context, d Located, result *s
 	response := result.rules.Load()
 	if response == nil {
 		request := celrules.Request{Object: d.Object.(*object.Custom)}
-		if response = r.runRules(ctx, d, result.definition, request); response == nil {
+		response = r.runRules(ctx, d, result.definition, request)
+		if response == nil {
 			return
 		}
 		result.rules.Store(response)

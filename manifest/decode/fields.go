@@ -137,7 +137,8 @@ func (d *fieldDecoder) skipsField() bool { return len(d.ignored) > 0 && d.ignore
 // reportUnknownField reports a field that does not exist. An unindented line of a private key or a password also parses
 // as a field. So the message includes the name only if Kubernetes defines that name or a similar one.
 func (d *fieldDecoder) reportUnknownField(k yamltree.Key, known []string) {
-	if d.unknownFields++; d.unknownFields > limits.FileProblems {
+	d.unknownFields++
+	if d.unknownFields > limits.FileProblems {
 		known = nil // the problem will not be shown, so skip the search for a suggestion
 	}
 	field := d.field()

@@ -192,7 +192,8 @@ func reduceIndex(r io.Reader) (map[string][]byte, error) {
 			text = bytes.TrimLeft(text[1:], " ")
 			itemColumn, keyColumn = column, len(line)-len(text)
 			texts[chart] = append(texts[chart], "-\n"...)
-			if keep = isNeededKey(text); keep {
+			keep = isNeededKey(text)
+			if keep {
 				texts[chart] = fmt.Appendf(texts[chart], "%*s%s\n", keyColumn, "", text)
 			}
 		default:

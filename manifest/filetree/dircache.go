@@ -31,7 +31,8 @@ func (c *DirCache) Put(dir Entry, entries []Entry) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.entries += len(entries) + 1; c.lists == nil || c.entries > 5*limits.Entries {
+	c.entries += len(entries) + 1
+	if c.lists == nil || c.entries > 5*limits.Entries {
 		c.lists, c.entries = make(map[dirKey][]Entry), len(entries)+1
 	}
 	c.lists[dirKey{dir.ID, dir.Path}] = entries

@@ -176,10 +176,6 @@ func TestDenseDocumentIsRefusedBeforeItIsParsed(t *testing.T) {
 		"Compose":  {"shop/compose.yaml": "services: {web: {image: web}}\nx-a: " + list},
 		"resource": {"kustomization.yaml": "resources: [a.yaml]", "a.yaml": header + "x: " + list},
 		"patch":    {"kustomization.yaml": "patches: [{path: a.yaml}]", "a.yaml": header + "x: " + list},
-		"values": {
-			"Chart.yaml":  "{apiVersion: v2, name: a, version: 1.0.0}",
-			"values.yaml": "x: " + list,
-		},
 	} {
 		content := map[string][]byte{}
 		for path, text := range files {

@@ -49,7 +49,8 @@ func (c *manifestCache) add(id string, m *decode.Manifest) {
 	if m.Parts == nil { // otherwise the text is counted in the cache entries of the parts
 		cost += m.Size + int(m.AliasBytes)
 	}
-	if c.bytes += cost; c.bytes > maxCacheBytes || c.young == nil {
+	c.bytes += cost
+	if c.bytes > maxCacheBytes || c.young == nil {
 		c.old = c.young
 		c.young = make(map[string]*decode.Manifest)
 		c.bytes = cost

@@ -1,14 +1,18 @@
 package load_test
 
 import (
+	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -41,4 +45,43 @@ func TestCorpus(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestChecksOnlyReadAndRunInAnyOrder(t *testing.T) {
+	names, _ := filepath.Glob("testdata/corpus/*.txtar") // TestCorpus makes sure that there are some
+	for _, name := range names {
+		objects, checks,
+			err := new(load.Loader).Resolve(t.Context(), load.Files(loadtest.ReadArchive(t, name).Files, ""))
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		run := func() (report []string) {
+			c := &manifest.Compilation{Objects: objects}
+			before := contentOf(c)
+			for _, check := range checks {
+				check(c)
+			}
+			if diff := cmp.Diff(before, contentOf(c)); diff != "" {
+				t.Errorf("%s: the checks changed the objects (-before +after):\n%s", name, diff)
+			}
+			for _, p := range slices.Concat(c.Problems, c.Notes) {
+				report = append(report, p.String())
+			}
+			return slices.Sorted(slices.Values(report))
+		}
+		forward := run()
+		slices.Reverse(checks)
+		if diff := cmp.Diff(forward, run()); diff != "" {
+			t.Errorf("%s: the order matters (-forward +backward):\n%s", name, diff)
+		}
+	}
+}
+
+func contentOf(c *manifest.Compilation) []string {
+	content := []string{fmt.Sprint(len(c.ByID), len(c.Created), len(c.Defined), c.Unparsed)}
+	for _, d := range c.Everything() {
+		text, _ := json.Marshal(d.Object) // an invalid object may fail, both times
+		content = append(content, string(text))
+	}
+	return content
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
@@ -25,3 +27,19 @@ func WithRuleTime(limit time.Duration) *Loader { return &Loader{ruleTime: limit}
 
 // WithBudget returns a Loader with another budget.
 func WithBudget(budget limits.Budget) *Loader { return &Loader{budget: budget} }
+
+// Resolve returns the resolved objects of a tree, and the checks that Load would run on them.
+func (l *Loader) Resolve(ctx context.Context, tree Tree) (manifest.Objects, []check.Check, error) {
+	defer l.kustomize.Helm.Close()
+	p, err := l.read(ctx, tree, nil)
+	if err != nil {
+		return manifest.Objects{}, nil, err
+	}
+	t := p.tree()
+	stages := l.stagesFor(t)
+	resolved, err := stages.resolver.Run(ctx, t)
+	if err != nil {
+		return manifest.Objects{}, nil, err
+	}
+	return resolved.Objects, stages.checks, nil
+}

@@ -87,7 +87,8 @@ func (r *fileReader) readAll(ctx context.Context, files []Entry, manifests []*de
 // cache id and content.
 func (r *fileReader) read(ctx context.Context, file Entry) (m *decode.Manifest, id string, data []byte, err error) {
 	id = plain.CacheKey(file.Path, file.ID)
-	if m = r.cached(id); m != nil {
+	m = r.cached(id)
+	if m != nil {
 		r.total += m.Size
 		return m, id, nil, nil
 	}

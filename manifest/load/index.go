@@ -62,7 +62,8 @@ func (x *index) list(id source.ID, labels map[string]string) {
 	key := kindKey{group: id.Group, kind: id.Kind}
 	x.kinds[key] = append(x.kinds[key], id)
 	for label := range labels {
-		if key.label = label; label != "" {
+		key.label = label
+		if label != "" {
 			x.kinds[key] = append(x.kinds[key], id)
 		}
 	}

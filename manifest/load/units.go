@@ -125,7 +125,8 @@ func countInputs(tree Tree, listing *source.Listing, rendered []renderedUnit) (t
 		maps.Copy(sizes, m.Inputs)
 	}
 	for _, input := range listing.Inputs {
-		if total += sizes[input.Path]; total > limits.TreeBytes {
+		total += sizes[input.Path]
+		if total > limits.TreeBytes {
 			_, subdir := tree.Whole()
 			name := source.DisplayPath(tree.Prefix(), subdir, input.Path)
 			message := fmt.Sprintf(source.TreeTooLarge, limits.TreeBytes)

@@ -57,7 +57,8 @@ func (r *run) cached(key digest, compute func() []Remark) []Remark {
 	}
 	remarks, ok := r.Cache.get(key)
 	if !ok {
-		if remarks = compute(); !r.stopped {
+		remarks = compute()
+		if !r.stopped {
 			r.Cache.put(key, remarks)
 		}
 	}

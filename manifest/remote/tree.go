@@ -162,7 +162,8 @@ type Cache struct {
 
 // reserve makes room for entries. It clears a full cache.
 func (c *Cache) reserve(entries int) {
-	if c.entries += entries; c.digests == nil || c.entries > MaxMembers {
+	c.entries += entries
+	if c.digests == nil || c.entries > MaxMembers {
 		c.digests, c.listings = map[string]string{}, map[string]listing{}
 		c.entries = entries
 	}

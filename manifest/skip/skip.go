@@ -111,7 +111,8 @@ func glob(pattern, text string) bool {
 	text, ok := strings.CutPrefix(text, prefix)
 	for ok {
 		var part string
-		if part, rest, hasStar = strings.Cut(rest, "*"); !hasStar {
+		part, rest, hasStar = strings.Cut(rest, "*")
+		if !hasStar {
 			return strings.HasSuffix(text, part)
 		}
 		_, text, ok = strings.Cut(text, part)

@@ -53,7 +53,8 @@ func (l *Listing) TakeCharts(ctx context.Context, r *Repository) error {
 // isBelow reports whether a path is in one of dirs, at any depth. The root is ".".
 func isBelow(name string, dirs map[string]bool) bool {
 	for name != "." {
-		if name = path.Dir(name); dirs[name] {
+		name = path.Dir(name)
+		if dirs[name] {
 			return true
 		}
 	}

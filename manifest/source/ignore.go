@@ -62,7 +62,8 @@ func (i ignoreRules) with(text []byte, dir string) ignoreRules {
 	all := append([]gitignore.Pattern(nil), i.patterns...)
 	for line := range bytes.Lines(text) {
 		rule := strings.TrimRight(string(line), "\r\n")
-		if rule = strings.TrimRight(rule, " "); rule == "" || strings.HasPrefix(rule, "#") {
+		rule = strings.TrimRight(rule, " ")
+		if rule == "" || strings.HasPrefix(rule, "#") {
 			continue
 		}
 		all = append(all, gitignore.ParsePattern(rule, domain))

@@ -44,7 +44,8 @@ func (t transformed) Render(ctx context.Context, p *yamltree.Problems, emit func
 			return
 		}
 		changed, found := t.change(doc)
-		if problems = append(problems, found...); changed.Value != nil && len(found) == 0 {
+		problems = append(problems, found...)
+		if changed.Value != nil && len(found) == 0 {
 			changed.File = transformedFile(doc, t.change)
 			emit(changed)
 		}

@@ -86,7 +86,8 @@ func (w *walker) walkDir(ctx context.Context, dir filetree.Entry, rules ignoreRu
 	}
 	previous := ""
 	for _, e := range entries {
-		if w.listing.entries++; w.listing.entries > limits.Entries {
+		w.listing.entries++
+		if w.listing.entries > limits.Entries {
 			return w.reportTooManyEntries()
 		}
 		name := path.Base(e.Path)

@@ -145,7 +145,8 @@ func findPasteDamage(text []byte, line int) (Position, string) {
 	}
 	number := 0
 	for row := range bytes.Lines(text) {
-		if number++; number > line {
+		number++
+		if number > line {
 			break
 		}
 		r, _ := utf8.DecodeRune(bytes.TrimLeft(row, " -"))

@@ -279,7 +279,8 @@ func (s *SolverSelector) rank(certificateLabels map[string]string, host string) 
 		byName = 1
 	}
 	for _, zone := range s.DNSZones {
-		if zone = strings.TrimSuffix(strings.ToLower(zone), "."); strings.HasSuffix("."+host, "."+zone) {
+		zone = strings.TrimSuffix(strings.ToLower(zone), ".")
+		if strings.HasSuffix("."+host, "."+zone) {
 			byZone = max(byZone, len(zone))
 		}
 	}

@@ -90,7 +90,8 @@ func RouteRules(r *object.IngressRoute, host string) (all []ingress.Rule) {
 			Priority: cmp.Or(route.Priority, int64(len(route.Match))),
 		}
 		var possible bool
-		if rule.Match, possible = traefik.MatchOn(condition, host); !possible {
+		rule.Match, possible = traefik.MatchOn(condition, host)
+		if !possible {
 			continue
 		}
 		for _, ref := range route.Middlewares {

@@ -119,12 +119,14 @@ func fromTemplate(template, fallback string) string {
 	for i := range len(template) {
 		switch {
 		case template[i] == '{':
-			if depth++; depth == 1 {
+			depth++
+			if depth == 1 {
 				out.WriteString(regexp.QuoteMeta(template[start:i]))
 				start = i
 			}
 		case template[i] == '}' && depth > 0:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				_, expression, has := strings.Cut(template[start:i], ":")
 				if !has {
 					expression = fallback

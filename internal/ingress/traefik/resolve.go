@@ -113,7 +113,8 @@ func (r *resolver) existing(reference string) (found []config.Ref) {
 }
 
 func (r *resolver) add(reference string) error {
-	if r.visited++; r.visited > maxMiddlewares {
+	r.visited++
+	if r.visited > maxMiddlewares {
 		return fmt.Errorf("a chain contains itself, or more than %d middlewares: shorten it", maxMiddlewares)
 	}
 	found := r.existing(reference)

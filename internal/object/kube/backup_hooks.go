@@ -86,7 +86,8 @@ func VeleroHook(pod *corev1.PodTemplateSpec, prefix string) (hook *Hook, errs fi
 	} else if value("timeout") != "" && (err != nil || timeout < 0) {
 		reject("timeout", "must be a duration with a unit, such as 90s")
 	}
-	if hook.IgnoreError = value("on-error") == "Continue"; !slices.Contains(veleroModes, value("on-error")) {
+	hook.IgnoreError = value("on-error") == "Continue"
+	if !slices.Contains(veleroModes, value("on-error")) {
 		reject("on-error", "must be Fail or Continue")
 	}
 	return hook, errs

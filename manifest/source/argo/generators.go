@@ -172,7 +172,8 @@ func (g *generation) parseElements(text []byte) (sets []parameters, ok bool) {
 
 func (g *generation) list(r *source.Report, elements []*yamltree.Value, text string) []parameters {
 	sets, ok := g.elementsOf(&yamltree.Value{Type: yamltree.List, Items: elements})
-	if text = strings.TrimSpace(text); ok && text != "" && text != "null" {
+	text = strings.TrimSpace(text)
+	if ok && text != "" && text != "null" {
 		var more []parameters
 		more, ok = g.parseElements([]byte(text))
 		sets = append(sets, more...)

@@ -130,7 +130,8 @@ func (g *generation) directories(
 	matches, seen := matcher(spec.Directories, anySegment), map[string]bool{".": true}
 	for _, file := range files {
 		for dir := path.Dir(file.Path); !seen[dir]; dir = path.Dir(dir) {
-			if seen[dir] = true; matches(dir) {
+			seen[dir] = true
+			if matches(dir) {
 				sets = append(sets, g.pathParameters(spec.PathParamPrefix, dir, ""))
 			}
 		}

@@ -87,7 +87,8 @@ func withCredentials(scope *source.Scope, o *source.Object, ref remote.Ref) remo
 		length := len(prefix)
 		switch secretType(secret) {
 		case "repository":
-			if length = len(url) + 1; prefix != url && !remote.SameRepository(prefix, url) {
+			length = len(url) + 1
+			if prefix != url && !remote.SameRepository(prefix, url) {
 				continue
 			}
 		case "repo-creds":

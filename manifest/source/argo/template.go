@@ -48,7 +48,8 @@ func (t *Templates) render(ctx context.Context, program string, requests []gotem
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.bytes += size; t.outputs == nil || t.bytes > maxCachedBytes {
+	t.bytes += size
+	if t.outputs == nil || t.bytes > maxCachedBytes {
 		t.outputs, t.bytes = map[string][][]byte{}, size
 	}
 	t.outputs[key] = outputs

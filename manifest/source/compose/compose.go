@@ -192,7 +192,8 @@ func (p *Project) Render(
 	_ context.Context, problems *yamltree.Problems, emit func(source.Document),
 ) (source.Output, error) {
 	out := p.output
-	if out.Problems = slices.Concat(out.Problems, p.conflict); len(out.Problems) > 0 {
+	out.Problems = slices.Concat(out.Problems, p.conflict)
+	if len(out.Problems) > 0 {
 		return out, nil
 	}
 	for _, document := range p.documents {

@@ -60,7 +60,8 @@ func render(ctx context.Context, scope *source.Scope, file string) (r *rendering
 		return r, err
 	}
 	r.isRead, r.mounted = true, mountedPaths(p)
-	if r.output.Problems = r.checkNamespace(); r.output.Problems != nil {
+	r.output.Problems = r.checkNamespace()
+	if r.output.Problems != nil {
 		return r, nil
 	}
 	return r, r.convert(ctx, p, scope.Cluster)

@@ -83,7 +83,8 @@ func (a artifact) ignoreRules(
 		}
 		rules = appendRules(rules, string(text), parent(file.Path))
 	}
-	if rules = appendRules(rules, a.ignore, ""); rules == nil {
+	rules = appendRules(rules, a.ignore, "")
+	if rules == nil {
 		rules = appendRules(nil, strings.ReplaceAll(defaultIgnore, " ", "\n"), "")
 	}
 	return gitignore.NewMatcher(rules), nil
@@ -92,7 +93,8 @@ func (a artifact) ignoreRules(
 func appendRules(rules []gitignore.Pattern, text, dir string) []gitignore.Pattern {
 	domain := strings.FieldsFunc(dir, func(r rune) bool { return r == '/' })
 	for line := range strings.Lines(text) {
-		if line = strings.TrimRight(line, " \r\n"); line != "" && line[0] != '#' {
+		line = strings.TrimRight(line, " \r\n")
+		if line != "" && line[0] != '#' {
 			rules = append(rules, gitignore.ParsePattern(line, domain))
 		}
 	}

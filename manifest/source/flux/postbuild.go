@@ -141,7 +141,7 @@ func (v *variables) substitute(doc source.Document) (source.Document, []object.P
 	}
 	s := substitution{variables: v, file: doc.File}
 	doc.Value = s.value(doc.Value)
-	if v.placeholders.SizeIn(doc.Value) > 0 {
+	if _, inKey := v.placeholders.FirstKeyIn(doc.Value); inKey || v.placeholders.SizeIn(doc.Value) > 0 {
 		all := maps.Clone(v.placeholders)
 		maps.Copy(all, doc.Placeholders)
 		doc.Placeholders = all
@@ -197,7 +197,8 @@ func (s *substitution) text(v *yamltree.Value) *yamltree.Value {
 		if !ok {
 			missing = name // the last one, since an unset variable without a default ends the evaluation
 		}
-		if s.added += len(value); s.added > limits.ObjectBytes || len(value) > maxReplaced && hasReplaceAll(v.Text) {
+		s.added += len(value)
+		if s.added > limits.ObjectBytes || len(value) > maxReplaced && hasReplaceAll(v.Text) {
 			s.added = limits.ObjectBytes + 1
 			return "", true
 		}

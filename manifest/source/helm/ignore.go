@@ -16,7 +16,8 @@ type ignoreRule struct {
 func parseIgnore(text string) (rules []ignoreRule, line int, err error) {
 	for text := range strings.Lines(strings.TrimPrefix(text, "\ufeff") + "\ntemplates/.?*") {
 		line++
-		if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
+		text = strings.TrimSpace(text)
+		if text == "" || text[0] == '#' {
 			continue
 		}
 		if _, err := path.Match(text, "abc"); err != nil || strings.Contains(text, "**") {

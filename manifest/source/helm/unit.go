@@ -166,7 +166,8 @@ func (u *unit) readChart(ctx context.Context) (err error) {
 		if err != nil {
 			return asProblem(err, u.release.At, file.displayPath())
 		}
-		if size += len(data); size > limits.TreeBytes {
+		size += len(data)
+		if size > limits.TreeBytes {
 			const text = "the chart's files total more than %d bytes: list those that it does not need in .helmignore"
 			return source.Problems{u.release.At.Problem(object.CodeLimitExceeded, text, limits.TreeBytes)}
 		}

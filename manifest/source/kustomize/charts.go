@@ -41,7 +41,8 @@ func (r *repository) resolveChart(ctx context.Context, l *layer, chart library.C
 	}
 	app := chartApplication(l, chart, release)
 	r.charts = append(r.charts, app)
-	if app.Skipped = skip.Application(app, r.scope.Cluster); app.Skipped != nil {
+	app.Skipped = skip.Application(app, r.scope.Cluster)
+	if app.Skipped != nil {
 		l.notes = append(l.notes, *app.Skipped)
 		return nil
 	}

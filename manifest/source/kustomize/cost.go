@@ -86,7 +86,8 @@ func (c *copyEstimate) addPatches() {
 			size += data
 		}
 		c.grown[o] = size*c.growthFactor[o] - o.size
-		if c.total += size*c.growthFactor[o] - size + written/pluginShare; c.total > limits.TreeBytes ||
+		c.total += size*c.growthFactor[o] - size + written/pluginShare
+		if c.total > limits.TreeBytes ||
 			b.missesDeadline(0) {
 			return
 		}

@@ -67,7 +67,8 @@ func (b *build) checkMergeKeys(origins *origins) {
 }
 
 func (b *build) checkMergeKey(in variant) {
-	if in.v = encryptedMergeKey(in.v); in.v != nil {
+	in.v = encryptedMergeKey(in.v)
+	if in.v != nil {
 		b.addProblemAt(in, "is encrypted, but patches match list items by this field: "+
 			"encrypt only the values, as with `sops encrypt --encrypted-regex '^(data|stringData|value)$'`")
 	}

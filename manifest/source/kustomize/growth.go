@@ -113,7 +113,8 @@ func (c *copyEstimate) addReplacement(l *layer, r library.Replacement) {
 			}
 			copied *= c.growthFactor[to]
 			c.grown[to] += copied
-			if c.total += copied; c.total > limits.TreeBytes {
+			c.total += copied
+			if c.total > limits.TreeBytes {
 				return
 			}
 		}

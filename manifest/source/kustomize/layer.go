@@ -63,7 +63,8 @@ func (l *layer) placeOf(field string) source.Place { return l.place(l.positionOf
 // problem returns a problem or a note about a field.
 func (l *layer) problem(code object.ProblemCode, pos yamltree.Position, field, message string) object.Problem {
 	p := l.place(pos).Problem(code, "%s", message)
-	if p.Field = field; isForeign(pos) { // the overlay's items have other indexes where they are declared
+	p.Field = field
+	if isForeign(pos) { // the overlay's items have other indexes where they are declared
 		p.Field, _, _ = strings.Cut(field, "[")
 	}
 	return p
@@ -100,7 +101,8 @@ func (l *layer) redirect(use library.Use, target *filetree.Entry) {
 	if l.edits.Paths == nil {
 		l.edits.Paths = map[string]string{}
 	}
-	if l.edits.Paths[use.Field] = ""; target != nil {
+	l.edits.Paths[use.Field] = ""
+	if target != nil {
 		l.edits.Paths[use.Field] = relativePath(l.dir, target.Path)
 	}
 }

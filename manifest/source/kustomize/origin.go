@@ -62,7 +62,8 @@ func (o *origins) walk(l *layer, outer []*layer) {
 
 // appliedLayers returns the layers that change the objects of l: first its components, then l itself.
 func (o *origins) appliedLayers(l *layer) (all []*layer) {
-	if o.visits++; o.visits > limits.Objects {
+	o.visits++
+	if o.visits > limits.Objects {
 		o.tooLarge = true
 		return nil
 	}

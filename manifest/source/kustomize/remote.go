@@ -40,7 +40,8 @@ func (r *repository) resolveRemote(ctx context.Context, l *layer, use library.Us
 		l.redirect(use, nil)
 		return nil
 	}
-	if r.remotes++; r.remotes > maxRemotes {
+	r.remotes++
+	if r.remotes > maxRemotes {
 		l.reject(use, fmt.Sprintf("is one of more than %d remote references in one build: use fewer", maxRemotes))
 		return nil
 	}

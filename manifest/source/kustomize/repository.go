@@ -98,7 +98,8 @@ func (r *repository) layer(ctx context.Context, dir filetree.Entry, namespace st
 	if err != nil {
 		return nil, err
 	}
-	if r.layers[dir.Path] = l; l == nil {
+	r.layers[dir.Path] = l
+	if l == nil {
 		return nil, nil
 	}
 	l.outerNamespace = namespace

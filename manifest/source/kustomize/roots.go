@@ -191,7 +191,8 @@ func (r *repository) readAll(ctx context.Context, b *build) error {
 		if err != nil {
 			return err
 		}
-		if size += len(input.text); size > limits.TreeBytes {
+		size += len(input.text)
+		if size > limits.TreeBytes {
 			problem = fmt.Sprintf("uses files that total more than %d bytes", limits.TreeBytes)
 			use.file.Path = b.root.file
 		}

@@ -17,7 +17,8 @@ func (m *mounter) adoptVolume(claim, name string) {
 	}
 	declared := m.project.Volumes[name]
 	volume := object.DockerVolume{Name: cmp.Or(declared.Name, m.project.Name+"_"+name)}
-	if volume.External = bool(declared.External); volume.External {
+	volume.External = bool(declared.External)
+	if volume.External {
 		volume.Name = cmp.Or(declared.Name, name)
 		m.needSingleNode(project.Key{"volumes", name, "external"})
 	}

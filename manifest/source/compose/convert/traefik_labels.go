@@ -20,7 +20,8 @@ type traefikLabel struct {
 // list returns the items of a value with commas.
 func (l traefikLabel) list() (items []string) {
 	for item := range strings.SplitSeq(l.value, ",") {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			items = append(items, item)
 		}
 	}

@@ -118,7 +118,8 @@ func (r *routeBuilder) routerBackends(router *traefikSection) (backends []traefi
 	}
 	var services []*traefikSection
 	if !strings.HasSuffix(l.value, "@internal") {
-		if services = r.servicesOf(router); services == nil {
+		services = r.servicesOf(router)
+		if services == nil {
 			return nil
 		}
 	}
@@ -200,7 +201,8 @@ func (r *routeBuilder) setServiceOption(b *traefikapi.TraefikService, s *service
 	case setting == "server.port":
 		b.Port = intstr.FromInt32(int32(l.number(r.report, 1, math.MaxUint16)))
 	case setting == "server.scheme":
-		if b.Scheme = strings.ToLower(l.value); !slices.Contains([]string{"http", "https", "h2c"}, b.Scheme) {
+		b.Scheme = strings.ToLower(l.value)
+		if !slices.Contains([]string{"http", "https", "h2c"}, b.Scheme) {
 			r.refuse(object.CodeUnsupportedValue, l.key, "must be http, https or h2c")
 		}
 	case setting == "server.weight":

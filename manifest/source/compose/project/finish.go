@@ -54,7 +54,8 @@ func (r *reader) spendOnText() {
 // profiles returns the profiles that are enabled.
 func (r *reader) profiles() (profiles []string) {
 	for name := range strings.SplitSeq(r.setting(consts.ComposeProfiles).text(), ",") {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			profiles = append(profiles, name)
 		}
 	}
@@ -64,7 +65,8 @@ func (r *reader) profiles() (profiles []string) {
 	}
 	slices.Sort(known)
 	for i, n := range r.root.get(ExtensionKey, "profiles").list() {
-		if profiles = append(profiles, n.text()); n.text() != "*" && !slices.Contains(known, n.text()) {
+		profiles = append(profiles, n.text())
+		if n.text() != "*" && !slices.Contains(known, n.text()) {
 			r.refuseReference(Key{ExtensionKey, "profiles"}.Child(i), n, "profile", n.text(), known)
 		}
 	}

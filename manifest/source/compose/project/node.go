@@ -204,7 +204,8 @@ func pairsOf(list []any) map[string]any {
 	pairs := make(map[string]any, len(list))
 	for _, item := range list {
 		name, value, hasValue := strings.Cut(fmt.Sprint(item), "=")
-		if pairs[name] = nil; hasValue {
+		pairs[name] = nil
+		if hasValue {
 			pairs[name] = value
 		}
 	}

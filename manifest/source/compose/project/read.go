@@ -195,7 +195,8 @@ func (r *reader) setName(ctx context.Context, files []reference, s scope) {
 		n.scalar = ""
 	}
 	if fromEnv := r.setting(consts.ComposeProjectName); fromEnv != nil {
-		if n = fromEnv; loader.NormalizeProjectName(n.text()) != n.text() {
+		n = fromEnv
+		if loader.NormalizeProjectName(n.text()) != n.text() {
 			const text = "must have only lower-case letters, digits, - and _, and begin with a letter or a digit"
 			r.refuse(object.CodeInvalidValue, Key{consts.ComposeProjectName}, n, text)
 		}

@@ -49,7 +49,8 @@ func respond(request *job.Request) (response job.Response) {
 		}
 	}()
 	r := &release{Request: request}
-	if r.Problems = r.prepare(); len(r.Problems) > 0 {
+	r.Problems = r.prepare()
+	if len(r.Problems) > 0 {
 		return r.Response
 	}
 	generator := newGenerator(request)

@@ -50,7 +50,8 @@ type result struct {
 const minMark = 8
 
 func (g *generator) enter(template string) string {
-	if g.depth++; g.depth == 1 {
+	g.depth++
+	if g.depth == 1 {
 		_, g.template, _ = strings.Cut(template, "/")
 	}
 	return ""

@@ -160,7 +160,8 @@ func (c *call) isIn(names string) bool {
 // probe finds the results that search has missed, because they are short or transformed. It renders again with other
 // results for these calls. If Secrets or names change, it does the same for each half of the calls.
 func (p *planner) probe(calls []*call) {
-	if p.probes++; len(calls) == 0 || p.probes > maxProbes {
+	p.probes++
+	if len(calls) == 0 || p.probes > maxProbes {
 		return
 	}
 	g := newGenerator(p.Request)

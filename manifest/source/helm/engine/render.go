@@ -28,7 +28,8 @@ type document struct {
 // render runs the templates, and returns their objects along with those in crds/.
 func (r *release) render(g *generator) ([]document, *job.Problem) {
 	values := r.renderValues
-	if r.renderValues = nil; values == nil {
+	r.renderValues = nil
+	if values == nil {
 		values, _ = r.newRenderValues() // has succeeded before
 	}
 	engine := helmengine.Engine{CustomTemplateFuncs: g.functions(), LintMode: r.isLenient && r.IsPartial}
@@ -46,7 +47,8 @@ func (r *release) render(g *generator) ([]document, *job.Problem) {
 	var documents []document
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
-		if size += len(texts[name]); size > limits.TreeBytes {
+		size += len(texts[name])
+		if size > limits.TreeBytes {
 			return nil, &failf(object.CodeLimitExceeded, "the chart renders more than %d bytes", limits.TreeBytes)[0]
 		}
 		for _, text := range separator.Split(strings.TrimLeft(texts[name], " \t\r\n"), -1) {
@@ -62,7 +64,8 @@ func (r *release) render(g *generator) ([]document, *job.Problem) {
 }
 
 func (r *release) fail(message string) (string, error) {
-	if r.hasFailed = true; r.isLenient {
+	r.hasFailed = true
+	if r.isLenient {
 		return "", nil
 	}
 	return "", fmt.Errorf("HELM_ERR_START%sHELM_ERR_END", message) // the markers of Helm's own function
@@ -75,7 +78,8 @@ var errNotObject = errors.New("not an object")
 
 // appendDocument parses a document with the library that Helm uses. It is more lenient than package yamltree.
 func (r *release) appendDocument(documents []document, name, text string) ([]document, error) {
-	if text = strings.TrimLeft(text, " \t\r\n"); text == "" {
+	text = strings.TrimLeft(text, " \t\r\n")
+	if text == "" {
 		return documents, nil
 	}
 	data, err := yaml.YAMLToJSON([]byte(text + "\n")) // Helm adds the line break, and a last `|` block gets it

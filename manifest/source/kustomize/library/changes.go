@@ -182,7 +182,8 @@ func mergeEffect(patch *yaml.RNode) (effect, error) {
 	}
 	e := effect{mentions: map[string]bool{}}
 	if d := patch.Field(directive); d != nil {
-		if e.deletes = yaml.GetValue(d.Value) == "delete"; !e.deletes {
+		e.deletes = yaml.GetValue(d.Value) == "delete"
+		if !e.deletes {
 			return effect{}, errUncertain
 		}
 	}

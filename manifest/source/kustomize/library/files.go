@@ -48,7 +48,8 @@ func (f files) ReadFile(name string) ([]byte, error) {
 
 // CleanedAbs returns a directory and "", or the directory and the name of a file.
 func (f files) CleanedAbs(name string) (filesys.ConfirmedDir, string, error) {
-	if name = path.Join("/", name); f.dirs[name] {
+	name = path.Join("/", name)
+	if f.dirs[name] {
 		return filesys.ConfirmedDir(name), "", nil
 	}
 	_, err := f.ReadFile(name)

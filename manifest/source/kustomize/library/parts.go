@@ -49,7 +49,8 @@ func (g *graph) divide(size, maxPairs int) (parts []part, pairs int, err error) 
 				}
 			}
 		}
-		if pairs += (fresh + repeated) * (fresh + repeated); pairs >= maxPairs {
+		pairs += (fresh + repeated) * (fresh + repeated)
+		if pairs >= maxPairs {
 			return nil, 0, errUncertain
 		}
 		if len(p) > 0 {
