@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/kubectl/pkg/util/qos"
 
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 )
 
@@ -44,13 +44,15 @@ func (g *admissionGate) open(cleared func(corev1.NodeConditionType) bool) bool {
 // blockReason returns why a new Pod must wait, or "" if it may start.
 func (g *admissionGate) blockReason(pod *corev1.Pod) string {
 	if g.shutdown.Load() {
-		return "The node is shutting down. The Pod will start after the next boot."
+		return wording.For(pod).Sprintf("The node is shutting down. The %s will start after the next boot.",
+			wording.Pod)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, condition := range g.closed {
 		if !admittedUnderPressure(pod, condition) {
-			return fmt.Sprintf("The node has the condition %s. The Pod will start when it clears.", condition)
+			const format = "The node has the condition %s. The %s will start when it clears."
+			return wording.For(pod).Sprintf(format, condition, wording.Pod)
 		}
 	}
 	return ""

@@ -1,12 +1,12 @@
 package node
 
 import (
-	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 const (
@@ -34,7 +34,8 @@ func (w *podWorker) checkHostPorts() {
 		o.AdmissionBlocked = conflict
 		return
 	}
-	w.handleEviction(evictionRequest{Reason: reasonNodePorts, Message: "Pod was rejected: " + conflict})
+	message := wording.For(w.desired.Pod).Sprintf("%s was rejected: %s", wording.Pod, conflict)
+	w.handleEviction(evictionRequest{Reason: reasonNodePorts, Message: message})
 }
 
 // reserveHostPorts reserves the Pod's host ports. It returns "" on success, or else a message that names the
@@ -53,7 +54,8 @@ func (w *podWorker) reserveHostPorts() string {
 			continue
 		}
 		if port := conflictingHostPort(w.desired.Pod, pod); port != "" {
-			return fmt.Sprintf("host port %s is in use by another Pod on this node", port)
+			const format = "host port %s is in use by another %s on this node"
+			return wording.For(w.desired.Pod).Sprintf(format, port, wording.Pod)
 		}
 	}
 	w.hostPortsReserved.Store(true)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -78,7 +79,7 @@ func (b *binder) postFilter(in *incomingPod, reasons failureReasons) {
 		b.addNominatedPod(p, candidate.node)
 		b.evictVictims(p, candidate)
 		u.nominatedNode = b.nodes[candidate.node].object.Name
-		u.Message += " Waiting for Pods to stop on node " + u.nominatedNode + "."
+		u.Message += wording.For(p).Sprintf(" Waiting for %s to stop on node %s.", wording.Pods, u.nominatedNode)
 	case candidate.blockingBudget.Namespace == p.Namespace:
 		u.retryOn |= eventBudgetChanged
 		u.Message += " Preemption would violate PodDisruptionBudget " + candidate.blockingBudget.Name + "."

@@ -92,8 +92,7 @@ func (in *statusInput) notReady() []Workload {
 			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
 		}
 		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
-			reason := output.OneLine(cmp.Or(rollout.Message, rollout.Failed))
-			all = append(all, in.withReason(w, owned[obj.GetUID()], reason))
+			all = append(all, in.withReason(w, owned[obj.GetUID()], output.OneLine(rolloutReason(obj, &rollout))))
 		}
 	}
 	for _, p := range in.pods {
@@ -111,6 +110,15 @@ func (in *statusInput) notReady() []Workload {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	})
 	return all
+}
+
+// rolloutReason says why a workload is not done, according to its own status.
+func rolloutReason(workload object.Object, r *object.Rollout) string {
+	awaitsImages := r.WaitingFor != "" && r.WaitingFor != r.Message && !r.Paused
+	if awaitsImages {
+		return wording.For(workload).Sprintf("Old %s keep running: %s", wording.Pods, r.WaitingFor)
+	}
+	return cmp.Or(r.Message, r.Failed)
 }
 
 // podsByOwner returns the Pods of each workload, keyed by the workload's UID. It omits Pods with an outdated template,
