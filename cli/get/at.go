@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/mainstay-cluster/mainstay/addon"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
@@ -24,8 +25,8 @@ import (
 // liveColumns are the columns that only a cluster can fill.
 var liveColumns = []string{
 	"Active", "Address", "Age", "Allowed Disruptions", "Available", "Completions", "Container-Runtime", "Current",
-	"Duration", "IP", "Internal-IP", "Kernel-Version", "Last Schedule", "Last Sync", "Nominated Node", "OS-Image",
-	"Provided", "Ready", "Reason", "Replicas", "Restarts", "Status", "Up-to-date", "Version",
+	"Duration", "IP", "Internal-IP", "Kernel-Version", "Last Schedule", "Nominated Node", "OS-Image",
+	"Ready", "Reason", "Replicas", "Restarts", "Status", "Up-to-date", "Version",
 }
 
 // assignedColumns are the columns that a cluster fills if the manifest does not.
@@ -172,6 +173,9 @@ func isLiveCell(k object.Kind, column string, value any) bool {
 	}
 	if k.Kind == "DaemonSet" && column == "Desired" { // it depends on the nodes
 		return true
+	}
+	if k.Addon != nil {
+		return slices.ContainsFunc(k.Addon.Columns, func(c addon.Column) bool { return c.Name == column && c.Live })
 	}
 	switch value {
 	case "<unknown>", "<pending>":
