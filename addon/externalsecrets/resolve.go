@@ -50,8 +50,7 @@ func Survey(s *survey.Surveyor) {
 	for d, e := range manifest.OfType[*esapi.ExternalSecret](s.Objects) {
 		s.Exists[targetOf(e)] = true
 		if store := storeOf(e); store.Name != "" && !s.Exists[store] {
-			reason := fmt.Sprintf("%s/%s (store %s)", e.Namespace, e.TargetName(), store.Name)
-			s.Of(d.Application).Raise(survey.NeedsSecret, reason)
+			s.Of(d.Application).Lacks(targetOf(e), " (store "+store.Name+")")
 		}
 	}
 }

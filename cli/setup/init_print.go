@@ -139,10 +139,8 @@ func (in *initializer) missingSecrets() (secrets []string) {
 		}
 	}
 	for _, app := range in.set.Survey.Applications {
-		for _, reason := range app.Secrets {
-			if (app.Status == survey.NeedsSecret || app.Status == survey.BuiltIn) && strings.Contains(reason, "/") {
-				secrets = append(secrets, strings.Fields(reason)[0])
-			}
+		if app.Status == survey.NeedsSecret || app.Status == survey.BuiltIn {
+			secrets = append(secrets, app.SecretNames...)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(secrets)))

@@ -53,8 +53,10 @@ type Verdict struct {
 	*source.Application
 	Status  Status
 	Reasons []string // distinct causes of Status
-	Secrets []string // the Secrets that it lacks, whatever its Status
-	Objects int
+	Secrets []string // the reasons for NeedsSecret, whatever its Status
+	// SecretNames lists the Secrets that its objects lack, as namespace/name.
+	SecretNames []string
+	Objects     int
 	// FileMiddlewares are the middlewares that a project's labels name as NAME@file, and that no manifest declares.
 	FileMiddlewares []string
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.
@@ -81,6 +83,14 @@ func (v *Verdict) Raise(status Status, reason string) {
 	}
 	if reason != "" && !slices.Contains(v.Reasons, reason) {
 		v.Reasons = append(v.Reasons, reason)
+	}
+}
+
+// Lacks records a missing Secret. detail follows its name in the reason. v may be nil.
+func (v *Verdict) Lacks(secret decode.Identity, detail string) {
+	if v != nil {
+		v.SecretNames = append(v.SecretNames, secret.String())
+		v.Raise(NeedsSecret, secret.String()+detail)
 	}
 }
 
@@ -245,7 +255,7 @@ func (s *Surveyor) addMissingSecrets(unknown map[string]bool) {
 		for _, ref := range d.Facts.Refs {
 			id := manifest.SecretID(d.ID.Namespace, ref.Name)
 			if ref.Kind == "Secret" && !ref.Item && !s.Exists[id] && !unknown[id.Namespace] {
-				s.Of(d.Application).Raise(NeedsSecret, id.String())
+				s.Of(d.Application).Lacks(id, "")
 			}
 		}
 	}
