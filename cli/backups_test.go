@@ -41,6 +41,7 @@ func TestBackupsAndTransfersAreShown(t *testing.T) {
 	move.Status = object.VolumeTaskStatus{DoneBytes: 1 << 30, TotalBytes: 2 << 30}
 	c := startCluster(t, append(clusterWithData(&object.BackupsSpec{Repository: "/b"}), backupOfData(), move)...)
 	const last = "10h ago (1.5 GiB, Hooks) · last verified backup 34h ago"
+	const unpruned = "old backups of claim default/data cannot be pruned: access denied"
 	const moving = "claim default/data is being moved to node n2 (50% of 2 GiB)"
 	checkOutputs(t, c.run, map[string]string{
 		"get backups":          "data 10h Hooks 1.5Gi 34h pruning failed: access denied",
@@ -50,8 +51,8 @@ func TestBackupsAndTransfersAreShown(t *testing.T) {
 		"describe pvc data":    "Last Backup: " + last + " pruning failed: access denied Transfer: " + moving,
 		"describe pv v-data":   "Transfer: " + moving,
 		"status":               "default/data: " + last + " · failing Transfers " + moving,
-		"status -o json":       `"bytes": 1610612736, "problem": "pruning failed: access denied"`,
-		"health":               "old backups of claim default/data cannot be pruned: access denied",
+		"status -o json":       `"bytes": 1610612736, "problem": "` + unpruned + `"`,
+		"health":               unpruned,
 	})
 }
 

@@ -65,9 +65,11 @@ func judgeBackup(in *inputs, b *object.Backup) verdict {
 	return v
 }
 
+const clusterState = "the cluster's own state"
+
 func ownerOfBackup(in *inputs, b *object.Backup) string {
 	if b.IsOfCluster() {
-		return "the cluster's own state"
+		return clusterState
 	}
 	return tables.Name(in.view, kindClaim, state.KeyOf(b)).String()
 }
@@ -116,6 +118,18 @@ func backupCommand(verb string, b *object.Backup) string {
 		return "mainstay backup " + verb + " cluster"
 	}
 	return "mainstay backup " + verb + " " + b.Namespace + "/" + b.Name
+}
+
+// BackupProblem says which run of a Backup has failed or is overdue. It returns "" if none is.
+func BackupProblem(b *object.Backup, now time.Time) string {
+	owner := "claim " + state.KeyOf(b).String()
+	if b.IsOfCluster() {
+		owner = clusterState
+	}
+	if v := judgeRuns(b, owner, now); v.State.IsFailing() {
+		return v.Steps[0].Text
+	}
+	return ""
 }
 
 // judgeRuns checks the runs of a Backup. of names its owner.

@@ -59,7 +59,8 @@ func podCheck(pod *corev1.Pod, h podHealth) Check {
 	}
 }
 
-func classifyPod(pod *corev1.Pod, now time.Time) podHealth {
+// classifyPod returns the health that a Pod has once its deadline has passed.
+func classifyPod(pod *corev1.Pod) podHealth {
 	h := podHealth{state: Down, problem: object.DiagnosePod(pod)}
 	if h.problem.Severity == object.Healthy && pod.DeletionTimestamp == nil {
 		return podHealth{state: Healthy}
@@ -84,11 +85,6 @@ func classifyPod(pod *corev1.Pod, now time.Time) podHealth {
 	default:
 		scheduled := latest(created, object.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time)
 		h.reason, h.deadline = reasonSlowStart, scheduled.Add(creationGrace)
-	}
-	if now.Before(h.deadline) {
-		h.state, h.reason = Progressing, reasonStarting
-	} else {
-		h.deadline = time.Time{}
 	}
 	return h
 }

@@ -35,9 +35,14 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 	return seconds
 }
 
-// classify is like classifyPod, but allows more time to a Pod whose start is known to be slow.
+// classify returns the health of a Pod now. It allows more time to a Pod whose start is known to be slow.
 func classify(in *inputs, pod *corev1.Pod) podHealth {
-	h := classifyPod(pod, in.now)
+	h := classifyPod(pod)
+	if in.now.Before(h.deadline) {
+		h.state, h.reason = Progressing, reasonStarting
+	} else {
+		h.deadline = time.Time{}
+	}
 	if deadline := backupStopEnd(in, pod, h); in.now.Before(deadline) {
 		h.state, h.reason = Progressing, reasonStarting
 		h.deadline = deadline

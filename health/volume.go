@@ -111,8 +111,7 @@ func unboundClaim(in *inputs, c *corev1.PersistentVolumeClaim) Check {
 	if why := volumes.AwaitedData(in.view, c); why != "" {
 		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
 	}
-	// The scheduler binds a Pod and its claims together, so this Pod was adopted from a node that has lost the data.
-	if len(pods) > 0 && pods[0].Spec.NodeName != "" {
+	if len(pods) > 0 && mustHaveVolumes(pods[0]) {
 		const format = "has lost its volume: copy it back to its node, or change its %s to get an empty volume"
 		return claimCheck(c, Down, ReasonVolumeMissing, wording.For(c).Sprintf(format, wording.Pod))
 	}
@@ -127,7 +126,7 @@ func isRecovering(view state.Reader) bool {
 // livePodsOfClaim returns the Pods that use a claim or wait for it.
 func livePodsOfClaim(view state.Reader, c *corev1.PersistentVolumeClaim) (pods []*corev1.Pod) {
 	for pod := range state.ListBy(view, tables.PodsByClaim, state.KeyOf(c).String()) {
-		if pod.DeletionTimestamp == nil && !object.PodFinished(pod) {
+		if isLive(pod) {
 			pods = append(pods, pod)
 		}
 	}

@@ -12,12 +12,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/server/join"
-	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
@@ -203,7 +203,7 @@ func TestStoredServersFollowRaftConfiguration(t *testing.T) {
 	statetest.Update(t, running.store, func(tx *state.Txn) { tx.Create(serverAt("gone", false)) })
 	list, err := running.members.List(t.Context())
 	if err != nil || len(list) != 2 || list[0].Name != "coming" ||
-		list[0].Role != members.Pending || list[1].Role != members.Voter {
+		list[0].Role != health.Pending || list[1].Role != health.Voter {
 		t.Errorf("during a removal the servers are %+v, %v", list, err)
 	}
 }

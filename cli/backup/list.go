@@ -135,12 +135,12 @@ type ClaimBackup struct {
 	Consistency  object.Consistency `json:"consistency,omitempty"`
 	Bytes        int64              `json:"bytes,omitempty"`
 	DumpBytes    int64              `json:"dumpBytes,omitempty"`
-	Problem      string             `json:"problem,omitempty"`
+	Problem      string             `json:"problem,omitempty"` // set by `status`
 	Skipped      string             `json:"skipped,omitempty"` // why it is not backed up, although nothing has failed
 }
 
 func Summarize(b *object.Backup) ClaimBackup {
-	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Problem: b.Problem(), Skipped: b.Status.Skipped}
+	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Skipped: b.Status.Skipped}
 	if last := b.LastGood(); last != nil {
 		c.LastBackup, c.DumpBytes = &last.Time, last.DumpBytes
 		c.Consistency, c.Bytes = last.Consistency, last.Bytes

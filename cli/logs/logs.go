@@ -141,7 +141,8 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if len(pods) == 1 && pods[0].Spec.NodeName == "" {
-		reason, _ := output.PodProblem(pods[0])
+		problem := object.DiagnosePod(pods[0])
+		reason := output.OneLine(cmp.Or(problem.Message, problem.Reason, "starting"))
 		return command.Negativef("pod %q has no logs: it is not scheduled yet: %s", pods[0].Name, reason)
 	}
 	containers, err := o.containers(cmd.ErrOrStderr(), pods)

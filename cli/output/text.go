@@ -7,12 +7,10 @@ import (
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // OneLine returns untrusted text, such as from a repository or a container, as one line without control characters, so
@@ -96,26 +94,6 @@ func ShellQuote(text string) string {
 
 // ShellWord quotes a name from the repository for a command that the user may copy.
 func ShellWord(text string) string { return ShellQuote(OneLine(text)) }
-
-// PodProblem says why the Pod is not ready and how serious that is.
-func PodProblem(p *corev1.Pod) (string, object.Severity) {
-	problem := object.DiagnosePod(p)
-	reason := OneLine(problem.SummaryWithOutput())
-	switch {
-	case problem.Severity == object.Starting:
-		return "starting", problem.Severity
-	case problem.Severity == object.NotReady:
-		return "running, not ready", problem.Severity
-	case problem.Severity == object.Unscheduled:
-		return OneLine(cmp.Or(problem.Message, problem.Reason)), problem.Severity
-	case problem.Severity == object.Broken && p.Status.Phase == corev1.PodFailed:
-		return OneLine(cmp.Or(p.Status.Message, p.Status.Reason, "failed")), problem.Severity
-	case problem.Restarts > 0:
-		restarts := Plural(int(problem.Restarts), "restart")
-		return wording.For(p).Sprintf("%s: %s, %s", wording.CrashLoop, reason, restarts), problem.Severity
-	}
-	return reason, problem.Severity
-}
 
 // Location returns path:line.
 func Location(path string, line int) string { return fmt.Sprintf("%s:%d", OneLine(path), line) }

@@ -66,7 +66,7 @@ func (r *reader) readBackups(ctx context.Context) error {
 }
 
 // backupSummary returns nil if there is nothing to say, or if the user may not see it.
-func (in *statusInput) backupSummary() *BackupSummary {
+func (in *statusInput) backupSummary(now time.Time) *BackupSummary {
 	if in.cluster.Name != "" && in.cluster.Spec.Backups == nil {
 		if slices.ContainsFunc(slices.Collect(maps.Values(in.claims)), volumes.HasLastingData) {
 			return &BackupSummary{}
@@ -78,7 +78,9 @@ func (in *statusInput) backupSummary() *BackupSummary {
 	}
 	s := &BackupSummary{Configured: true}
 	for _, b := range in.backups {
-		switch summary := backup.Summarize(b); {
+		summary := backup.Summarize(b)
+		summary.Problem = health.BackupProblem(b, now)
+		switch {
 		case b.IsOfCluster():
 			s.Cluster = &summary
 		case in.claims[summary.Claim] != nil:

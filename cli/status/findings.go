@@ -118,7 +118,7 @@ func (p *printer) outputOf(workloads []Workload, subject health.Ref) []string {
 
 // withoutRepeats returns s without the problems that the printed findings describe.
 func (p *printer) withoutRepeats(s Status) Status {
-	s.NotReady = without(s.NotReady, func(w Workload) bool { return p.explained(w.ref()) && !w.mayStillRun })
+	s.NotReady = without(s.NotReady, func(w Workload) bool { return p.explained(w.ref()) && !w.why.MayStillRun })
 	s.Nodes.NotReady = without(s.Nodes.NotReady, func(n NodeIssue) bool {
 		return p.found(health.Ref{Kind: "Node", Name: n.Name}, n.code)
 	})
@@ -129,7 +129,7 @@ func (p *printer) withoutRepeats(s Status) Status {
 		secret := health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}
 		return p.found(secret, health.ReasonRefreshFailed)
 	})
-	s.Servers = without(s.Servers, func(m Server) bool {
+	s.Servers = without(s.Servers, func(m health.Member) bool {
 		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})
 	})
 	s.Volumes = p.withoutExplainedClaims(s.Volumes, s.Transfers)
@@ -154,7 +154,7 @@ func (p *printer) withoutExplainedClaims(all *VolumeSummary, transfers []Transfe
 		})
 	}
 	rest := *all
-	rest.Missing = without(all.Missing, func(v MissingVolume) bool {
+	rest.Missing = without(all.Missing, func(v health.MissingVolume) bool {
 		isRestoring := slices.ContainsFunc(transfers, func(t Transfer) bool { return t.Claim == v.Claim })
 		return isRestoring || hasFinding(v.Claim, health.ReasonVolumeMissing)
 	})

@@ -123,9 +123,9 @@ func TestStatusSaysEachProblemOnce(t *testing.T) {
 	} {
 		s := input.status(testNow)
 		s.Health = new(reportOf(checks...))
-		s.Servers = []Server{{Name: "s1", Leader: true, Reachable: true}, {Name: "s2", Reachable: true}}
-		s.Servers = append(s.Servers, Server{Name: "s3", Address: "10.0.0.3:7443"})
-		s.Volumes = &VolumeSummary{Bound: 1, Missing: []MissingVolume{{Claim: "default/data", Node: "n1"}}}
+		s.Servers = []health.Member{{Name: "s1", Leader: true, Reachable: true}, {Name: "s2", Reachable: true}}
+		s.Servers = append(s.Servers, health.Member{Name: "s3", Address: "10.0.0.3:7443"})
+		s.Volumes = &VolumeSummary{Bound: 1, Missing: []health.MissingVolume{{Claim: "default/data", Node: "n1"}}}
 		s.NotReady[0].LogTail = []string{"KeyError: 'DATABASE'"}
 		var b strings.Builder
 		if err := printStatus(&b, s, testNow); err != nil {

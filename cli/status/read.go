@@ -162,16 +162,6 @@ func (p *printer) hidden(s Status) {
 // it came from.
 const logTailLines = 3
 
-// crashedContainer returns the name of the Pod's container that exited unexpectedly, or "" if there is none.
-func crashedContainer(pod *corev1.Pod) string {
-	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if object.IsCrashing(&c) {
-			return c.Name
-		}
-	}
-	return ""
-}
-
 // addLogTails adds the last log lines of the containers that keep workloads from being ready: for the first workloads,
 // and for those at the root of the findings. It skips logs that it cannot read.
 func addLogTails(ctx context.Context, c *client.Client, workloads []Workload, findings []health.Finding) {
@@ -181,13 +171,14 @@ func addLogTails(ctx context.Context, c *client.Client, workloads []Workload, fi
 	for i := range workloads {
 		w := &workloads[i]
 		isRoot := func(f health.Finding) bool { return f.Root == w.ref() }
-		if w.crashedContainer == "" || i >= shownNotReady && !slices.ContainsFunc(findings, isRoot) {
+		if w.why.CrashedContainer == "" || i >= shownNotReady && !slices.ContainsFunc(findings, isRoot) {
 			continue
 		}
 		g.Go(func() error {
+			query := url.Values{"container": {w.why.CrashedContainer}, "tailLines": {strconv.Itoa(logTailLines)}}
 			log, _ := c.GetRaw(ctx, client.Request{
 				Path:   client.Path(object.KindFor[*corev1.Pod](), w.Namespace, w.Pod) + "/log",
-				Query:  url.Values{"container": {w.crashedContainer}, "tailLines": {strconv.Itoa(logTailLines)}},
+				Query:  query,
 				Accept: "*/*",
 			})
 			for line := range strings.Lines(string(log)) {

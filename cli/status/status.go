@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -97,7 +98,7 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 		return Status{}, err
 	}
 	var query url.Values
-	if servers.noQuorumReason() != "" || report != nil && report.Stale {
+	if health.WhyReadOnly(servers) != "" || report != nil && report.Stale {
 		// Accept any resource version: without a quorum, the server cannot find out whether its state is up to date.
 		query = url.Values{"resourceVersion": {"0"}}
 	}
@@ -108,7 +109,7 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 	if serversHidden {
 		input.hidden = append(input.hidden, "servers")
 	}
-	if unusable := servers.unusableRepository(); unusable != nil && input.cluster.Name == "" {
+	if unusable := unusableRepository(servers); unusable != nil && input.cluster.Name == "" {
 		input.cluster.Status = *unusable
 	}
 	s := input.status(time.Now())
@@ -137,7 +138,7 @@ type statusInput struct {
 	volumes   []*corev1.PersistentVolume
 	services  []*corev1.Service
 	workloads []object.Object
-	events    []*corev1.Event
+	events    []*corev1.Event // status sorts them, newest first
 	hosts     []ingress.Name
 
 	backupInput
@@ -148,6 +149,7 @@ type statusInput struct {
 }
 
 func (in *statusInput) status(now time.Time) Status {
+	slices.SortFunc(in.events, func(a, b *corev1.Event) int { return output.CompareEvents(b, a) })
 	cl := in.cluster.Status
 	s := Status{
 		Cluster: in.cluster.Name,
@@ -175,9 +177,9 @@ func (in *statusInput) status(now time.Time) Status {
 		s.Repository.Warning = c.Message
 	}
 	s.Projects = in.composeProjects(s.NotReady, s.find)
-	s.Backups, s.Transfers = in.backupSummary(), transfersOf(in.tasks)
+	s.Backups, s.Transfers = in.backupSummary(now), transfersOf(in.tasks)
 	s.addCommits(in.revisions, cl.Revision)
-	s.Why = cmp.Or(notConvergedReason(s), missingVolumeReason(in.volumes), secretIssueReason(s.Secrets))
+	s.Why = cmp.Or(notConvergedReason(s), missingVolumeReason(s.Volumes), secretIssueReason(s.Secrets))
 	if s.Revision != nil && s.Revision.Phase == object.RevisionActive && object.IsRecovering(&in.cluster) {
 		s.Why = "the cluster is being rebuilt" // s.Paused has the details
 	}

@@ -300,7 +300,7 @@ func TestStatusOfARolloutWhoseProbeFails(t *testing.T) {
 	}
 	for _, want := range []string{
 		"● Not converged: 1111111 is rolling out, 1 workload not ready\n",
-		"deployment/web   1 of 3 updated   web-abc-1: running, not ready: Readiness probe failed: HTTP 503\n",
+		"deployment/web   1 of 3 updated   Pod web-abc-1 is not ready: Readiness probe failed: HTTP 503\n",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("want %q in:\n%s", want, b.String())
@@ -326,7 +326,7 @@ func TestStatusExplainsNewPodsRatherThanOldOnes(t *testing.T) {
 			starting,
 		},
 	}
-	if got := f.notReady(); len(got) != 1 || got[0].Pod != "web-def-1" || got[0].Reason != "starting" {
+	if got := f.notReady(); len(got) != 1 || got[0].Pod != "web-def-1" || got[0].Reason != "Pod web-def-1 is starting" {
 		t.Errorf("not ready: %+v", got)
 	}
 }
@@ -359,5 +359,30 @@ func TestStatusOmitsOutdatedWarnings(t *testing.T) {
 	got := f.latestWarnings(testNow)
 	if len(got) != 1 || got[0].Object != "pod/unready" {
 		t.Errorf("warnings: %+v, want only that of pod/unready", got)
+	}
+}
+
+// Without a report, as from an older server, the status still says what keeps a Pod from being replaced.
+func TestStatusSaysThatAPodMayStillRun(t *testing.T) {
+	const why = "it may still be running on node n1"
+	pod := crashing("db")
+	pod.DeletionTimestamp = at(testNow, time.Minute)
+	mayStillRun := corev1.PodCondition{Type: object.MayStillRun, Status: corev1.ConditionTrue, Message: why}
+	pod.Status.Conditions = append(pod.Status.Conditions, mayStillRun)
+	got := (&statusInput{pods: []*corev1.Pod{pod}}).notReady()
+	if len(got) != 1 || got[0].Reason != "Pod db: "+why {
+		t.Errorf("not ready: %+v", got)
+	}
+}
+
+func TestStatusCountsAnOverdueBackupAsFailing(t *testing.T) {
+	b := &object.Backup{ObjectMeta: meta("default", "data")}
+	b.Status.Backup.Next = at(testNow, 7*time.Hour)
+	in := &statusInput{}
+	in.backups = []*object.Backup{b}
+	in.claims = map[string]*corev1.PersistentVolumeClaim{"default/data": {}}
+	const want = "the backup of claim default/data is more than 6 hours late"
+	if got := in.backupSummary(testNow).Claims; len(got) != 1 || got[0].Problem != want {
+		t.Errorf("backups: %+v", got)
 	}
 }

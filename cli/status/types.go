@@ -30,7 +30,7 @@ type Status struct {
 	NotReady   []Workload      `json:"notReady"`
 	Warnings   []EventSummary  `json:"warnings"`         // recent warnings, newest first
 	Paused     []string        `json:"paused,omitempty"` // which cluster activities are paused, and why
-	Servers    []Server        `json:"servers,omitempty"`
+	Servers    []health.Member `json:"servers,omitempty"`
 
 	Backups   *BackupSummary `json:"backups,omitempty"`
 	Transfers []Transfer     `json:"transfers,omitempty"`
@@ -117,9 +117,8 @@ type Workload struct {
 	// LogTail holds the last lines that the Pod's container logged before it exited unexpectedly.
 	LogTail []string `json:"lastWords,omitempty"`
 
-	crashedContainer string // the container that LogTail is read from
-	output           string // the part of Reason that a container or a probe wrote
-	mayStillRun      bool   // Reason says how to release a Pod on a lost node
+	why    *health.Unready
+	output string // the part of Reason that a container or a probe wrote
 }
 
 // EventSummary is one warning.

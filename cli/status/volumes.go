@@ -23,62 +23,22 @@ type VolumeSummary struct {
 	Nodes    map[string]int   `json:"nodes,omitempty"`    // bound single-node volumes, counted by node
 	Released []ReleasedVolume `json:"released,omitempty"` // volumes whose claim is gone, earliest expiry first
 	// PendingDeletion lists volumes that a commit message asked to delete, but that Pods still use.
-	PendingDeletion []DeletingVolume      `json:"unwanted,omitempty"`
-	Oversized       []plan.OversizedClaim `json:"oversized,omitempty"` // claims whose volume is larger than its disk
-	Missing         []MissingVolume       `json:"missing,omitempty"`   // claims whose data is gone
-}
-
-// MissingVolume is a volume whose data is not on its node any more.
-type MissingVolume struct {
-	Claim  string `json:"claim"`            // namespace/name
-	Volume string `json:"volume,omitempty"` // "" if the PersistentVolume is also gone
-	Node   string `json:"node"`
-}
-
-func (v MissingVolume) String() string {
-	remedy := "copy volume " + v.Volume + " back, or discard it with " + plan.DeleteVolume + ": " + v.Claim
-	if v.Volume == "" {
-		remedy = "copy its volume back, or change the claim's Pod to get an empty volume"
-	}
-	return v.Claim + " is missing on " + v.Node + ": " + remedy
+	PendingDeletion []DeletingVolume       `json:"unwanted,omitempty"`
+	Oversized       []plan.OversizedClaim  `json:"oversized,omitempty"` // claims whose volume is larger than its disk
+	Missing         []health.MissingVolume `json:"missing,omitempty"`   // claims whose data is gone
 }
 
 // missingVolumeReason names a claim whose data is missing, or returns "".
-func missingVolumeReason(all []*corev1.PersistentVolume) string {
-	for _, v := range all {
-		if ref := v.Spec.ClaimRef; ref != nil && v.Status.Phase == corev1.VolumeFailed {
-			return "the volume of claim " + ref.Namespace + "/" + ref.Name + " is missing"
+func missingVolumeReason(s *VolumeSummary) string {
+	if s == nil {
+		return ""
+	}
+	for _, v := range s.Missing {
+		if v.HasFailed {
+			return "the volume of claim " + v.Claim + " is missing"
 		}
 	}
 	return ""
-}
-
-// missingVolumes returns the volumes that their node reports as missing, and the claims that scheduled Pods use but
-// that have no PersistentVolume. Such claims occur if the cluster was rebuilt from Git after a node lost its volumes.
-func missingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing []MissingVolume) {
-	known := map[string]bool{}
-	for _, v := range all {
-		if ref := v.Spec.ClaimRef; ref != nil {
-			claim := ref.Namespace + "/" + ref.Name
-			known[claim] = true
-			if volumes.IsMissing(v) {
-				missing = append(missing, MissingVolume{claim, v.Name, object.VolumeNode(v)})
-			}
-		}
-	}
-	for _, pod := range pods {
-		if pod.Spec.NodeName == "" || object.PodFinished(pod) || pod.DeletionTimestamp != nil {
-			continue
-		}
-		for _, name := range object.Claims(pod) {
-			claim := pod.Namespace + "/" + name
-			if !known[claim] && !object.IsImageClaim(pod.Annotations, &pod.Spec, name) {
-				known[claim] = true
-				missing = append(missing, MissingVolume{Claim: claim, Node: pod.Spec.NodeName})
-			}
-		}
-	}
-	return missing
 }
 
 // DeletingVolume is a volume whose data will be deleted once its last Pod has stopped.
@@ -99,7 +59,7 @@ type ReleasedVolume struct {
 
 // volumeSummary summarises the volumes. It returns nil if there are none.
 func (in *statusInput) volumeSummary() *VolumeSummary {
-	s := &VolumeSummary{Nodes: map[string]int{}, Missing: missingVolumes(in.volumes, in.pods)}
+	s := &VolumeSummary{Nodes: map[string]int{}, Missing: health.MissingVolumes(in.volumes, in.pods)}
 	if len(in.volumes) == 0 && len(s.Missing) == 0 {
 		return nil
 	}

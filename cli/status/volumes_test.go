@@ -108,7 +108,8 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
 	}
-	if why := missingVolumeReason(volumes); !strings.Contains(why, "shop/pruned") {
+	summary := (&statusInput{volumes: volumes}).volumeSummary()
+	if why := missingVolumeReason(summary); !strings.Contains(why, "shop/pruned") {
 		t.Errorf("the cluster has not converged because %q, want the claim's name", why)
 	}
 }

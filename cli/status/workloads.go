@@ -75,50 +75,52 @@ func (in *statusInput) notReady() []Workload {
 		if metav1.GetControllerOf(obj) != nil {
 			continue
 		}
-		kind := object.KindOf(obj)
-		rollout := kind.Workload.Rollout(obj)
-		w := Workload{
-			Kind:      kind.Kind,
-			Namespace: obj.GetNamespace(),
-			Name:      obj.GetName(),
-			Ready:     rollout.Ready,
-			Updated:   rollout.Updated,
-			Desired:   rollout.Desired,
-			Compose:   composeview.PartOf(obj),
+		rollout := object.KindOf(obj).Workload.Rollout(obj)
+		why := health.UnreadyWorkload(&rollout, owned[obj.GetUID()])
+		if why == nil {
+			continue
 		}
-		outdated := false
+		w := in.workloadOf(obj, why)
+		w.Ready, w.Updated, w.Desired = rollout.Ready, rollout.Updated, rollout.Desired
+		w.Compose = composeview.PartOf(obj)
 		if w.Updated != nil {
 			w.Old = rollout.Pods - *w.Updated
-			outdated = *w.Updated < w.Desired || w.Old > 0 || !rollout.Observed
 		}
-		if w.Ready < w.Desired || outdated || rollout.Failed != "" {
-			all = append(all, in.withReason(w, owned[obj.GetUID()], output.OneLine(rolloutReason(obj, &rollout))))
-		}
+		all = append(all, w)
 	}
 	for _, p := range in.pods {
-		if metav1.GetControllerOf(p) == nil && object.DiagnosePod(p).Severity > object.Healthy {
-			w := Workload{
-				Kind:      "Pod",
-				Namespace: p.Namespace,
-				Name:      p.Name,
-				Desired:   1,
-			}
-			all = append(all, in.withReason(w, []*corev1.Pod{p}, ""))
+		if metav1.GetControllerOf(p) != nil {
+			continue
+		}
+		if why := health.UnreadyPod(p); why != nil {
+			all = append(all, in.workloadOf(p, why))
 		}
 	}
-	slices.SortFunc(all, func(a, b Workload) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(all, func(a, b Workload) int { return a.ref().Compare(b.ref()) })
 	return all
 }
 
-// rolloutReason says why a workload is not done, according to its own status.
-func rolloutReason(workload object.Object, r *object.Rollout) string {
-	awaitsImages := r.WaitingFor != "" && r.WaitingFor != r.Message && !r.Paused
-	if awaitsImages {
-		return wording.For(workload).Sprintf("Old %s keep running: %s", wording.Pods, r.WaitingFor)
+// workloadOf adds what a container or a probe wrote to the reason. The texts of package health never contain that.
+func (in *statusInput) workloadOf(obj object.Object, why *health.Unready) Workload {
+	w := Workload{
+		Kind:      object.KindOf(obj).Kind,
+		Namespace: obj.GetNamespace(),
+		Name:      obj.GetName(),
+		Desired:   1,
+		Reason:    output.OneLine(why.Text),
+		why:       why,
 	}
-	return cmp.Or(r.Message, r.Failed)
+	if why.Pod == nil {
+		return w
+	}
+	w.Pod, w.output = why.Pod.Name, output.OneLine(object.DiagnosePod(why.Pod).Output)
+	if why.FailsProbe {
+		w.output = in.probeMessage(why.Pod)
+	}
+	if w.output != "" {
+		w.Reason += ": " + w.output
+	}
+	return w
 }
 
 // podsByOwner returns the Pods of each workload, keyed by the workload's UID. It omits Pods with an outdated template,
@@ -138,35 +140,6 @@ func (in *statusInput) podsByOwner() map[types.UID][]*corev1.Pod {
 	return found
 }
 
-// withReason sets w.Reason from the Pod with the most serious problem. If no Pod has a problem, it uses workloadReason.
-func (in *statusInput) withReason(w Workload, pods []*corev1.Pod, workloadReason string) Workload {
-	w.Reason = workloadReason
-	worst, worstPod := object.Healthy, (*corev1.Pod)(nil)
-	for _, p := range pods {
-		if reason, severity := output.PodProblem(p); severity > worst {
-			worst = severity
-			w.Reason = reason
-			w.Pod = p.Name
-			worstPod = p
-		}
-	}
-	if worstPod != nil {
-		w.crashedContainer = crashedContainer(worstPod)
-		w.output = output.OneLine(object.DiagnosePod(worstPod).Output)
-		w.mayStillRun = object.PodCondition(worstPod, object.MayStillRun).Status == corev1.ConditionTrue
-	}
-	if worst == object.NotReady {
-		if message := in.probeMessage(worstPod); message != "" {
-			w.Reason += ": " + message
-			w.output = message
-		}
-	}
-	if w.Reason == "" {
-		w.Reason = "waiting"
-	}
-	return w
-}
-
 func (p *printer) notReady(workloads []Workload) {
 	if len(workloads) == 0 {
 		return
@@ -174,10 +147,6 @@ func (p *printer) notReady(workloads []Workload) {
 	p.heading("Not ready")
 	var rows [][]output.Cell
 	for _, w := range workloads[:min(shownNotReady, len(workloads))] {
-		reason := w.Reason
-		if w.Pod != "" && w.Pod != w.Name {
-			reason = w.Pod + ": " + reason
-		}
 		name := strings.ToLower(w.Kind) + "/" + w.Name
 		if w.Compose != nil {
 			name = w.Compose.Kind + " " + w.Compose.Name
@@ -186,7 +155,7 @@ func (p *printer) notReady(workloads []Workload) {
 			output.Plain(w.Namespace),
 			output.Plain(name),
 			output.Yellow.Cell(progressText(w)),
-			output.Plain(reason),
+			output.Plain(w.Reason),
 		})
 	}
 	for i, line := range output.GridLines(p.w, "  ", rows, output.WrapCell) {
@@ -221,7 +190,6 @@ const (
 // latestWarnings returns the warnings that may still matter, newest first.
 func (in *statusInput) latestWarnings(now time.Time) []EventSummary {
 	recent := []EventSummary{}
-	slices.SortFunc(in.events, func(a, b *corev1.Event) int { return output.CompareEvents(b, a) })
 	pods := podsByName(in.pods)
 	for _, e := range in.events {
 		if len(recent) == maxWarnings {
@@ -272,19 +240,11 @@ const reasonUnhealthy = "Unhealthy"
 
 // probeMessage returns the message of the Pod's last failed probe, or "" if none has failed.
 func (in *statusInput) probeMessage(pod *corev1.Pod) string {
-	isAboutPod := func(e *corev1.Event) bool {
-		involved := e.InvolvedObject
-		return involved.Kind == "Pod" && involved.Name == pod.Name && e.Namespace == pod.Namespace &&
-			(involved.UID == "" || involved.UID == pod.UID)
-	}
-	var last *corev1.Event
+	pods := podsByName([]*corev1.Pod{pod})
 	for _, e := range in.events {
-		if e.Reason == reasonUnhealthy && isAboutPod(e) && (last == nil || output.CompareEvents(last, e) < 0) {
-			last = e
+		if e.Reason == reasonUnhealthy && e.InvolvedObject.Kind == "Pod" && !isOutdated(e, pods) {
+			return output.OneLine(wording.For(pod).Event(e.Reason, e.Message))
 		}
 	}
-	if last == nil {
-		return ""
-	}
-	return output.OneLine(wording.For(pod).Event(last.Reason, last.Message))
+	return ""
 }

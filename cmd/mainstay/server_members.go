@@ -15,8 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/server/admin"
-	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 )
 
@@ -53,32 +53,23 @@ Run this command on a server, as root or as the user that the server runs as.`,
 	return cmd
 }
 
-func printServers(out io.Writer, list []members.Member) error {
+func printServers(out io.Writer, list []health.Member) error {
 	if err := printMemberTable(out, list); err != nil {
 		return err
 	}
 	printEncryption(out, list)
-	voters, reachable := 0, 0
-	for _, m := range list {
-		if m.Role == members.Voter {
-			voters++
-			if m.Reachable {
-				reachable++
-			}
-		}
-	}
-	if quorum := voters/2 + 1; reachable < quorum {
+	if q := health.QuorumOf(list); q.IsLost() {
 		fmt.Fprintf(out, "\nNo quorum: %d of %d voters are reachable, %d are required. The cluster is read-only; "+
 			"running Pods are not affected.\nRestart the missing servers. If they are permanently lost, "+
 			"see `mainstay server recover --help`.\n",
-			reachable, voters, quorum)
+			q.Reachable, q.Voters, q.Required)
 	}
 	return nil
 }
 
 // printEncryption says whom each reachable server's data directory is encrypted for, if any is encrypted.
-func printEncryption(out io.Writer, list []members.Member) {
-	if !slices.ContainsFunc(list, func(m members.Member) bool { return len(m.EncryptedFor) > 0 }) {
+func printEncryption(out io.Writer, list []health.Member) {
+	if !slices.ContainsFunc(list, func(m health.Member) bool { return len(m.EncryptedFor) > 0 }) {
 		return
 	}
 	fmt.Fprintln(out)
@@ -91,7 +82,7 @@ func printEncryption(out io.Writer, list []members.Member) {
 	}
 }
 
-func printMemberTable(out io.Writer, list []members.Member) error {
+func printMemberTable(out io.Writer, list []health.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tLEADER\tREACHABLE\tLAG\tVERSION\tLEVEL")
 	for _, m := range list {

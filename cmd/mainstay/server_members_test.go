@@ -8,23 +8,23 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/server/members"
+	"github.com/mainstay-cluster/mainstay/health"
 )
 
 func TestServerList(t *testing.T) {
 	var out strings.Builder
-	if err := printServers(&out, []members.Member{
+	if err := printServers(&out, []health.Member{
 		{
 			Name:      "s1",
 			Address:   "10.0.0.1:7443",
-			Role:      members.Voter,
+			Role:      health.Voter,
 			Leader:    true,
 			Reachable: true,
 			Version:   "1.1",
 			Level:     2,
 		},
-		{Name: "s2", Address: "10.0.0.2:7443", Role: members.Voter, Version: "1.0", Level: 1},
-		{Name: "s3", Address: "10.0.0.3:7443", Role: members.Pending},
+		{Name: "s2", Address: "10.0.0.2:7443", Role: health.Voter, Version: "1.0", Level: 1},
+		{Name: "s3", Address: "10.0.0.3:7443", Role: health.Pending},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ s3     10.0.0.3:7443   Pending   no       no          -               -`, table)
 
 func TestServerListShowsEncryption(t *testing.T) {
 	var out strings.Builder
-	printEncryption(&out, []members.Member{
+	printEncryption(&out, []health.Member{
 		{Name: "s1", Reachable: true, EncryptedFor: []string{"age1old", "age1new"}},
 		{Name: "s2", Reachable: true},
 		{Name: "s3"},

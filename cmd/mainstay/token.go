@@ -18,12 +18,12 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
-	"github.com/mainstay-cluster/mainstay/server/members"
 )
 
 // tokenCommand returns the commands that create, list and revoke join tokens.
@@ -120,7 +120,7 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 var joinCommands = map[string]string{"agent": "agent --server", "server": "server --join"}
 
 // joinHint returns the command to run with a token of that role.
-func joinHint(role string, servers []members.Member) string {
+func joinHint(role string, servers []health.Member) string {
 	address, unreachable := leaderAddress(servers)
 	if unreachable {
 		address = "HOST:7443"
@@ -133,7 +133,7 @@ func joinHint(role string, servers []members.Member) string {
 }
 
 // leaderAddress returns the leader's address, and whether that address is unreachable from other hosts.
-func leaderAddress(servers []members.Member) (address string, unreachable bool) {
+func leaderAddress(servers []health.Member) (address string, unreachable bool) {
 	address = "HOST:7443"
 	for _, s := range servers {
 		if s.Leader {
@@ -145,7 +145,7 @@ func leaderAddress(servers []members.Member) (address string, unreachable bool) 
 }
 
 // cloneHint returns the instructions for cloning the repository with a Git token.
-func cloneHint(dataDir string, servers []members.Member) string {
+func cloneHint(dataDir string, servers []health.Member) string {
 	address, unreachable := leaderAddress(servers)
 	caFile := filepath.Join(dataDir, kubeconfig.CAFile)
 	text := "# clone with a copy of " + caFile + " (not secret), and the token as the password:\n" +

@@ -16,9 +16,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/join"
-	"github.com/mainstay-cluster/mainstay/server/members"
 )
 
 // testTokens are the tokens of the server in these tests.
@@ -69,11 +69,11 @@ func listTokens(t *testing.T, args ...string) string {
 }
 
 func TestTokenCreatePrintsJoinHint(t *testing.T) {
-	at := func(address string) []members.Member {
-		return []members.Member{{Address: "other:7443"}, {Address: address, Leader: true}}
+	at := func(address string) []health.Member {
+		return []health.Member{{Address: "other:7443"}, {Address: address, Leader: true}}
 	}
 	for name, tc := range map[string]struct {
-		servers []members.Member
+		servers []health.Member
 		want    string
 	}{
 		"reached by others": {at("m1:7443"),

@@ -16,9 +16,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 	"github.com/mainstay-cluster/mainstay/server/join"
-	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 )
 
@@ -44,7 +44,7 @@ func (c Client) RevokeToken(ctx context.Context, id string) (found bool, err err
 }
 
 // Servers lists the servers as seen by the server on this host.
-func (c Client) Servers(ctx context.Context) (list []members.Member, err error) {
+func (c Client) Servers(ctx context.Context) (list []health.Member, err error) {
 	return list, c.call(ctx, http.MethodGet, "/servers", nil, &list)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -16,34 +17,8 @@ import (
 // listTimeout bounds how long a listing waits for the other servers.
 const listTimeout = time.Second
 
-// Roles of a Member.
-const (
-	Voter    = "Voter"
-	NonVoter = "NonVoter"
-	Pending  = "Pending" // admitted by a token, but not a Raft member yet
-)
-
-// Member describes a server, as seen by the server that lists it.
-type Member struct {
-	Name      string `json:"name"`
-	Address   string `json:"address"`
-	Role      string `json:"role"`
-	Leader    bool   `json:"leader"`
-	Reachable bool   `json:"reached"`           // whether the server responded just now
-	Lag       uint64 `json:"lag"`               // log entries behind; only valid if Reachable
-	Version   string `json:"version"`           // Mainstay's version; "" if not known yet
-	Level     int    `json:"level,omitempty"`   // newest supported storage format level; 0 if not known yet
-	Problem   string `json:"trouble,omitempty"` // why the server cannot write, and what to do
-	// EncryptedFor lists the public keys that the server's data directory is encrypted for. It is only valid if
-	// Reachable. Post-quantum keys are abbreviated.
-	EncryptedFor []string `json:"encryptedFor,omitempty"`
-	// Repository says why a new cluster cannot start from its repository. It is set only for the server that creates
-	// the list, and is nil if there is no such problem.
-	Repository *object.ClusterStatus `json:"repository,omitempty"`
-}
-
 // List returns the known servers, sorted by name. It asks each server for its last log index.
-func (m *Members) List(ctx context.Context) ([]Member, error) {
+func (m *Members) List(ctx context.Context) ([]health.Member, error) {
 	servers, err := m.Raft.Servers(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +31,7 @@ func (m *Members) List(ctx context.Context) ([]Member, error) {
 	for member := range state.List[*object.Server](m.Store.View(), "") {
 		recorded[member.Name] = member.Spec
 	}
-	all := []Member{}
+	all := []health.Member{}
 	for _, s := range servers {
 		all = append(all, m.describe(s, recorded[s.ID], lastIndex))
 		delete(recorded, s.ID)
@@ -65,29 +40,29 @@ func (m *Members) List(ctx context.Context) ([]Member, error) {
 		if !spec.Pending {
 			continue // being removed: Raft has already dropped it
 		}
-		all = append(all, Member{
+		all = append(all, health.Member{
 			Name:    name,
 			Address: spec.Address,
-			Role:    Pending,
+			Role:    health.Pending,
 			Version: spec.Version,
 			Level:   spec.Level,
 		})
 	}
-	slices.SortFunc(all, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b health.Member) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
 // describe combines a server's Raft state with its record in the store. lastIndex is the highest log index of any
 // server.
-func (m *Members) describe(s raftlog.Server, spec object.ServerSpec, lastIndex uint64) Member {
-	role := Voter
+func (m *Members) describe(s raftlog.Server, spec object.ServerSpec, lastIndex uint64) health.Member {
+	role := health.Voter
 	if !s.Voter {
-		role = NonVoter
+		role = health.NonVoter
 	}
 	if !s.Voter && spec.Pending {
-		role = Pending
+		role = health.Pending
 	}
-	member := Member{
+	member := health.Member{
 		Name:         s.ID,
 		Address:      s.Address,
 		Role:         role,
@@ -115,7 +90,7 @@ func (m *Members) ListWithTimeout(ctx context.Context) (any, error) {
 
 // ListUnlessRemoved is like List, but returns peers.ErrRemoved if this server was removed from the cluster. It has to
 // ask the others, because a removed server cannot tell its removal from a lost quorum.
-func (m *Members) ListUnlessRemoved(ctx context.Context) ([]Member, error) {
+func (m *Members) ListUnlessRemoved(ctx context.Context) ([]health.Member, error) {
 	if leader, _ := m.Raft.Leader(); leader == "" && m.wasRemoved(ctx) {
 		return nil, peers.ErrRemoved
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
@@ -20,16 +21,16 @@ import (
 
 // Survey is what the data directory of a stopped server says about the cluster's servers.
 type Survey struct {
-	Server  string           `json:"server"` // the server that owns the data directory
-	Members []members.Member `json:"members"`
-	Index   uint64           `json:"index"` // last log index; recover the server with the highest
+	Server  string          `json:"server"` // the server that owns the data directory
+	Members []health.Member `json:"members"`
+	Index   uint64          `json:"index"` // last log index; recover the server with the highest
 }
 
 // countVoters returns the total number of voters and the number of reachable voters. The stopped server counts as
 // reachable.
 func (s Survey) countVoters() (total, reachable int) {
 	for _, m := range s.Members {
-		if m.Role != members.Voter {
+		if m.Role != health.Voter {
 			continue
 		}
 		total++
