@@ -101,7 +101,7 @@ func (s *changeSet) add(kind object.Kind, c state.Change[object.Object]) {
 }
 
 func changesLabels(c state.Change[object.Object]) bool {
-	return c.Old == nil || c.New == nil || !maps.Equal(podLabels(c.Old), podLabels(c.New))
+	return c.Old == nil || c.New == nil || !maps.Equal(PodLabels(c.Old), PodLabels(c.New))
 }
 
 func ownerUID(obj object.Object) types.UID {

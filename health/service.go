@@ -136,7 +136,7 @@ func selectedWorkloads(in *inputs, svc *corev1.Service) (selected []Ref) {
 		selector[key] = value
 	}
 	for _, obj := range candidates {
-		if labels.SelectorFromValidatedSet(selector).Matches(labels.Set(podLabels(obj))) {
+		if labels.SelectorFromValidatedSet(selector).Matches(PodLabels(obj)) {
 			selected = append(selected, RefOf(obj))
 		}
 	}
@@ -164,7 +164,7 @@ func templatesIn(in *inputs, namespace string) templateIndex {
 		if metav1.GetControllerOfNoCopy(obj) != nil {
 			return
 		}
-		for key, value := range podLabels(obj) {
+		for key, value := range PodLabels(obj) {
 			index[key+"="+value] = append(index[key+"="+value], obj)
 		}
 	}
@@ -180,8 +180,8 @@ func templatesIn(in *inputs, namespace string) templateIndex {
 	return index
 }
 
-// podLabels returns the labels of a Pod, or of a workload's Pods.
-func podLabels(obj object.Object) map[string]string {
+// PodLabels returns the labels of a Pod, or of a workload's Pods.
+func PodLabels(obj object.Object) labels.Set {
 	if w := object.KindOf(obj).Workload; w != nil {
 		return w.Template(obj).Labels
 	}

@@ -146,17 +146,10 @@ func (p *Picture) connectService(s Service) {
 	for _, w := range p.Workloads.Items {
 		isSelected := func(pod Pod) bool { return selector.Matches(labels.Set(pod.obj.Labels)) }
 		if w.Namespace == s.Namespace &&
-			(selector.Matches(podLabels(w.obj)) || slices.ContainsFunc(w.Pods.Items, isSelected)) {
+			(selector.Matches(health.PodLabels(w.obj)) || slices.ContainsFunc(w.Pods.Items, isSelected)) {
 			p.connect(s.Ref, w.Ref)
 		}
 	}
-}
-
-func podLabels(obj object.Object) labels.Set {
-	if w := object.KindOf(obj).Workload; w != nil {
-		return w.Template(obj).Labels
-	}
-	return obj.GetLabels()
 }
 
 func (p *Picture) connectPods() {

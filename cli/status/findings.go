@@ -122,12 +122,11 @@ func (p *printer) withoutRepeats(s Status) Status {
 	s.Nodes.NotReady = without(s.Nodes.NotReady, func(n NodeIssue) bool {
 		return p.found(health.Ref{Kind: "Node", Name: n.Name}, n.code)
 	})
-	s.Services = without(s.Services, func(issue ServiceIssue) bool {
-		return p.found(issue.ref(), health.ReasonNotExposed)
+	s.Services = without(s.Services, func(issue Issue) bool {
+		return p.found(issue.ref("Service"), health.ReasonNotExposed)
 	})
-	s.Secrets = without(s.Secrets, func(issue SecretIssue) bool {
-		secret := health.Ref{Kind: "ExternalSecret", Namespace: issue.Namespace, Name: issue.Name}
-		return p.found(secret, health.ReasonRefreshFailed)
+	s.Secrets = without(s.Secrets, func(issue Issue) bool {
+		return p.found(issue.ref("ExternalSecret"), health.ReasonRefreshFailed)
 	})
 	s.Servers = without(s.Servers, func(m health.Member) bool {
 		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})

@@ -15,44 +15,37 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
-// ServiceIssue says why a Service is not reachable from outside the cluster as declared.
-type ServiceIssue struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	Reason    string `json:"reason"`
-}
-
-// serviceIssues lists the Services that are not exposed as declared.
-func serviceIssues(services []*corev1.Service) (issues []ServiceIssue) {
-	for _, svc := range services {
-		if symptom := health.ServiceSymptom(svc); symptom != nil {
-			issues = append(issues, ServiceIssue{svc.Namespace, svc.Name, reasonOf(symptom)})
-		}
-	}
-	slices.SortFunc(issues, func(a, b ServiceIssue) int { return a.ref().Compare(b.ref()) })
-	return issues
-}
-
-func (i ServiceIssue) ref() health.Ref {
-	return health.Ref{Kind: "Service", Namespace: i.Namespace, Name: i.Name}
-}
-
-func (p *printer) services(issues []ServiceIssue) []output.Cell {
-	if len(issues) == 0 {
-		return nil
-	}
-	cells := cellsOf(issues, shownItems, "", func(i ServiceIssue) output.Cell {
-		return output.Yellow.Cell(knownAs[*corev1.Service](p.find, i.Namespace+"/"+i.Name) + ": " + i.Reason)
-	})
-	return append(output.PlainCells(output.Plural(len(issues), "Service")+" not exposed as declared"), cells...)
-}
-
-// SecretIssue is an ExternalSecret whose last refresh has failed.
-type SecretIssue struct {
+// Issue is a Service that is not exposed as declared, or an ExternalSecret whose last refresh has failed.
+type Issue struct {
 	Namespace   string       `json:"namespace"`
 	Name        string       `json:"name"`
 	Reason      string       `json:"reason"`
-	RefreshTime *metav1.Time `json:"refreshTime,omitempty"` // the last successful refresh
+	RefreshTime *metav1.Time `json:"refreshTime,omitempty"` // an ExternalSecret's last successful refresh
+}
+
+// serviceIssues lists the Services that are not exposed as declared.
+func serviceIssues(services []*corev1.Service) (issues []Issue) {
+	for _, svc := range services {
+		if symptom := health.ServiceSymptom(svc); symptom != nil {
+			issues = append(issues, Issue{Namespace: svc.Namespace, Name: svc.Name, Reason: reasonOf(symptom)})
+		}
+	}
+	slices.SortFunc(issues, func(a, b Issue) int { return a.ref("Service").Compare(b.ref("Service")) })
+	return issues
+}
+
+func (i Issue) ref(kind string) health.Ref {
+	return health.Ref{Kind: kind, Namespace: i.Namespace, Name: i.Name}
+}
+
+func (p *printer) services(issues []Issue) []output.Cell {
+	if len(issues) == 0 {
+		return nil
+	}
+	cells := cellsOf(issues, shownItems, "", func(i Issue) output.Cell {
+		return output.Yellow.Cell(knownAs[*corev1.Service](p.find, i.Namespace+"/"+i.Name) + ": " + i.Reason)
+	})
+	return append(output.PlainCells(output.Plural(len(issues), "Service")+" not exposed as declared"), cells...)
 }
 
 // readSecretIssues returns nothing if the server is too old for ExternalSecrets, or if the user may not list them.
@@ -60,7 +53,7 @@ func (r *reader) readSecretIssues(ctx context.Context) error {
 	all, _, err := client.List[*object.ExternalSecret](ctx, r.client, r.input.namespace, r.query)
 	for _, e := range all {
 		if symptom := health.ExternalSecretSymptom(e); symptom != nil {
-			issue := SecretIssue{e.Namespace, e.Name, reasonOf(symptom), e.Status.RefreshTime}
+			issue := Issue{e.Namespace, e.Name, reasonOf(symptom), e.Status.RefreshTime}
 			r.input.secretIssues = append(r.input.secretIssues, issue)
 		}
 	}
@@ -68,15 +61,15 @@ func (r *reader) readSecretIssues(ctx context.Context) error {
 }
 
 // secretIssueReason names an ExternalSecret that fails, or returns "".
-func secretIssueReason(issues []SecretIssue) string {
+func secretIssueReason(issues []Issue) string {
 	if len(issues) == 0 {
 		return ""
 	}
 	return "ExternalSecret " + issues[0].Namespace + "/" + issues[0].Name + " cannot be refreshed"
 }
 
-func secretCells(issues []SecretIssue) []output.Cell {
-	return cellsOf(issues, shownItems, "mainstay get externalsecrets -A", func(i SecretIssue) output.Cell {
+func secretCells(issues []Issue) []output.Cell {
+	return cellsOf(issues, shownItems, "mainstay get externalsecrets -A", func(i Issue) output.Cell {
 		return output.Yellow.Cell("ExternalSecret " + i.Namespace + "/" + i.Name + ": " + i.Reason)
 	})
 }

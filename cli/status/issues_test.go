@@ -21,7 +21,7 @@ func TestP15StatusNamesAFailingExternalSecret(t *testing.T) {
 	if s := in.status(time.Now()); !s.Converged {
 		t.Fatalf("without ExternalSecrets, the cluster has not converged: %s", s.Why)
 	}
-	in.secretIssues = []SecretIssue{{Namespace: "shop", Name: "db", Reason: "the login failed"}}
+	in.secretIssues = []Issue{{Namespace: "shop", Name: "db", Reason: "the login failed"}}
 	s := in.status(time.Now())
 	var out strings.Builder
 	if err := printStatus(&out, s, time.Now()); err != nil {

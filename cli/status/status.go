@@ -142,7 +142,7 @@ type statusInput struct {
 	hosts     []ingress.Name
 
 	backupInput
-	secretIssues []SecretIssue
+	secretIssues []Issue
 
 	namespace string   // if not "", namespaced objects are from this namespace only
 	hidden    []string // the resources that the user may not list

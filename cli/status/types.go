@@ -24,8 +24,8 @@ type Status struct {
 	Nodes      NodeSummary     `json:"nodes"`
 	Pods       PodSummary      `json:"pods"`
 	Volumes    *VolumeSummary  `json:"volumes,omitempty"` // nil if there are none
-	Services   []ServiceIssue  `json:"services,omitempty"`
-	Secrets    []SecretIssue   `json:"externalSecrets,omitempty"`
+	Services   []Issue         `json:"services,omitempty"`
+	Secrets    []Issue         `json:"externalSecrets,omitempty"`
 	Hosts      []ingress.Name  `json:"hosts,omitempty"`
 	NotReady   []Workload      `json:"notReady"`
 	Warnings   []EventSummary  `json:"warnings"`         // recent warnings, newest first
