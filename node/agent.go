@@ -76,8 +76,9 @@ type Config struct {
 	Shutdown *Shutdown
 	Routers  []routing.Router // apply the cluster's network on this node
 	Ping     routing.Ping     // see routing.Config
-	// PortUsers returns who uses the ports of this host. If nil, no port conflicts are reported.
-	PortUsers func(context.Context) (hostport.Users, error)
+	// PortUsers returns who uses the ports of this host, and remembers those who block the Pods' host ports. If nil,
+	// no port conflicts are reported.
+	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
 	// Networks returns the local networks in which this host can announce addresses of LoadBalancers. If nil, the host
 	// announces no addresses.
 	Networks func() []string

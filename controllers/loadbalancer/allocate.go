@@ -13,6 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
+// NoFreeAddress says why a Service gets no address from the pool.
+const NoFreeAddress = "no address is free: " +
+	"add more addresses to loadBalancer.addresses in mainstay.yaml; those of nodes do not count"
+
 // allocation holds the ports or the address allocated to a Service.
 type allocation struct {
 	object.Balancer
@@ -82,8 +86,7 @@ func (al *allocator) assignRequested(svc *corev1.Service, alloc *allocation) {
 func (al *allocator) assignFree(svc *corev1.Service, alloc *allocation) {
 	if !al.onNodes(svc) {
 		if alloc.Address == "" && svc.Spec.LoadBalancerIP == "" && !al.assignAnyAddress(svc, alloc) {
-			alloc.problems = append(alloc.problems,
-				"no address is free: add more addresses to loadBalancer.addresses in mainstay.yaml")
+			alloc.problems = append(alloc.problems, NoFreeAddress)
 		}
 		return
 	}

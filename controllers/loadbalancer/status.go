@@ -146,6 +146,12 @@ func updateService(tx *state.Txn, svc *corev1.Service, alloc allocation, hosts [
 	tx.SetStatus(after)
 }
 
+// IsPoolExhaustedFor reports whether a Service waits for any free address.
+func IsPoolExhaustedFor(svc *corev1.Service) bool {
+	c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError)
+	return c != nil && c.Reason == reasonAddress && svc.Spec.LoadBalancerIP == "" && !object.HasBalancerAllocation(svc)
+}
+
 func unannouncedMessage(svc *corev1.Service, address string) string {
 	if isLocal(svc) {
 		return "no node in the network of " + address + " has a ready Pod, and externalTrafficPolicy is Local"

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -14,6 +15,10 @@ import (
 
 // InUse is the waiting reason of a Pod whose host port has another user.
 const InUse = "HostPortInUse"
+
+// GracePeriod is how long a port that somebody else has used must stay free before a Pod or the HTTP router takes it.
+// Its user may just be restarting or upgrading.
+const GracePeriod = time.Minute
 
 // Names of users with a special meaning. Servers of all versions know them; see object.IsPortConflict.
 const (
@@ -82,15 +87,28 @@ func (u User) sharesWithPods() bool {
 	return u.Name == router || mayBeRouter || isClusterDNS
 }
 
-// OfService returns the ports that a Service has on every node: those of its LoadBalancer, and its node ports.
-func OfService(svc *corev1.Service) []string {
-	ports := object.BalancerOf(svc).Ports
+// Frontend is a port at which clients outside the cluster reach a Service.
+type Frontend struct {
+	Address netip.Addr // an external IP, which may be a node's own; zero for a port on every node
+	Port    string
+}
+
+// OfService returns the ports of a Service's LoadBalancer on the nodes, its node ports, and those of its external IPs.
+func OfService(svc *corev1.Service) (frontends []Frontend) {
+	for _, port := range object.BalancerOf(svc).Ports {
+		frontends = append(frontends, Frontend{Port: port})
+	}
 	for _, p := range svc.Spec.Ports {
 		if p.NodePort != 0 && svc.Spec.Type != corev1.ServiceTypeClusterIP {
-			ports = append(ports, format(p.NodePort, p.Protocol))
+			frontends = append(frontends, Frontend{Port: format(p.NodePort, p.Protocol)})
+		}
+		for _, text := range svc.Spec.ExternalIPs {
+			if address, err := netip.ParseAddr(text); err == nil {
+				frontends = append(frontends, Frontend{Address: address, Port: format(p.Port, p.Protocol)})
+			}
 		}
 	}
-	return ports
+	return frontends
 }
 
 func format(port int32, protocol corev1.Protocol) string {

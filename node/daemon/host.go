@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
@@ -39,7 +40,7 @@ type Host struct {
 	Metrics prometheus.Gatherer // metrics of the background tasks; may be nil
 	Close   func()
 	// PortUsers is passed to node.Config.
-	PortUsers func(context.Context) (hostport.Users, error)
+	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
 	Networks  func() []string                       // as in node.Config
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
 	HasRestic func() bool                           // as in volumetask.Config

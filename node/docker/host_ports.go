@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
@@ -14,8 +15,9 @@ import (
 )
 
 // PortUsers returns who uses the ports of this host, apart from the host ports of Pods. Containers come first: their
-// sockets belong to the engine, and without its userland proxy there may be none.
-func (sm *sandboxManager) PortUsers(ctx context.Context) (hostport.Users, error) {
+// sockets belong to the engine, and without its userland proxy there may be none. Those who block a host port of
+// the Pods are recorded as its holders.
+func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (hostport.Users, error) {
 	foreign, err := sm.engine.listForeign(ctx, container.ListOptions{})
 	if err != nil {
 		return nil, err
@@ -24,7 +26,15 @@ func (sm *sandboxManager) PortUsers(ctx context.Context) (hostport.Users, error)
 	if err != nil {
 		return nil, err
 	}
-	return append(publishedPorts(foreign), programs...), nil
+	users := append(publishedPorts(foreign), programs...)
+	var blocking hostport.Users
+	for _, p := range pods {
+		blocking = append(blocking, users.Blocking(p)...)
+	}
+	if err := sm.holders.record(blocking, time.Now()); err != nil {
+		sm.log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
+	}
+	return users, nil
 }
 
 func publishedPorts(containers []container.Summary) (users hostport.Users) {
@@ -46,15 +56,19 @@ func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod)
 	if len(hostPorts(p)) == 0 {
 		return nil
 	}
-	users, err := sm.PortUsers(ctx)
+	users, err := sm.PortUsers(ctx, p)
 	if err != nil {
 		return err
 	}
 	blocking := users.Blocking(p)
+	text := "host port %s is already in use by %s: use another port, or free this one"
+	if len(blocking) == 0 {
+		blocking = sm.holders.list().Blocking(p)
+		text = "host port %s was in use by %s, which may be restarting: waiting until it has been free for a minute"
+	}
 	if len(blocking) == 0 {
 		return nil
 	}
-	const text = "host port %s is already in use by %s: use another port, or free this one"
 	message := fmt.Sprintf(text, blocking[0].Port, object.Printable(blocking[0].Name))
 	return &runtime.WaitError{Reason: hostport.InUse, Message: message}
 }

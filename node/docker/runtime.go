@@ -176,6 +176,8 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		volumes:  r.volumes,
 		rescuer:  rescuer,
 		nodeIP:   config.NodeIP,
+		log:      config.Log,
+		holders:  portHolders{path: filepath.Join(config.DataDir, "port-holders.json")},
 	}
 	r.containerManager = &containerManager{
 		engine:    r.engine,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strconv"
@@ -40,7 +41,9 @@ type sandboxManager struct {
 	volumes  *volume.Manager
 	rescuer  *rescuer
 	nodeIP   netip.Addr
+	log      *slog.Logger
 	owners   sockets.Owners
+	holders  portHolders
 	locks    keyedmutex.Map // by uid: only one call at a time changes a Pod's sandbox
 }
 

@@ -239,8 +239,8 @@ func (s *listenerSet) foreignPorts() []int32 {
 	return slices.Collect(maps.Keys(s.foreign))
 }
 
-// reserveForeignPorts keeps the router off these ports for portGracePeriod, so that the processes that used them can
-// restart.
+// reserveForeignPorts keeps the router off these ports for hostport.GracePeriod, so that the processes that used them
+// can restart.
 func (s *listenerSet) reserveForeignPorts(foreign []int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

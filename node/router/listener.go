@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 )
 
 const (
@@ -35,9 +37,6 @@ const (
 	maxStreams = 250
 	// listenRetryInterval is the delay between attempts to listen on a port that another process uses.
 	listenRetryInterval = 2 * time.Second
-	// portGracePeriod is how long a port that another process has used must stay free before the router takes it. The
-	// other process may just be restarting or upgrading, and could not start if the port were taken.
-	portGracePeriod = time.Minute
 	// shutdownTimeout bounds how long open requests may take when the router is stopped.
 	shutdownTimeout = 10 * time.Second
 )
@@ -78,7 +77,7 @@ func newListenerSet(r *Router) *listenerSet {
 		clientHeaderTimeout: clientHeaderTimeout,
 		clientBodyTimeout:   clientBodyTimeout,
 		sendTimeout:         sendTimeout,
-		portGracePeriod:     portGracePeriod,
+		portGracePeriod:     hostport.GracePeriod,
 		listening:           map[int32]*portListener{},
 		listenErrors:        map[int32]error{},
 		foreign:             map[int32]time.Time{},

@@ -1,12 +1,14 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -40,6 +42,18 @@ func portNotes(before, after state.Reader) (notes []object.Problem) {
 	return notes
 }
 
+// addressNotes warns about LoadBalancers that would newly find no free address in the pool.
+func addressNotes(before, after state.Reader) (notes []object.Problem) {
+	for svc := range state.List[*corev1.Service](after, "") {
+		previous, existed := state.Get[*corev1.Service](before, state.KeyOf(svc))
+		if loadbalancer.IsPoolExhaustedFor(svc) && !(existed && loadbalancer.IsPoolExhaustedFor(previous)) {
+			message := "Service " + state.KeyOf(svc).String() + ": " + loadbalancer.NoFreeAddress
+			notes = append(notes, object.Problem{Code: object.CodeConflict, Message: message})
+		}
+	}
+	return notes
+}
+
 func (c portConflict) note(nodes []string) object.Problem {
 	where := nodes[0]
 	if len(nodes) > 1 {
@@ -63,9 +77,9 @@ func podConflicts(before, after state.Reader, node *corev1.Node, users hostport.
 	return conflicts
 }
 
-// newServicePorts maps each port that a Service would newly get on all nodes to that Service.
-func newServicePorts(before, after state.Reader) map[string]state.Key {
-	ports := map[string]state.Key{}
+// newServicePorts maps each port that a Service would newly get to that Service.
+func newServicePorts(before, after state.Reader) map[hostport.Frontend]state.Key {
+	ports := map[hostport.Frontend]state.Key{}
 	for svc := range state.List[*corev1.Service](after, "") {
 		previous, existed := state.Get[*corev1.Service](before, state.KeyOf(svc))
 		for _, port := range hostport.OfService(svc) {
@@ -77,10 +91,13 @@ func newServicePorts(before, after state.Reader) map[string]state.Key {
 	return ports
 }
 
-func serviceConflicts(ports map[string]state.Key, node *corev1.Node, users hostport.Users) (conflicts []portConflict) {
+func serviceConflicts(
+	ports map[hostport.Frontend]state.Key, node *corev1.Node, users hostport.Users,
+) (conflicts []portConflict) {
+	address := internalIP(node)
 	for _, u := range users {
-		service, isWanted := ports[u.Port]
-		if isWanted && users.At(internalIP(node), u.Port) == u.Name {
+		service := cmp.Or(ports[hostport.Frontend{Address: address, Port: u.Port}], ports[hostport.Frontend{Port: u.Port}])
+		if service.Name != "" && users.At(address, u.Port) == u.Name {
 			effect := "Service " + service.String() + " does not get it there"
 			conflicts = append(conflicts, portConflict{port: u.Port, user: u.Name, effect: effect})
 		}

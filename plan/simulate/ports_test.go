@@ -42,3 +42,33 @@ func TestP12PlanWarnsAboutPortsInUse(t *testing.T) {
 		t.Errorf("an unrelated commit has the notes %v", notes)
 	}
 }
+
+func TestP12PlanWarnsAboutExternalIPOfNode(t *testing.T) {
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: git, namespace: default}, " +
+		"spec: {externalIPs: [192.0.2.2, 198.51.100.7], ports: [{port: 22}]}}"
+	users := hostport.Users{{Address: netip.IPv4Unspecified(), Port: "22/TCP", Name: "sshd"}}
+	objects := nodes("n1", "n2")
+	for i, address := range []string{"192.0.2.1", "192.0.2.2"} {
+		node := objects[i].(*corev1.Node)
+		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}
+		node.Status.Conditions = append(node.Status.Conditions, users.Condition())
+	}
+	notes := runPlan(t, clusterWith(t, objects, settings("a")), service).Notes
+	const want = "port 22/TCP is in use by sshd on node n2: Service default/git does not get it there"
+	if len(notes) != 1 || notes[0].Message != want {
+		t.Errorf("notes = %v, want %q", notes, want)
+	}
+}
+
+func TestPlanWarnsIfPoolHasOnlyAddressOfNode(t *testing.T) {
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: web, namespace: default}, " +
+		"spec: {type: LoadBalancer, ports: [{port: 80}]}}"
+	const cluster = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, " +
+		"spec: {loadBalancer: {addresses: [192.0.2.1]}}}"
+	objects := nodes("n1")
+	objects[0].(*corev1.Node).Status.Addresses = []corev1.NodeAddress{{Type: "InternalIP", Address: "192.0.2.1"}}
+	notes := runPlan(t, clusterWith(t, objects, settings("a")), cluster, service).Notes
+	if len(notes) != 1 || !strings.Contains(notes[0].Message, "those of nodes do not count") {
+		t.Errorf("notes = %v, want one that says why no address is free", notes)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -186,7 +187,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Oversized = oversizedClaims(before, after)
 	report.UnpulledImages = plan.WithoutEncryptedImages(unpulledImages(before, after), desired)
 	report.BlockedBudgets = blockedBudgets(before, after)
-	report.Notes = append(report.Notes, portNotes(before, after)...)
+	report.Notes = slices.Concat(report.Notes, portNotes(before, after), addressNotes(before, after))
 	return nil
 }
 

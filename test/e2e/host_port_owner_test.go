@@ -35,10 +35,11 @@ func TestP12PublishedPortLeavesHostsOwnPortAlone(t *testing.T) {
 	wait := []string{"wait", "--timeout=2s", "--commit", c.head(t)}
 	c.awaitReport(t, wait, "2222/TCP is already in use by busybox")
 	stop()
+	c.awaitReport(t, []string{"status"}, "2222/TCP was in use by busybox, which may be restarting")
 	c.converge(t, c.head(t))
 
 	listen()
-	c.awaitReport(t, []string{"health"}, "2222/TCP (busybox)")
+	c.awaitReport(t, []string{"health"}, "2222/TCP (Pod git/web-", "instead of busybox)")
 }
 
 // awaitReport is like awaitOutput, for a mainstay command that may fail, or print the text to stderr.

@@ -37,17 +37,3 @@ func ensureServiceRoute(services netip.Prefix, bridge string) error {
 	}
 	return nil
 }
-
-// nodeAddresses returns the IPv4 addresses of this host, except those of loopback.
-func nodeAddresses() (addresses []netip.Addr, err error) {
-	found, err := netlink.AddrList(nil, netlink.FAMILY_V4)
-	if err != nil {
-		return nil, fmt.Errorf("list the host's addresses: %w", err)
-	}
-	for _, a := range found {
-		if ip, ok := netip.AddrFromSlice(a.IP.To4()); ok && !ip.IsLoopback() {
-			addresses = append(addresses, ip)
-		}
-	}
-	return addresses, nil
-}

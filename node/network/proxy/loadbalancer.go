@@ -69,8 +69,9 @@ func (t *tableContent) addSourceRangeChain(r *route, next string) string {
 	return name
 }
 
-// The chain "yield" forwards connections to node ports, and to the ports that LoadBalancers have on all nodes. It runs
-// after everything else that may translate a packet: host ports of Pods, and the NAT rules of other software.
+// The chain "yield" forwards connections to the node's own addresses: as external IPs, to node ports, and to the ports
+// that LoadBalancers have on all nodes. It runs after everything else that may translate a packet: host ports of Pods,
+// and the NAT rules of other software.
 const (
 	chainYield = "yield"
 	// matchLocalSocket matches packets for which a process on this node has a socket. A process therefore gets its
@@ -85,13 +86,13 @@ const (
 
 var (
 	yieldRules = []string{
-		toServiceAddress + "return",
+		toNode + byService + mapServices,
 		toNode + byNodePort + mapNodePorts,
 		toNode + byNodePort + mapYielding,
 	}
 	// yieldPreroutingRules are the rules for incoming packets. Most packets return at the first rule.
 	yieldPreroutingRules = []string{
-		byFrontend + "!= @" + setYielding + " return",
+		byFrontend + "!= @" + setYielding + " ip daddr . " + byFrontend + "!= @" + setOutside + " return",
 		matchLocalSocket + "return",
 		"jump " + chainYield,
 	}
@@ -128,7 +129,7 @@ func (p *Proxy) updateInUse() error {
 func inUseElements(listening []sockets.Socket, yielding map[frontend]bool, nodeAddrs []netip.Addr) (inUse []element) {
 	seen := map[element]bool{}
 	for _, s := range listening {
-		if s.Address.IsLoopback() || !yielding[frontend{protocol: s.Protocol, port: s.Port}] {
+		if s.Address.IsLoopback() {
 			continue
 		}
 		addresses := []netip.Addr{s.Address}
@@ -136,7 +137,12 @@ func inUseElements(listening []sockets.Socket, yielding map[frontend]bool, nodeA
 			addresses = nodeAddrs
 		}
 		for _, address := range addresses {
-			e := element{Set: setInUse, Key: frontend{address, s.Protocol, s.Port}.raw()}
+			used := frontend{address, s.Protocol, s.Port}
+			isWanted := yielding[used] || yielding[frontend{protocol: s.Protocol, port: s.Port}]
+			if !isWanted {
+				continue
+			}
+			e := element{Set: setInUse, Key: used.raw()}
 			if !seen[e] {
 				seen[e] = true
 				inUse = append(inUse, e)

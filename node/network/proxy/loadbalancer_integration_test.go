@@ -162,7 +162,10 @@ func TestP12ServicesYieldTCPAndUDPPorts(t *testing.T) {
 		ofBalancer.Spec.Type = corev1.ServiceTypeLoadBalancer
 		ofBalancer.Spec.Ports[0].Port = 8080
 		object.SetBalancer(ofBalancer, object.Balancer{Ports: []string{"8080/" + strings.ToUpper(protocol)}})
-		for _, svc := range []*corev1.Service{ofNodePort, ofBalancer} {
+		ofExternalIP := service(ofNodePort.Spec.Ports[0].Protocol, plain)
+		ofExternalIP.Spec.Ports[0].Port = 8080
+		ofExternalIP.Spec.ExternalIPs = []string{nodeIP}
+		for _, svc := range []*corev1.Service{ofNodePort, ofBalancer, ofExternalIP} {
 			w := newLabWithServers(t)
 			wants := func(when string, from netns.NsHandle, want string) {
 				got := w.request(from, protocol, nodeIP+":8080")
@@ -172,6 +175,7 @@ func TestP12ServicesYieldTCPAndUDPPorts(t *testing.T) {
 			}
 			w.apply(svc, ep(twoIP))
 			wants("at first", w.client, "two")
+			wants("at first, from the node", w.node, "two")
 			w.serve(w.node, "program")
 			wants("a program listens", w.client, "program")
 			w.applyChange(nodeproto.NetworkChange{})
@@ -179,5 +183,18 @@ func TestP12ServicesYieldTCPAndUDPPorts(t *testing.T) {
 			w.apply(svc)
 			wants("without endpoints", w.client, "program")
 		}
+	}
+}
+
+// A process that listens on all addresses of the node has no claim to an address that is only routed there.
+func TestRoutedExternalIPDoesNotYield(t *testing.T) {
+	const address = "198.51.100.7"
+	w := newLabWithServers(t)
+	w.route(w.client, address+"/32", "eth0", nodeIP)
+	w.startHostProcess("0.0.0.0:80")
+	external := func(spec *corev1.ServiceSpec) { spec.ExternalIPs = []string{address} }
+	w.apply(service(corev1.ProtocolTCP, external), ep(twoIP))
+	if got := w.request(w.client, "tcp", address+":80"); !strings.HasPrefix(got, "two") {
+		t.Errorf("got %q, want the Service's Pod", got)
 	}
 }

@@ -88,7 +88,7 @@ func New(config Config) *Proxy {
 		deleteConntrack: deleteConntrackEntries,
 		ensureRoute:     func() error { return ensureServiceRoute(config.Services, config.Bridge) },
 		listening:       sockets.Listening,
-		addresses:       nodeAddresses,
+		addresses:       sockets.Addresses,
 	}
 	p.connect = p.connectKernel
 	return p

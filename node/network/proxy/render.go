@@ -48,6 +48,8 @@ func (t *tableContent) addRoute(r *route) {
 	}
 	if r.yields() {
 		t.addSetElement(setYielding, r.raw())
+	} else if r.outside {
+		t.addSetElement(setOutside, r.raw())
 	}
 	t.addForwarding(r)
 	if r.protocol == "tcp" {
@@ -61,12 +63,8 @@ func (t *tableContent) addRoute(r *route) {
 	}
 }
 
-// addInvalidPacketElements adds the elements by which invalidRules recognizes the frontend's packets. ClusterIPs and
-// Pods have their own sets.
+// addInvalidPacketElements adds the elements by which invalidRules recognizes endpoints that are not Pods.
 func (t *tableContent) addInvalidPacketElements(r *route) {
-	if r.outside && !r.yields() {
-		t.addSetElement(setOutside, r.raw())
-	}
 	for _, e := range r.allEndpoints {
 		if e.external {
 			t.addSetElement(setExternal, rawTarget(e.address))

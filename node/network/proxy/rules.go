@@ -32,8 +32,8 @@ const (
 	setAddresses        = "addresses" // ClusterIPs and the dedicated addresses of LoadBalancers
 	setHairpin          = "hairpins"  // address . address of each endpoint on this node: a Pod that reaches itself
 	setPods             = "pods"
-	// The next three recognize packets of a Service's connection that conntrack marks invalid; see invalidRules.
-	setOutside     = "outside-frontends"
+	setOutside          = "outside-frontends" // the ports of external IPs, and of the addresses of LoadBalancers
+	// The next two recognize packets of a Service's connection that conntrack marks invalid; see invalidRules.
 	setExternal    = "strangers" // endpoints that are not Pods
 	setMisdirected = "misdirected"
 	chainReject    = "rejected"
@@ -148,7 +148,8 @@ const (
 	fromNode = "fib saddr type local "
 	// toServiceAddress matches packets to a ClusterIP or to a LoadBalancer's dedicated address.
 	toServiceAddress = "ip daddr @" + setAddresses + " "
-	toNode           = "ip daddr != 127.0.0.0/8 fib daddr type local "
+	// toNode matches packets to the node's own addresses. The address of a LoadBalancer that it announces is not one.
+	toNode = "ip daddr != @" + setAddresses + " ip daddr != 127.0.0.0/8 fib daddr type local "
 )
 
 // verdictChains are the constant chains that elements refer to.
@@ -177,11 +178,11 @@ func invalidRules() []string {
 	const remember = "update @" + setMisdirected + " { ip daddr . tcp dport . ip saddr . tcp sport }"
 	return []string{
 		"ip daddr @" + setAddresses + " drop",
-		"ip daddr . meta l4proto . th dport @" + setOutside + " drop",
 		reset + "ip saddr . tcp sport . ip daddr . tcp dport @" + setMisdirected + " drop",
 		noReset + "ip saddr @" + setPods + " " + remember,
 		noReset + "ip saddr . tcp sport @" + setExternal + " " + remember,
-		matchLocalSocket + "return",
+		matchLocalSocket + toNode + "return",
+		"ip daddr . " + byFrontend + "@" + setOutside + " drop",
 		toNode + byFrontend + "@" + setYielding + " drop",
 	}
 }
@@ -194,12 +195,13 @@ func entryChains(services netip.Prefix) map[string]chain {
 		unknown = "ip daddr " + services.Masked().String()
 	}
 	return map[string]chain{
-		"translate": {rules: []string{byService + mapServices}},
+		"translate": {rules: []string{toNode + "return", byService + mapServices}},
 		"refuse": {rules: []string{
 			"ct state established,related return",
 			"ct state invalid meta l4proto tcp jump " + chainInvalid,
-			byService + mapRefused,
 			toNode + matchPortFree + byNodePort + mapRefusedNodePorts,
+			toNode + "return", // at its own addresses, the node itself refuses what nobody serves
+			byService + mapRefused,
 			unknown + " goto " + chainReject,
 			// Without this rule, the node that holds a LoadBalancer's address would expose its own processes at that
 			// address.

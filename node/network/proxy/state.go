@@ -22,7 +22,7 @@ type appliedState struct {
 	shared      map[string]bool               // the shared chains that exist
 	digests     map[string]nft.Digest         // by map or set
 	fingerprint string                        // the table's rules, as netlinkTable.fingerprint identifies them
-	yielding    map[frontend]bool             // ports on which other users take precedence; see frontend.yields
+	yielding    map[frontend]bool             // the frontends that may be ports of this node; see chainYield
 	inUse       []element                     // the content of setInUse
 	zone        string                        // the node's zone, which decides whose endpoints are preferred
 }
@@ -101,7 +101,7 @@ func (a *appliedState) claimFrontends(s namedInput, node string) (owned []route)
 			continue
 		}
 		a.owners[r.frontend] = s.name
-		if r.yields() {
+		if r.outside {
 			a.yielding[r.frontend] = true
 		}
 		owned = append(owned, r)

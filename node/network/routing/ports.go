@@ -1,20 +1,27 @@
 package routing
 
 import (
+	"cmp"
+	"net/netip"
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// ServicePorts returns the ports that Services have on all nodes, such as 80/TCP.
-func (f *Follower) ServicePorts() map[string]bool {
+// ServicePorts returns the ports that Services have at this host's addresses. Those on all nodes are given at nodeIP.
+func (f *Follower) ServicePorts(nodeIP netip.Addr, addresses []netip.Addr) map[hostport.Frontend]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	ports := map[string]bool{}
+	ports := map[hostport.Frontend]bool{}
 	for _, svc := range f.received.Services {
-		for _, port := range hostport.OfService(svc) {
-			ports[port] = true
+		for _, frontend := range hostport.OfService(svc) {
+			frontend.Address = cmp.Or(frontend.Address, nodeIP)
+			if frontend.Address == nodeIP || slices.Contains(addresses, frontend.Address) {
+				ports[frontend] = true
+			}
 		}
 	}
 	return ports

@@ -1,5 +1,5 @@
-// Package sockets finds the listening ports of this host and the processes that own them. It opens no
-// port itself. Start at Listening.
+// Package sockets finds the addresses and listening ports of this host, and the processes that own the ports. It
+// opens no port itself. Start at Listening.
 package sockets
 
 import (
@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/vishvananda/netlink"
 )
 
 // Socket is where a process listens for IPv4.
@@ -105,4 +107,18 @@ func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 		ip = netip.IPv4Unspecified()
 	}
 	return netip.AddrPortFrom(ip, uint16(number)), ip.Is4()
+}
+
+// Addresses returns the IPv4 addresses of this host, except those of loopback.
+func Addresses() (addresses []netip.Addr, err error) {
+	found, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	if err != nil {
+		return nil, fmt.Errorf("list the host's addresses: %w", err)
+	}
+	for _, a := range found {
+		if ip, ok := netip.AddrFromSlice(a.IP.To4()); ok && !ip.IsLoopback() {
+			addresses = append(addresses, ip)
+		}
+	}
+	return addresses, nil
 }
