@@ -185,5 +185,7 @@ func LoadNext(
 	if err != nil || len(problems) > 0 {
 		return set, nil, problems, err
 	}
-	return set, plan.KeepDeferred(Desired(set), set.Deferrals, PlanRules, r), nil, nil
+	desired = plan.KeepDeferred(Desired(set), set.Deferrals, PlanRules, r)
+	set.Notes = append(set.Notes, plan.ExposureNotes(desired, set.Deferrals, r)...)
+	return set, desired, nil, nil
 }

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -36,9 +38,10 @@ const (
 
 // route is what one Ingress or route declares for one host name.
 type route struct {
-	services     []Ref
-	certificates []ingress.Secret
-	middlewares  bool // see ingress.Rule.NeedsMiddlewares
+	services        []Ref
+	certificates    []ingress.Secret
+	middlewares     bool   // see ingress.Rule.NeedsMiddlewares
+	internalGateway string // namespace/name of the Gateway that is not served, if no other one serves the route
 }
 
 // routesOf returns the host names of all Ingresses and routes.
@@ -55,7 +58,24 @@ func routesOf(view state.Reader) map[Ref]*route {
 			routes[subject].middlewares = routes[subject].middlewares || rule.NeedsMiddlewares()
 		}
 	}
+	addUnservedRoutes(view, routes)
 	return routes
+}
+
+// addUnservedRoutes adds the host names that only internal Gateways have.
+func addUnservedRoutes(view state.Reader, routes map[Ref]*route) {
+	for gw := range state.List[*gatewayv1.Gateway](view, "") {
+		if gateway.IsServed(gw) {
+			continue
+		}
+		for r := range hosts.RoutesOf(view, state.KeyOf(gw)) {
+			subject := RefOf(r.Object)
+			for _, name := range gateway.Names(r, gw) {
+				subject.Host = name
+				routes[subject] = cmp.Or(routes[subject], &route{internalGateway: state.KeyOf(gw).String()})
+			}
+		}
+	}
 }
 
 func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
@@ -73,6 +93,10 @@ func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
 // judgeHost checks whether the Services of a host name have ready Pods.
 func judgeHost(in *inputs, subject Ref) verdict {
 	r := in.routes[subject]
+	if r != nil && r.internalGateway != "" {
+		text := hostText(subject) + " is not served, because Gateway " + r.internalGateway + " is not public"
+		return newVerdict(subject, Degraded, ReasonNotExposed, text, "mainstay lint")
+	}
 	if r == nil || len(r.services) == 0 {
 		return verdict{}
 	}

@@ -154,7 +154,7 @@ func (c *planner) mergeDeclaration(d *Desired, change *Change) {
 func (c *planner) merged(declared object.Object, change *Change) object.Object {
 	merged := Merge(c.mergeBase(change), declared, change.Before).DeepCopyObject().(object.Object)
 	if service, ok := merged.(*corev1.Service); ok {
-		dropAllocations(service)
+		dropAllocations(service, declared.(*corev1.Service))
 	}
 	dropAggregatedRules(merged, declared)
 	preserveClaimBinding(c.reader, merged, change.Before)

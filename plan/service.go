@@ -1,20 +1,32 @@
 package plan
 
-import corev1 "k8s.io/api/core/v1"
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
 
 // dropAllocations removes addresses and node ports that the Service's type does not allow, as an API server does. These
 // values were allocated for the Service's previous type. Merge keeps them because Git never set them, but validation
-// would reject them.
-func dropAllocations(service *corev1.Service) {
+// would reject them. A LoadBalancer that becomes internal loses its automatic node ports too.
+func dropAllocations(service, declared *corev1.Service) {
 	switch service.Spec.Type {
 	case corev1.ServiceTypeExternalName:
 		service.Spec.ClusterIP, service.Spec.ClusterIPs = "", nil
 		service.Spec.IPFamilies, service.Spec.IPFamilyPolicy = nil, nil
 	case corev1.ServiceTypeClusterIP:
 	default:
-		return
+		if !object.IsInternalBalancer(service) {
+			return
+		}
 	}
 	for i := range service.Spec.Ports {
-		service.Spec.Ports[i].NodePort = 0
+		port := &service.Spec.Ports[i]
+		isSame := func(p corev1.ServicePort) bool { return p.NodePort == port.NodePort && p.Port == port.Port }
+		if !slices.ContainsFunc(declared.Spec.Ports, isSame) {
+			port.NodePort = 0
+		}
 	}
 }

@@ -40,12 +40,13 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	if len(problems) > 0 {
 		return plan.Report{Problems: problems}, nil
 	}
+	notes := slices.Concat(plan.ExposureNotes(desired, set.Deferrals, view), upgrade.Notes(set.Deferrals))
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
 	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
 	commit := simulate.Commit{Deletes: req.Deletes, Transfers: req.Transfers, Unrelated: req.Unrelated}
 	report, err := simulate.Run(ctx, view, leader.MeasuredSimulation(&s.usage), desired, commit)
-	report.Notes = slices.Concat(report.Notes, upgrade.Notes(set.Deferrals), violationNotes(set.Notes))
+	report.Notes = slices.Concat(report.Notes, notes, violationNotes(set.Notes))
 	return report, err
 }
 

@@ -164,3 +164,25 @@ func TestPlanListsPodsRestartedBySecretChange(t *testing.T) {
 		t.Errorf("the plan: %+v, error %v", answer, err)
 	}
 }
+
+func TestPlanNamesHostsThatGoOffline(t *testing.T) {
+	t.Parallel()
+	const site = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge}
+spec: {gatewayClassName: mainstay, listeners: [{name: http, protocol: HTTP, port: 80}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: admin}
+spec: {parentRefs: [{name: edge}], hostnames: [admin.example.com]}
+`
+	s := newFixture(t, map[string]string{"site.yaml": site})
+	running, _ := s.startUp(t)
+	until(t, running, "the commit converges", commitConverged(s.head(t), 0))
+	internal := strings.Replace(site, "mainstay,", "tailscale,", 1)
+	notes := s.plan(t, running, map[string]string{"site.yaml": internal}).Notes
+	if len(notes) != 1 || !strings.HasPrefix(notes[0].Message, "admin.example.com will no longer be served") {
+		t.Errorf("notes = %v, want one that names the host", notes)
+	}
+}

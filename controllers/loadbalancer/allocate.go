@@ -58,7 +58,7 @@ func (al *allocator) keepExisting(svc *corev1.Service, alloc *allocation) {
 	if al.onNodes(svc) {
 		for i := range svc.Spec.Ports {
 			port := object.FormatPort(&svc.Spec.Ports[i])
-			if slices.Contains(previous.Ports, port) && al.ports[port] == nil {
+			if slices.Contains(previous.Ports, port) && al.ports[port] == nil && !object.IsWithheld(svc) {
 				al.ports[port] = svc
 			}
 		}
@@ -91,6 +91,10 @@ func (al *allocator) assignFree(svc *corev1.Service, alloc *allocation) {
 		return
 	}
 	alloc.onNodes = true
+	if object.IsWithheld(svc) {
+		alloc.problems = append(alloc.problems, "the Service is not public, so "+object.NotPublished)
+		return
+	}
 	for i := range svc.Spec.Ports {
 		port := object.FormatPort(&svc.Spec.Ports[i])
 		if al.ports[port] == nil {

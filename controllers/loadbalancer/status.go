@@ -22,9 +22,10 @@ import (
 )
 
 const (
-	// reasonPorts and reasonAddress are the condition reasons for a Service without its ports or address.
-	reasonPorts   = "PortsInUse"
-	reasonAddress = "NoAddress"
+	// These are the condition reasons for a Service without its ports or address.
+	reasonPorts     = "PortsInUse"
+	reasonAddress   = "NoAddress"
+	reasonNotPublic = "NotPublic"
 	// errorInUse marks a port in a Service's status that the node cannot serve for that Service.
 	errorInUse = "mainstay.dev/PortInUse"
 	// maxHosts is the maximum number of nodes listed in a status. It is enough for DNS, and keeps writes small when a
@@ -139,7 +140,10 @@ func updateService(tx *state.Txn, svc *corev1.Service, alloc allocation, hosts [
 		problems = append(problems, portConflicts(alloc.Ports, hosts)...)
 	}
 	reason := reasonAddress
-	if alloc.onNodes {
+	switch {
+	case alloc.onNodes && object.IsWithheld(svc):
+		reason = reasonNotPublic
+	case alloc.onNodes:
 		reason = reasonPorts
 	}
 	reportProblems(tx, after, reason, problems, now)

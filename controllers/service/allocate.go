@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -60,13 +61,17 @@ func allocationsOf(services iter.Seq[*corev1.Service]) *allocations {
 func fullyAllocated(svc *corev1.Service) bool {
 	spec := &svc.Spec
 	if spec.Type == corev1.ServiceTypeExternalName {
-		return spec.ClusterIP == "" && len(spec.ClusterIPs) == 0 && nodePortsAllocated(spec)
+		return spec.ClusterIP == "" && len(spec.ClusterIPs) == 0 && nodePortsAllocated(svc)
 	}
 	return spec.ClusterIP != "" && len(spec.ClusterIPs) > 0 && spec.ClusterIPs[0] == spec.ClusterIP &&
-		len(spec.IPFamilies) > 0 && spec.IPFamilyPolicy != nil && nodePortsAllocated(spec)
+		len(spec.IPFamilies) > 0 && spec.IPFamilyPolicy != nil && nodePortsAllocated(svc)
 }
 
-func nodePortsAllocated(spec *corev1.ServiceSpec) bool {
+func nodePortsAllocated(svc *corev1.Service) bool {
+	spec := &svc.Spec
+	if hasNodePorts(spec) && object.IsInternalBalancer(svc) {
+		return true // it gets no automatic ones
+	}
 	for _, p := range spec.Ports {
 		if (p.NodePort != 0) != hasNodePorts(spec) {
 			return false
@@ -127,7 +132,11 @@ func (a *allocations) nextFreeAddress(cidr netip.Prefix, key state.Key) (netip.A
 }
 
 // allocateNodePorts allocates a node port for every port if the Service's type has them, and removes them otherwise.
-func allocateNodePorts(spec *corev1.ServiceSpec, key state.Key, taken *allocations) error {
+func allocateNodePorts(svc *corev1.Service, taken *allocations) error {
+	if nodePortsAllocated(svc) {
+		return nil
+	}
+	spec, key := &svc.Spec, state.KeyOf(svc)
 	for i := range spec.Ports {
 		p := &spec.Ports[i]
 		if !hasNodePorts(spec) {

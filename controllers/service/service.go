@@ -72,7 +72,7 @@ func allocate(tx *state.Txn, svc *corev1.Service, cidr netip.Prefix, taken *allo
 	} else {
 		problem = allocateClusterIP(&svc.Spec, state.KeyOf(svc), cidr, taken)
 	}
-	if err := allocateNodePorts(&svc.Spec, state.KeyOf(svc), taken); err != nil {
+	if err := allocateNodePorts(svc, taken); err != nil {
 		problem = err
 	}
 	if problem != nil && !failureReported(tx, svc) {

@@ -32,6 +32,26 @@ func BalancedByNodes(svc *corev1.Service, hasAddresses bool) bool {
 	return !hasAddresses || class != nil && *class == BalancerOnNodes
 }
 
+// PublicServiceAnnotation says whether a LoadBalancer may be open to all clients of the nodes. The loader sets it to
+// "false" if the Service seems to be meant for other addresses.
+const PublicServiceAnnotation = "service.mainstay.dev/public"
+
+// NotPublished says what becomes of a LoadBalancer that is not public, and has no source ranges.
+const NotPublished = "it gets no ports on the nodes, where anyone could connect: use the type ClusterIP, " +
+	"set spec.loadBalancerSourceRanges, or add the annotation " + PublicServiceAnnotation + `: "true"`
+
+// IsInternalBalancer reports whether a Service is a LoadBalancer that is not public. It gets only the node ports that
+// it declares, because source ranges do not apply to them.
+func IsInternalBalancer(svc *corev1.Service) bool {
+	value, isSet := svc.Annotations[PublicServiceAnnotation]
+	return isSet && value != "true" && svc.Spec.Type == corev1.ServiceTypeLoadBalancer
+}
+
+// IsWithheld reports whether a LoadBalancer must not get its ports on the nodes.
+func IsWithheld(svc *corev1.Service) bool {
+	return IsInternalBalancer(svc) && len(svc.Spec.LoadBalancerSourceRanges) == 0
+}
+
 // FormatPort formats a Service's port in the usual notation, such as 80/TCP.
 func FormatPort(p *corev1.ServicePort) string {
 	protocol := p.Protocol

@@ -47,6 +47,7 @@ const (
 	CodeNoEffect           ProblemCode = "NoEffect"           // accepted, but nothing acts on it
 	CodeSkipped            ProblemCode = "Skipped"            // a file, an object or a check is skipped
 	CodeSubstituted        ProblemCode = "Substituted"        // a built-in replaces the requested class or controller
+	CodeNotPublic          ProblemCode = "NotPublic"          // it seems to be internal, so the nodes do not expose it
 	CodeDeprecated         ProblemCode = "Deprecated"         // it works, but has a successor
 	CodeSuspiciousValue    ProblemCode = "SuspiciousValue"    // valid, but probably not what the author meant
 	CodeInvalidCertificate ProblemCode = "InvalidCertificate" // clients will reject the certificate

@@ -62,6 +62,20 @@ type Change struct {
 // IsEmpty reports whether nothing is deferred.
 func (d *Deferral) IsEmpty() bool { return len(d.Waivers)+len(d.Changes)+len(d.Rules) == 0 }
 
+// KeptPublic returns the Gateways and LoadBalancers that are exposed only because they are deferred, by Title.
+func KeptPublic(deferrals []Deferral) map[string]bool {
+	kept := map[string]bool{}
+	for _, d := range deferrals {
+		for _, c := range d.Changes {
+			if strings.Contains(c.Fields, gateway.PublicAnnotation) ||
+				strings.Contains(c.Fields, object.PublicServiceAnnotation) {
+				kept[c.Object] = true
+			}
+		}
+	}
+	return kept
+}
+
 // WaivesCode reports whether a problem with the same code is waived.
 func (d *Deferral) WaivesCode(p object.Problem) bool {
 	return slices.ContainsFunc(d.Waivers, func(w Waiver) bool { return w.Code == p.Code })
@@ -139,6 +153,8 @@ func (d *Deferral) effects() (effects []string) {
 		switch {
 		case strings.Contains(c.Fields, gateway.PublicAnnotation):
 			own = append(own, "stop serving its sites, which are public now")
+		case strings.Contains(c.Fields, object.PublicServiceAnnotation):
+			own = append(own, "close those of its ports on the nodes that are public now")
 		case c.Object == d.Object:
 			own = append(own, c.Action+" "+cmp.Or(c.Fields, "it"))
 		default:

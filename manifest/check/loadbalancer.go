@@ -39,6 +39,9 @@ func loadBalancerNotes(c *manifest.Compilation) (notes []object.Problem) {
 	taken := map[string]decode.Located{}
 	for _, d := range services {
 		svc := d.Object.(*corev1.Service)
+		if object.IsWithheld(svc) && len(ranges) == 0 {
+			continue // the decoder has a note on it
+		}
 		if class := svc.Spec.LoadBalancerClass; class != nil && *class != object.BalancerOnNodes {
 			const text = "there is no load balancer of class %s here: the built-in one is used instead"
 			notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Facts.Class, "spec.loadBalancerClass", text,

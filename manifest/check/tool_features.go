@@ -159,14 +159,14 @@ var toolFeatures = []toolFeature{
 		keys: "metallb.universe.tf/ metallb.io/ lbipam.cilium.io/ io.cilium/lb-ipam-ips kube-vip.io/loadbalancerIPs " +
 			"purelb.io/",
 		effect: "the Service gets the next free address from spec.loadBalancer.addresses in " + source.ClusterFile +
-			", or uses the nodes' ports; choose an address with spec.loadBalancerIP",
+			", if there is one; choose an address with spec.loadBalancerIP",
 		applies: isService,
 	}, {
 		keys: "service.beta.kubernetes.io/ service.kubernetes.io/ibm- cloud.google.com/ networking.gke.io/ " +
 			"load-balancer.hetzner.cloud/ loadbalancer.openstack.org/ oci.oraclecloud.com/ " +
 			"oci-network-load-balancer.oraclecloud.com/ kubernetes.digitalocean.com/ kubernetes.civo.com/",
 		effect: "no cloud load balancer is configured, so the Service is not made internal and gets no TLS or PROXY " +
-			"protocol; restrict clients with spec.loadBalancerSourceRanges",
+			"protocol; restrict clients with spec.loadBalancerSourceRanges and allocateLoadBalancerNodePorts: false",
 		applies: func(m metadataEntry) bool {
 			return isLoadBalancer(m) && m.key != corev1.AnnotationLoadBalancerSourceRangesKey
 		},

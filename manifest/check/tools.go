@@ -102,7 +102,10 @@ func toolNotes(c *manifest.Compilation) []object.Problem {
 		for fieldPath, entries := range metadataMaps(d) {
 			for _, key := range toolKeys(entries) {
 				feature := requestedFeature(metadataEntry{d, key, entries[key], tree})
-				if feature != nil && !slices.Contains(noted, feature) {
+				hasRemark := slices.ContainsFunc(d.Remarks, func(r decode.Remark) bool {
+					return r.IsNotPublic && r.Field == fieldPath+"["+key+"]"
+				})
+				if feature != nil && !hasRemark && !slices.Contains(noted, feature) {
 					noted = append(noted, feature)
 					found.Add(feature.effect, func() object.Problem { return featureNote(d, fieldPath, key, feature) })
 				}

@@ -60,11 +60,11 @@ ConfigMap | kustomize.toolkit.fluxcd.io/reconcile: disabled | applied with every
 ConfigMap | kustomize.toolkit.fluxcd.io/ssa: IfNotPresent | applied with every commit
 ConfigMap | kustomize.toolkit.fluxcd.io/force: enabled | not recreated
 Namespace | scheduler.alpha.kubernetes.io/node-selector: a | any node
-Service | service.beta.kubernetes.io/aws-load-balancer-scheme: internal | not made internal
-Service | service.beta.kubernetes.io/azure-load-balancer-internal: "true" | not made internal
-Service | networking.gke.io/load-balancer-type: Internal | not made internal
-Service | oci-network-load-balancer.oraclecloud.com/internal: "true" | not made internal
-Service | load-balancer.hetzner.cloud/location: fsn1 | no cloud load balancer
+Service | service.beta.kubernetes.io/aws-load-balancer-scheme: internal | spec.loadBalancerSourceRanges
+Service | service.beta.kubernetes.io/azure-load-balancer-internal: "true" | spec.loadBalancerSourceRanges
+Service | networking.gke.io/load-balancer-type: Internal | spec.loadBalancerSourceRanges
+Service | oci-network-load-balancer.oraclecloud.com/internal: "true" | spec.loadBalancerSourceRanges
+Service | load-balancer.hetzner.cloud/location: fsn1 | no cloud load balancer … not made internal
 Service | metallb.universe.tf/loadBalancerIPs: 192.0.2.1 | spec.loadBalancerIP
 Service | metallb.io/address-pool: a | spec.loadBalancerIP
 Service | lbipam.cilium.io/ips: 192.0.2.1 | spec.loadBalancerIP

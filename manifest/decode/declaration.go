@@ -106,4 +106,5 @@ func itemAt(v *yamltree.Value, pos yamltree.Position) *yamltree.Value {
 type Remark struct {
 	Pos            yamltree.Position
 	Field, Message string
+	IsNotPublic    bool // it says that the object is not exposed, so it is never merged with other remarks
 }

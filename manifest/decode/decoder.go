@@ -157,7 +157,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	if !ok {
 		return
 	}
-	v = d.markPrivateGateway(kind, nameHookJob(kind, v))
+	v = d.markPrivate(kind, nameHookJob(kind, v))
 	status := v.Get("status")
 	if status != nil { // the cluster owns the status, so the manifest's is ignored
 		v = yamltree.CloneOf(v)

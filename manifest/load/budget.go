@@ -36,7 +36,7 @@ func (l *Loader) withinBudget(
 	set, problems, err := load(chargedAt(limited, source.Place{Path: path.Join(".", tree.Prefix())}), tree)
 	exceeded, ok := errors.AsType[*limits.ExceededError](context.Cause(limited))
 	if !ok {
-		set.Notes = append(l.refusedInputs(ctx, set.Inputs), set.Notes...)
+		set.Notes = append(l.refusedInputs(ctx, set.Inputs), withoutDeferredNotes(set.Notes, set.Deferrals)...)
 		return set, problems, err
 	}
 	at := yamltree.Position{Line: exceeded.Line, Column: exceeded.Column}

@@ -172,6 +172,13 @@ func (f *deferrer) deferrals() (all []upgrade.Deferral) {
 	return all
 }
 
+// withoutDeferredNotes removes the notes that call an object not public, although its deferral keeps it public.
+func withoutDeferredNotes(notes []object.Problem, deferrals []upgrade.Deferral) []object.Problem {
+	isPublic := upgrade.KeptPublic(deferrals)
+	isWrong := func(note object.Problem) bool { return note.Code == object.CodeNotPublic && isPublic[note.Object] }
+	return slices.DeleteFunc(notes, isWrong)
+}
+
 // digestOf changes whenever a commit changes one of the manifests. It does not cover the plain values of a Secret,
 // which its readers could otherwise guess.
 func digestOf(manifests []decode.Located) string {

@@ -96,7 +96,8 @@ func serviceConflicts(
 ) (conflicts []portConflict) {
 	address := internalIP(node)
 	for _, u := range users {
-		service := cmp.Or(ports[hostport.Frontend{Address: address, Port: u.Port}], ports[hostport.Frontend{Port: u.Port}])
+		atExternalIP := ports[hostport.Frontend{Address: address, Port: u.Port}]
+		service := cmp.Or(atExternalIP, ports[hostport.Frontend{Port: u.Port}])
 		if service.Name != "" && users.At(address, u.Port) == u.Name {
 			effect := "Service " + service.String() + " does not get it there"
 			conflicts = append(conflicts, portConflict{port: u.Port, user: u.Name, effect: effect})

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 func TestP12PlanWarnsAboutPortsInUse(t *testing.T) {
@@ -63,11 +64,10 @@ func TestP12PlanWarnsAboutExternalIPOfNode(t *testing.T) {
 func TestPlanWarnsIfPoolHasOnlyAddressOfNode(t *testing.T) {
 	const service = "{apiVersion: v1, kind: Service, metadata: {name: web, namespace: default}, " +
 		"spec: {type: LoadBalancer, ports: [{port: 80}]}}"
-	const cluster = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, " +
-		"spec: {loadBalancer: {addresses: [192.0.2.1]}}}"
 	objects := nodes("n1")
 	objects[0].(*corev1.Node).Status.Addresses = []corev1.NodeAddress{{Type: "InternalIP", Address: "192.0.2.1"}}
-	notes := runPlan(t, clusterWith(t, objects, settings("a")), cluster, service).Notes
+	objects[1].(*object.Cluster).Spec.LoadBalancer = &object.LoadBalancerSpec{Addresses: []string{"192.0.2.1"}}
+	notes := runPlan(t, clusterWith(t, objects), service).Notes
 	if len(notes) != 1 || !strings.Contains(notes[0].Message, "those of nodes do not count") {
 		t.Errorf("notes = %v, want one that says why no address is free", notes)
 	}

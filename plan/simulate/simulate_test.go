@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/garbagecollector"
+	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
@@ -38,7 +39,7 @@ func liveCluster() simulate.Cluster {
 	return simulate.Cluster{
 		Controllers: append([]engine.Controller{
 			deployment.Controller(), prepull.Controller(), replicaset.Controller(), statefulset.Controller(),
-			service.Controller(), endpoints.Controller(),
+			service.Controller(), loadbalancer.Controller(), endpoints.Controller(),
 			declared.DriftController(kube.Default), declared.PodReplacementController(), revision.Controller(nil),
 		}, slices.Concat(volume.Controllers(), garbagecollector.Controllers())...),
 		Rules: plan.Rules{Default: kube.Default, ValidateUpdate: kube.ValidateUpdate, Message: kube.Message},

@@ -32,6 +32,21 @@ func Keys(route *object.Route, find func(namespace, name string) *gatewayv1.Gate
 	return slices.Compact(keys)
 }
 
+// Names returns the host names that a route has on one Gateway, sorted.
+func Names(route *object.Route, gw *gatewayv1.Gateway) (names []string) {
+	only := func(namespace, name string) *gatewayv1.Gateway {
+		if namespace != gw.Namespace || name != gw.Name {
+			return nil
+		}
+		return gw
+	}
+	for _, key := range Keys(route, only) {
+		names = append(names, ingress.NameOf(key))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // ListenerKeys returns the keys of the Hosts that a Gateway serves even if no route is attached. Such Hosts respond
 // with 404.
 func ListenerKeys(gw *gatewayv1.Gateway) (keys []string) {

@@ -9,13 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/vishvananda/netlink"
 )
 
 // Socket is where a process listens for IPv4.
@@ -111,12 +110,13 @@ func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 
 // Addresses returns the IPv4 addresses of this host, except those of loopback.
 func Addresses() (addresses []netip.Addr, err error) {
-	found, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	found, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil, fmt.Errorf("list the host's addresses: %w", err)
 	}
 	for _, a := range found {
-		if ip, ok := netip.AddrFromSlice(a.IP.To4()); ok && !ip.IsLoopback() {
+		prefix, _ := netip.ParsePrefix(a.String()) // the zero value is not IPv4
+		if ip := prefix.Addr(); ip.Is4() && !ip.IsLoopback() {
 			addresses = append(addresses, ip)
 		}
 	}
