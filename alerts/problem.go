@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -106,4 +107,4 @@ func (p *problem) logPage() string {
 	return "#/logs?" + query.Encode()
 }
 
-func cleanText(text string) string { return receiver.Truncate(object.OneLine(text), maxTextBytes) }
+func cleanText(text string) string { return receiver.Truncate(display.OneLine(text), maxTextBytes) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -156,7 +157,8 @@ func chooseRoutes(routes []route, name string) ([]route, error) {
 		return nil, errors.New("no receiver is configured: add one to spec.alerts.receivers in mainstay.yaml; " +
 			"see docs/guides/alerts.md")
 	case name != "":
-		return nil, fmt.Errorf("receiver %q not found: choose from %s", object.Shorten(name), strings.Join(names, ", "))
+		return nil,
+			fmt.Errorf("receiver %q not found: choose from %s", display.Shorten(name), strings.Join(names, ", "))
 	}
 	return routes, nil
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -24,7 +24,7 @@ import (
 func TestKubectlDebug(t *testing.T) {
 	t.Parallel()
 	c := startShellCluster(t)
-	before := c.await("runs", object.PodReady).Status.ContainerStatuses[0]
+	before := c.await("runs", podstatus.PodReady).Status.ContainerStatuses[0]
 	stdout, stderr, code := c.kubectlWithInput("ls\n",
 		"debug", "-i", "web", "--image=tools:1", "--target=main", "-c=shell", "--profile=general")
 	if !strings.HasSuffix(stdout, "ls\n") || code != 0 || !strings.Contains(stderr, "runs without SYS_PTRACE") {
@@ -87,7 +87,7 @@ func TestExecAndDebugExplainStartFailures(t *testing.T) {
 		}
 	}
 	// The status with the debug containers is newer than the exec.
-	if p := c.await("runs", object.PodReady); p.Status.Message != "" {
+	if p := c.await("runs", podstatus.PodReady); p.Status.Message != "" {
 		t.Errorf("after an exec that did not start, the Pod says %q", p.Status.Message)
 	}
 }
@@ -149,7 +149,7 @@ func TestKubectlExecAndAttach(t *testing.T) {
 	if !strings.Contains(got, want) || !strings.Contains(got, "exec by ada") {
 		t.Errorf("describe does not say %q:\n%s", want, got)
 	}
-	before := c.await("runs", object.PodReady)
+	before := c.await("runs", podstatus.PodReady)
 	c.engine.Kill(strings.TrimPrefix(before.Status.ContainerStatuses[0].ContainerID, "docker://"), 1)
 	c.await("has a fresh container", func(p *corev1.Pod) bool {
 		return !strings.Contains(fmt.Sprint(p.Status), "differs")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -79,8 +80,8 @@ func deleteAll[T object.Object](tx *state.Txn) {
 func TestNetworkIncludesLoadBalancersAndEligibleNodes(t *testing.T) {
 	node := nodeWithAddress("n1", "10.244.0.0/24", "192.0.2.1")
 	node.Status.Addresses = append(node.Status.Addresses,
-		corev1.NodeAddress{Type: object.NodeNetwork, Address: "192.0.2.0/24"},
-		corev1.NodeAddress{Type: object.NodeNetwork, Address: "198.51.100.0/24"})
+		corev1.NodeAddress{Type: traffic.NodeNetwork, Address: "192.0.2.0/24"},
+		corev1.NodeAddress{Type: traffic.NodeNetwork, Address: "198.51.100.0/24"})
 	svc := serviceWithSelector("web")
 	svc.Spec.Type = corev1.ServiceTypeLoadBalancer
 	runNetworkTest(t, func(n networkTest) {
@@ -91,7 +92,7 @@ func TestNetworkIncludesLoadBalancersAndEligibleNodes(t *testing.T) {
 		statetest.Update(n, n.store, func(tx *state.Txn) {
 			now, _ := state.Get[*corev1.Service](tx, state.Key{Namespace: "a", Name: "web"})
 			now = now.DeepCopy()
-			object.SetBalancer(now, object.Balancer{Address: "192.0.2.100"})
+			traffic.SetBalancer(now, traffic.Balancer{Address: "192.0.2.100"})
 			tx.Update(now)
 			cordoned, _ := state.Get[*corev1.Node](tx, state.Key{Name: "n1"})
 			cordoned = cordoned.DeepCopy()
@@ -100,7 +101,7 @@ func TestNetworkIncludesLoadBalancersAndEligibleNodes(t *testing.T) {
 		})
 		synctest.Wait()
 		second := n.mustPoll("s1", first.Version)
-		if len(second.Services) != 1 || object.BalancerOf(&second.Services[0]).Address != "192.0.2.100" {
+		if len(second.Services) != 1 || traffic.BalancerOf(&second.Services[0]).Address != "192.0.2.100" {
 			n.Errorf("the nodes hear of %+v", second.Services)
 		}
 		if len(second.Peers) != 1 || second.Peers[0].Networks != "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -300,7 +301,7 @@ func TestPoliciesAreSentAgainWhenTheyResolveDifferently(t *testing.T) {
 
 func TestNodesGetWhatComposeNetworksNeed(t *testing.T) {
 	policy := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "network"}}
-	policy.Annotations = map[string]string{object.BlocksExcludePodsAnnotation: "true"}
+	policy.Annotations = map[string]string{dockeropts.BlocksExcludePodsAnnotation: "true"}
 	outside := []networkingv1.NetworkPolicyPeer{{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}}}
 	policy.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: outside}}
 	runNetworkTest(t, func(n networkTest) {
@@ -313,9 +314,10 @@ func TestNodesGetWhatComposeNetworksNeed(t *testing.T) {
 		}
 		svc, _ := state.Get[*corev1.Service](n.store.View(), state.Key{Namespace: "a", Name: "web"})
 		svc = svc.DeepCopy()
-		svc.Annotations[object.NamesAnnotation] = "{}"
+		svc.Annotations[dockeropts.NamesAnnotation] = "{}"
 		statetest.Update(n, n.store, func(tx *state.Txn) { tx.Update(svc) })
-		if got := n.mustPoll(first.Store, first.Version).Services; len(got) != 1 || !object.HasServiceNames(&got[0]) {
+		if got := n.mustPoll(first.Store, first.Version).Services; len(got) != 1 ||
+			!dockeropts.HasServiceNames(&got[0]) {
 			n.Errorf("after a change of the names: %v", got)
 		}
 	}, activeCluster("s1"), policy, serviceWithSelector("web"), sliceOf("web", "web-1", "10.244.0.2"))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -43,7 +44,7 @@ func TestRouterNodeGetsCertificateImmediately(t *testing.T) {
 			tx.Update(node)
 		}},
 		"a new class": {hasClass("internal"), func(tx *state.Txn) {
-			class := object.BuiltInIngressClass()
+			class := traffic.BuiltInIngressClass()
 			class.Name = "internal"
 			tx.Create(class)
 		}},

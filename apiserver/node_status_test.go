@@ -11,13 +11,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 func TestNodeHasRuntimeLabelsAndDeclaredResources(t *testing.T) {
 	declared := &corev1.Node{}
 	declared.Name = "n1"
-	declared.Annotations = map[string]string{object.ResourcesAnnotation: "example.com/dongle=4"}
+	declared.Annotations = map[string]string{podspec.ResourcesAnnotation: "example.com/dongle=4"}
 	s := serve(t, apiserver.Config{}, cluster("home", ""), declared)
 	check := func(err error, runtime string) {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -140,7 +141,7 @@ func TestRestoreWaitsForAnExternalSecret(t *testing.T) {
 	statetest.Update(t, s.store, func(tx *state.Txn) {
 		secret, _ := state.Get[*corev1.Secret](tx, state.Key{Namespace: meta.Namespace, Name: meta.Name})
 		tx.Delete(secret)
-		tx.Create(&object.ExternalSecret{ObjectMeta: meta})
+		tx.Create(&esapi.ExternalSecret{ObjectMeta: meta})
 	})
 	source := &object.RestoreSource{Namespace: "a", Claim: "data", AllowEmpty: true}
 	ref := s.putTask(object.VolumeTaskSpec{Type: object.TaskRestore, Step: object.StepCopy, Restore: source})

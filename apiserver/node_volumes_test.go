@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -29,8 +30,8 @@ func volumeCluster() *object.Cluster {
 // provisionedVolume returns a volume that was created on a node for a claim in namespace a.
 func provisionedVolume(name, claim, node string) *corev1.PersistentVolume {
 	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
-	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeHandle: name}
-	v.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeHandle: name}
+	v.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 	v.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "a", Name: claim, UID: types.UID("uid-" + claim)}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
 	return v
@@ -86,12 +87,12 @@ func TestVolumesReportedByNodesAreAdopted(t *testing.T) {
 	req := registration("n1")
 	shared := provisionedVolume("shared", "files", "n1")
 	shared.Spec.NodeAffinity = nil
-	shared.Spec.CSI.Driver = object.DockerVolumes
+	shared.Spec.CSI.Driver = provision.DockerVolumes
 	shared.Spec.CSI.VolumeAttributes = map[string]string{"type": "none", "o": "bind", "device": "/"}
 	foreign := provisionedVolume("foreign", "x", "n1")
 	foreign.Spec.CSI.Driver = "ebs.csi.aws.com"
 	renamed := provisionedVolume("lost", "db", "n9")
-	renamed.Annotations = map[string]string{object.FormerClaimsAnnotation: "old"}
+	renamed.Annotations = map[string]string{provision.FormerClaimsAnnotation: "old"}
 	for _, v := range []*corev1.PersistentVolume{
 		provisionedVolume("known", "changed", "n1"), renamed, shared, foreign,
 	} {
@@ -108,13 +109,13 @@ func TestVolumesReportedByNodesAreAdopted(t *testing.T) {
 		t.Errorf("a known volume now belongs to claim %s", got)
 	}
 	lost := get("lost")
-	if lost == nil || object.VolumeNode(lost) != "n1" {
+	if lost == nil || provision.VolumeNode(lost) != "n1" {
 		t.Fatalf("an unknown volume became %+v", lost)
 	}
 	if claim := lost.Spec.ClaimRef; claim.Name != "db" || claim.UID != "" {
 		t.Errorf("an unknown volume belongs to %+v", claim)
 	}
-	if got := object.FormerClaims(lost); len(got) != 1 || got[0] != "old" {
+	if got := provision.FormerClaims(lost); len(got) != 1 || got[0] != "old" {
 		t.Errorf("former claims of an unknown volume = %v, want old", got)
 	}
 	if got := get("shared"); got == nil || got.Spec.CSI.VolumeAttributes != nil {
@@ -147,7 +148,7 @@ func TestPodsPollReturnsForNewVolumeToErase(t *testing.T) {
 	statetest.Update(t, s.store, func(tx *state.Txn) {
 		doomed, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "v1"})
 		doomed = doomed.DeepCopy()
-		doomed.Annotations = map[string]string{object.EraseAnnotation: "true"}
+		doomed.Annotations = map[string]string{provision.EraseAnnotation: "true"}
 		tx.Update(doomed)
 	})
 	resp := <-answer
@@ -167,7 +168,7 @@ func TestPodsPollReturnsForNewVolumeToErase(t *testing.T) {
 func TestVolumeIsDeletedAfterLastNodeErasesIt(t *testing.T) {
 	shared := provisionedVolume("v1", "data", "")
 	shared.Spec.NodeAffinity = nil
-	shared.Annotations = map[string]string{object.NodesAnnotation: "n1,n2"}
+	shared.Annotations = map[string]string{provision.NodesAnnotation: "n1,n2"}
 	objects := []object.Object{volumeCluster(), shared}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		objects = append(objects, shopNode(metav1.ObjectMeta{Name: name}))
@@ -190,7 +191,7 @@ func TestVolumeIsDeletedAfterLastNodeErasesIt(t *testing.T) {
 	statetest.Update(t, s.store, func(tx *state.Txn) {
 		doomed, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "v1"})
 		doomed = doomed.DeepCopy()
-		doomed.Annotations[object.EraseAnnotation] = "true"
+		doomed.Annotations[provision.EraseAnnotation] = "true"
 		tx.Update(doomed)
 	})
 	if report("n3") == nil || report("n1") == nil {
@@ -218,7 +219,7 @@ func TestClaimReportsCurrentCapacity(t *testing.T) {
 		t.Errorf("%v; status %+v", err, got.Status)
 	}
 	volume, _ := state.Get[*corev1.PersistentVolume](s.store.View(), state.Key{Name: "v1"})
-	if volume.Annotations[object.ProvisionedAnnotation] != "true" {
+	if volume.Annotations[provision.ProvisionedAnnotation] != "true" {
 		t.Error("nothing says that the volume's data exists")
 	}
 }

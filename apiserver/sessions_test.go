@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -117,7 +118,7 @@ func startShellCluster(t *testing.T) *shellCluster {
 			t.Error(err)
 		}
 	})
-	c.await("runs", object.PodReady)
+	c.await("runs", podstatus.PodReady)
 	return c
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/review"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -98,7 +99,7 @@ func newBlogCluster(t *testing.T) *blogCluster {
 		n.Labels = map[string]string{corev1.LabelHostname: name, corev1.LabelArchStable: "amd64"}
 		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		n.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("20")}
-		n.Status.DeclaredFeatures = []string{object.FeatureDockerOptions, object.FeatureVolumeTasks}
+		n.Status.DeclaredFeatures = []string{dockeropts.FeatureDockerOptions, object.FeatureVolumeTasks}
 		objects = append(objects, n)
 	}
 	c, store := &blogCluster{}, statetest.New(t, objects...)

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -51,7 +52,7 @@ func afterRollback(t *testing.T) *testCluster {
 	crashed := web("crashed")
 	crashed.Spec.InitContainers = []corev1.Container{{Name: "init"}}
 	crashed.Status.InitContainerStatuses = []corev1.ContainerStatus{{Name: "init", RestartCount: 3}}
-	crashed.Status.InitContainerStatuses[0].State.Waiting = &corev1.ContainerStateWaiting{Reason: object.CrashLoop}
+	crashed.Status.InitContainerStatuses[0].State.Waiting = &corev1.ContainerStateWaiting{Reason: podproblem.CrashLoop}
 	_, run := finishedJob("backup-31557810", batchv1.JobFailed)
 	for i, p := range []*corev1.Pod{crashed, web("lost"), run, readyPod("default", "db-0")} {
 		p.UID, p.CreationTimestamp = typesUID(p.Name), metav1.NewTime(hourAgo.Add(time.Duration(i)*time.Minute))

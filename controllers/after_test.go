@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -156,7 +157,7 @@ func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
 	for name, tc := range map[string]struct{ otherNode, annotations, want string }{
 		"one node":       {"", "", "app:1"},
 		"two nodes":      {"n2", "", ""},
-		"pinned project": {"n2", object.ProjectNodeAnnotation + ": n1", "app:1"},
+		"pinned project": {"n2", dockeropts.ProjectNodeAnnotation + ": n1", "app:1"},
 	} {
 		r := newRepo(t, object.ClusterSpec{})
 		if tc.otherNode != "" {

@@ -10,7 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -225,14 +228,14 @@ func TestP15RevisionWaitsForVolumeToGrow(t *testing.T) {
 
 func TestP15RevisionWaitsForExternalSecretToBeFetched(t *testing.T) {
 	r := newRace(t, object.ClusterSpec{})
-	e := &object.ExternalSecret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "token", Generation: 2}}
+	e := &esapi.ExternalSecret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "token", Generation: 2}}
 	statetest.Put(t, r.store, e)
 	r.commit(valueManifest("other", "a"))
 	r.mustBe(object.RevisionActive, "ExternalSecret default/token: its values are being fetched")
 	statetest.Update(t, r.store, func(tx *state.Txn) {
-		stored, _ := state.Get[*object.ExternalSecret](tx, state.KeyOf(e))
+		stored, _ := state.Get[*esapi.ExternalSecret](tx, state.KeyOf(e))
 		stored = stored.DeepCopy()
-		stored.Status.Conditions = []metav1.Condition{{Type: object.ConditionReady, ObservedGeneration: 2}}
+		stored.Status.Conditions = []metav1.Condition{{Type: addon.ConditionReady, ObservedGeneration: 2}}
 		tx.SetStatus(stored)
 	})
 	r.run()
@@ -245,7 +248,7 @@ func TestVolumeGrowsOnceClassAllowsIt(t *testing.T) {
 	class := func(expands bool) string {
 		return fmt.Sprintf(`{apiVersion: storage.k8s.io/v1, kind: StorageClass, provisioner: %s,
 allowVolumeExpansion: %t, metadata: {name: fixed, annotations: {storageclass.kubernetes.io/is-default-class: "true"}},
-volumeBindingMode: WaitForFirstConsumer}`, object.LocalVolumes, expands)
+volumeBindingMode: WaitForFirstConsumer}`, provision.LocalVolumes, expands)
 	}
 	r.commit(class(false), appManifest("StatefulSet", "db", claimTemplate("1Gi"), ""))
 	larger := appManifest("StatefulSet", "db", claimTemplate("2Gi"), "")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -127,7 +128,7 @@ func (s *sim) mustHave(kept map[string]bool) {
 	s.t.Helper()
 	left := map[string]bool{}
 	for _, pod := range s.pods() {
-		left[string(pod.UID)] = object.PodReady(pod) && podcontrol.Active(pod)
+		left[string(pod.UID)] = podstatus.PodReady(pod) && podcontrol.Active(pod)
 	}
 	for uid, want := range kept {
 		if left[uid] != want {

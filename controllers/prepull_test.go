@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -88,7 +89,7 @@ func (s *sim) mustAllBeReady(uids []string) {
 	s.t.Helper()
 	ready := map[string]bool{}
 	for _, pod := range s.pods() {
-		ready[string(pod.UID)] = object.PodReady(pod) && podcontrol.Active(pod)
+		ready[string(pod.UID)] = podstatus.PodReady(pod) && podcontrol.Active(pod)
 	}
 	for _, uid := range uids {
 		if !ready[uid] {

@@ -25,6 +25,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/sched"
@@ -150,7 +151,7 @@ func (r *race) runOnNode(tx *state.Txn, pod *corev1.Pod) {
 		return
 	case pod.Spec.NodeName == "", r.slowStart && r.now.Sub(pod.CreationTimestamp.Time) < 5*time.Minute:
 		return
-	case pod.Status.Phase == corev1.PodRunning && object.PodReady(pod) != crashes:
+	case pod.Status.Phase == corev1.PodRunning && podstatus.PodReady(pod) != crashes:
 		return
 	}
 	ready := corev1.PodCondition{Type: corev1.PodReady, Status: "True", LastTransitionTime: metav1.NewTime(r.now)}
@@ -188,7 +189,7 @@ func (r *race) mustConvergeWith(nodes string) {
 	r.onConverged = func() {
 		var got []string
 		for _, pod := range r.pods() {
-			if got = append(got, pod.Spec.NodeName); !object.PodReady(pod) {
+			if got = append(got, pod.Spec.NodeName); !podstatus.PodReady(pod) {
 				r.t.Errorf("converged while Pod %s is not ready", pod.Name)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -60,7 +61,7 @@ func TestReplicationControllerScalesAndReplacesPods(t *testing.T) {
 
 	for range 5 {
 		pods := s.pods()
-		failed := pods[slices.IndexFunc(pods, object.PodReady)].DeepCopy()
+		failed := pods[slices.IndexFunc(pods, podstatus.PodReady)].DeepCopy()
 		failed.Status = corev1.PodStatus{Phase: corev1.PodFailed}
 		statetest.Update(t, s.store, func(tx *state.Txn) { tx.SetStatus(failed) })
 		s.converge()

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -165,7 +166,7 @@ func (s *sim) act(tx *state.Txn, pod *corev1.Pod, i int) {
 	case pod.Spec.NodeName == "":
 		pod.Spec.NodeName = fmt.Sprint("n", i%2+1)
 		tx.Update(pod)
-	case !object.PodReady(pod) && !object.PodFinished(pod) && !s.stuck(pod):
+	case !podstatus.PodReady(pod) && !podstatus.PodFinished(pod) && !s.stuck(pod):
 		pod.Status.Phase = corev1.PodRunning
 		pod.Status.Conditions = []corev1.PodCondition{{
 			Type:               corev1.PodReady,
@@ -230,7 +231,7 @@ func (s *sim) mustStayWithin(replicas int, limit bounds) {
 	for _, pod := range s.pods() {
 		if podcontrol.Active(pod) {
 			active++
-			if object.PodReady(pod) {
+			if podstatus.PodReady(pod) {
 				available++
 			}
 		}
@@ -280,7 +281,7 @@ func (s *sim) describe() string {
 		lines = append(lines, line)
 	}
 	for _, pod := range s.pods() {
-		ready, terminating := object.PodReady(pod), pod.DeletionTimestamp != nil
+		ready, terminating := podstatus.PodReady(pod), pod.DeletionTimestamp != nil
 		line := fmt.Sprintf("%s on %q ready %t terminating %t", pod.Name, pod.Spec.NodeName, ready, terminating)
 		lines = append(lines, line)
 	}

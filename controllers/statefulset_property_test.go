@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/test/tier"
@@ -67,7 +68,7 @@ func (h *history) randomStep() {
 		h.note("unready")
 		pod := pods[h.random.IntN(len(pods))]
 		statetest.Update(h.t, h.store, func(tx *state.Txn) {
-			tx.SetStatus(object.MarkNotReady(pod, "Probe", "", h.now))
+			tx.SetStatus(podstatus.MarkNotReady(pod, "Probe", "", h.now))
 		})
 	case n == 3:
 		h.note("time")
@@ -130,7 +131,7 @@ func (h *history) mustHaveAllBelow(started *corev1.Pod, pods []*corev1.Pod) {
 	available := 0
 	for _, pod := range pods {
 		_, ordinal, _ := object.SplitOrdinal(pod.Name)
-		if ordinal >= object.FirstOrdinal(h.set()) && ordinal < last && object.PodReady(pod) {
+		if ordinal >= object.FirstOrdinal(h.set()) && ordinal < last && podstatus.PodReady(pod) {
 			available++
 		}
 	}

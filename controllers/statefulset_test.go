@@ -17,6 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -92,7 +94,7 @@ func (s *sim) podSummary() string {
 		switch {
 		case pod.DeletionTimestamp != nil:
 			word += "x"
-		case !object.PodReady(pod):
+		case !podstatus.PodReady(pod):
 			word += "-"
 		}
 		words = append(words, word)
@@ -246,7 +248,7 @@ func TestStatefulSetUpdateWaitsForUnavailablePod(t *testing.T) {
 	s.finish()
 	s.stuck = func(pod *corev1.Pod) bool { return pod.Name == "db-0" }
 	statetest.Update(t, s.store, func(tx *state.Txn) {
-		tx.SetStatus(object.MarkNotReady(s.pods()[0], "Probe", "", s.now))
+		tx.SetStatus(podstatus.MarkNotReady(s.pods()[0], "Probe", "", s.now))
 	})
 	s.changeSet(useImage("app:2"))
 	s.finish()
@@ -292,7 +294,7 @@ func TestStatefulSetScaleDownIgnoresUnreadyCondemnedPod(t *testing.T) {
 	s.finish()
 	s.stuck = func(pod *corev1.Pod) bool { return pod.Name == "db-2" }
 	statetest.Update(t, s.store, func(tx *state.Txn) {
-		tx.SetStatus(object.MarkNotReady(s.pods()[2], "Probe", "", s.now))
+		tx.SetStatus(podstatus.MarkNotReady(s.pods()[2], "Probe", "", s.now))
 	})
 	s.changeSet(func(spec *appsv1.StatefulSetSpec) { spec.Replicas = new(int32(2)) })
 	s.finish()
@@ -320,7 +322,8 @@ func TestStatefulSetScaleDownWaitsUntilProgressDeadline(t *testing.T) {
 	s.finish()
 	s.stuck = func(*corev1.Pod) bool { return true }
 	for _, pod := range s.pods() {
-		statetest.Update(t, s.store, func(tx *state.Txn) { tx.SetStatus(object.MarkNotReady(pod, "Probe", "", s.now)) })
+		statetest.Update(t, s.store,
+			func(tx *state.Txn) { tx.SetStatus(podstatus.MarkNotReady(pod, "Probe", "", s.now)) })
 	}
 	s.changeSet(func(spec *appsv1.StatefulSetSpec) { spec.Replicas = new(int32(0)) })
 	s.finish()
@@ -350,7 +353,7 @@ func TestStatefulSetPodIdentity(t *testing.T) {
 	if pod.Name != "db-1" || pod.Spec.Hostname != "db-1" || pod.Spec.Subdomain != "data" {
 		t.Errorf("Pod %s is called %s.%s", pod.Name, pod.Spec.Hostname, pod.Spec.Subdomain)
 	}
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		key := state.Key{Namespace: "default", Name: claim}
 		made, ok := state.Get[*corev1.PersistentVolumeClaim](s.store.View(), key)
 		if claim != "disk-db-1" || !ok || made.Labels["app"] != "db" {

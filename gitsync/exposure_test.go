@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -37,7 +38,7 @@ func openPorts(t *testing.T, store *state.Store) string {
 		t.Fatal(err)
 	}
 	svc, _ := state.Get[*corev1.Service](store.View(), state.Key{Namespace: "default", Name: "web"})
-	open := object.BalancerOf(svc).Ports
+	open := traffic.BalancerOf(svc).Ports
 	if svc.Spec.Ports[0].NodePort != 0 {
 		open = append(open, "automatic")
 	}
@@ -67,8 +68,8 @@ func TestInternalLoadBalancerIsNotPublished(t *testing.T) {
 		{"", "loadBalancerClass: tailscale", declaredPort},
 		{gkeInternal, "loadBalancerClass: mainstay.dev/nodes", allPorts},
 		{gkeInternal, "loadBalancerSourceRanges: [10.0.0.0/8]", "80/TCP 81/TCP 30081"},
-		{gkeInternal + ", " + object.PublicServiceAnnotation + `: "true"`, "", allPorts},
-		{object.PublicServiceAnnotation + `: "false"`, "", declaredPort},
+		{gkeInternal + ", " + traffic.PublicServiceAnnotation + `: "true"`, "", allPorts},
+		{traffic.PublicServiceAnnotation + `: "false"`, "", declaredPort},
 	} {
 		r.write("web.yaml", fmt.Sprintf(balancerManifest, tc.annotations, tc.spec))
 		commit := r.commit("next")
@@ -84,7 +85,7 @@ func TestInternalLoadBalancerIsNotPublished(t *testing.T) {
 func withoutPublicAnnotations(desired []plan.Desired) ([]plan.Desired, error) {
 	for i := range desired {
 		d := &desired[i]
-		for _, key := range []string{gateway.PublicAnnotation, object.PublicServiceAnnotation} {
+		for _, key := range []string{gateway.PublicAnnotation, traffic.PublicServiceAnnotation} {
 			delete(d.Object.GetAnnotations(), key)
 			d.Declared = bytes.ReplaceAll(d.Declared, []byte(`,"`+key+`":"false"`), nil)
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -35,7 +36,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 	}
 	marked.Status.RolledBack = true
 	if len(preserved) > 0 {
-		marked.Status.Message += " (protected, so not deleted by the rollback: " + object.FirstFew(preserved) + ")"
+		marked.Status.Message += " (protected, so not deleted by the rollback: " + display.FirstFew(preserved) + ")"
 	}
 	tx.SetStatus(marked)
 	if fallback.IsRejectedOrHeld() { // the branch came back to it, so its times no longer say when it was active

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -26,7 +27,7 @@ func withReleasedData(t *testing.T) *state.Store {
 
 func releasedData() *corev1.PersistentVolume {
 	released := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v1"}}
-	released.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	released.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	released.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "default", Name: "data"}
 	return released
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -168,7 +169,7 @@ func localCause(in *inputs, b *object.Backup) (cause Ref, ok bool) {
 	if volume == nil {
 		return Ref{}, false
 	}
-	switch node := in.nodeNamed(object.VolumeNode(volume)); {
+	switch node := in.nodeNamed(provision.VolumeNode(volume)); {
 	case volumes.IsMissing(volume):
 		return RefOf(claim), true
 	case node == nil:
@@ -195,7 +196,7 @@ func judgeRestic(in *inputs, subject Ref, node *corev1.Node) verdict {
 		if !ok || b.Status.Backup.Next == nil {
 			continue
 		}
-		if volume := volumes.BoundVolume(in.view, claim); volume != nil && object.VolumeNode(volume) == node.Name {
+		if volume := volumes.BoundVolume(in.view, claim); volume != nil && provision.VolumeNode(volume) == node.Name {
 			text := "node " + node.Name + " cannot back up its volumes: " + resticRemedy(node)
 			return newAdvisory(subject, reasonResticMissing, text, "mainstay get backups -A")
 		}

@@ -11,7 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -48,7 +50,7 @@ func judgeVanishedBackups(in *inputs, subject Ref, b *object.Backup) verdict {
 		return verdict{}
 	}
 	const format = "backups of %s have vanished from the target (%s): find out what has deleted them"
-	text := fmt.Sprintf(format, ownerOfBackup(in, b), object.FirstFew(vanished.IDs))
+	text := fmt.Sprintf(format, ownerOfBackup(in, b), display.FirstFew(vanished.IDs))
 	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupsVanished, text, ""), b, vanished.Noticed.Time)
 }
 
@@ -82,7 +84,7 @@ func judgeOversizedBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	if last == nil || volume == nil || !volumes.IsLocal(volume) {
 		return verdict{}
 	}
-	isOpen := volume.Spec.CSI.VolumeAttributes[object.SizeAttribute] == object.OpenSize
+	isOpen := volume.Spec.CSI.VolumeAttributes[dockeropts.SizeAttribute] == dockeropts.OpenSize
 	requested := claim.Spec.Resources.Requests.Storage()
 	needed := min(last.Bytes, last.DiskBytes) // 0 from an older agent, whose Bytes may be mostly holes
 	if isOpen || needed <= requested.Value() {

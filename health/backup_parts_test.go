@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 func (s *shop) annotateClaim(key, value string) {
@@ -80,7 +81,7 @@ func TestP15BackupMustFitItsClaim(t *testing.T) {
 		})
 	}
 	change(s, "pv1", func(v *corev1.PersistentVolume) {
-		v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+		v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	})
 	change(s, "data", func(b *object.Backup) {
 		b.Status.Restorable = &object.BackupSnapshot{ID: "a", Bytes: 9 << 30, DiskBytes: 2 << 30}

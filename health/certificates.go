@@ -3,7 +3,7 @@ package health
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -12,7 +12,7 @@ import (
 const kindHostCertificate = "HostCertificate"
 
 // judgeManagedCertificate checks a Certificate. A failed renewal is only advice while the certificate is still valid.
-func judgeManagedCertificate(in *inputs, c *object.ManagedCertificate) verdict {
+func judgeManagedCertificate(in *inputs, c *certapi.ManagedCertificate) verdict {
 	subject, ready, issuing := RefOf(c), c.Ready(), c.Issuing()
 	command, failed := describeCommand(subject), issuing.Status == metav1.ConditionFalse
 	secret := state.Key{Namespace: c.Namespace, Name: c.Spec.SecretName}

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -143,7 +144,7 @@ func (s *changeSet) addObject(obj object.Object) {
 		}
 	case *corev1.Secret, *object.Certificate:
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: obj.GetName()}] = true
-	case *object.ManagedCertificate:
+	case *certapi.ManagedCertificate:
 		s.read[Ref{Kind: kindSecret, Namespace: namespace, Name: o.Spec.SecretName}] = true
 	case *corev1.Node:
 		s.read[RefOf(o)], s.read[Ref{Kind: kindNode}] = true, true

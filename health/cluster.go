@@ -7,6 +7,8 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -89,13 +91,13 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 		if deadline := w.Since.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
-		text := withDetail("commit "+abbreviate(w.Commit)+" is waiting for "+object.OneLine(w.Host), w.Reason)
+		text := withDetail("commit "+abbreviate(w.Commit)+" is waiting for "+display.OneLine(w.Host), w.Reason)
 		v := newAdvisory(subject, reasonCommitWaiting, text, command)
 		v.Since = w.Since.Time
 		return v
 	}
 	if c := apimeta.FindStatusCondition(status.Conditions, object.RepositoryNearlyFull); c != nil {
-		v := newAdvisory(subject, ReasonRepositoryNearlyFull, object.OneLine(c.Message), command)
+		v := newAdvisory(subject, ReasonRepositoryNearlyFull, display.OneLine(c.Message), command)
 		v.Since = c.LastTransitionTime.Time
 		return v
 	}
@@ -132,7 +134,7 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 }
 
 // judgeExternalSecret checks the last refresh. Pods keep working if an earlier one has succeeded.
-func judgeExternalSecret(in *inputs, e *object.ExternalSecret) verdict {
+func judgeExternalSecret(in *inputs, e *esapi.ExternalSecret) verdict {
 	symptom := ExternalSecretSymptom(e)
 	if symptom == nil {
 		return verdict{}
@@ -143,7 +145,7 @@ func judgeExternalSecret(in *inputs, e *object.ExternalSecret) verdict {
 }
 
 // ExternalSecretSymptom returns nil unless the last refresh has failed.
-func ExternalSecretSymptom(e *object.ExternalSecret) *Symptom {
+func ExternalSecretSymptom(e *esapi.ExternalSecret) *Symptom {
 	if ready := e.Ready(); ready.Status == metav1.ConditionFalse {
 		return degradedBy(&ready, ReasonRefreshFailed, "cannot be refreshed")
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -48,7 +49,7 @@ func TestComposeRemediesNameKeys(t *testing.T) {
 
 func TestFullComposeVolumeNamesItsKey(t *testing.T) {
 	f := newClaimFixture()
-	f.claim.Labels = map[string]string{object.ComposeProjectLabel: "shop", object.ComposeVolumeLabel: "db_data"}
+	f.claim.Labels = map[string]string{object.ComposeProjectLabel: "shop", dockeropts.ComposeVolumeLabel: "db_data"}
 	check := JudgeVolumeUsage(f.view(t), f.claim, usage.Volume{Bytes: spaceWith(0, 1<<30)}, Check{}, f.now)
 	const want = "volume shop/db_data is full → raise its x-mainstay.size above 1Gi in shop/db.yaml:12"
 	if got := summarizeCheck(check, nil); !strings.Contains(got, want) {
@@ -59,7 +60,7 @@ func TestFullComposeVolumeNamesItsKey(t *testing.T) {
 func TestHealthCheckMayFailAsOftenAsItsRetriesAllow(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: inShop("my-api-0")}
 	pod.Annotations = map[string]string{}
-	options := object.ContainerOptions{HealthCheck: &object.HealthCheck{StartPeriodSeconds: 60}}
+	options := dockeropts.ContainerOptions{HealthCheck: &dockeropts.HealthCheck{StartPeriodSeconds: 60}}
 	options.Annotate(pod.Annotations, "app")
 	c := &corev1.Container{Name: "app", ReadinessProbe: &corev1.Probe{PeriodSeconds: 30, FailureThreshold: 10}}
 	if got := secondsToStart(pod, c); got != 360 {

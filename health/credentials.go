@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -65,7 +66,7 @@ func judgeUserTokens(in *inputs, subject Ref) verdict {
 	if last == nil || last.Spec.Expires.Sub(last.CreationTimestamp.Time) < minTokenLifetime {
 		return verdict{}
 	}
-	name := "the token of user " + object.OneLine(subject.Name)
+	name := "the token of user " + display.OneLine(subject.Name)
 	credential := Step{Ref: subject, Text: name, Command: "mainstay user list"}
 	return expiring(in.now, credential, last.Spec.Expires.Time, tokenWarning)
 }

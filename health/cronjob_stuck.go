@@ -11,6 +11,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -59,7 +61,7 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, active []*
 func activeRun(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, job *batchv1.Job) verdict {
 	var pods []*corev1.Pod
 	for pod := range tables.PodsOf(in.view, job) {
-		if !object.PodFinished(pod) && pod.DeletionTimestamp == nil {
+		if !podstatus.PodFinished(pod) && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod)
 		}
 	}
@@ -100,8 +102,9 @@ func blockedRun(in *inputs, subject Ref, job *batchv1.Job, pods []*corev1.Pod) v
 // it may crash.
 func hasStarted(pod *corev1.Pod) bool {
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		isSidecar := func(spec corev1.Container) bool { return spec.Name == c.Name && object.IsSidecar(&spec) }
-		if object.IsCrashing(&c) || c.State.Running != nil && !slices.ContainsFunc(pod.Spec.InitContainers, isSidecar) {
+		isSidecar := func(spec corev1.Container) bool { return spec.Name == c.Name && podstatus.IsSidecar(&spec) }
+		if podproblem.IsCrashing(&c) || c.State.Running != nil &&
+			!slices.ContainsFunc(pod.Spec.InitContainers, isSidecar) {
 			return true
 		}
 	}
@@ -111,7 +114,7 @@ func hasStarted(pod *corev1.Pod) bool {
 // blockedAt returns from when a Pod that has not started counts as blocked. A Pod that was blocked stays so while it
 // tries again.
 func blockedAt(in *inputs, pod *corev1.Pod) time.Time {
-	if object.DiagnosePod(pod).Severity >= object.Unscheduled || in.past.reason() == reasonRunCannotStart {
+	if podproblem.DiagnosePod(pod).Severity >= podproblem.Unscheduled || in.past.reason() == reasonRunCannotStart {
 		return pod.CreationTimestamp.Add(runStartGrace)
 	}
 	since := pod.CreationTimestamp.Time

@@ -8,7 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -38,7 +40,7 @@ func judgeDataLoss(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim)
 	for _, loss := range slices.Backward(losses) {
 		v.Steps = append(v.Steps, Step{
 			Ref:     subject,
-			Text:    object.OneLine(fmt.Sprintf("%s %s", wording.Name(claim), describeLoss(&loss))),
+			Text:    display.OneLine(fmt.Sprintf("%s %s", wording.Name(claim), describeLoss(&loss))),
 			Command: fmt.Sprintf(`git commit --allow-empty -m "Accept the loss" -m "Accept-Data-Loss: %s"`, key),
 		})
 		if step, ok := lostWrites(in, key, volume, &loss); ok {
@@ -70,8 +72,8 @@ func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, lo
 	switch {
 	case other != nil:
 		step.Name = other.Name
-		step.Text = fmt.Sprintf("volume %s on node %s may still have them", other.Name, object.VolumeNode(other))
-		in.watch(Ref{Kind: kindNode, Name: object.VolumeNode(other)})
+		step.Text = fmt.Sprintf("volume %s on node %s may still have them", other.Name, provision.VolumeNode(other))
+		in.watch(Ref{Kind: kindNode, Name: provision.VolumeNode(other)})
 		if !volumes.IsReachable(in.view, other) {
 			step.Text += ", if it returns"
 		} else {
@@ -83,6 +85,6 @@ func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, lo
 	case loss.Volume != "":
 		step.Text = fmt.Sprintf("volume %s on node %s may still have them, if it returns", loss.Volume, loss.Node)
 	}
-	step.Text = object.OneLine(step.Text)
+	step.Text = display.OneLine(step.Text)
 	return step, step.Text != ""
 }

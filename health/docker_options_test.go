@@ -8,10 +8,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
-func podHasExited(code int32, ready corev1.ConditionStatus, options object.ContainerOptions) func(*corev1.Pod) {
+func podHasExited(code int32, ready corev1.ConditionStatus, options dockeropts.ContainerOptions) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		pod.Annotations = map[string]string{}
 		options.Annotate(pod.Annotations, "app")
@@ -23,7 +23,7 @@ func podHasExited(code int32, ready corev1.ConditionStatus, options object.Conta
 func TestP15ServerThatIsNotRestartedIsDown(t *testing.T) {
 	for _, code := range []int32{0, 3} {
 		inShopTest(t, func(t *testing.T, s *shop) {
-			options := object.ContainerOptions{Restart: object.RestartNo}
+			options := dockeropts.ContainerOptions{Restart: dockeropts.RestartNo}
 			s.setPods(podHasExited(code, corev1.ConditionFalse, options), "web-0", "web-1")
 			s.expectState(Down)
 			web, _ := s.monitor.Current().Explain(Ref{Kind: "ReplicaSet", Namespace: "shop", Name: "web"}, nil)
@@ -37,7 +37,7 @@ func TestP15ServerThatIsNotRestartedIsDown(t *testing.T) {
 
 func TestCompletedOneShotIsHealthy(t *testing.T) {
 	inShopTest(t, func(t *testing.T, s *shop) {
-		completed := podHasExited(0, corev1.ConditionTrue, object.ContainerOptions{Restart: "no", OneShot: true})
+		completed := podHasExited(0, corev1.ConditionTrue, dockeropts.ContainerOptions{Restart: "no", OneShot: true})
 		s.setPods(completed, "web-0", "web-1")
 		s.expect(Healthy)
 		pod := s.newPod("web", "web-0", completed)

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -68,7 +70,7 @@ var kindsByName = func() map[string]object.Kind {
 	for _, kind := range object.StoredKinds() {
 		byName[kind.Kind] = kind
 	}
-	byName[object.CertificateKind] = object.KindFor[*object.ManagedCertificate]()
+	byName[certapi.CertificateKind] = object.KindFor[*certapi.ManagedCertificate]()
 	byName[kindHostCertificate] = object.KindFor[*object.Certificate]()
 	return byName
 }()
@@ -153,7 +155,7 @@ func describeCommand(ref Ref) string {
 
 // withDetail appends another component's message to a text, as one line of limited length.
 func withDetail(text, detail string) string {
-	runes := []rune(object.OneLine(detail))
+	runes := []rune(display.OneLine(detail))
 	switch {
 	case len(runes) == 0:
 		return text

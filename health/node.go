@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -34,7 +35,7 @@ var pressures = []nodeProblem{
 
 var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{corev1.NodeNetworkUnavailable, corev1.ConditionTrue, "has no working Pod network", false},
-	{object.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
+	{traffic.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
 	{"EngineResponsive", corev1.ConditionFalse, "has a slow container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 })

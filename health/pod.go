@@ -9,6 +9,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -40,7 +45,7 @@ type podHealth struct {
 	reason   string
 	since    time.Time
 	deadline time.Time // when a Progressing Pod counts as Down; zero for never
-	problem  object.PodProblem
+	problem  podproblem.PodProblem
 }
 
 // JudgePod returns the health of one Pod. It always has one Step.
@@ -61,29 +66,29 @@ func podCheck(pod *corev1.Pod, h podHealth) Check {
 
 // classifyPod returns the health that a Pod has once its deadline has passed.
 func classifyPod(pod *corev1.Pod) podHealth {
-	h := podHealth{state: Down, problem: object.DiagnosePod(pod)}
-	if h.problem.Severity == object.Healthy && pod.DeletionTimestamp == nil {
+	h := podHealth{state: Down, problem: podproblem.DiagnosePod(pod)}
+	if h.problem.Severity == podproblem.Healthy && pod.DeletionTimestamp == nil {
 		return podHealth{state: Healthy}
 	}
 	created := pod.CreationTimestamp.Time
-	h.since = cmp.Or(object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, created)
+	h.since = cmp.Or(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, created)
 	switch severity := h.problem.Severity; {
-	case severity == object.Healthy:
+	case severity == podproblem.Healthy:
 		h.state, h.reason = Progressing, reasonTerminating
-	case severity == object.Unscheduled:
+	case severity == podproblem.Unscheduled:
 		h.reason, h.deadline = reasonUnschedulable, created.Add(schedulingGrace)
-	case object.StoppedContainer(pod) != nil:
+	case dockeropts.StoppedContainer(pod) != nil:
 		h.reason = reasonExited
-	case severity == object.NotReady && wasReady(pod):
+	case severity == podproblem.NotReady && wasReady(pod):
 		h.reason = reasonNotReady
-	case severity != object.Starting && crashedContainer(pod) != nil:
+	case severity != podproblem.Starting && crashedContainer(pod) != nil:
 		h.reason = reasonCrashing
-	case severity == object.Broken:
+	case severity == podproblem.Broken:
 		h.reason = reasonCannotRun
-	case severity == object.NotReady:
+	case severity == podproblem.NotReady:
 		h.reason, h.deadline = reasonNotReady, readinessDeadline(pod)
 	default:
-		scheduled := latest(created, object.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time)
+		scheduled := latest(created, podstatus.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time)
 		h.reason, h.deadline = reasonSlowStart, scheduled.Add(creationGrace)
 	}
 	return h
@@ -99,7 +104,7 @@ func wasReady(pod *corev1.Pod) bool {
 		}
 	}
 	const precision = time.Second
-	return object.PodCondition(pod, corev1.PodReady).LastTransitionTime.After(started.Add(precision))
+	return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.After(started.Add(precision))
 }
 
 // lastStart returns when the last of a Pod's running containers started.
@@ -126,7 +131,7 @@ func crashedContainer(pod *corev1.Pod) *corev1.ContainerStatus {
 	for _, list := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
 		for i := range list {
 			switch c := &list[i]; {
-			case object.IsCrashing(c):
+			case podproblem.IsCrashing(c):
 				return c
 			case c.State.Running != nil && !c.Ready && lastExitCode(c) != 0 && restarted == nil:
 				restarted = c
@@ -139,7 +144,7 @@ func crashedContainer(pod *corev1.Pod) *corev1.ContainerStatus {
 // lastExitCode returns how a container exited before its last restart, or 0 if it has not been restarted, or
 // only for a backup.
 func lastExitCode(c *corev1.ContainerStatus) int32 {
-	if last := c.LastTerminationState.Terminated; last != nil && last.Reason != object.StoppedForCopy {
+	if last := c.LastTerminationState.Terminated; last != nil && last.Reason != provision.StoppedForCopy {
 		return last.ExitCode
 	}
 	return 0
@@ -155,7 +160,7 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 	switch h.reason {
 	case "":
 		step.Text = name + " is running"
-		if pod.Status.Phase == corev1.PodSucceeded || object.IsCompleted(pod) {
+		if pod.Status.Phase == corev1.PodSucceeded || dockeropts.IsCompleted(pod) {
 			step.Text = name + " has completed"
 		}
 	case reasonStarting:
@@ -173,7 +178,7 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: unreadyContainer(pod)})
 	case reasonExited:
 		step.Text = withDetail(name+" has stopped", h.problem.Summary())
-		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: object.StoppedContainer(pod).Name})
+		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: dockeropts.StoppedContainer(pod).Name})
 	case reasonCrashing:
 		c := crashedContainer(pod)
 		step.Text = crashText(pod, c)
@@ -185,10 +190,10 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 
 // crashText says how a container exited. The text stays the same throughout a crash loop.
 func crashText(pod *corev1.Pod, c *corev1.ContainerStatus) string {
-	name, container := wording.Short(pod).String(), object.ContainerTitle(pod, c.Name)
+	name, container := wording.Short(pod).String(), podproblem.ContainerTitle(pod, c.Name)
 	text := name + " has crashed"
 	switch {
-	case object.PodFinished(pod):
+	case podstatus.PodFinished(pod):
 		text = name + " has failed"
 	case c.RestartCount > 1 || c.RestartCount == 1 && c.State.Running == nil:
 		text = name + " keeps crashing"
@@ -257,9 +262,9 @@ func judgeBarePod(in *inputs, pod *corev1.Pod) verdict {
 // returns the zero time if no such update is under way.
 func updateDeadline(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 	isUpdating := in.past.everComplete && !in.past.complete && !in.past.state().IsFailing()
-	isRestarting := h.problem.Severity == object.NotReady || h.reason == reasonCrashing && !h.problem.CrashLooping
+	isRestarting := h.problem.Severity == podproblem.NotReady || h.reason == reasonCrashing && !h.problem.CrashLooping
 	switch {
-	case !isUpdating || object.PodFinished(pod):
+	case !isUpdating || podstatus.PodFinished(pod):
 		return time.Time{}
 	case h.state == Healthy && hasPendingUpdate(pod):
 		return in.now.Add(creationGrace) // the old container still serves
@@ -271,5 +276,5 @@ func updateDeadline(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 
 // hasPendingUpdate reports whether a Pod waits for new images or a resize, or still runs an old image.
 func hasPendingUpdate(pod *corev1.Pod) bool {
-	return object.NewImages(pod) != nil || object.OutdatedContainer(pod) != "" || object.ResizeMessage(pod) != ""
+	return podspec.NewImages(pod) != nil || podspec.OutdatedContainer(pod) != "" || podspec.ResizeMessage(pod) != ""
 }

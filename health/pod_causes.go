@@ -10,6 +10,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,7 +29,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 		step.Text = wording.Short(pod).String() + " is waiting for its data"
 		return []Step{step}, []Ref{RefOf(task.VolumeTask)}
 	}
-	if h.problem.Severity == object.Unscheduled {
+	if h.problem.Severity == podproblem.Unscheduled {
 		return explainUnscheduled(in, pod, step)
 	}
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
@@ -136,7 +139,7 @@ func volumeNode(view state.Reader, ref Ref) string {
 	if !ok {
 		return ""
 	}
-	return object.VolumeNode(volume)
+	return provision.VolumeNode(volume)
 }
 
 // rejects reports whether a node takes no new Pod because it is down, under pressure, cordoned or drained.
@@ -151,7 +154,7 @@ func rejects(node *corev1.Node, pod *corev1.Pod) bool {
 }
 
 func claimsOf(pod *corev1.Pod) (claims []Ref) {
-	for _, name := range object.Claims(pod) {
+	for _, name := range provision.Claims(pod) {
 		claims = append(claims, Ref{Kind: kindClaim, Namespace: pod.Namespace, Name: name})
 	}
 	return claims
@@ -159,7 +162,7 @@ func claimsOf(pod *corev1.Pod) (claims []Ref) {
 
 // externalSecretsOf returns the ExternalSecrets and Certificates whose Secrets a Pod waits for.
 func externalSecretsOf(view state.Reader, pod *corev1.Pod) (refs []Ref) {
-	for ref := range object.References(&pod.Spec) {
+	for ref := range podspec.References(&pod.Spec) {
 		key := state.Key{Namespace: pod.Namespace, Name: ref.Name}
 		if ref.Kind != kindSecret || tables.SecretPending(view, key) == "" {
 			continue

@@ -5,13 +5,14 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // readinessDeadline returns when a running Pod should be Ready.
 func readinessDeadline(pod *corev1.Pod) time.Time {
 	var allowed int64 // seconds
-	for c := range object.Containers(&pod.Spec) {
+	for c := range podspec.Containers(&pod.Spec) {
 		allowed = max(allowed, secondsToStart(pod, c))
 	}
 	const limit = 30 * 24 * 60 * 60 // keeps the duration from overflowing
@@ -23,7 +24,7 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 	if p := c.StartupProbe; p != nil {
 		seconds = int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
 	}
-	options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name)
+	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
 	switch check, p := options.HealthCheck, c.ReadinessProbe; {
 	case check != nil && p != nil: // as long as Docker says "starting"
 		seconds += int64(check.StartPeriodSeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
@@ -66,8 +67,8 @@ func slowStart(in *inputs, pod *corev1.Pod, reason string) (since time.Time, slo
 }
 
 func mayUseImageCheck(pod *corev1.Pod) bool {
-	for c := range object.Containers(&pod.Spec) {
-		options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name)
+	for c := range podspec.Containers(&pod.Spec) {
+		options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
 		if options.HealthCheck != nil && c.ReadinessProbe == nil {
 			return true
 		}

@@ -9,7 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -66,8 +68,8 @@ func indexClaims(view state.Reader) claimsByNode {
 	index := claimsByNode{}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](view, "") {
 		volume := volumes.BoundVolume(view, claim)
-		if volume != nil && claim.Annotations[object.EphemeralAnnotation] != "true" {
-			name := object.VolumeNode(volume)
+		if volume != nil && claim.Annotations[provision.EphemeralAnnotation] != "true" {
+			name := provision.VolumeNode(volume)
 			index[name] = append(index[name], recoveryPointOf(view, claim))
 		}
 	}
@@ -96,7 +98,7 @@ func describeClaims(node *Check, visible Filter) string {
 	}
 	const format = "node %s has failed with the data of %s. To give up what is not backed up, " +
 		"power it off and commit Node %[1]s with the taint %[3]s:NoExecute"
-	return fmt.Sprintf(format, node.Subject.Name, object.FirstFew(names), corev1.TaintNodeOutOfService)
+	return fmt.Sprintf(format, node.Subject.Name, display.FirstFew(names), corev1.TaintNodeOutOfService)
 }
 
 // describeAge says how old the backup was when a node failed. That is the span of the writes that it lacks.

@@ -15,6 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -38,7 +41,7 @@ func newShop(t testing.TB) *shop {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: inShop("data")}
 	claim.Spec.VolumeName, claim.Status.Phase = "pv1", corev1.ClaimBound
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv1"}}
-	volume.Spec.NodeAffinity, volume.Status.Phase = object.VolumeAffinityFor("n1"), corev1.VolumeBound
+	volume.Spec.NodeAffinity, volume.Status.Phase = provision.VolumeAffinityFor("n1"), corev1.VolumeBound
 	volume.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: "data"}
 	s.create(claim, volume, siteFor("web"))
 
@@ -167,7 +170,7 @@ func (s *shop) syncApp(name string) {
 		set.Status, endpoints = appsv1.ReplicaSetStatus{ObservedGeneration: set.Generation}, nil
 		for pod := range tables.PodsOf(s.store.View(), set) {
 			set.Status.Replicas++
-			if object.PodReady(pod) {
+			if podstatus.PodReady(pod) {
 				set.Status.ReadyReplicas++
 				set.Status.AvailableReplicas++
 				endpoints = append(endpoints, discoveryv1.Endpoint{})
@@ -254,8 +257,10 @@ func podIsCreating(pod *corev1.Pod) {
 func podIsCrashing(pod *corev1.Pod) {
 	exit := &corev1.ContainerStateTerminated{ExitCode: 1, Reason: "Error", Message: "wrong password hunter2"}
 	setPodStatus(pod, corev1.PodRunning, corev1.ConditionFalse, corev1.ContainerStatus{
-		RestartCount:         3,
-		State:                corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.CrashLoop}},
+		RestartCount: 3,
+		State: corev1.ContainerState{
+			Waiting: &corev1.ContainerStateWaiting{Reason: podproblem.CrashLoop},
+		},
 		LastTerminationState: corev1.ContainerState{Terminated: exit},
 	})
 }

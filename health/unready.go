@@ -6,6 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -45,11 +47,11 @@ func UnreadyPod(pods ...*corev1.Pod) *Unready {
 		worst.reason = reasonStarting // only a check knows how long a start may take
 	}
 	u.Text = podStep(u.Pod, worst).Text
-	u.FailsProbe = worst.problem.Severity == object.NotReady
-	if c := crashedContainer(u.Pod); c != nil && object.IsCrashing(c) {
+	u.FailsProbe = worst.problem.Severity == podproblem.NotReady
+	if c := crashedContainer(u.Pod); c != nil && podproblem.IsCrashing(c) {
 		u.CrashedContainer = c.Name
 	}
-	if c := object.PodCondition(u.Pod, object.MayStillRun); c.Status == corev1.ConditionTrue {
+	if c := podstatus.PodCondition(u.Pod, podproblem.MayStillRun); c.Status == corev1.ConditionTrue {
 		u.Text = wording.Short(u.Pod).String() + ": " + c.Message
 		u.MayStillRun = true
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -111,7 +112,7 @@ func spaceRemedy(in *inputs, c *corev1.PersistentVolumeClaim, used usage.Volume)
 	if source == nil {
 		return []Step{{Ref: RefOf(c), Text: text}}
 	}
-	text += fmt.Sprintf(" in %s:%d", object.Printable(source.Spec.Path), source.Spec.Line)
+	text += fmt.Sprintf(" in %s:%d", display.Printable(source.Spec.Path), source.Spec.Line)
 	return []Step{{Ref: Ref{Kind: kindSource, Namespace: c.Namespace, Name: source.Name}, Text: text}}
 }
 

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -33,7 +34,7 @@ var (
 // servicesUsedBy returns the Services whose addresses are in a Pod's arguments or environment. It never reads Secrets.
 func servicesUsedBy(view state.Reader, pod *corev1.Pod) (services []Ref) {
 	hosts := object.SplitList(pod.Annotations[object.UsesAnnotation])
-	for c := range object.Containers(&pod.Spec) {
+	for c := range podspec.Containers(&pod.Spec) {
 		for _, arg := range slices.Concat(c.Command, c.Args) {
 			hosts = append(hosts, hostsIn("", arg)...)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -73,7 +74,7 @@ func lostClaim(view state.Reader, c *corev1.PersistentVolumeClaim, volume *corev
 		remedy = fmt.Sprintf(`go back to the last backup with the line "Restore-Volume: %s@latest"`, state.KeyOf(c))
 	}
 	const format = "volume %s is gone from node %s: mount its disk, copy it back, or %s in a commit message"
-	text := fmt.Sprintf(format, volume.Name, object.VolumeNode(volume), remedy)
+	text := fmt.Sprintf(format, volume.Name, provision.VolumeNode(volume), remedy)
 	check.Steps = append(check.Steps, Step{Ref: RefOf(volume), Text: text})
 	return check
 }
@@ -157,7 +158,7 @@ func bindingObstacle(view state.Reader, c *corev1.PersistentVolumeClaim) string 
 
 // oversizedClaim judges whether a volume can ever be filled.
 func oversizedClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) Check {
-	node := in.nodeNamed(object.VolumeNode(volume))
+	node := in.nodeNamed(provision.VolumeNode(volume))
 	if node == nil {
 		return healthyClaim(c)
 	}
@@ -176,7 +177,7 @@ func oversizedClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.
 func IsOversized(
 	c *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, node *corev1.Node,
 ) (disk resource.Quantity, isOversized bool) {
-	disk, exceeds := object.ExceedsDisk(volume, node)
+	disk, exceeds := provision.ExceedsDisk(volume, node)
 	// A volume keeps its size when its claim requests less again, and that is the only way to take the request back.
 	return disk, exceeds && (c == nil || c.Spec.Resources.Requests.Storage().Cmp(disk) > 0)
 }
@@ -202,7 +203,7 @@ func resizingClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.P
 		deadline = pending.LastTransitionTime.Add(resizeTimeout)
 	}
 	failure := volumes.Condition(c, corev1.PersistentVolumeClaimNodeResizeError)
-	node := in.nodeNamed(object.VolumeNode(volume))
+	node := in.nodeNamed(provision.VolumeNode(volume))
 	var v verdict
 	switch {
 	case failure == nil && in.now.Before(deadline):
@@ -210,7 +211,7 @@ func resizingClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.P
 		v.recheckAt = deadline
 	case failure == nil && (node == nil || !object.NodeReady(node)):
 		v = stuck(volumes.ReasonResizeFailed, "its node is not ready")
-		v.DependsOn = []Ref{{Kind: kindNode, Name: object.VolumeNode(volume)}}
+		v.DependsOn = []Ref{{Kind: kindNode, Name: provision.VolumeNode(volume)}}
 	case failure != nil && failure.Reason == volumes.ReasonResizeFailed:
 		v = stuck(volumes.ReasonResizeFailed, "its node has failed to resize it")
 	default:
@@ -233,7 +234,7 @@ func restartForResize(view state.Reader, c *corev1.PersistentVolumeClaim) []Step
 	}
 	owner := RefOf(top)
 	// With a shared volume, a Deployment starts the new Pod before it stops the old one.
-	if len(pods) > 1 || owner.Kind == "Deployment" && object.IsSharedVolume(c.Spec.AccessModes) {
+	if len(pods) > 1 || owner.Kind == "Deployment" && provision.IsSharedVolume(c.Spec.AccessModes) {
 		const format = "it grows once no %s uses it: scale its %s to zero"
 		return []Step{{Ref: RefOf(pods[0]), Text: wording.For(c).Sprintf(format, wording.Pod, wording.Workloads)}}
 	}

@@ -4,7 +4,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // MissingVolume is a volume whose data is not on its node any more.
@@ -34,7 +36,7 @@ func MissingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing
 			known[claim] = true
 			if volumes.IsMissing(v) {
 				hasFailed := v.Status.Phase == corev1.VolumeFailed
-				missing = append(missing, MissingVolume{claim, v.Name, object.VolumeNode(v), hasFailed})
+				missing = append(missing, MissingVolume{claim, v.Name, provision.VolumeNode(v), hasFailed})
 			}
 		}
 	}
@@ -42,9 +44,9 @@ func MissingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing
 		if !mustHaveVolumes(pod) {
 			continue
 		}
-		for _, name := range object.Claims(pod) {
+		for _, name := range provision.Claims(pod) {
 			claim := pod.Namespace + "/" + name
-			if !known[claim] && !object.IsImageClaim(pod.Annotations, &pod.Spec, name) {
+			if !known[claim] && !dockeropts.IsImageClaim(pod.Annotations, &pod.Spec, name) {
 				known[claim] = true
 				missing = append(missing, MissingVolume{Claim: claim, Node: pod.Spec.NodeName})
 			}
@@ -57,4 +59,4 @@ func MissingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing
 // if one of them has no volume, the Pod was adopted from a node that has lost the data.
 func mustHaveVolumes(pod *corev1.Pod) bool { return pod.Spec.NodeName != "" && isLive(pod) }
 
-func isLive(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !object.PodFinished(pod) }
+func isLive(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -165,7 +166,7 @@ func backupStopEnd(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 		return time.Time{}
 	}
 	isStopped := slices.ContainsFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool {
-		return c.State.Waiting != nil && c.State.Waiting.Reason == object.StoppedForCopy
+		return c.State.Waiting != nil && c.State.Waiting.Reason == provision.StoppedForCopy
 	})
 	task := taskAwaitedBy(in, pod)
 	isHeld := task.VolumeTask != nil && task.Spec.StopPods

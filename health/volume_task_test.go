@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -153,8 +154,8 @@ func TestTransferWithoutNodeFailsOnlyIfItIsNeeded(t *testing.T) {
 }
 
 func TestStopForABackupRaisesNoAlertUnlessItLasts(t *testing.T) {
-	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: object.StoppedForCopy}
-	stopped := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.StoppedForCopy}}
+	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: provision.StoppedForCopy}
+	stopped := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: provision.StoppedForCopy}}
 	for _, restarts := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -39,16 +40,16 @@ func newClaimFixture() *claimFixture {
 	f.claim.Spec.VolumeName, f.claim.Spec.Resources.Requests = "pv", storageOf("1Gi")
 	f.claim.Status.Phase, f.claim.Status.Capacity = corev1.ClaimBound, storageOf("1Gi")
 	f.volume = &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}}
-	f.volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	f.volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	f.volume.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: "data-db-0", UID: "claim"}
-	f.volume.Spec.NodeAffinity, f.volume.Spec.Capacity = object.VolumeAffinityFor("n1"), storageOf("1Gi")
+	f.volume.Spec.NodeAffinity, f.volume.Spec.Capacity = provision.VolumeAffinityFor("n1"), storageOf("1Gi")
 	f.pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db-0"}}
 	f.pod.OwnerReferences = append(f.pod.OwnerReferences,
 		*metav1.NewControllerRef(f.set, object.KindOf(f.set).GroupVersionKind))
 	f.pod.Spec.NodeName, f.pod.Spec.Volumes = "n1", make([]corev1.Volume, 1)
 	f.pod.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data-db-0"}
 	f.node = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
-	f.node.Status.Capacity = corev1.ResourceList{object.VolumesDisk: resource.MustParse("10Gi")}
+	f.node.Status.Capacity = corev1.ResourceList{provision.VolumesDisk: resource.MustParse("10Gi")}
 	f.node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	return f
 }
@@ -57,7 +58,7 @@ func (f *claimFixture) view(t *testing.T) state.Reader {
 	source := &object.Source{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "statefulsets.db"}}
 	source.Spec.Path, source.Spec.Line = "shop/db.yaml", 12
 	objects := []object.Object{f.claim, f.set, f.node}
-	objects = append(objects, source, object.LocalClass())
+	objects = append(objects, source, provision.LocalClass())
 	if f.volume != nil {
 		objects = append(objects, f.volume)
 	}
@@ -108,7 +109,7 @@ func TestClaimHealth(t *testing.T) {
 		"bound": {change: func(*claimFixture) {}, want: "Healthy"},
 		"data gone": {
 			change: func(f *claimFixture) {
-				f.volume.Annotations = map[string]string{object.MissingAnnotation: "true"}
+				f.volume.Annotations = map[string]string{provision.MissingAnnotation: "true"}
 			},
 			want: "Down VolumeMissing", has: "Delete-Volume: shop/data-db-0",
 		},
@@ -131,8 +132,10 @@ func TestClaimHealth(t *testing.T) {
 			want:   "Degraded VolumeUnbound", has: "no free PersistentVolume",
 		},
 		"larger than its disk": {
-			change: func(f *claimFixture) { f.node.Status.Capacity[object.VolumesDisk] = resource.MustParse("512Mi") },
-			want:   "Degraded VolumeOversized", has: "node n1 has 512Mi",
+			change: func(f *claimFixture) {
+				f.node.Status.Capacity[provision.VolumesDisk] = resource.MustParse("512Mi")
+			},
+			want: "Degraded VolumeOversized", has: "node n1 has 512Mi",
 		},
 		"no longer requests more than its disk": {
 			change: func(f *claimFixture) { f.volume.Spec.Capacity = storageOf("1Ti") },

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -183,9 +184,9 @@ func surveyPods(in *inputs, workload object.Object) (s podSurvey) {
 // their replacements. A DaemonSet does not, but it keeps its Pods on nodes that are down.
 func countsForWorkload(in *inputs, pod *corev1.Pod) bool {
 	if !object.IsDaemonPod(pod) {
-		return !object.PodFinished(pod)
+		return !podstatus.PodFinished(pod)
 	}
-	if object.PodReady(pod) {
+	if podstatus.PodReady(pod) {
 		return true
 	}
 	node := in.nodeNamed(pod.Spec.NodeName)

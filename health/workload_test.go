@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // inShopTest runs a test on a shop that has been healthy for an hour.
@@ -223,7 +224,7 @@ func TestBarePodMayRestartForANewImage(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		s.declare(tool, "05148cb")
-		change(s, "tool", func(pod *corev1.Pod) { object.SetNewImages(pod, object.Images{"app": {}}) })
+		change(s, "tool", func(pod *corev1.Pod) { podspec.SetNewImages(pod, podspec.Images{"app": {}}) })
 		s.expect(Progressing, "Pod tool is being updated") // while the image is pulled
 		change(s, "tool", func(pod *corev1.Pod) { pod.Annotations, pod.Spec.Containers[0].Image = nil, "app:2" })
 		s.expect(Progressing, "Pod tool is being updated")

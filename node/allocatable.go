@@ -5,7 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -32,7 +33,7 @@ func reservedResources(configured corev1.ResourceList, info runtime.Info, pods [
 // allocatable returns the capacity minus the reserved resources and the memory that is set aside as huge pages.
 func allocatable(info runtime.Info, reserved corev1.ResourceList) corev1.ResourceList {
 	list := capacity(info)
-	delete(list, object.VolumesDisk) // Pods cannot request this resource
+	delete(list, provision.VolumesDisk) // Pods cannot request this resource
 	subtract := func(name corev1.ResourceName, amount resource.Quantity) {
 		remaining, ok := list[name]
 		if !ok || amount.IsZero() {
@@ -44,7 +45,7 @@ func allocatable(info runtime.Info, reserved corev1.ResourceList) corev1.Resourc
 		list[name] = remaining
 	}
 	for name, pool := range info.Capacity {
-		if object.HugePageSize(name) > 0 {
+		if podspec.HugePageSize(name) > 0 {
 			subtract(corev1.ResourceMemory, pool)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -39,7 +39,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	if mountErr != nil && req.isFirstStart {
 		return w.handleStartError(ctx, req, mountErr)
 	}
-	options, err := object.ContainerOptionsOf(req.pod.Annotations, req.container.Name)
+	options, err := dockeropts.ContainerOptionsOf(req.pod.Annotations, req.container.Name)
 	err = cmp.Or(err, agentfeature.CheckOptions(req.pod.Annotations))
 	if err != nil {
 		return w.handleStartError(ctx, req, &runtime.ConfigError{Err: err})
@@ -108,7 +108,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 
 // waitForNames delays a container on Compose's networks until its first query and its first connection can succeed.
 func (w *podWorker) waitForNames(ctx context.Context, req startRequest) {
-	if options, _ := object.PodOptionsOf(req.pod.Annotations); options.DockerDNS && !req.pod.Spec.HostNetwork {
+	if options, _ := dockeropts.PodOptionsOf(req.pod.Annotations); options.DockerDNS && !req.pod.Spec.HostNetwork {
 		w.routes.WaitForNames(ctx, req.pod.UID, req.sandbox.IP.String())
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -25,7 +25,7 @@ type stoppedClaims struct {
 
 func (s *stoppedClaims) includeClaimOf(pod *corev1.Pod) bool {
 	for claim := range s.claims.Range {
-		if object.UsesClaim(pod, *claim.(*types.NamespacedName)) {
+		if provision.UsesClaim(pod, *claim.(*types.NamespacedName)) {
 			return true
 		}
 	}
@@ -36,7 +36,7 @@ func (s *stoppedClaims) includeClaimOf(pod *corev1.Pod) bool {
 func (a *agent) stopPodsForCopy(ctx context.Context, claim types.NamespacedName) (restart func(), err error) {
 	users := func() []*podWorker {
 		return slices.DeleteFunc(a.allWorkers(), func(w *podWorker) bool {
-			return !object.UsesClaim(w.snapshot(), claim)
+			return !provision.UsesClaim(w.snapshot(), claim)
 		})
 	}
 	wakeUsers := func() {

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -40,7 +40,7 @@ func (c *cluster) isRunning(uid types.UID) bool {
 
 func TestP5PodStoppedForCopyStartsWithoutAServer(t *testing.T) {
 	inCluster(t, func(c *cluster) {
-		c.startDatabase(withOptions("app", object.ContainerOptions{Restart: "no"}))
+		c.startDatabase(withOptions("app", dockeropts.ContainerOptions{Restart: "no"}))
 		restart := c.stopForCopy()
 		c.advance(time.Minute)
 		c.wantStatus("uid-db", "Running app#0:StoppedForCopy")

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -34,8 +35,8 @@ const (
 )
 
 // optionsOf returns a container's options. If they cannot be read, startContainer says so and starts nothing.
-func optionsOf(pod *corev1.Pod, container string) object.ContainerOptions {
-	options, _ := object.ContainerOptionsOf(pod.Annotations, container)
+func optionsOf(pod *corev1.Pod, container string) dockeropts.ContainerOptions {
+	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, container)
 	return options
 }
 
@@ -143,10 +144,10 @@ func (o *observedState) exitedByItself(inst *containerInstance) bool {
 // staysExited reports whether the option restart keeps an app container from starting again. Removing the container
 // starts it again, unless it has completed: `docker container prune` must not repeat its work.
 func staysExited(d desiredState, o *observedState, last *containerInstance) bool {
-	if !o.exitedByItself(last) || !object.ForbidsRestart(d.Pod, last.Name, last.ExitCode, last.Retries) {
+	if !o.exitedByItself(last) || !dockeropts.ForbidsRestart(d.Pod, last.Name, last.ExitCode, last.Retries) {
 		return false
 	}
-	hasCompleted := last.ExitCode == 0 && object.IsOneShot(d.Pod, last.Name)
+	hasCompleted := last.ExitCode == 0 && dockeropts.IsOneShot(d.Pod, last.Name)
 	return (hasCompleted || !last.Lost) && !specChanged(last, findContainer(d.Pod, last.Name))
 }
 

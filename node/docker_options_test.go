@@ -11,12 +11,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
-func withOptions(container string, options object.ContainerOptions) func(*corev1.Pod) {
+func withOptions(container string, options dockeropts.ContainerOptions) func(*corev1.Pod) {
 	return func(p *corev1.Pod) {
 		p.Annotations = map[string]string{}
 		options.Annotate(p.Annotations, container)
@@ -24,19 +25,23 @@ func withOptions(container string, options object.ContainerOptions) func(*corev1
 }
 
 func TestRestartOptionKeepsContainerExited(t *testing.T) {
-	oneShot := object.ContainerOptions{Restart: "no", OneShot: true}
+	oneShot := dockeropts.ContainerOptions{Restart: "no", OneShot: true}
 	for name, tc := range map[string]struct {
-		options object.ContainerOptions
+		options dockeropts.ContainerOptions
 		code    int
 		want    string
 		isReady bool
 	}{
-		"no, failure":         {object.ContainerOptions{Restart: "no"}, 2, "Running app#0:Error(2)", false},
-		"no, success":         {object.ContainerOptions{Restart: "no"}, 0, "Running app#0:Completed(0)", false},
-		"on-failure, success": {object.ContainerOptions{Restart: "on-failure"}, 0, "Running app#0:Completed(0)", false},
-		"two retries":         {object.ContainerOptions{Restart: "on-failure:2"}, 2, "Running app#2:Error(2)", false},
-		"one-shot":            {oneShot, 0, "Running app#0:Completed(0)", true},
-		"failed one-shot":     {oneShot, 2, "Running app#0:Error(2)", false},
+		"no, failure": {dockeropts.ContainerOptions{Restart: "no"}, 2, "Running app#0:Error(2)", false},
+		"no, success": {dockeropts.ContainerOptions{Restart: "no"}, 0, "Running app#0:Completed(0)", false},
+		"on-failure, success": {
+			dockeropts.ContainerOptions{Restart: "on-failure"}, 0, "Running app#0:Completed(0)", false,
+		},
+		"two retries": {
+			dockeropts.ContainerOptions{Restart: "on-failure:2"}, 2, "Running app#2:Error(2)", false,
+		},
+		"one-shot":        {oneShot, 0, "Running app#0:Completed(0)", true},
+		"failed one-shot": {oneShot, 2, "Running app#0:Error(2)", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
@@ -46,7 +51,7 @@ func TestRestartOptionKeepsContainerExited(t *testing.T) {
 				c.restart()
 				c.advance(40 * time.Second)
 				c.wantStatus("uid-p", tc.want)
-				if got := object.PodReady(&corev1.Pod{Status: c.server.status("uid-p")}); got != tc.isReady {
+				if got := podstatus.PodReady(&corev1.Pod{Status: c.server.status("uid-p")}); got != tc.isReady {
 					t.Errorf("Ready = %t", got)
 				}
 				starts := c.starts("app")
@@ -67,7 +72,7 @@ func TestRestartOptionStillCorrectsDrift(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
-				c.server.bind(aPod("p", withOptions("app", object.ContainerOptions{Restart: "no"})))
+				c.server.bind(aPod("p", withOptions("app", dockeropts.ContainerOptions{Restart: "no"})))
 				c.settle()
 				drift(c, c.containerID("uid-p", "app"))
 				c.advance(3 * time.Second)
@@ -79,7 +84,7 @@ func TestRestartOptionStillCorrectsDrift(t *testing.T) {
 
 func TestPruningDoesNotRepeatAOneShot(t *testing.T) {
 	inCluster(t, func(c *cluster) {
-		options := object.ContainerOptions{Restart: "no", OneShot: true}
+		options := dockeropts.ContainerOptions{Restart: "no", OneShot: true}
 		c.server.bind(aPod("p", withOptions("app", options), withScript("sleep 1; exit 0")))
 		c.advance(3 * time.Second)
 		c.engine.Remove(c.containerID("uid-p", "app"))
@@ -100,7 +105,7 @@ func TestP11HiddenVariablesReachOnlyCommands(t *testing.T) {
 			probed.Store(command[0])
 			return 1, []byte("cannot run " + command[0]), nil
 		})
-		hide := withOptions("app", object.ContainerOptions{HiddenEnv: []string{"PASSWORD"}})
+		hide := withOptions("app", dockeropts.ContainerOptions{HiddenEnv: []string{"PASSWORD"}})
 		c.server.bind(aPod("p", secretEnv, hide, withReadinessProbe, func(p *corev1.Pod) {
 			app := &p.Spec.Containers[0]
 			app.Env = append(app.Env, corev1.EnvVar{Name: "A", Value: "a"})
@@ -131,7 +136,7 @@ func TestImageHealthCheckDecidesReadiness(t *testing.T) {
 		check := &runtime.HealthCheck{Command: []string{"check$$"}, Retries: 5}
 		c.engine.Behave(always(runtimetest.Behaviour{HealthCheck: check}))
 		c.setExitCodes(map[string]int{"check$$": 1})
-		options := object.ContainerOptions{Plain: true, HealthCheck: &object.HealthCheck{Retries: 2}}
+		options := dockeropts.ContainerOptions{Plain: true, HealthCheck: &dockeropts.HealthCheck{Retries: 2}}
 		c.server.bind(aPod("p", withOptions("app", options)))
 		c.advance(4 * time.Second)
 		c.wantStatus("uid-p", "Running app#0:Running")
@@ -152,7 +157,7 @@ func TestImageHealthCheckDecidesReadiness(t *testing.T) {
 func TestAppWaitsUntilSidecarIsReady(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.setExitCodes(map[string]int{"ready": 1})
-		options := object.ContainerOptions{AwaitReady: true, HealthCheck: &object.HealthCheck{}}
+		options := dockeropts.ContainerOptions{AwaitReady: true, HealthCheck: &dockeropts.HealthCheck{}}
 		c.server.bind(aPod("p", withOptions("vpn", options), func(p *corev1.Pod) {
 			p.Spec.InitContainers = []corev1.Container{{
 				Name:           "vpn",
@@ -172,7 +177,7 @@ func TestAppWaitsUntilSidecarIsReady(t *testing.T) {
 func TestStopSecondsShortenTheGracePeriod(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.engine.Behave(always(runtimetest.Behaviour{IgnoresTerm: true}))
-		c.server.bind(aPod("p", withOptions("app", object.ContainerOptions{StopSeconds: new(int64(1))})))
+		c.server.bind(aPod("p", withOptions("app", dockeropts.ContainerOptions{StopSeconds: new(int64(1))})))
 		c.settle()
 		c.server.delete("uid-p", 30)
 		c.advance(5 * time.Second)
@@ -183,7 +188,7 @@ func TestStopSecondsShortenTheGracePeriod(t *testing.T) {
 }
 
 func TestUnknownDockerOptionStartsNothing(t *testing.T) {
-	for _, key := range []string{object.PodOptionKey("later"), object.ContainerOptionKey("app", "later")} {
+	for _, key := range []string{dockeropts.PodOptionKey("later"), dockeropts.ContainerOptionKey("app", "later")} {
 		inCluster(t, func(c *cluster) {
 			c.server.bind(aPod("p", func(p *corev1.Pod) { p.Annotations = map[string]string{key: "true"} }))
 			c.advance(3 * time.Second)

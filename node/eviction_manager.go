@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -183,8 +183,8 @@ func (a *agent) evictPod(ctx context.Context, shortage eviction.Shortage, decisi
 
 // podStopped reports whether a Pod has terminated, and neither its containers nor its sandbox are still running.
 func podStopped(pod *corev1.Pod) bool {
-	sandbox := object.PodCondition(pod, corev1.PodReadyToStartContainers)
-	return object.PodFinished(pod) && len(runningIDs(pod)) == 0 && sandbox.Status != corev1.ConditionTrue
+	sandbox := podstatus.PodCondition(pod, corev1.PodReadyToStartContainers)
+	return podstatus.PodFinished(pod) && len(runningIDs(pod)) == 0 && sandbox.Status != corev1.ConditionTrue
 }
 
 // runningIDs returns the engine's IDs of a Pod's running containers, by name.
@@ -205,7 +205,7 @@ func (w *podWorker) evictable() bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.terminating && !w.finished && !object.PodFinished(w.pod)
+	return !w.terminating && !w.finished && !podstatus.PodFinished(w.pod)
 }
 
 // measureMemoryAndPIDs measures the Pod's memory and processes.

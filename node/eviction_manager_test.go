@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -76,7 +76,7 @@ func (c *cluster) wantEvent(about, reason string) {
 func (c *cluster) wantEvicted(uid types.UID, scarce string) {
 	c.t.Helper()
 	pod := &corev1.Pod{Status: c.server.status(uid)}
-	s, target := pod.Status, object.PodCondition(pod, corev1.DisruptionTarget)
+	s, target := pod.Status, podstatus.PodCondition(pod, corev1.DisruptionTarget)
 	explained := strings.HasPrefix(s.Message, "The node was low on resource: "+scarce)
 	if !podStopped(pod) || s.Reason != "Evicted" || !explained {
 		c.t.Errorf("%s is %s, %s: %q; want it evicted for %s", uid, describe(&s), s.Reason, s.Message, scarce)
@@ -141,8 +141,8 @@ func TestEvictionHonorsSoftGracePeriods(t *testing.T) {
 		c.wantCalls("StopContainer")
 		c.advance(19 * time.Second)
 		stopping := &corev1.Pod{Status: c.server.status("uid-first")}
-		target := object.PodCondition(stopping, corev1.DisruptionTarget)
-		if object.PodFinished(stopping) || object.PodReady(stopping) || target.Status != corev1.ConditionTrue {
+		target := podstatus.PodCondition(stopping, corev1.DisruptionTarget)
+		if podstatus.PodFinished(stopping) || podstatus.PodReady(stopping) || target.Status != corev1.ConditionTrue {
 			t.Errorf("during its grace period the Pod is %s, with %+v", describe(&stopping.Status), target)
 		}
 		c.wantCalls("StopContainer", "first")

@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // evictionRequest asks a worker to evict its Pod. The zero value is no request.
@@ -47,7 +47,7 @@ func (w *podWorker) isEvicted() bool { return w.checkpoint.eviction(w.ref.UID).M
 // setDisruptionTarget adds the DisruptionTarget condition. It tells controllers that the Pod was disrupted and did not
 // fail on its own.
 func setDisruptionTarget(s *corev1.PodStatus, d desiredState, o *observedState) {
-	if o.DisruptedAt.IsZero() || object.IsTerminalPhase(s.Phase) && s.Reason != o.evictedReason() {
+	if o.DisruptedAt.IsZero() || podstatus.IsTerminalPhase(s.Phase) && s.Reason != o.evictedReason() {
 		return
 	}
 	isDisruptionTarget := func(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget }

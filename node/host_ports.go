@@ -5,7 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -72,7 +73,7 @@ func boundHostPorts(pod *corev1.Pod) (ports []corev1.ContainerPort) {
 		}
 	}
 	for i := range pod.Spec.InitContainers {
-		if c := &pod.Spec.InitContainers[i]; object.IsSidecar(c) {
+		if c := &pod.Spec.InitContainers[i]; podstatus.IsSidecar(c) {
 			add(c)
 		}
 	}
@@ -85,7 +86,7 @@ func boundHostPorts(pod *corev1.Pod) (ports []corev1.ContainerPort) {
 // conflictingHostPort returns a host port that both Pods need, such as 80/TCP, or "" if there is none.
 func conflictingHostPort(a, b *corev1.Pod) string {
 	format := func(p corev1.ContainerPort) string {
-		return object.FormatPort(&corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol})
+		return traffic.FormatPort(&corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol})
 	}
 	isWildcard := func(p corev1.ContainerPort) bool { return p.HostIP == "" || p.HostIP == "0.0.0.0" }
 	for _, p := range boundHostPorts(a) {

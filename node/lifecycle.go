@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -108,13 +109,13 @@ func (w *podWorker) killPod(ctx context.Context, pod *corev1.Pod, toKill []conta
 	var wg sync.WaitGroup
 	errs := make([]error, len(toKill))
 	for i, k := range toKill {
-		if !object.IsSidecar(k.Container) {
+		if !podstatus.IsSidecar(k.Container) {
 			wg.Go(func() { errs[i] = w.killContainer(ctx, pod, k, max(0, time.Until(deadline))) })
 		}
 	}
 	wg.Wait()
 	for i, k := range slices.Backward(toKill) {
-		if object.IsSidecar(k.Container) && errors.Join(errs...) == nil {
+		if podstatus.IsSidecar(k.Container) && errors.Join(errs...) == nil {
 			errs[i] = w.killContainer(ctx, pod, k, max(minGrace, time.Until(deadline)))
 		}
 	}

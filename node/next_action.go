@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -103,7 +104,7 @@ func nextTerminationAction(d desiredState, o *observedState) action {
 
 // podFinished reports whether the Pod is finished, which means that none of its containers may start again.
 func podFinished(d desiredState, o *observedState) bool {
-	if object.IsTerminalPhase(o.LastStatus.Phase) || o.EvictionMessage != "" {
+	if podstatus.IsTerminalPhase(o.LastStatus.Phase) || o.EvictionMessage != "" {
 		return true
 	}
 	if _, expired := activeDeadline(d, o); expired {
@@ -140,7 +141,7 @@ func initFailed(d desiredState, o *observedState) bool {
 	for i := range d.Pod.Spec.InitContainers {
 		c := &d.Pod.Spec.InitContainers[i]
 		last := o.latest(c.Name)
-		if !object.IsSidecar(c) && last != nil && last.State == runtime.Exited && last.ExitCode != 0 {
+		if !podstatus.IsSidecar(c) && last != nil && last.State == runtime.Exited && last.ExitCode != 0 {
 			return true
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -64,7 +64,7 @@ func nextContainerToStart(d desiredState, o *observedState) (*corev1.Container, 
 	for i := range d.Pod.Spec.InitContainers {
 		c := &d.Pod.Spec.InitContainers[i]
 		last := o.latest(c.Name)
-		if initialized && !object.IsSidecar(c) || initDone(d.Pod, o, c, last) {
+		if initialized && !podstatus.IsSidecar(c) || initDone(d.Pod, o, c, last) {
 			continue
 		}
 		if !last.alive() || !o.inCurrentSandbox(last) {
@@ -116,7 +116,7 @@ func initDone(pod *corev1.Pod, o *observedState, c *corev1.Container, last *cont
 	if !o.inCurrentSandbox(last) {
 		return false
 	}
-	if object.IsSidecar(c) {
+	if podstatus.IsSidecar(c) {
 		h := o.healthOf(last)
 		return last.alive() && h.Started && (h.Ready || !optionsOf(pod, c.Name).AwaitReady)
 	}

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -90,7 +91,7 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: cfg.Name})
 	if cfg.Networks != nil {
 		for _, network := range cfg.Networks() {
-			s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: object.NodeNetwork, Address: network})
+			s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: traffic.NodeNetwork, Address: network})
 		}
 	}
 	return s
@@ -200,10 +201,10 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 	all = append(all, state.Pressure.conditions(state.Info.Available, now.Time)...)
 	if len(state.Ports.conflicts) > 0 {
 		all = append(all, corev1.NodeCondition{
-			Type:    object.PortsInUse,
+			Type:    traffic.PortsInUse,
 			Status:  corev1.ConditionTrue,
 			Reason:  "WantedByLoadBalancer",
-			Message: object.PortsInUseMessage(state.Ports.conflicts),
+			Message: traffic.PortsInUseMessage(state.Ports.conflicts),
 		})
 	}
 	if len(state.Ports.lasting) > 0 {

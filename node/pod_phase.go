@@ -8,7 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
 )
@@ -17,10 +18,10 @@ import (
 func setPhase(s *corev1.PodStatus, d desiredState, o *observedState) {
 	s.Phase = phaseOf(s, d, o)
 	switch {
-	case object.IsTerminalPhase(o.LastStatus.Phase):
+	case podstatus.IsTerminalPhase(o.LastStatus.Phase):
 		s.Phase = o.LastStatus.Phase
 	case o.anyAlive(): // A terminated Pod is replaced, and must not run alongside its replacement.
-		if object.IsTerminalPhase(s.Phase) { // Only sidecars are left.
+		if podstatus.IsTerminalPhase(s.Phase) { // Only sidecars are left.
 			s.Phase = unfinishedPhase(d, o)
 		}
 	case o.EvictionMessage != "":
@@ -116,7 +117,7 @@ func incompleteInitContainers(s *corev1.PodStatus, d desiredState) []string {
 		c := &d.Pod.Spec.InitContainers[i]
 		cs := &s.InitContainerStatuses[i]
 		done := cs.Ready
-		if object.IsSidecar(c) {
+		if podstatus.IsSidecar(c) {
 			done = ptr.Deref(cs.Started, false) && (cs.Ready || !optionsOf(d.Pod, c.Name).AwaitReady)
 		}
 		if !done {
@@ -197,12 +198,12 @@ func containersReadyCondition(s *corev1.PodStatus, d desiredState) corev1.PodCon
 	c := corev1.PodCondition{Type: corev1.ContainersReady, Status: corev1.ConditionFalse}
 	var unready []string
 	for i := range d.Pod.Spec.InitContainers {
-		if object.IsSidecar(&d.Pod.Spec.InitContainers[i]) && !s.InitContainerStatuses[i].Ready {
+		if podstatus.IsSidecar(&d.Pod.Spec.InitContainers[i]) && !s.InitContainerStatuses[i].Ready {
 			unready = append(unready, d.Pod.Spec.InitContainers[i].Name)
 		}
 	}
 	for i := range s.ContainerStatuses {
-		if !s.ContainerStatuses[i].Ready && !object.HasCompleted(d.Pod, &s.ContainerStatuses[i]) {
+		if !s.ContainerStatuses[i].Ready && !dockeropts.HasCompleted(d.Pod, &s.ContainerStatuses[i]) {
 			unready = append(unready, s.ContainerStatuses[i].Name)
 		}
 	}

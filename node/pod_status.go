@@ -12,7 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -113,7 +115,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 	last := o.latest(c.Name)
 	if last == nil {
 		known := findContainerStatus(&o.LastStatus, c.Name)
-		if known != nil && object.IsTerminalPhase(o.LastStatus.Phase) {
+		if known != nil && podstatus.IsTerminalPhase(o.LastStatus.Phase) {
 			s = *known // the container has since been removed
 			if s.State.Running != nil {
 				s.State, s.Ready = lastTermination(known), false
@@ -141,7 +143,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		s.State.Running = &corev1.ContainerStateRunning{StartedAt: apiTime(last.Started)}
 		h := o.healthOf(last)
 		s.Started = &h.Started
-		isExiting := o.exitAnnounced(last) && !object.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
+		isExiting := o.exitAnnounced(last) && !dockeropts.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running &&
 			o.inCurrentSandbox(last) && !isExiting &&
 			o.EvictionMessage == "" && !o.ShuttingDown && !o.CopyStop && !deadlineExceeded(d, o)
@@ -174,7 +176,7 @@ func fillInstanceFields(s *corev1.ContainerStatus, inst *containerInstance) {
 // initStatus returns the status of an init container: unlike an app container, it is ready once it has succeeded.
 func initStatus(d desiredState, o *observedState, c *corev1.Container) corev1.ContainerStatus {
 	s := containerStatus(d, o, c)
-	if object.IsSidecar(c) {
+	if podstatus.IsSidecar(c) {
 		return s
 	}
 	last := o.latest(c.Name)
@@ -202,7 +204,7 @@ func willRestart(d desiredState, o *observedState, c *corev1.Container, last *co
 	}
 	for i := range d.Pod.Spec.InitContainers {
 		if d.Pod.Spec.InitContainers[i].Name == c.Name {
-			return object.IsSidecar(c) || last.ExitCode != 0
+			return podstatus.IsSidecar(c) || last.ExitCode != 0
 		}
 	}
 	return shouldRestart(d.Pod, last) && !staysExited(d, o, last)
@@ -225,7 +227,7 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 	case state.Failure.Reason != "":
 		return waitingStateForFailure(state.Failure, c.Image, o.Now)
 	case o.stoppedForCopy(last):
-		return &corev1.ContainerStateWaiting{Reason: object.StoppedForCopy}
+		return &corev1.ContainerStateWaiting{Reason: provision.StoppedForCopy}
 	case !o.Sandbox.Running && needsOperator(o.SandboxFailure.Reason):
 		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
 	default:
@@ -235,7 +237,7 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 
 // needsOperator reports whether a waiting reason means that a person must move something out of the Pod's way.
 func needsOperator(reason string) bool {
-	return reason == object.WaitingForTakeover || reason == hostport.InUse
+	return reason == dockeropts.WaitingForTakeover || reason == hostport.InUse
 }
 
 // defaultWaitingReason returns the waiting reason for containers that have not started and have had no error.
@@ -283,7 +285,7 @@ func (o *observedState) terminatedState(inst *containerInstance) *corev1.Contain
 	case inst.Unknown:
 		t.Reason, t.Message = reasonStatusUnknown, messageLost
 	case o.stoppedForCopy(inst):
-		t.Reason = object.StoppedForCopy
+		t.Reason = provision.StoppedForCopy
 	case inst.OOMKilled:
 		t.Reason = reasonOOMKilled
 	case inst.failedStart():

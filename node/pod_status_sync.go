@@ -8,7 +8,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 )
 
@@ -50,7 +50,7 @@ func (w *podWorker) syncStatus() {
 // localEndpoint returns what this node's own routes must know of a Pod. A Pod that has terminated no longer owns its
 // address.
 func localEndpoint(s *corev1.PodStatus) routing.LocalPod {
-	if object.IsTerminalPhase(s.Phase) {
+	if podstatus.IsTerminalPhase(s.Phase) {
 		return routing.LocalPod{}
 	}
 	return routing.LocalPod{Ready: readyStatus(s) == corev1.ConditionTrue, Address: s.PodIP}

@@ -10,7 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 )
 
@@ -63,7 +64,7 @@ func (a *agent) wantedPorts() wantedPorts {
 	wanted.services = a.deps.routes.ServicePorts(wanted.nodeIP, addresses)
 	for _, w := range a.allWorkers() {
 		pod := w.snapshot()
-		if pod != nil && !object.PodFinished(pod) {
+		if pod != nil && !podstatus.PodFinished(pod) {
 			wanted.pods = append(wanted.pods, pod)
 		}
 	}
@@ -81,7 +82,7 @@ func (w wantedPorts) conflicts(users hostport.Users) map[string]string {
 	for f := range wanted {
 		addresses.Insert(f.Address)
 		name := users.At(f.Address, f.Port)
-		if object.IsPortConflict(name) || name != "" && w.services[f] {
+		if traffic.IsPortConflict(name) || name != "" && w.services[f] {
 			conflicts[f.Port] = name
 		}
 	}
@@ -113,7 +114,7 @@ func hostPortsAt(pod *corev1.Pod, address netip.Addr) (ports []string) {
 		for _, p := range pod.Spec.Containers[i].Ports {
 			hostIP, err := netip.ParseAddr(cmp.Or(p.HostIP, "0.0.0.0"))
 			if p.HostPort != 0 && err == nil && (hostIP.IsUnspecified() || hostIP == address) {
-				ports = append(ports, object.FormatPort(&corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol}))
+				ports = append(ports, traffic.FormatPort(&corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol}))
 			}
 		}
 	}

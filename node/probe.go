@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	kubeprobe "k8s.io/kubernetes/pkg/probe"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -35,7 +35,7 @@ type probeTarget struct {
 	ID        string // container ID, for exec probes
 	IP        string // IP address of the Pod
 
-	Options    object.ContainerOptions
+	Options    dockeropts.ContainerOptions
 	Env        []string // see runtime.Container
 	HiddenEnv  []string
 	ImageCheck *runtime.HealthCheck

@@ -8,7 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -29,7 +30,7 @@ type pendingResize struct {
 func resized(before, after *corev1.Pod) bool {
 	for c := range containers(after) {
 		old := findContainer(before, c.Name)
-		if old != nil && len(object.ResizedResources(old.Resources, c.Resources)) > 0 {
+		if old != nil && len(podspec.ResizedResources(old.Resources, c.Resources)) > 0 {
 			return true
 		}
 	}
@@ -43,7 +44,7 @@ func checkResizeFits(before, after *corev1.Pod, others []*corev1.Pod, allocatabl
 		return resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})
 	}
 	var pending pendingResize
-	for _, name := range object.ResizableResources() {
+	for _, name := range podspec.ResizableResources() {
 		wanted, total := requests(after)[name], allocatable[name]
 		if wanted.Cmp(requests(before)[name]) <= 0 {
 			continue
@@ -75,7 +76,7 @@ func (w *podWorker) allocate(pod *corev1.Pod) desiredState {
 	defer w.allocating.Unlock()
 	var others []*corev1.Pod
 	for _, other := range w.workers() {
-		if snapshot := other.snapshot(); other != w && !object.PodFinished(snapshot) {
+		if snapshot := other.snapshot(); other != w && !podstatus.PodFinished(snapshot) {
 			others = append(others, snapshot)
 		}
 	}
@@ -83,7 +84,7 @@ func (w *podWorker) allocate(pod *corev1.Pod) desiredState {
 		if pending.Reason != w.desired.PendingResize.Reason {
 			w.recorder.warning(pod, "", "Resize"+pending.Reason, "Pod cannot be resized: "+pending.Message)
 		}
-		return desiredState{Pod: object.WithSizesOf(pod, current), PendingResize: pending}
+		return desiredState{Pod: podspec.WithSizesOf(pod, current), PendingResize: pending}
 	}
 	w.recorder.normal(pod, "", "ResizeStarted", "Pod resize started")
 	w.filesStale = true // downwardAPI volumes may show the resources
@@ -106,13 +107,13 @@ func (w *podWorker) retryResize() {
 
 // sizeDiffers reports whether a container instance's CPU or memory differs from c's.
 func (inst *containerInstance) sizeDiffers(c *corev1.Container) bool {
-	return inst.Resources != nil && len(object.ResizedResources(*inst.Resources, c.Resources)) > 0
+	return inst.Resources != nil && len(podspec.ResizedResources(*inst.Resources, c.Resources)) > 0
 }
 
 // resizable reports whether a container instance differs from c only in ways that need no restart.
 func (inst *containerInstance) resizable(c *corev1.Container) bool {
-	return inst.Resources != nil && !object.ResizeRestarts(c, *inst.Resources) &&
-		inst.SpecHash == runtime.ContainerHash(object.WithSize(c, *inst.Resources))
+	return inst.Resources != nil && !podspec.ResizeRestarts(c, *inst.Resources) &&
+		inst.SpecHash == runtime.ContainerHash(podspec.WithSize(c, *inst.Resources))
 }
 
 // awaitingResize returns a running container instance that has not been resized to its spec yet, or nil if there is

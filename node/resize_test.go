@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -160,7 +160,7 @@ func TestNodeReportsHugePagesAndRuntimes(t *testing.T) {
 		"memory":        resource.MustParse("8Gi"),
 		"hugepages-2Mi": resource.MustParse("1Gi"),
 		"hugepages-1Gi": resource.MustParse("2Gi"),
-		object.GPU:      resource.MustParse("2"),
+		podspec.GPU:     resource.MustParse("2"),
 	}}
 	s := nodeStatus(&Config{}, nil, nodeState{Info: info}, t0)
 	plain := nodeStatus(&Config{}, nil, nodeState{Info: runtime.Info{Capacity: corev1.ResourceList{
@@ -169,7 +169,7 @@ func TestNodeReportsHugePagesAndRuntimes(t *testing.T) {
 	if less := plain.Allocatable.Memory().Value() - s.Allocatable.Memory().Value(); less != 3<<30 {
 		t.Errorf("huge pages take %d bytes of allocatable memory, want 3Gi", less)
 	}
-	for _, name := range []corev1.ResourceName{"hugepages-2Mi", object.GPU} {
+	for _, name := range []corev1.ResourceName{"hugepages-2Mi", podspec.GPU} {
 		if !s.Allocatable[name].Equal(info.Capacity[name]) {
 			t.Errorf("allocatable = %v, want all of %s", s.Allocatable, name)
 		}

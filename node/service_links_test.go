@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -185,7 +185,7 @@ func TestServiceLinksReachContainer(t *testing.T) {
 			t.Errorf("env = %v", env)
 		}
 		c.wantStatus("uid-web", "Running app#0:Ready")
-		c.server.bind(aPod("plain", withOptions("app", object.ContainerOptions{Plain: true})))
+		c.server.bind(aPod("plain", withOptions("app", dockeropts.ContainerOptions{Plain: true})))
 		c.settle()
 		if len(env) > 0 {
 			t.Errorf("with the option plain, env = %v", env)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -51,7 +52,7 @@ func (pv *podVolumes) mountFiles(ctx context.Context, s startRequest) error {
 }
 
 // writeFiles updates the files of all volumes whose content is known, except those in skip.
-func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod, skip map[string]object.FileOptions) error {
+func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod, skip map[string]dockeropts.FileOptions) error {
 	pv.mu.Lock()
 	defer pv.mu.Unlock()
 	if pv.removed {
@@ -124,7 +125,7 @@ func (w *podWorker) syncFiles(ctx context.Context) {
 	w.filesStale = false
 	pod := w.desired.Pod
 	w.volumes.updates.Go(func() {
-		options, _ := object.PodOptionsOf(pod.Annotations) // a Pod with invalid options has no running container
+		options, _ := dockeropts.PodOptionsOf(pod.Annotations) // a Pod with invalid options has no running container
 		err := errors.Join(w.volumes.writeFiles(ctx, pod, options.Files), w.volumes.writeServiceAccount(ctx, pod))
 		if err == nil || ctx.Err() != nil {
 			return

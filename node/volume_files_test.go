@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -46,7 +46,7 @@ func (s *server) mounted() nodeproto.FilesResponse {
 	resp.ConfigMaps = s.config.ConfigMaps
 	resp.Secrets = s.config.Secrets
 	for uid, pod := range s.pods {
-		for ref := range object.MountedReferences(&pod.Spec) {
+		for ref := range podspec.MountedReferences(&pod.Spec) {
 			resp.Pods = append(resp.Pods, uid)
 			if len(s.config.ConfigMaps)+len(s.config.Secrets) == 0 {
 				resp.Missing = append(resp.Missing, ref.ObjectKey(pod.Namespace))

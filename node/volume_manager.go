@@ -13,7 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -251,9 +252,9 @@ func (w *podWorker) checkClaimsReleased(s startRequest, volumes map[string]corev
 	if !s.isFirstStart {
 		return nil // the Pod is already using its volumes
 	}
-	for volume, claim := range object.Claims(s.pod) {
+	for volume, claim := range provision.Claims(s.pod) {
 		pv, known := volumes[claim]
-		if !known || object.IsSharedVolume(pv.Spec.AccessModes) {
+		if !known || provision.IsSharedVolume(pv.Spec.AccessModes) {
 			continue
 		}
 		for _, other := range w.workers() {
@@ -273,7 +274,7 @@ func (w *podWorker) terminatingWithClaim(namespace, claim string) bool {
 	if !w.terminating && w.pod.DeletionTimestamp == nil || w.ref.Namespace != namespace {
 		return false
 	}
-	for _, used := range object.Claims(w.pod) {
+	for _, used := range provision.Claims(w.pod) {
 		if used == claim {
 			return true
 		}
@@ -283,8 +284,8 @@ func (w *podWorker) terminatingWithClaim(namespace, claim string) bool {
 
 // usesClaim reports whether a container uses a claim of its Pod.
 func usesClaim(pod *corev1.Pod, c *corev1.Container) bool {
-	for volume := range object.Claims(pod) {
-		if volume == object.ImageVolume(pod.Annotations, c.Name) ||
+	for volume := range provision.Claims(pod) {
+		if volume == dockeropts.ImageVolume(pod.Annotations, c.Name) ||
 			slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == volume }) {
 			return true
 		}

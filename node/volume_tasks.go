@@ -7,13 +7,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
 // declaredFeatures returns the node's status.declaredFeatures, sorted.
 func declaredFeatures(cfg *Config) []string {
-	features := append(agentfeature.Supported(), object.InPlaceImages, ingress.FeatureMiddlewares)
+	features := append(agentfeature.Supported(), podspec.InPlaceImages, ingress.FeatureMiddlewares)
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
 	}
@@ -53,7 +54,7 @@ func (a *agent) setTasks(tasks []nodeproto.TaskRef) {
 		return
 	}
 	for _, w := range a.allWorkers() {
-		for range object.Claims(w.snapshot()) {
+		for range provision.Claims(w.snapshot()) {
 			w.post(func(in *inbox) { in.claimsChanged = true })
 			break
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -117,7 +118,7 @@ func (c *planner) checkHandler(d *Desired, class *nodev1.RuntimeClass) {
 	}
 	for pod := range state.List[*corev1.Pod](c.reader, "") {
 		uses := pod.Spec.RuntimeClassName != nil && *pod.Spec.RuntimeClassName == class.Name
-		if uses && pod.Spec.NodeName != "" && pod.DeletionTimestamp == nil && !object.PodFinished(pod) {
+		if uses && pod.Spec.NodeName != "" && pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) {
 			const text = "cannot be changed while Pods such as %s are running with %s: " +
 				"also rename the class, here and in runtimeClassName, so that the Pods are replaced"
 			c.addProblem(d, object.CodeInvalidUpdate, "handler", fmt.Sprintf(text, state.KeyOf(pod), live.Handler))

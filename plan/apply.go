@@ -11,6 +11,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -115,7 +117,7 @@ func replacePod(tx *state.Txn, before, after *corev1.Pod, now time.Time) {
 		return
 	}
 	marked := before.DeepCopy()
-	delete(marked.Annotations, object.NewImagesAnnotation)
+	delete(marked.Annotations, podspec.NewImagesAnnotation)
 	markForReplacement(marked, after)
 	tx.Update(marked)
 }
@@ -145,7 +147,7 @@ func deleteObject(tx *state.Txn, obj object.Object, now time.Time) {
 		return
 	}
 	if pod.DeletionTimestamp == nil {
-		tx.Update(object.MarkTerminating(pod, now))
+		tx.Update(podstatus.MarkTerminating(pod, now))
 	}
 }
 

@@ -12,8 +12,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -78,7 +82,7 @@ func unavailable(r state.Reader) iter.Seq2[object.Object, bool] {
 			}
 		}
 		for pod := range state.ListBy(r, tables.PodsByOwner, "") {
-			if !object.PodReady(pod) && pod.Status.Phase != corev1.PodSucceeded && !yield(pod, false) {
+			if !podstatus.PodReady(pod) && pod.Status.Phase != corev1.PodSucceeded && !yield(pod, false) {
 				return
 			}
 		}
@@ -116,7 +120,7 @@ func (p *Plan) indexChanges(r state.Reader) *changeIndex {
 		x.resources[change.Kind.Resource] = true
 		x.namespaces[change.Key.Namespace] = true
 		x.priority = max(x.priority, requestedPriority(r, change.After))
-		if e, ok := change.After.(*object.ExternalSecret); ok {
+		if e, ok := change.After.(*esapi.ExternalSecret); ok {
 			x.objects[objectID{"secrets", state.Key{Namespace: e.Namespace, Name: e.TargetName()}}] = true
 		}
 	}
@@ -178,7 +182,7 @@ func (x *changeIndex) podsOf(obj object.Object) (pods []*corev1.Pod) {
 
 // affectSpec reports whether the plan changes a ConfigMap, Secret or ServiceAccount that a spec refers to.
 func (x *changeIndex) affectSpec(namespace string, spec *corev1.PodSpec) bool {
-	for ref := range object.References(spec) {
+	for ref := range podspec.References(spec) {
 		if ref.Kind == "Secret" && x.has("secrets", namespace, ref.Name) ||
 			ref.Kind == "ConfigMap" && x.has("configmaps", namespace, ref.Name) {
 			return true
@@ -198,7 +202,7 @@ func (x *changeIndex) affectPod(pod *corev1.Pod) bool {
 	if pod.Labels[object.ComposeProjectLabel] != "" && x.has("namespaces", "", pod.Namespace) {
 		return true // It has the project's node, and what it adopts.
 	}
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		if x.has("persistentvolumeclaims", pod.Namespace, claim) {
 			return true
 		}
@@ -209,7 +213,7 @@ func (x *changeIndex) affectPod(pod *corev1.Pod) bool {
 		}
 	}
 	if pod.Spec.NodeName != "" {
-		mayBePreempted := object.PodReady(pod) && ptr.Deref(pod.Spec.Priority, 0) < x.priority
+		mayBePreempted := podstatus.PodReady(pod) && ptr.Deref(pod.Spec.Priority, 0) < x.priority
 		return mayBePreempted || x.has("nodes", "", pod.Spec.NodeName)
 	}
 	return slices.ContainsFunc(schedulingResources, func(resource string) bool { return x.resources[resource] })

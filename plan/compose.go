@@ -8,6 +8,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // ComposeChange is the change of an object of a Compose project, in Compose's terms.
@@ -72,7 +74,7 @@ func isDerived(f FieldChange) bool { return composeview.IsDerived(f.Path) }
 // followsOtherService reports whether a field changes with the deploy.mode of a dependency, or with a mounted path.
 func followsOtherService(f FieldChange) bool {
 	return f.Path == "metadata.annotations["+object.AfterAnnotation+"]" ||
-		f.Path == "metadata.annotations["+object.ComposeSourceAnnotation+"]"
+		f.Path == "metadata.annotations["+dockeropts.ComposeSourceAnnotation+"]"
 }
 
 // addFields adds fields as they are. Those of a supporting object begin with that object.
@@ -96,7 +98,7 @@ func usedData(workloads ...object.Object) (names []string) {
 			continue
 		}
 		spec, _ := object.PodSpec(workload)
-		for ref := range object.References(spec) {
+		for ref := range podspec.References(spec) {
 			names = append(names, ref.Name)
 		}
 	}

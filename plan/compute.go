@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -161,7 +162,7 @@ func (c *planner) merged(declared object.Object, change *Change) object.Object {
 	c.rules.Default(merged)
 	if pod, ok := merged.(*corev1.Pod); ok {
 		delete(pod.Annotations, object.ReplaceAnnotation) // Apply sets it again if the Pod must still be replaced
-		delete(pod.Annotations, object.NewImagesAnnotation)
+		delete(pod.Annotations, podspec.NewImagesAnnotation)
 	}
 	return merged
 }

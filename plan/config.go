@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -120,7 +121,7 @@ func (c *planner) changedConfig() (changed map[string]configData, workloads map[
 		if change.Action == Create && before != nil && change.desired.NotCompared {
 			continue // a retained Secret is not compared either
 		}
-		ref := object.Reference{Kind: kind, Name: change.Key.Name}
+		ref := podspec.Reference{Kind: kind, Name: change.Key.Name}
 		changed[ref.ObjectKey(change.Key.Namespace)] = configDataOf(before, change.After)
 	}
 	c.addExternalChanges(changed)
@@ -159,7 +160,7 @@ func usesChangedConfig(live, declared object.Object, changed map[string]configDa
 	}
 	previous, _ := object.PodSpec(live)
 	spec, _ := object.PodSpec(declared)
-	for ref := range object.References(spec) {
+	for ref := range podspec.References(spec) {
 		data, affected := changed[ref.ObjectKey(live.GetNamespace())]
 		affected = affected && policy.followsUsed(data)
 		if affected && !ref.KeysOnly && data.differs(ref.Key) && (data.before != nil || refersTo(previous, ref)) {
@@ -179,8 +180,8 @@ func usesChangedConfig(live, declared object.Object, changed map[string]configDa
 }
 
 // refersTo reports whether a spec refers to the same object as ref.
-func refersTo(spec *corev1.PodSpec, ref object.Reference) bool {
-	for other := range object.References(spec) {
+func refersTo(spec *corev1.PodSpec, ref podspec.Reference) bool {
+	for other := range podspec.References(spec) {
 		if other.Kind == ref.Kind && other.Name == ref.Name {
 			return true
 		}

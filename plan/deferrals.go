@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -37,7 +38,7 @@ func DeferChanges(
 			return
 		}
 		change := upgrade.Change{Action: string(action), Object: upgrade.Title(d.Object), Source: sourceKeyOf(d)}
-		change.Fields = object.FirstFew(fields)
+		change.Fields = display.FirstFew(fields)
 		if deferral := cmp.Or(known[change.Object], known[placeOf(d.Path, d.Line)]); deferral != nil {
 			deferral.Changes = append(deferral.Changes, change)
 			return

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -28,7 +29,7 @@ func TestChangedDockerOptionReplacesPod(t *testing.T) {
 		"only the image":     {annotatedPod("job:2", user+"a"), plan.Update},
 		"another annotation": {annotatedPod("job:1", user+"a, note: b"), plan.Update},
 	} {
-		p := activate(t, boundPod(t, annotatedPod("job:1", user+"a"), object.InPlaceImages), tc.after, commitB)
+		p := activate(t, boundPod(t, annotatedPod("job:1", user+"a"), podspec.InPlaceImages), tc.after, commitB)
 		if p.Changes[0].Action != tc.want {
 			t.Errorf("%s: steps = %v", name, steps(p))
 		}
@@ -61,7 +62,7 @@ func TestPrivilegesOfDockerOptions(t *testing.T) {
 
 func TestDockerOptionsWaitUntilAllServersAreUpgraded(t *testing.T) {
 	files := tree{{"ns.yaml", namespaceShop}, {"web.yaml", withOption("init: 'true'")}}
-	_, err := atLevel(t, object.DockerOptionsLevel-1).Update(t.Context(), func(tx *state.Txn) error {
+	_, err := atLevel(t, dockeropts.DockerOptionsLevel-1).Update(t.Context(), func(tx *state.Txn) error {
 		p, _ := plan.Compute(files.load(t, withKey), rules, tx)
 		plan.Apply(tx, p, commitA, time.Unix(1000, 0))
 		return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -38,7 +39,7 @@ func TestP11PodThatAwaitsReplacementConfirmsNoGuess(t *testing.T) {
 }
 
 func TestP11PodWithFormerlyEncryptedImageHidesIt(t *testing.T) {
-	s := boundPod(t, podWith("job:1", "nodeName: n1"), object.InPlaceImages)
+	s := boundPod(t, podWith("job:1", "nodeName: n1"), podspec.InPlaceImages)
 	activateDecrypted(t, s, podWith("ENC a job:1", "nodeName: n1"))
 	for _, image := range []string{"job:2", "job:3"} {
 		activateDecrypted(t, s, podWith(image, "nodeName: n1"))
@@ -49,7 +50,7 @@ func TestP11PodWithFormerlyEncryptedImageHidesIt(t *testing.T) {
 }
 
 func TestP11PodHidesEncryptedImageThatItWaitsFor(t *testing.T) {
-	s := boundPod(t, podWith("job:1", "nodeName: n1"), object.InPlaceImages)
+	s := boundPod(t, podWith("job:1", "nodeName: n1"), podspec.InPlaceImages)
 	activateDecrypted(t, s, podWith("ENC a hunter2", "nodeName: n1"))
 	if got := toJSON(planKeyless(t, s, podWith("job:2", "nodeName: n1"))); strings.Contains(got, "hunter2") {
 		t.Errorf("plan: %s", got)

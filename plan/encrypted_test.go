@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -237,7 +238,7 @@ func TestP11RetainedSecretFromStoreConfirmsNoGuess(t *testing.T) {
 	activateDecrypted(t, s, slices.Delete(withPassword("x"), 1, 2))
 	fetched := &corev1.Secret{Data: map[string][]byte{"password": []byte("hunter2")}}
 	fetched.Namespace, fetched.Name = "shop", "db"
-	fetched.Annotations = map[string]string{object.ExternalSecretAnnotation: "db"}
+	fetched.Annotations = map[string]string{esapi.ExternalSecretAnnotation: "db"}
 	statetest.Update(t, s, func(tx *state.Txn) { tx.Create(object.Retain(fetched)) })
 	right := summary(planKeyless(t, s, secretAndUser("data: {password: hunter2}")))
 	wrong := summary(planKeyless(t, s, secretAndUser("data: {password: hunter3}")))

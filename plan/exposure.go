@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -46,7 +47,7 @@ func ExposureNotes(desired []Desired, deferrals []upgrade.Deferral, r state.Read
 func routeNotes(desired []Desired, parent *Desired, selects func(*Desired) bool, text string) (notes []object.Problem) {
 	for i := range desired {
 		d := &desired[i]
-		route, ok := object.RouteOf(d.Object)
+		route, ok := traffic.RouteOf(d.Object)
 		if !ok || !slices.Contains(gateway.GatewaysOf(route), state.KeyOf(parent.Object).String()) || !selects(d) {
 			continue
 		}

@@ -6,7 +6,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -51,7 +54,7 @@ func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
 }
 
 func secretID(key state.Key) string {
-	return object.Reference{Kind: "Secret", Name: key.Name}.ObjectKey(key.Namespace)
+	return podspec.Reference{Kind: "Secret", Name: key.Name}.ObjectKey(key.Namespace)
 }
 
 // addExternalChanges corrects the changed Secrets of a plan for those that ExternalSecrets create. A Secret that an
@@ -59,10 +62,10 @@ func secretID(key state.Key) string {
 func (c *planner) addExternalChanges(changed map[string]configData) {
 	targets := map[state.Key]bool{}
 	for i := range c.desired {
-		if e, ok := c.desired[i].Object.(*object.ExternalSecret); ok {
+		if e, ok := c.desired[i].Object.(*esapi.ExternalSecret); ok {
 			targets[state.Key{Namespace: e.Namespace, Name: e.TargetName()}] = true
 		}
-		if certificate, ok := c.desired[i].Object.(*object.ManagedCertificate); ok {
+		if certificate, ok := c.desired[i].Object.(*certapi.ManagedCertificate); ok {
 			targets[state.Key{Namespace: certificate.Namespace, Name: certificate.Spec.SecretName}] = true
 		}
 	}
@@ -71,13 +74,13 @@ func (c *planner) addExternalChanges(changed map[string]configData) {
 		if change.Kind.Kind == "Secret" && change.Action == Delete && targets[change.Key] {
 			delete(changed, secretID(change.Key))
 		}
-		e, ok := change.Before.(*object.ExternalSecret)
+		e, ok := change.Before.(*esapi.ExternalSecret)
 		if !ok {
 			continue
 		}
 		key := state.Key{Namespace: e.Namespace, Name: e.TargetName()}
 		secret, exists := state.Get[*corev1.Secret](c.reader, key)
-		if exists && object.IsFetched(secret) && !targets[key] && !c.isDeclared("secrets", key) {
+		if exists && esapi.IsFetched(secret) && !targets[key] && !c.isDeclared("secrets", key) {
 			changed[secretID(key)] = configDataOf(secret, nil)
 		}
 	}

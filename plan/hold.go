@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
@@ -221,10 +222,10 @@ func (h *Hold) Reason() string {
 	}
 	if len(h.Passwords) > 0 {
 		reasons = append(reasons, "it would change a generated password or key in the Secret "+
-			object.FirstFew(h.Passwords)+", but a database keeps its first password")
+			display.FirstFew(h.Passwords)+", but a database keeps its first password")
 	}
 	if len(h.Mounts) > 0 {
-		reasons = append(reasons, "it would switch a directory of the service "+object.FirstFew(h.Mounts)+
+		reasons = append(reasons, "it would switch a directory of the service "+display.FirstFew(h.Mounts)+
 			" between files of Git and data on the node, which hides what the service has there now")
 	}
 	if h.Upgrade {
@@ -247,7 +248,7 @@ func (h *Hold) deletionReason() string {
 		text += ", with " + noun + "s " + strings.Join(names, ", ") + " and everything in them"
 	}
 	if len(h.Protected) > 0 {
-		text += ", including the protected " + object.FirstFew(h.Protected)
+		text += ", including the protected " + display.FirstFew(h.Protected)
 	}
 	if h.Unrelated != "" {
 		text = "its history has no commit in common with the active revision " + h.Unrelated + "; " + text

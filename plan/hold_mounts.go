@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // ReplaceMounts has as its value the Compose services, as namespace/name, whose directories may change between files
@@ -51,7 +53,7 @@ func mountSorts(workload object.Object) map[containerMount]mountSort {
 		byVolume[spec.Volumes[i].Name] = sortOf(&spec.Volumes[i])
 	}
 	sorts := map[containerMount]mountSort{}
-	for c := range object.Containers(spec) { // a service that shares its network is a sidecar
+	for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
 		for _, m := range c.VolumeMounts {
 			sorts[containerMount{c.Name, m.MountPath}] = byVolume[m.Name]
 		}
@@ -63,7 +65,7 @@ func sortOf(v *corev1.Volume) mountSort {
 	switch {
 	case v.Projected != nil:
 		return gitMount
-	case strings.HasPrefix(v.Name, object.ComposeDirectoryPrefix):
+	case strings.HasPrefix(v.Name, dockeropts.ComposeDirectoryPrefix):
 		return dataMount
 	}
 	return otherMount

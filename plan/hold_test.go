@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -112,7 +113,7 @@ func TestHoldRequiresMatchingTrailer(t *testing.T) {
 func TestHoldIgnoresObjectsWhoseKindIsNowBuiltIn(t *testing.T) {
 	const n = 20
 	p := &plan.Plan{Counts: plan.Counts{Deleted: n, Created: n}}
-	kind := object.KindFor[*object.Middleware]()
+	kind := object.KindFor[*traefikapi.Middleware]()
 	for i := range n {
 		custom := &object.Custom{Resource: kind.Resource}
 		custom.SetGroupVersionKind(kind.GroupVersionKind)

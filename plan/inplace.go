@@ -9,6 +9,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -16,11 +18,11 @@ import (
 // withMutableFields returns a copy of a live Pod with the changes from after that Kubernetes allows in place: new
 // images, more tolerations, and an earlier deadline. Resizes are handled separately.
 func (c *planner) withMutableFields(live, after *corev1.Pod) *corev1.Pod {
-	var images object.Images
+	var images podspec.Images
 	if c.canUpdateImages(live) {
-		images = object.ChangedImages(&live.Spec, &after.Spec)
+		images = podspec.ChangedImages(&live.Spec, &after.Spec)
 	}
-	pod := object.WithImages(live, images)
+	pod := podspec.WithImages(live, images)
 	if keepsTolerations(live.Spec.Tolerations, after.Spec.Tolerations) {
 		pod.Spec.Tolerations = after.Spec.Tolerations
 	}
@@ -40,7 +42,7 @@ func (c *planner) canUpdateInPlace(live, after *corev1.Pod) bool {
 // canUpdateImages reports whether a Pod's images can be updated in place. A scheduled Pod needs restart policy Always:
 // otherwise a container might stay down after it is stopped.
 func (c *planner) canUpdateImages(pod *corev1.Pod) bool {
-	if tables.Level(c.reader) < object.InPlaceLevel || object.PodFinished(pod) {
+	if tables.Level(c.reader) < podspec.InPlaceLevel || podstatus.PodFinished(pod) {
 		return false
 	}
 	if pod.Spec.NodeName == "" {
@@ -48,7 +50,7 @@ func (c *planner) canUpdateImages(pod *corev1.Pod) bool {
 	}
 	node, ok := state.Get[*corev1.Node](c.reader, state.Key{Name: pod.Spec.NodeName})
 	return ok && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways &&
-		slices.Contains(node.Status.DeclaredFeatures, object.InPlaceImages) && !c.hasEncryptedImage(pod)
+		slices.Contains(node.Status.DeclaredFeatures, podspec.InPlaceImages) && !c.hasEncryptedImage(pod)
 }
 
 // hasEncryptedImage reports whether a live Pod has an image that was encrypted in Git. Such a Pod is replaced, because
@@ -73,13 +75,13 @@ func keepsTolerations(before, after []corev1.Toleration) bool {
 // withImagesDeferred returns the Pod that an update writes. A scheduled Pod keeps its old images until the new images
 // are pulled: see controllers/declared.
 func withImagesDeferred(before, after *corev1.Pod) *corev1.Pod {
-	images := object.ChangedImages(&before.Spec, &after.Spec)
+	images := podspec.ChangedImages(&before.Spec, &after.Spec)
 	if len(images) == 0 || before.Spec.NodeName == "" {
 		return after
 	}
-	waiting := object.WithImages(after, object.ChangedImages(&after.Spec, &before.Spec))
+	waiting := podspec.WithImages(after, podspec.ChangedImages(&after.Spec, &before.Spec))
 	markForReplacement(waiting, after)
-	object.SetNewImages(waiting, images)
+	podspec.SetNewImages(waiting, images)
 	return waiting
 }
 
@@ -94,9 +96,9 @@ func (c *Change) restartedContainers() []string {
 		return nil
 	}
 	before, after := &c.Before.(*corev1.Pod).Spec, &c.After.(*corev1.Pod).Spec
-	images := object.ChangedImages(before, after)
+	images := podspec.ChangedImages(before, after)
 	for i := range after.InitContainers {
-		if init := &after.InitContainers[i]; !object.IsSidecar(init) {
+		if init := &after.InitContainers[i]; !podstatus.IsSidecar(init) {
 			delete(images, init.Name)
 		}
 	}
@@ -107,5 +109,5 @@ func (c *Change) restartedContainers() []string {
 // encrypted in Git.
 func listsPendingImages(f FieldChange) bool {
 	return f.Path == "metadata.annotations["+object.ReplaceAnnotation+"]" ||
-		f.Path == "metadata.annotations["+object.NewImagesAnnotation+"]"
+		f.Path == "metadata.annotations["+podspec.NewImagesAnnotation+"]"
 }

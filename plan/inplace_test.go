@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -59,7 +60,7 @@ func TestInPlaceUpdateFollowsKubernetesRules(t *testing.T) {
 		"everything that can vary": {podWith("job:1", ""), podWith("job:2", one+", "+deadline+"5"), plan.Update},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := boundPod(t, tc.before, object.InPlaceImages)
+			s := boundPod(t, tc.before, podspec.InPlaceImages)
 			if p := activate(t, s, tc.after, commitB); p.Changes[0].Action != tc.want || plan.Describe(p)[0].Resized {
 				t.Errorf("steps = %v, want %s and no resize", steps(p), tc.want)
 			}
@@ -68,7 +69,7 @@ func TestInPlaceUpdateFollowsKubernetesRules(t *testing.T) {
 }
 
 func TestInPlaceUpdateListsRestartedContainers(t *testing.T) {
-	p := activate(t, boundPod(t, podWith("job:1", ""), object.InPlaceImages), podWith("job:2", ""), commitB)
+	p := activate(t, boundPod(t, podWith("job:1", ""), podspec.InPlaceImages), podWith("job:2", ""), commitB)
 	if got := plan.Describe(p)[0].Remark(); got != "changed in place, restarts job" {
 		t.Errorf("the plan says %q", got)
 	}
@@ -82,12 +83,12 @@ func TestImageChangeReplacesPodOnOlderAgent(t *testing.T) {
 }
 
 func TestP6PodKeepsImageUntilNewOneIsPulled(t *testing.T) {
-	s := boundPod(t, podWith("job:1", ""), object.InPlaceImages)
+	s := boundPod(t, podWith("job:1", ""), podspec.InPlaceImages)
 	activate(t, s, podWith("job:2", "activeDeadlineSeconds: 9"), commitB)
 	pod := livePod(s)
 	pulled, _ := object.ReplacementImages(pod)
 	if pod.Spec.Containers[0].Image != "job:1" || pod.Spec.ActiveDeadlineSeconds == nil ||
-		strings.Join(pulled, ",") != "job:2" || object.NewImages(pod)["job"].Name != "job:2" {
+		strings.Join(pulled, ",") != "job:2" || podspec.NewImages(pod)["job"].Name != "job:2" {
 		t.Fatalf("the Pod is %+v", pod)
 	}
 	activate(t, s, podWith("job:1", "activeDeadlineSeconds: 9"), commitA)
@@ -98,10 +99,10 @@ func TestP6PodKeepsImageUntilNewOneIsPulled(t *testing.T) {
 
 // The second commit waits for an image that does not exist, and the third corrects only that.
 func TestPendingReplacementSurvivesNextCommit(t *testing.T) {
-	s := boundPod(t, podWith("job:1", ""), object.InPlaceImages)
+	s := boundPod(t, podWith("job:1", ""), podspec.InPlaceImages)
 	activate(t, s, podWith("typo:2", "hostname: h"), commitB)
 	activate(t, s, podWith("job:2", "hostname: h"), commitB)
-	if _, replaced := object.ReplacementImages(livePod(s)); !replaced || object.NewImages(livePod(s)) != nil {
+	if _, replaced := object.ReplacementImages(livePod(s)); !replaced || podspec.NewImages(livePod(s)) != nil {
 		t.Errorf("the Pod would never get its hostname: %v", livePod(s).Annotations)
 	}
 }

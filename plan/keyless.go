@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -92,7 +94,7 @@ func recordedDeclaration(d *Desired, source *object.Source, r state.Reader) ([]b
 		return nil, nil
 	}
 	var fields []object.EncryptedField
-	if object.IsRetained(live) && !object.IsFetched(live) && !object.IsIssued(live) {
+	if object.IsRetained(live) && !esapi.IsFetched(live) && !certapi.IsIssued(live) {
 		fields = conceal.Fields(live.GetAnnotations()[encryptedAnnotation])
 	} else if secret, ok := live.(*corev1.Secret); ok { // its values come from elsewhere, such as a secret store
 		for key := range secret.Data {

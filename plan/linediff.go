@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // The limits of a line diff.
@@ -128,7 +128,7 @@ func changedLines(before, after []string) (lines []string) {
 func visibleWhitespace(line string) string {
 	text := strings.TrimRight(line, " ")
 	text += strings.Repeat("␣", len(line)-len(text))
-	return object.Printable(strings.ReplaceAll(strings.ReplaceAll(text, "\t", "⇥"), "\r", "␍"))
+	return display.Printable(strings.ReplaceAll(strings.ReplaceAll(text, "\t", "⇥"), "\r", "␍"))
 }
 
 // Excerpts returns two versions of a line unchanged if they are short, and otherwise excerpts around their first

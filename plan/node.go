@@ -3,7 +3,7 @@ package plan
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -13,7 +13,7 @@ func (c *Change) updateExtendedResources(tx *state.Txn) {
 		before := c.Before.(*corev1.Node)
 		node := *after
 		node.Status = before.Status
-		node.Status = object.WithOfferedResources(&node, object.OfferedResources(before))
+		node.Status = podspec.WithOfferedResources(&node, podspec.OfferedResources(before))
 		tx.SetStatus(&node)
 	}
 }

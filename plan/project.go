@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -21,7 +22,7 @@ func (c *planner) checkProjectNodes() {
 	for i := range c.desired {
 		d := &c.desired[i]
 		namespace, ok := d.Object.(*corev1.Namespace)
-		if !ok || !object.LacksNode(namespace) {
+		if !ok || !dockeropts.LacksNode(namespace) {
 			continue
 		}
 		live, exists := state.Get[*corev1.Namespace](c.reader, state.KeyOf(namespace))
@@ -30,11 +31,11 @@ func (c *planner) checkProjectNodes() {
 		}
 		_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(namespace)))
 		node := tables.KnownProjectNode(c.reader, live)
-		if node == "" || wasDeclared && !object.LacksNode(live) {
+		if node == "" || wasDeclared && !dockeropts.LacksNode(live) {
 			const text = "%s, and the cluster has %d: %s"
 			cause := composeview.NeedsNode(namespace, d.ComposeKey != nil)
-			c.addProblem(d, object.CodeMissingField, "metadata.annotations["+object.SingleNodeAnnotation+"]",
-				fmt.Sprintf(text, cause, nodes, object.NodeAdvice(node)))
+			c.addProblem(d, object.CodeMissingField, "metadata.annotations["+dockeropts.SingleNodeAnnotation+"]",
+				fmt.Sprintf(text, cause, nodes, dockeropts.NodeAdvice(node)))
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -53,5 +53,5 @@ func (c *Change) isResize() bool {
 		return false
 	}
 	before := c.Before.(*corev1.Pod)
-	return !apiequality.Semantic.DeepEqual(before.Spec, object.WithSizesOf(before, c.After.(*corev1.Pod)).Spec)
+	return !apiequality.Semantic.DeepEqual(before.Spec, podspec.WithSizesOf(before, c.After.(*corev1.Pod)).Spec)
 }

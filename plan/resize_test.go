@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -117,7 +118,7 @@ func TestResizeKeepsPodAndWaitsForNode(t *testing.T) {
 	if replaced || after.UID != before.UID || after.Generation != before.Generation+1 || cores != 2 {
 		t.Errorf("the Pod is %+v, was %+v", after, before)
 	}
-	was, is := object.ResizeMessage(before), object.ResizeMessage(after)
+	was, is := podspec.ResizeMessage(before), podspec.ResizeMessage(after)
 	if was != "" || is != "container db is being resized" {
 		t.Errorf("resizing = %q, was %q", is, was)
 	}

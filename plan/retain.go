@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,7 +28,7 @@ func (cache retentionCache) mustRetain(r state.Reader, obj object.Object) bool {
 // isReplaceable reports whether a new declaration overwrites a live object: one that is retained, or a Secret that an
 // ExternalSecret or a Certificate has created.
 func isReplaceable(live object.Object) bool {
-	return object.IsRetained(live) && object.IsRetainable(live) || object.IsFetched(live) || object.IsIssued(live)
+	return object.IsRetained(live) && object.IsRetainable(live) || esapi.IsFetched(live) || certapi.IsIssued(live)
 }
 
 // retainedObject returns the replaceable object with the same kind and name as a declared object, or nil.

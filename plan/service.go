@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // dropAllocations removes addresses and node ports that the Service's type does not allow, as an API server does. These
@@ -18,7 +18,7 @@ func dropAllocations(service, declared *corev1.Service) {
 		service.Spec.IPFamilies, service.Spec.IPFamilyPolicy = nil, nil
 	case corev1.ServiceTypeClusterIP:
 	default:
-		if !object.IsInternalBalancer(service) {
+		if !traffic.IsInternalBalancer(service) {
 			return
 		}
 	}

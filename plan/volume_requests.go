@@ -13,7 +13,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -157,7 +160,7 @@ func (q *requestChecker) declaration(key state.Key) (claim *corev1.PersistentVol
 			template := &o.Spec.Template
 			live, exists := state.Get[*corev1.PersistentVolumeClaim](q.r, key)
 			if exists && o.Namespace == key.Namespace &&
-				object.IsImageClaim(template.Annotations, &template.Spec, key.Name) {
+				dockeropts.IsImageClaim(template.Annotations, &template.Spec, key.Name) {
 				claim, isNeeded = live, true
 			}
 		case *appsv1.StatefulSet:
@@ -219,12 +222,12 @@ func (q *requestChecker) rebind(
 
 // checkVolume returns why a declared claim cannot get a volume that exists.
 func (q *requestChecker) checkVolume(volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) error {
-	switch class, hasClass := object.ClaimClass(claim); {
-	case object.IsProvisionedVolume(volume) && volumes.IsLost(q.r, volume):
+	switch class, hasClass := provision.ClaimClass(claim); {
+	case provision.IsProvisionedVolume(volume) && volumes.IsLost(q.r, volume):
 		return fmt.Errorf("the data of volume %s is lost: restore a backup", volume.Name)
-	case hasClass && class != object.VolumeClass(volume):
+	case hasClass && class != provision.VolumeClass(volume):
 		const text = "volume %s has the class %q: request that class in the claim"
-		return fmt.Errorf(text, volume.Name, object.VolumeClass(volume))
+		return fmt.Errorf(text, volume.Name, provision.VolumeClass(volume))
 	}
 	return nil
 }
@@ -236,7 +239,7 @@ func (q *requestChecker) restore(
 		return spec, errors.New("the cluster has no backups: set spec.backups in mainstay.yaml")
 	}
 	if !q.isLocal(t.claim, claim) {
-		return spec, errors.New("only volumes of the provisioner " + object.LocalVolumes + " can be restored")
+		return spec, errors.New("only volumes of the provisioner " + provision.LocalVolumes + " can be restored")
 	}
 	from := &object.RestoreSource{Namespace: t.claim.Namespace, Claim: t.claim.Name, At: t.at, ID: t.id}
 	spec = object.VolumeTaskSpec{Type: object.TaskRestore, Reason: "a commit requests it", Restore: from}
@@ -293,7 +296,7 @@ func (q *requestChecker) volumesOf(namespace string) string {
 			names = append(names, composeview.VolumeName(claim))
 		}
 	}
-	return cmp.Or(object.FirstFew(names), "none")
+	return cmp.Or(display.FirstFew(names), "none")
 }
 
 func (q *requestChecker) hasBackups() bool {
@@ -309,5 +312,5 @@ func (q *requestChecker) isLocal(key state.Key, declared *corev1.PersistentVolum
 		return volumes.IsLocal(volume)
 	}
 	class, _, ok := volumes.ClassOf(q.r, declared)
-	return !ok || object.Provisioner(class.Provisioner) == object.LocalVolumes // the commit may add the class
+	return !ok || provision.Provisioner(class.Provisioner) == provision.LocalVolumes // the commit may add the class
 }

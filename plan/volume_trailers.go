@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -134,7 +135,7 @@ func claimNamed(claims []*corev1.PersistentVolumeClaim, name string) (found stri
 		if claim.Name == name {
 			return name
 		}
-		if composeview.NameOf(claim.Labels[object.ComposeVolumeLabel]) == name {
+		if composeview.NameOf(claim.Labels[dockeropts.ComposeVolumeLabel]) == name {
 			found = claim.Name
 		}
 	}

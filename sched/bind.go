@@ -15,7 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -76,7 +76,7 @@ func compareQueueOrder(a, b *corev1.Pod) int {
 }
 
 func needsNode(p *corev1.Pod) bool {
-	return p.Spec.NodeName == "" && p.DeletionTimestamp == nil && !object.PodFinished(p)
+	return p.Spec.NodeName == "" && p.DeletionTimestamp == nil && !podstatus.PodFinished(p)
 }
 
 // binder writes the scheduler's decisions to one transaction.

@@ -7,15 +7,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func withDockerOption(p *corev1.Pod) {
-	p.Annotations = map[string]string{object.ContainerOptionKey("app", "init"): "true"}
+	p.Annotations = map[string]string{dockeropts.ContainerOptionKey("app", "init"): "true"}
 }
 
-func upgraded(n *corev1.Node) { n.Status.DeclaredFeatures = []string{object.FeatureDockerOptions} }
+func upgraded(n *corev1.Node) { n.Status.DeclaredFeatures = []string{dockeropts.FeatureDockerOptions} }
 
 func TestDockerOptionsNeedANewAgent(t *testing.T) {
 	nodes := cluster(aNode("a"), aNode("b", upgraded))
@@ -52,7 +53,7 @@ func TestPodWithDockerOptionsIsScheduledOnceTheAgentIsUpgraded(t *testing.T) {
 }
 
 func TestLaterDockerOptionNeedsAnAgentThatKnowsIt(t *testing.T) {
-	later := func(p *corev1.Pod) { p.Annotations = map[string]string{object.PodOptionKey("later"): "true"} }
+	later := func(p *corev1.Pod) { p.Annotations = map[string]string{dockeropts.PodOptionKey("later"): "true"} }
 	knowsIt := func(n *corev1.Node) { n.Status.DeclaredFeatures = []string{"DockerPodOption/later"} }
 	testSelectNode(t, map[string]nodeCase{
 		"one does": {have: cluster(aNode("a", upgraded), aNode("b", knowsIt)), pod: aPod("p", later), want: "b"},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -75,7 +76,7 @@ func (v *clusterView) incomingFor(p *corev1.Pod, request *volumes.NodeRequest, m
 				return "node(s) lack the feature " + feature
 			}
 		}
-		disk, known := node.Status.Capacity[object.VolumesDisk]
+		disk, known := node.Status.Capacity[provision.VolumesDisk]
 		if slices.Contains(request.Exclude, node.Name) || known && disk.Value() < minDisk {
 			return reasonExcluded
 		}
@@ -89,7 +90,7 @@ func (v *clusterView) incomingFor(p *corev1.Pod, request *volumes.NodeRequest, m
 // only delays the Pod, such as the present users of a volume.
 func futureVolumesOf(r state.Reader, p *corev1.Pod, replaced []state.Key) *podVolumes {
 	keys := slices.Clone(replaced)
-	for _, name := range object.Claims(p) {
+	for _, name := range provision.Claims(p) {
 		if key := (state.Key{Namespace: p.Namespace, Name: name}); !slices.Contains(keys, key) {
 			keys = append(keys, key)
 		}

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -121,7 +121,7 @@ func (b *binder) evictVictims(p *corev1.Pod, candidate preemption) {
 // evict marks a victim as terminating, with its own grace period, and records why.
 func evict(tx *state.Txn, victim, preemptor *corev1.Pod, now time.Time) {
 	message := fmt.Sprintf("Preempted by %s on node %s", describeOtherPod(victim, preemptor), victim.Spec.NodeName)
-	terminating := object.MarkTerminating(victim, now)
+	terminating := podstatus.MarkTerminating(victim, now)
 	tx.Update(terminating)
 	marked := *terminating
 	marked.Status.Conditions = slices.DeleteFunc(slices.Clone(victim.Status.Conditions), isDisruption)

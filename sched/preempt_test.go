@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -162,7 +163,7 @@ func TestPreemptionChoosesCheapestVictims(t *testing.T) {
 			statetest.Update(t, s, func(tx *state.Txn) { Bind(tx, time.Now()) })
 			var got []string
 			for p := range state.List[*corev1.Pod](s.View(), "") {
-				if object.PodCondition(p, corev1.DisruptionTarget).Status == corev1.ConditionTrue {
+				if podstatus.PodCondition(p, corev1.DisruptionTarget).Status == corev1.ConditionTrue {
 					got = append(got, p.Name)
 				}
 			}
@@ -200,7 +201,7 @@ func TestPreemptionKeepsGracePeriodAndEmitsEvents(t *testing.T) {
 		if at := low.DeletionTimestamp; at == nil || time.Until(at.Time) != 77*time.Second {
 			t.Errorf("the victim is deleted at %v, want in 77 s", at)
 		}
-		if c := object.PodCondition(low, corev1.DisruptionTarget); c.Reason != "PreemptionByScheduler" {
+		if c := podstatus.PodCondition(low, corev1.DisruptionTarget); c.Reason != "PreemptionByScheduler" {
 			t.Errorf("DisruptionTarget = %+v", c)
 		}
 		if high := getPod(s, "high"); high.Spec.NodeName != "" || high.Status.NominatedNodeName != "a" {

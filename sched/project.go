@@ -14,6 +14,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -46,7 +49,8 @@ func stoppingOn(r state.Reader, p *corev1.Pod, home string) string {
 	d, isDeployment := top.(*appsv1.Deployment)
 	mayOverlap := !isDeployment || d.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
 	for other := range state.List[*corev1.Pod](r, p.Namespace) {
-		if other.DeletionTimestamp == nil || mayOverlap && other.Spec.NodeName == home || object.PodFinished(other) ||
+		if other.DeletionTimestamp == nil || mayOverlap && other.Spec.NodeName == home ||
+			podstatus.PodFinished(other) ||
 			other.Labels[object.ComposeServiceLabel] != p.Labels[object.ComposeServiceLabel] {
 			continue
 		}
@@ -87,7 +91,7 @@ func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 		return ""
 	case node == "":
 		const text = " Project %s has data that only one node has, and the cluster cannot tell which: %s."
-		return fmt.Sprintf(text, project, object.NodeAdvice(""))
+		return fmt.Sprintf(text, project, dockeropts.NodeAdvice(""))
 	}
 	if old := stoppingOn(v.current, p, node); old == node {
 		return " The service starts once its old container has stopped."
@@ -107,8 +111,8 @@ func nodeOfSharedVolumes(r state.Reader, p *corev1.Pod, claim string) string {
 	groups := claimsByService(r, p.Namespace)
 	for related, i := []string{claim}, 0; i < len(related); i++ {
 		key := state.Key{Namespace: p.Namespace, Name: related[i]}
-		if volume := volumes.LastVolume(r, key); volume != nil && object.VolumeNode(volume) != "" {
-			return object.VolumeNode(volume)
+		if volume := volumes.LastVolume(r, key); volume != nil && provision.VolumeNode(volume) != "" {
+			return provision.VolumeNode(volume)
 		}
 		groups = slices.DeleteFunc(groups, func(claims []string) bool {
 			isRelated := slices.Contains(claims, key.Name)
@@ -125,7 +129,7 @@ func nodeOfSharedVolumes(r state.Reader, p *corev1.Pod, claim string) string {
 func claimsByService(r state.Reader, namespace string) (groups [][]string) {
 	add := func(template *corev1.PodTemplateSpec) {
 		var claims []string
-		for _, claim := range object.Claims(&corev1.Pod{Spec: template.Spec}) {
+		for _, claim := range provision.Claims(&corev1.Pod{Spec: template.Spec}) {
 			claims = append(claims, claim)
 		}
 		groups = append(groups, claims)
@@ -144,7 +148,7 @@ func claimsByService(r state.Reader, namespace string) (groups [][]string) {
 func lacksImageClaim(r state.Reader, p *corev1.Pod, claim string) (lacks, hasData bool) {
 	key := state.Key{Namespace: p.Namespace, Name: claim}
 	if _, exists := state.Get[*corev1.PersistentVolumeClaim](r, key); exists ||
-		!object.IsImageClaim(p.Annotations, &p.Spec, claim) {
+		!dockeropts.IsImageClaim(p.Annotations, &p.Spec, claim) {
 		return false, false
 	}
 	return true, volumes.LastVolume(r, key) != nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -110,7 +111,7 @@ func podEvents(before, after *corev1.Pod) clusterEvents {
 		return eventResourcesFreed
 	case before != nil && volumes.MayUseVolumes(before) && (after == nil || !volumes.MayUseVolumes(after)):
 		return eventVolumeChanged // The Pod had already failed, and now its containers have exited.
-	case after == nil || object.PodFinished(after):
+	case after == nil || podstatus.PodFinished(after):
 		return 0
 	case !usesNode(before) && usesNode(after):
 		return eventPodChanged
@@ -137,7 +138,7 @@ func losesReservation(before, after *corev1.Pod) bool {
 
 // usesNode reports whether the Pod, which may be nil, takes room on a node.
 func usesNode(p *corev1.Pod) bool {
-	return p != nil && p.Spec.NodeName != "" && !object.PodFinished(p)
+	return p != nil && p.Spec.NodeName != "" && !podstatus.PodFinished(p)
 }
 
 func (s *scheduler) nodeChanged(c state.Change[*corev1.Node]) {

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // Scores count a container without requests as if it requested this much, so that such Pods spread, too. The numbers
@@ -202,7 +202,7 @@ func hostPorts(p *corev1.Pod) []hostPort {
 		}
 	}
 	for i := range p.Spec.InitContainers {
-		if c := &p.Spec.InitContainers[i]; object.IsSidecar(c) {
+		if c := &p.Spec.InitContainers[i]; podstatus.IsSidecar(c) {
 			add(c)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -101,7 +101,7 @@ func (s *siblingCounts) penalty(i int32, perNode, perZone float64) float64 {
 func (s *siblingCounts) nodesOf(owner types.UID) []int32 {
 	var found []int32
 	for p := range state.ListBy(s.reader, tables.PodsByOwner, string(owner)) {
-		if i, bound := s.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
+		if i, bound := s.byName[p.Spec.NodeName]; bound && !podstatus.PodFinished(p) {
 			found = append(found, i)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -79,7 +80,7 @@ func (v *clusterView) hasReservation(p *corev1.Pod) bool {
 }
 
 func usesAny(p *corev1.Pod, claims []state.Key) bool {
-	for _, name := range object.Claims(p) {
+	for _, name := range provision.Claims(p) {
 		if slices.Contains(claims, state.Key{Namespace: p.Namespace, Name: name}) {
 			return true
 		}

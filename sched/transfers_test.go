@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -114,7 +115,7 @@ func TestFindNodes(t *testing.T) {
 		return []volumes.NodeRequest{r}
 	}
 	disk := func(size string) nodeOption {
-		return func(n *corev1.Node) { n.Status.Capacity = amounts(string(object.VolumesDisk), size) }
+		return func(n *corev1.Node) { n.Status.Capacity = amounts(string(provision.VolumesDisk), size) }
 	}
 	other := request("other").Pod
 	half := aPod("half", withRequests("cpu", "500m"))
@@ -148,7 +149,7 @@ func TestFindNodes(t *testing.T) {
 		},
 		"another volume of the Pod stays": {
 			objects: []object.Object{
-				aClass("disks", object.NoProvisioner, storagev1.VolumeBindingWaitForFirstConsumer, nil),
+				aClass("disks", provision.NoProvisioner, storagev1.VolumeBindingWaitForFirstConsumer, nil),
 				aClaim("logs", "disks"), aVolume("disk", "1Gi", "b"),
 			},
 			requests: []volumes.NodeRequest{request("x", mounts("logs"))},

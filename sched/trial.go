@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -13,7 +13,7 @@ import (
 // order.
 func UnschedulablePods(r state.Reader) []*corev1.Pod {
 	return pendingPods(r, func(p *corev1.Pod) bool {
-		return object.PodCondition(p, corev1.PodScheduled).Reason != corev1.PodReasonUnschedulable ||
+		return podstatus.PodCondition(p, corev1.PodScheduled).Reason != corev1.PodReasonUnschedulable ||
 			p.Status.NominatedNodeName != ""
 	})
 }

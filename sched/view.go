@@ -3,7 +3,7 @@ package sched
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -43,7 +43,7 @@ func newView(r state.Reader, cache *requirementsCache, added ...*corev1.Node) *c
 	v.scorer.siblings = newSiblingCounts(r, nodes, v.counts.zones)
 	v.addReservations(r)
 	for p := range state.List[*corev1.Pod](r, "") {
-		if i, bound := v.byName[p.Spec.NodeName]; bound && !object.PodFinished(p) {
+		if i, bound := v.byName[p.Spec.NodeName]; bound && !podstatus.PodFinished(p) {
 			v.addBoundPod(newPodInfo(p, cache.get(p), i))
 		} else if i, nominated := v.byName[p.Status.NominatedNodeName]; nominated && needsNode(p) {
 			v.addNominatedPod(p, i)

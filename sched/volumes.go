@@ -14,6 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -56,7 +58,7 @@ type claimInfo struct {
 // volumesOf returns nil for a Pod without claims.
 func volumesOf(r state.Reader, p *corev1.Pod) *podVolumes {
 	var s, waiting *podVolumes
-	for volume, name := range object.Claims(p) {
+	for volume, name := range provision.Claims(p) {
 		if lacks, hasData := lacksImageClaim(r, p, name); hasData {
 			claim := tables.Name(r, "PersistentVolumeClaim", state.Key{Namespace: p.Namespace, Name: name})
 			return &podVolumes{blocked: claim.Short().String() + " is getting its volume back", awaitsData: true}
@@ -144,12 +146,12 @@ func findVolume(r state.Reader, c *claimInfo) (blocked string) {
 // isMovableExclusive reports whether any node can mount a volume, but only one at a time. If a node has not rejoined
 // since the cluster was rebuilt, it is unknown whether a Pod there still writes to the volume.
 func isMovableExclusive(volume *corev1.PersistentVolume) bool {
-	return volume.Spec.NodeAffinity == nil && !object.IsSharedVolume(volume.Spec.AccessModes)
+	return volume.Spec.NodeAffinity == nil && !provision.IsSharedVolume(volume.Spec.AccessModes)
 }
 
 // findUsers finds the current users of a volume that only one node, or one Pod, may use at a time.
 func findUsers(r state.Reader, c *claimInfo) (blocked string) {
-	if object.IsSharedVolume(c.volume.Spec.AccessModes) {
+	if provision.IsSharedVolume(c.volume.Spec.AccessModes) {
 		return ""
 	}
 	users := volumes.PodsUsing(r, state.KeyOf(c.claim))
@@ -167,7 +169,7 @@ func findUsers(r state.Reader, c *claimInfo) (blocked string) {
 	c.usedOn = users[0].Spec.NodeName
 	// After a quick revert, for example, a new database Pod must not start while the old Pod is still writing.
 	c.busy = slices.ContainsFunc(users, func(p *corev1.Pod) bool {
-		return p.DeletionTimestamp != nil || object.PodFinished(p)
+		return p.DeletionTimestamp != nil || podstatus.PodFinished(p)
 	})
 	return ""
 }
@@ -258,8 +260,8 @@ func (v *clusterView) describeDataLocation(s *podVolumes) string {
 			return fmt.Sprintf(text, wording.Short(c.claim).Capitalized(), c.missingNodes[0])
 		}
 		node := c.usedOn
-		if c.volume != nil && object.VolumeNode(c.volume) != "" {
-			node = object.VolumeNode(c.volume)
+		if c.volume != nil && provision.VolumeNode(c.volume) != "" {
+			node = provision.VolumeNode(c.volume)
 		}
 		if node != "" {
 			problem := v.describeNodeProblem(node)

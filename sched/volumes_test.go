@@ -13,6 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -48,7 +50,7 @@ func aVolume(name, size, node string) *corev1.PersistentVolume {
 	v.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	v.Spec.Capacity = amounts("storage", size)
 	v.Spec.Local = &corev1.LocalVolumeSource{Path: "/disk"}
-	v.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+	v.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 	return v
 }
 
@@ -67,9 +69,9 @@ func storageCluster(t *testing.T, objects ...object.Object) *state.Store {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
 	cluster.Status.Level = object.Level
 	s := statetest.New(t, cluster, aNode("a"), aNode("b"), aNode("c"),
-		aClass("disks", object.NoProvisioner, storagev1.VolumeBindingWaitForFirstConsumer, nil),
-		aClass("nfs", object.DockerVolumes, storagev1.VolumeBindingWaitForFirstConsumer, nfs),
-		aClass("now", object.DockerVolumes, storagev1.VolumeBindingImmediate, nfs),
+		aClass("disks", provision.NoProvisioner, storagev1.VolumeBindingWaitForFirstConsumer, nil),
+		aClass("nfs", provision.DockerVolumes, storagev1.VolumeBindingWaitForFirstConsumer, nfs),
+		aClass("now", provision.DockerVolumes, storagev1.VolumeBindingImmediate, nfs),
 	)
 	statetest.Put(t, s, objects...)
 	return s
@@ -82,7 +84,7 @@ func bindAll(t *testing.T, s *state.Store) map[string]string {
 	statetest.Update(t, s, func(tx *state.Txn) { Bind(tx, time.Now()) })
 	for p := range state.List[*corev1.Pod](s.View(), "") {
 		if where[p.Name] = p.Spec.NodeName; p.Spec.NodeName == "" {
-			where[p.Name] = object.PodCondition(p, corev1.PodScheduled).Message
+			where[p.Name] = podstatus.PodCondition(p, corev1.PodScheduled).Message
 		}
 	}
 	return where
@@ -110,7 +112,7 @@ func TestVolumeBinding(t *testing.T) {
 	selective, fast := aClaim("x", "disks"), aVolume("fast", "2Gi", "b")
 	fast.Labels = map[string]string{"speed": "high"}
 	selective.Spec.Selector = &metav1.LabelSelector{MatchLabels: fast.Labels}
-	zoned := aClass("zoned", object.LocalVolumes, storagev1.VolumeBindingWaitForFirstConsumer, nil)
+	zoned := aClass("zoned", provision.LocalVolumes, storagev1.VolumeBindingWaitForFirstConsumer, nil)
 	zoned.(*storagev1.StorageClass).AllowedTopologies = []corev1.TopologySelectorTerm{{
 		MatchLabelExpressions: []corev1.TopologySelectorLabelRequirement{{
 			Key:    corev1.LabelHostname,

@@ -15,8 +15,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -120,7 +122,7 @@ func TestExternalSecretFromFirstValueToRebuild(t *testing.T) {
 	eventually(t, "the file has the new value", func() bool { return mounted() == "second" })
 	until(t, running, "the Deployment has rolled out", func(r state.Reader) bool {
 		for pod := range state.List[*corev1.Pod](r, "") {
-			if object.ConfigChanges(pod.Annotations) == 1 && object.PodReady(pod) {
+			if object.ConfigChanges(pod.Annotations) == 1 && podstatus.PodReady(pod) {
 				return converged(2)(r)
 			}
 		}
@@ -138,7 +140,7 @@ func TestExternalSecretFromFirstValueToRebuild(t *testing.T) {
 	running, _ = s.startUp(t)
 	isReady := func(want metav1.ConditionStatus) func(state.Reader) bool {
 		return func(r state.Reader) bool {
-			e, ok := state.Get[*object.ExternalSecret](r, state.Key{Namespace: "default", Name: "db"})
+			e, ok := state.Get[*esapi.ExternalSecret](r, state.Key{Namespace: "default", Name: "db"})
 			return ok && e.Ready().Status == want && converged(2)(r)
 		}
 	}

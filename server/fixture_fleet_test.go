@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/agenttest"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -76,7 +76,7 @@ func fleet(t testing.TB, s *server, n int, through *agentNetwork) []*agenttest.A
 
 func readyCount(r state.Reader) (n int) {
 	for pod := range state.List[*corev1.Pod](r, "") {
-		if object.PodReady(pod) {
+		if podstatus.PodReady(pod) {
 			n++
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/agenttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -71,7 +72,7 @@ func (s *readyTransitions) record(changes []state.Change[*corev1.Pod]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range changes {
-		was, is := c.Old != nil && object.PodReady(c.Old), c.New != nil && object.PodReady(c.New)
+		was, is := c.Old != nil && podstatus.PodReady(c.Old), c.New != nil && podstatus.PodReady(c.New)
 		if is && !was {
 			s.ready[c.New.UID]++
 		} else if was && c.New != nil && !is {

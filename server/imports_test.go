@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -81,21 +82,39 @@ type listed struct {
 	GoFiles    []string
 }
 
+// ruleFor returns the rule of a package: its own, or else that of the pattern that matches it.
+func ruleFor(allowed map[string]string, name string) (rule string, known bool) {
+	if rule, known := allowed[name]; known {
+		return rule, true
+	}
+	for pattern, rule := range allowed {
+		if matched, _ := path.Match(pattern, name); matched {
+			return rule, true
+		}
+	}
+	return "", false
+}
+
+func allows(rule, imported string) bool {
+	matches := func(pattern string) bool {
+		matched, _ := path.Match(pattern, imported)
+		return matched
+	}
+	return rule == "*" || imported == "internal/backoff" || slices.ContainsFunc(strings.Fields(rule), matches)
+}
+
 func TestImportsPointDown(t *testing.T) {
 	allowed := allowedImports(t)
 	for _, p := range packages(t) {
 		name := strings.TrimPrefix(p.ImportPath, module)
-		rule, known := allowed[name]
-		if !known && strings.HasPrefix(name, "controllers/") {
-			rule, known = allowed["controllers/*"], true
-		}
+		rule, known := ruleFor(allowed, name)
 		if !known {
 			t.Errorf("package %s is not in testdata/imports.txt: say what it may import", name)
 			continue
 		}
 		for _, imported := range p.Imports {
 			own, isOwn := strings.CutPrefix(imported, module)
-			if isOwn && rule != "*" && own != "internal/backoff" && !slices.Contains(strings.Fields(rule), own) {
+			if isOwn && !allows(rule, own) {
 				t.Errorf("%s imports %s, which it may not", name, own)
 			}
 			if users, confined := usersOf(imported); confined && !slices.Contains(strings.Fields(users), name) {

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -182,7 +183,7 @@ func (l *life) missing() string {
 	for pod := range state.List[*corev1.Pod](view, "") {
 		app := pod.Labels["app"]
 		pods[app]++
-		if restartsFor[app] != nil && (!object.PodReady(pod) || pod.DeletionTimestamp != nil) {
+		if restartsFor[app] != nil && (!podstatus.PodReady(pod) || pod.DeletionTimestamp != nil) {
 			return "Pod " + pod.Name + " is not Ready, or terminates"
 		}
 	}

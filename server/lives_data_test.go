@@ -19,6 +19,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -144,12 +146,12 @@ func (l *dataLife) volumeOf(app string) *corev1.PersistentVolume {
 	return volumes.LastVolume(l.view(), l.claimOf(app))
 }
 
-func (l *dataLife) nodeOf(app string) string { return object.VolumeNode(l.volumeOf(app)) }
+func (l *dataLife) nodeOf(app string) string { return provision.VolumeNode(l.volumeOf(app)) }
 
 // fileInUse returns the file in which an application's Ready Pod stores its writes, or "" if it has no such Pod.
 func (l *dataLife) fileInUse(app string) string {
 	for pod := range state.List[*corev1.Pod](l.view(), "") {
-		if pod.Labels["app"] != app || !object.PodReady(pod) || pod.DeletionTimestamp != nil {
+		if pod.Labels["app"] != app || !podstatus.PodReady(pod) || pod.DeletionTimestamp != nil {
 			continue
 		}
 		if dir, ok := l.mounts.Load(pod.UID); ok && l.isRunning(pod) {

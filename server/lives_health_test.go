@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -75,10 +76,10 @@ func (l *life) checkHealth() {
 	checks := s.health.Current()
 	for pod := range state.List[*corev1.Pod](l.view(), "") {
 		_, workload := tables.Owners(l.view(), pod)
-		if workload == nil || object.IsJobPod(pod) || object.PodReady(pod) {
+		if workload == nil || object.IsJobPod(pod) || podstatus.PodReady(pod) {
 			continue
 		}
-		if pod.DeletionTimestamp != nil || object.PodFinished(pod) {
+		if pod.DeletionTimestamp != nil || podstatus.PodFinished(pod) {
 			continue
 		}
 		if subject := health.RefOf(workload); checks.StateOf(subject) == health.Healthy && l.isBuilt() {

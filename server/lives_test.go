@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/test/tier"
@@ -187,7 +188,7 @@ func (l *life) check() {
 	}
 	for pod := range state.List[*corev1.Pod](l.view(), "") {
 		l.t.Logf("pod %s on %s: %s, %s, ready: %t %s", pod.Name, pod.Spec.NodeName, pod.Spec.Containers[0].Image,
-			pod.Status.Phase, object.PodReady(pod), waitingReason(pod))
+			pod.Status.Phase, podstatus.PodReady(pod), waitingReason(pod))
 	}
 	for task := range state.List[*object.VolumeTask](l.view(), "") {
 		l.t.Logf("task %s: %s on %s: %s %s", task.Name, task.Spec.Step, task.Spec.Node, task.Spec.Waiting,

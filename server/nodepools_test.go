@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -346,7 +347,7 @@ func TestNodePoolDrainsOnePodOfAWorkloadAtATime(t *testing.T) {
 		p.await("the machine is gone", func(r state.Reader) bool {
 			serving := 0
 			for pod := range state.List[*corev1.Pod](r, "") {
-				if pod.Labels["app"] == "api" && pod.DeletionTimestamp == nil && object.PodReady(pod) {
+				if pod.Labels["app"] == "api" && pod.DeletionTimestamp == nil && podstatus.PodReady(pod) {
 					serving++
 				}
 			}

@@ -16,6 +16,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -27,7 +31,7 @@ import (
 type projectCluster struct {
 	*lifeCluster
 	git      *lifeRepo
-	takeover atomic.Pointer[object.Takeover] // the last one that a node got
+	takeover atomic.Pointer[dockeropts.Takeover] // the last one that a node got
 }
 
 // runProject starts a cluster that has only the node n1.
@@ -57,7 +61,7 @@ func runProject(t *testing.T, compose string, test func(*testing.T, *projectClus
 
 func (c *projectCluster) behave(cfg runtime.ContainerConfig) runtimetest.Behaviour {
 	for _, volume := range cfg.Volumes {
-		if takeover, ok := object.TakeoverOf(&volume); ok {
+		if takeover, ok := dockeropts.TakeoverOf(&volume); ok {
 			c.takeover.Store(&takeover)
 		}
 	}
@@ -107,14 +111,14 @@ func (c *projectCluster) describe() string {
 	var lines []string
 	for pod := range state.List[*corev1.Pod](c.view(), "shop") {
 		line := pod.Labels[object.ComposeServiceLabel] + " runs on " + pod.Spec.NodeName
-		if !object.PodReady(pod) {
-			line = pod.Labels[object.ComposeServiceLabel] + " waits: " + object.DiagnosePod(pod).Summary()
+		if !podstatus.PodReady(pod) {
+			line = pod.Labels[object.ComposeServiceLabel] + " waits: " + podproblem.DiagnosePod(pod).Summary()
 		}
 		lines = append(lines, line)
 	}
 	for volume := range state.List[*corev1.PersistentVolume](c.view(), "") {
 		lines = append(lines, fmt.Sprintf("%s is %s on %s", volume.Spec.ClaimRef.Name, volume.Status.Phase,
-			object.VolumeNode(volume)))
+			provision.VolumeNode(volume)))
 	}
 	for revision := range state.List[*object.Revision](c.view(), "") {
 		for _, p := range revision.Status.Problems {
@@ -195,8 +199,8 @@ func TestProjectStopsBeforeItStartsOnAnotherNode(t *testing.T) {
 		for view := store.View(); ; {
 			nodes := map[string]bool{}
 			for pod := range state.List[*corev1.Pod](view, "shop") {
-				if !object.PodFinished(pod) { // A Pod that has stopped is listed for another moment.
-					nodes[pod.Spec.NodeName] = object.PodReady(pod)
+				if !podstatus.PodFinished(pod) { // A Pod that has stopped is listed for another moment.
+					nodes[pod.Spec.NodeName] = podstatus.PodReady(pod)
 				}
 			}
 			_, isOnOld := nodes["n1"]
@@ -393,7 +397,7 @@ func TestTakeoverWaitsAndSaysWhy(t *testing.T) {
 		var isStopped atomic.Bool
 		c.nodes["n1"].engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
 			if call.Method == "EnsureSandbox" && !isStopped.Load() {
-				return &runtime.WaitError{Reason: object.WaitingForTakeover, Message: "stop Compose"}
+				return &runtime.WaitError{Reason: dockeropts.WaitingForTakeover, Message: "stop Compose"}
 			}
 			return nil
 		})
@@ -408,7 +412,11 @@ func TestTakeoverWaitsAndSaysWhy(t *testing.T) {
 		isStopped.Store(true)
 		time.Sleep(2 * time.Second)
 		c.want("db runs on n1")
-		want := object.Takeover{DockerVolume: object.DockerVolume{Name: "shop_data"}, Project: "shop", Adopt: true}
+		want := dockeropts.Takeover{
+			DockerVolume: dockeropts.DockerVolume{Name: "shop_data"},
+			Project:      "shop",
+			Adopt:        true,
+		}
 		if got := c.takeover.Load(); got == nil || *got != want {
 			t.Errorf("the node got %+v, want %+v", got, want)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -114,7 +115,7 @@ func TestPushChecksLinesOnVolumes(t *testing.T) {
 	ada.must(t, words("push -o wait CLUSTER main"))
 	disk := &corev1.PersistentVolume{}
 	disk.Name = "disk"
-	disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	disk.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "default", Name: "old"}
 	statetest.Put(t, running.store, disk)
 	ada.must(t, []string{"commit", "-q", "--allow-empty", "-m", "tidy up\n\nDelete-Volume: default/old"})

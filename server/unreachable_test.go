@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -20,7 +21,7 @@ func nodeUnreachable(name string) func(state.Reader) bool {
 			return false
 		}
 		for pod := range state.List[*corev1.Pod](r, "") {
-			if object.PodReady(pod) && pod.Spec.NodeName == name {
+			if podstatus.PodReady(pod) && pod.Spec.NodeName == name {
 				return false
 			}
 		}
@@ -71,7 +72,7 @@ func TestUnreachableNodeKeepsItsPods(t *testing.T) {
 	until(t, running, "three nodes are Ready again", nodesReady("n1", "n2", "n3"))
 	until(t, running, "every Pod is Ready again", func(r state.Reader) bool {
 		for pod := range state.List[*corev1.Pod](r, "") {
-			if !object.PodReady(pod) {
+			if !podstatus.PodReady(pod) {
 				return false
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -46,7 +47,7 @@ func TestCustomResourcesOfLevel5TakeEffect(t *testing.T) {
 		if diff := cmp.Diff([]string{"HelmRelease", "Kustomization"}, custom); diff != "" {
 			t.Errorf("%s: custom resources (-want +got):\n%s", step, diff)
 		}
-		if n := state.Len[*object.IngressRoute](view); n != 1 {
+		if n := state.Len[*traefikapi.IngressRoute](view); n != 1 {
 			t.Errorf("%s: %d IngressRoutes, want 1", step, n)
 		}
 	}

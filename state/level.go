@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Levels are the storage format levels. Each new format comes with a new level, and nothing is written in that format
@@ -43,8 +44,8 @@ func (tx *Txn) checkLevel(k object.Kind, o object.Object) error {
 	if k.RequiredLevel != nil && k.RequiredLevel(o) > required {
 		required, subject = k.RequiredLevel(o), "new fields of kind "+k.Kind
 	}
-	if required < object.DockerOptionsLevel && object.HasDockerOptions(k.PodAnnotations(o)) {
-		required, subject = object.DockerOptionsLevel, "Compose projects and Docker options"
+	if required < dockeropts.DockerOptionsLevel && dockeropts.HasDockerOptions(k.PodAnnotations(o)) {
+		required, subject = dockeropts.DockerOptionsLevel, "Compose projects and Docker options"
 	}
 	if required == 0 {
 		return nil

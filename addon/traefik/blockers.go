@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -95,7 +96,7 @@ func specIfStored[T any](d decode.Located, kind string) (*T, bool) {
 
 // block adds the blocker of an IngressRoute and its note, if it needs them.
 func (b routeBlocker) block(d decode.Located, spec *storedSpec) {
-	if !b.servesClass(cmp.Or(spec.IngressClassName, d.Object.GetAnnotations()[object.IngressClassAnnotation])) {
+	if !b.servesClass(cmp.Or(spec.IngressClassName, d.Object.GetAnnotations()[traffic.IngressClassAnnotation])) {
 		return
 	}
 	var routes []any
@@ -133,7 +134,7 @@ func (b routeBlocker) block(d decode.Located, spec *storedSpec) {
 }
 
 func (b routeBlocker) servesClass(class string) bool {
-	return object.IngressController(class, b.classes) == object.IngressRouter
+	return traffic.IngressController(class, b.classes) == traffic.IngressRouter
 }
 
 // isGuarded reports whether a route has a middleware that restricts access, or whose purpose is unknown.
@@ -226,7 +227,7 @@ func (b routeBlocker) servedRouteOf(d decode.Located) servedRoute {
 	}
 	switch o := d.Object.(type) {
 	case *networkingv1.Ingress:
-		if class, _ := object.IngressClass(o); b.servesClass(class) {
+		if class, _ := traffic.IngressClass(o); b.servesClass(class) {
 			served.hosts = rules.Hosts(o)
 		}
 		for _, host := range served.hosts {
@@ -235,7 +236,7 @@ func (b routeBlocker) servedRouteOf(d decode.Located) servedRoute {
 			}
 		}
 	case *traefikapi.IngressRoute:
-		if class, _ := object.IngressRouteClass(o); b.servesClass(class) {
+		if class, _ := traffic.IngressRouteClass(o); b.servesClass(class) {
 			served.hosts = traefikapi.RouteHosts(o)
 		}
 		for _, host := range served.hosts {
@@ -244,14 +245,14 @@ func (b routeBlocker) servedRouteOf(d decode.Located) servedRoute {
 			}
 		}
 	default:
-		if route, ok := object.RouteOf(o); ok {
+		if route, ok := traffic.RouteOf(o); ok {
 			served.addGatewayRoute(route)
 		}
 	}
 	return served
 }
 
-func (s *servedRoute) addGatewayRoute(route *object.Route) {
+func (s *servedRoute) addGatewayRoute(route *traffic.Route) {
 	for _, host := range route.Hostnames {
 		s.hosts = append(s.hosts, string(host))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -82,7 +83,7 @@ func definesIngressRoutes(c *manifest.Compilation) bool {
 }
 
 func (m middlewareChecker) checkIngress(d decode.Located, ing *networkingv1.Ingress) {
-	if class, _ := object.IngressClass(ing); object.IngressController(class, m.classes) != object.IngressRouter {
+	if class, _ := traffic.IngressClass(ing); traffic.IngressController(class, m.classes) != traffic.IngressRouter {
 		return
 	}
 	for _, step := range rules.Middlewares(ing, rules.Hosts(ing)[0]) {
@@ -108,7 +109,8 @@ func (m middlewareChecker) checkExtensions(d decode.Located, route *gatewayv1.HT
 }
 
 func (m middlewareChecker) checkIngressRoute(d decode.Located, r *traefikapi.IngressRoute) (notes []object.Problem) {
-	if class, field := object.IngressRouteClass(r); object.IngressController(class, m.classes) != object.IngressRouter {
+	if class, field := traffic.IngressRouteClass(r); traffic.IngressController(class,
+		m.classes) != traffic.IngressRouter {
 		text := check.ClassNote("IngressRoute", class, m.classes)
 		return []object.Problem{d.FieldProblem(object.CodeSubstituted, field, "%s", text)}
 	}

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -122,7 +123,7 @@ func teamsEntry(m Message, a object.Alert) []fields {
 	color := map[level]string{resolved: "Good", warning: "Warning", critical: "Attention"}[levelOf(a)]
 	elements := []fields{teamsText(m.headline(a), fields{"color": color})}
 	if a.EndsAt == nil && a.Command != "" {
-		elements = append(elements, teamsText(object.OneLine(a.Command), fields{"fontType": "Monospace"}))
+		elements = append(elements, teamsText(display.OneLine(a.Command), fields{"fontType": "Monospace"}))
 	}
 	var actions []fields
 	for _, l := range m.links(a) {

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -94,7 +95,7 @@ func (m Message) headline(a object.Alert) string {
 	case a.Severity == object.SeverityCritical:
 		icon, state = "✗", "Down"
 	}
-	return object.OneLine(fmt.Sprintf("%s %s: %s: %s", icon, m.Cluster, state, a.Cause))
+	return display.OneLine(fmt.Sprintf("%s %s: %s: %s", icon, m.Cluster, state, a.Cause))
 }
 
 // title returns the headline of a single alert, or counts the alerts.
@@ -156,7 +157,7 @@ func (m Message) entry(a object.Alert, s style) string {
 		return lines[0]
 	}
 	if a.Command != "" {
-		lines = append(lines, s.escape("Run: "+object.OneLine(a.Command)))
+		lines = append(lines, s.escape("Run: "+display.OneLine(a.Command)))
 	}
 	for _, l := range m.links(a) {
 		lines = append(lines, l.title+": "+s.link(l.url))

@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
@@ -111,7 +112,7 @@ func (t Target) Send(ctx context.Context, m Message) error {
 	case object.ReceiverTeams:
 		return t.post(ctx, u, teamsBody(m))
 	}
-	return errorf("this server does not support the type %s: upgrade it", object.Shorten(t.Type))
+	return errorf("this server does not support the type %s: upgrade it", display.Shorten(t.Type))
 }
 
 // Post delivers another body than that of a Message, as JSON. The error is an *Error.

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // ptrace is the capability that kubectl's default profile adds to a debug container.
@@ -65,7 +65,7 @@ func effectiveSecurityContext(pod *corev1.Pod, c *corev1.Container) *corev1.Secu
 		SeccompProfile:  p.SeccompProfile,
 		AppArmorProfile: p.AppArmorProfile,
 	}
-	options, _ := object.ContainerOptionsOf(pod.Annotations, c.Name) // validated before it was stored
+	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name) // validated before it was stored
 	user, group, _ := strings.Cut(options.User, ":")
 	inherited.RunAsUser = cmp.Or(numericID(user), inherited.RunAsUser)
 	inherited.RunAsGroup = cmp.Or(numericID(group), inherited.RunAsGroup)

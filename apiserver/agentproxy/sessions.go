@@ -18,8 +18,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -104,7 +105,8 @@ func checkUpgrade(r *http.Request, subresource string) error {
 	// an Authorization header.
 	origin := r.Header.Get("Origin")
 	if origin != "" && origin != "https://"+r.Host && r.Header.Get("Authorization") == "" {
-		return respond.Forbidden("a page from " + object.Printable(origin) + " may not open a WebSocket to this server")
+		return respond.Forbidden("a page from " + display.Printable(origin) +
+			" may not open a WebSocket to this server")
 	}
 	return nil
 }
@@ -129,7 +131,7 @@ func (h *Handler) podForSession(r *http.Request, key state.Key) (*corev1.Pod, er
 		return nil, apierrors.NewNotFound(corev1.Resource("pods"), key.Name)
 	case pod.Spec.NodeName == "":
 		return nil, apierrors.NewBadRequest(fmt.Sprintf("pod %s is not scheduled yet", pod.Name))
-	case object.IsTerminalPhase(pod.Status.Phase):
+	case podstatus.IsTerminalPhase(pod.Status.Phase):
 		why := fmt.Sprintf("pod %s has terminated: its phase is %s", pod.Name, pod.Status.Phase)
 		return nil, apierrors.NewBadRequest(why)
 	case h.Transport == nil:

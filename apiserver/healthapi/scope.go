@@ -12,10 +12,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -31,11 +35,11 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*object.Backup](),
 		object.KindFor[*object.VolumeTask](),
 		object.KindFor[*networkingv1.Ingress](),
-		object.KindFor[*object.IngressRoute](),
+		object.KindFor[*traefikapi.IngressRoute](),
 		object.KindFor[*gatewayv1.HTTPRoute](),
 		object.KindFor[*gatewayv1.GRPCRoute](),
-		object.KindFor[*object.ExternalSecret](),
-		object.KindFor[*object.ManagedCertificate](),
+		object.KindFor[*esapi.ExternalSecret](),
+		object.KindFor[*certapi.ManagedCertificate](),
 	)
 	return namespaced, []object.Kind{
 		object.KindFor[*corev1.Node](),
@@ -58,7 +62,7 @@ type scope struct {
 // newScope returns the scope of a request. It fails if the scope is empty: a report about nothing would be Healthy.
 func newScope(r *http.Request, view state.Reader, namespace string) (scope, error) {
 	if namespace != "" && validation.IsDNS1123Label(namespace) != nil {
-		return scope{}, apierrors.NewBadRequest(fmt.Sprintf("invalid namespace %q", object.Shorten(namespace)))
+		return scope{}, apierrors.NewBadRequest(fmt.Sprintf("invalid namespace %q", display.Shorten(namespace)))
 	}
 	s := scope{visible: auth.HealthFilter(r), namespace: namespace}
 	namespaced, clusterScoped := subjectKinds()

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -134,7 +135,7 @@ func sumAmounts(view state.Reader, reports []*usage.Report) map[usage.Subject]us
 			add(usage.Subject{Kind: "Node", Name: report.Node}, *report.Total)
 		}
 		for pod := range state.ListBy(view, tables.PodsByNode, report.Node) {
-			if object.PodFinished(pod) {
+			if podstatus.PodFinished(pod) {
 				continue
 			}
 			for _, c := range report.Pod(string(pod.UID)) {

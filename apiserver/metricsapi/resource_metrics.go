@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -206,7 +206,7 @@ var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 func (e exposition) addPod(pod *corev1.Pod, times *cpuTimes) {
 	uid := string(pod.UID)
 	containers := times.report.Pod(uid)
-	if len(containers) == 0 || object.PodFinished(pod) {
+	if len(containers) == 0 || podstatus.PodFinished(pod) {
 		return
 	}
 	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/resources"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -127,7 +128,7 @@ func (h *Handler) usageOf(kind object.Kind, obj object.Object) any {
 	}
 	report := h.Usage.Get(pod.Spec.NodeName)
 	containers := report.Pod(string(pod.UID))
-	if len(containers) == 0 || object.PodFinished(pod) {
+	if len(containers) == 0 || podstatus.PodFinished(pod) {
 		return nil
 	}
 	item := &metricsv1beta1.PodMetrics{

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // policy is a NetworkPolicy with its selectors parsed.
@@ -55,7 +55,7 @@ func parse(p *networkingv1.NetworkPolicy) policy {
 		}
 		out.egress = &rules
 	}
-	if p.Annotations[object.BlocksExcludePodsAnnotation] == "true" {
+	if p.Annotations[dockeropts.BlocksExcludePodsAnnotation] == "true" {
 		for r := range out.rules() {
 			for i := range r.blocks {
 				r.blocks[i].NoPods = true

@@ -7,14 +7,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // hasOwnAddress reports whether the Pod has an address of its own now. A terminated Pod has none, and a hostNetwork Pod
 // shares its node's address.
 func hasOwnAddress(pod *corev1.Pod) bool {
-	return !object.PodFinished(pod) && !pod.Spec.HostNetwork && (pod.Status.PodIP != "" || len(pod.Status.PodIPs) > 0)
+	return !podstatus.PodFinished(pod) && !pod.Spec.HostNetwork &&
+		(pod.Status.PodIP != "" || len(pod.Status.PodIPs) > 0)
 }
 
 func podIPs(pod *corev1.Pod) []string {
@@ -36,7 +37,7 @@ func podPortNumber(pod *corev1.Pod, name string, protocol corev1.Protocol) (int3
 		}
 	}
 	for _, c := range pod.Spec.InitContainers {
-		if number, ok := containerPortNumber(c, name, protocol); ok && object.IsSidecar(&c) {
+		if number, ok := containerPortNumber(c, name, protocol); ok && podstatus.IsSidecar(&c) {
 			return number, true
 		}
 	}

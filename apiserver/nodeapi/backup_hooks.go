@@ -15,6 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -113,7 +115,7 @@ func suitability(pod *corev1.Pod, container string) (rank int) {
 		kube.HasContainer(&pod.Spec, container),
 		!object.IsJobPod(pod),
 		pod.DeletionTimestamp == nil,
-		object.PodReady(pod),
+		podstatus.PodReady(pod),
 	} {
 		if rank *= 2; isGood {
 			rank++
@@ -127,7 +129,7 @@ func mountingContainer(pod *corev1.Pod, claim string) string {
 	first := ""
 	for _, c := range pod.Spec.Containers {
 		first = cmp.Or(first, c.Name)
-		for volume, name := range object.Claims(pod) {
+		for volume, name := range provision.Claims(pod) {
 			mounts := func(m corev1.VolumeMount) bool { return m.Name == volume }
 			if name == claim && slices.ContainsFunc(c.VolumeMounts, mounts) {
 				return c.Name

@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -87,7 +87,7 @@ func trustedSpec(view state.Reader, pod *corev1.Pod) (*corev1.PodSpec, bool) {
 // envReferences returns the names of the ConfigMaps and Secrets in the environment of a Pod's containers, sorted.
 func envReferences(spec *corev1.PodSpec) (configMaps, secrets []string) {
 	names := map[string]map[string]bool{"ConfigMap": {}, "Secret": {}}
-	for ref := range object.References(spec) {
+	for ref := range podspec.References(spec) {
 		if !ref.Mounted {
 			names[ref.Kind][ref.Name] = true
 		}

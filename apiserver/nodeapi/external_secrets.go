@@ -8,7 +8,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -33,9 +34,9 @@ func (u *filesUpdate) addPending(view state.Reader, id string, secret state.Key)
 }
 
 // nodesAwaitingSecret returns the nodes whose Pods mount the missing Secret of a changed ExternalSecret.
-func (h *Handler) nodesAwaitingSecret(c state.Change[*object.ExternalSecret]) (nodes []string) {
+func (h *Handler) nodesAwaitingSecret(c state.Change[*esapi.ExternalSecret]) (nodes []string) {
 	nodesOf := nodesMounting[*corev1.Secret](h.Store, "Secret")
-	for _, e := range []*object.ExternalSecret{c.Old, c.New} {
+	for _, e := range []*esapi.ExternalSecret{c.Old, c.New} {
 		if e == nil {
 			continue
 		}
@@ -48,7 +49,7 @@ func (h *Handler) nodesAwaitingSecret(c state.Change[*object.ExternalSecret]) (n
 }
 
 // nodesAwaitingCertificate returns the nodes whose Pods mount the missing Secret of a changed Certificate.
-func (h *Handler) nodesAwaitingCertificate(c state.Change[*object.ManagedCertificate]) []string {
+func (h *Handler) nodesAwaitingCertificate(c state.Change[*certapi.ManagedCertificate]) []string {
 	certificate := cmp.Or(c.New, c.Old)
 	secret := &corev1.Secret{}
 	secret.Namespace, secret.Name = certificate.Namespace, certificate.Spec.SecretName

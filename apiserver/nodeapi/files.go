@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -101,7 +102,7 @@ func filesUpdateFor(view *state.Snapshot, req *nodeproto.FilesRequest) *filesUpd
 			continue
 		}
 		hasMounts := false
-		for ref := range object.MountedReferences(spec) {
+		for ref := range podspec.MountedReferences(spec) {
 			hasMounts = true
 			if key := ref.ObjectKey(pod.Namespace); !seen[key] {
 				seen[key] = true
@@ -114,7 +115,7 @@ func filesUpdateFor(view *state.Snapshot, req *nodeproto.FilesRequest) *filesUpd
 		}
 	}
 	for _, secret := range hosts.RouterSecrets(view, req.Node) {
-		ref := object.Reference{Kind: "Secret", Name: secret.Name}
+		ref := podspec.Reference{Kind: "Secret", Name: secret.Name}
 		if key := ref.ObjectKey(secret.Namespace); !seen[key] {
 			seen[key] = true
 			if !hosts.CertificatePending(view, secret) {
@@ -135,7 +136,7 @@ func filesUpdateFor(view *state.Snapshot, req *nodeproto.FilesRequest) *filesUpd
 }
 
 // addIfChanged adds the object that ref names, unless the node already has its current version.
-func (u *filesUpdate) addIfChanged(view *state.Snapshot, ref object.Reference, key state.Key, have map[string]string) {
+func (u *filesUpdate) addIfChanged(view *state.Snapshot, ref podspec.Reference, key state.Key, have map[string]string) {
 	obj := fileObject{key: ref.ObjectKey(key.Namespace)}
 	list := &u.configMaps
 	if ref.Kind == "Secret" {
@@ -166,7 +167,7 @@ func nodesMounting[T object.Object](store *state.Store, kind string) func(state.
 		if any(obj) == any(*new(T)) {
 			obj = c.Old
 		}
-		ref := object.Reference{Kind: kind, Name: obj.GetName()}
+		ref := podspec.Reference{Kind: kind, Name: obj.GetName()}
 		for pod := range state.ListBy(store.View(), tables.PodsByFile, ref.ObjectKey(obj.GetNamespace())) {
 			nodes = append(nodes, pod.Spec.NodeName)
 		}

@@ -10,12 +10,14 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -35,10 +37,12 @@ func hostKind() networkKind {
 				feedOf(state.Changes[*gatewayv1.ReferenceGrant](store, from.Version), hostsOfGrant(store)),
 				feedOf(state.Changes[*corev1.Namespace](store, from.Version), hostsOfNamespace(store)),
 				feedOf(state.Changes[*object.Server](store, from.Version), hostsOfServer(store)),
-				feedOf(state.Changes[*object.IngressRoute](store, from.Version), hostsOfIngressRoute(store)),
-				feedOf(state.Changes[*object.Middleware](store, from.Version), allHosts[*object.Middleware](store)),
-				feedOf(state.Changes[*object.TLSOption](store, from.Version), allHosts[*object.TLSOption](store)),
-				feedOf(state.Changes[*object.TLSStore](store, from.Version), allHosts[*object.TLSStore](store)),
+				feedOf(state.Changes[*traefikapi.IngressRoute](store, from.Version), hostsOfIngressRoute(store)),
+				feedOf(state.Changes[*traefikapi.Middleware](store, from.Version),
+					allHosts[*traefikapi.Middleware](store)),
+				feedOf(state.Changes[*traefikapi.TLSOption](store, from.Version),
+					allHosts[*traefikapi.TLSOption](store)),
+				feedOf(state.Changes[*traefikapi.TLSStore](store, from.Version), allHosts[*traefikapi.TLSStore](store)),
 			)
 		},
 		refs: func(r state.Reader) []nodeproto.NetworkRef { return hostRefs(hosts.Keys(r)) },
@@ -82,7 +86,7 @@ func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressCla
 				refs = append(refs, hostRef(key))
 			}
 		}
-		for route := range state.List[*object.IngressRoute](store.View(), "") {
+		for route := range state.List[*traefikapi.IngressRoute](store.View(), "") {
 			refs = append(refs, hostRefs(slices.Values(rules.RouteKeys(route)))...)
 		}
 		return append(refs, hostRefs(hosts.GatewayKeys(store.View()))...) // they may have rules of IngressRoutes
@@ -102,7 +106,7 @@ func routeHostsOf(r state.Reader) routeHosts {
 }
 
 // replace records keys as the route's hosts. It returns both the previous and the new hosts.
-func (h routeHosts) replace(route *object.Route, keys []string) []nodeproto.NetworkRef {
+func (h routeHosts) replace(route *traffic.Route, keys []string) []nodeproto.NetworkRef {
 	id := ingress.Origin{Kind: object.KindOf(route.Object).Kind, Namespace: route.GetNamespace(), Name: route.GetName()}
 	refs := hostRefs(slices.Values(slices.Concat(h[id], keys)))
 	if h[id] = keys; len(keys) == 0 {
@@ -118,10 +122,10 @@ func routeFeed[T object.Object](store *state.Store, from *state.Snapshot, known 
 			return nil
 		}
 		if any(c.New) == any(*new(T)) {
-			route, _ := object.RouteOf(c.Old)
+			route, _ := traffic.RouteOf(c.Old)
 			return known.replace(route, nil)
 		}
-		route, _ := object.RouteOf(c.New)
+		route, _ := traffic.RouteOf(c.New)
 		return known.replace(route, gateway.Keys(route, hosts.Lookup(store.View()).Gateway))
 	})
 }

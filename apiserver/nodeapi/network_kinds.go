@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -157,10 +159,10 @@ func serviceDiffers(old, cur *corev1.Service) bool {
 
 // nodeAnnotations returns the annotations of a Service that nodes read, or nil if there are none.
 func nodeAnnotations(svc *corev1.Service) map[string]string {
-	if object.HasServiceNames(svc) { // it is headless, so it is no LoadBalancer
-		return map[string]string{object.NamesAnnotation: svc.Annotations[object.NamesAnnotation]}
+	if dockeropts.HasServiceNames(svc) { // it is headless, so it is no LoadBalancer
+		return map[string]string{dockeropts.NamesAnnotation: svc.Annotations[dockeropts.NamesAnnotation]}
 	}
-	return object.BalancerAnnotations(svc)
+	return traffic.BalancerAnnotations(svc)
 }
 
 func addService(_ state.Reader, svc *corev1.Service, resp *nodeproto.NetworkResponse) bool {
@@ -206,7 +208,7 @@ func peerOf(node *corev1.Node) (peer nodeproto.Peer, ok bool) {
 		switch {
 		case a.Type == corev1.NodeInternalIP && peer.Address == "":
 			peer.Address = a.Address
-		case a.Type == object.NodeNetwork:
+		case a.Type == traffic.NodeNetwork:
 			networks = append(networks, a.Address)
 		}
 	}

@@ -3,6 +3,7 @@ package nodeapi
 import (
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
@@ -13,11 +14,11 @@ import (
 
 // hostsOfIngressRoute maps a change of an IngressRoute to its old and new hosts. A rule that names no host is part of
 // all hosts.
-func hostsOfIngressRoute(store *state.Store) func(state.Change[*object.IngressRoute]) []nodeproto.NetworkRef {
-	all := allHosts[*object.IngressRoute](store)
-	return func(c state.Change[*object.IngressRoute]) []nodeproto.NetworkRef {
+func hostsOfIngressRoute(store *state.Store) func(state.Change[*traefikapi.IngressRoute]) []nodeproto.NetworkRef {
+	all := allHosts[*traefikapi.IngressRoute](store)
+	return func(c state.Change[*traefikapi.IngressRoute]) []nodeproto.NetworkRef {
 		var keys []string
-		for _, route := range []*object.IngressRoute{c.Old, c.New} {
+		for _, route := range []*traefikapi.IngressRoute{c.Old, c.New} {
 			if route != nil {
 				keys = append(keys, rules.RouteKeys(route)...)
 			}

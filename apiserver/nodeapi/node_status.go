@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -22,7 +23,7 @@ func setDerivedNodeFields(node *corev1.Node) {
 		}
 	}
 	node.Labels = labels
-	node.Status = object.WithOfferedResources(node, nil)
+	node.Status = podspec.WithOfferedResources(node, nil)
 }
 
 // reportNode writes the status that a node's agent reports, and returns the changed node.

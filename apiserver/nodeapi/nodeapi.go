@@ -17,6 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/forward"
 	"github.com/mainstay-cluster/mainstay/apiserver/metricsapi"
@@ -90,9 +91,9 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, h.routersForIngress))
 	g.Go(notifier(ctx, h, h.routersForGateway))
 	g.Go(notifier(ctx, h, routersFor[*gatewayv1.ReferenceGrant](h)))
-	g.Go(notifier(ctx, h, routersFor[*object.IngressRoute](h)))
-	g.Go(notifier(ctx, h, routersFor[*object.Middleware](h)))
-	g.Go(notifier(ctx, h, routersFor[*object.TLSStore](h)))
+	g.Go(notifier(ctx, h, routersFor[*traefikapi.IngressRoute](h)))
+	g.Go(notifier(ctx, h, routersFor[*traefikapi.Middleware](h)))
+	g.Go(notifier(ctx, h, routersFor[*traefikapi.TLSStore](h)))
 	g.Go(notifier(ctx, h, h.routersForCluster))
 	g.Go(notifier(ctx, h, h.routersForServer))
 	g.Go(notifier(ctx, h, routersFor[*networkingv1.IngressClass](h)))

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -57,7 +58,7 @@ func allocatePodCIDR(r state.Reader, clusterCIDR string, req nodeproto.Registrat
 // The first node gets its range before the repository is read, when nothing tells a rebuild from a new cluster.
 func reclaimPodCIDR(tx *state.Txn, cluster *object.Cluster, req nodeproto.Registration) {
 	isFormer := func(pod *corev1.Pod) bool {
-		return !object.PodFinished(pod) && pod.CreationTimestamp.Before(&cluster.CreationTimestamp)
+		return !podstatus.PodFinished(pod) && pod.CreationTimestamp.Before(&cluster.CreationTimestamp)
 	}
 	previous := previousCIDRs(req)
 	hasFormerPods := slices.ContainsFunc(req.Pods, func(pod corev1.Pod) bool { return isFormer(&pod) })
@@ -90,11 +91,11 @@ func revokePodCIDR(tx *state.Txn, node *corev1.Node, pods []*corev1.Pod) {
 	node.Spec.PodCIDR, node.Spec.PodCIDRs = "", nil
 	tx.Update(node)
 	for _, pod := range pods {
-		if pod.Spec.HostNetwork || pod.Status.PodIP == "" || object.PodFinished(pod) {
+		if pod.Spec.HostNetwork || pod.Status.PodIP == "" || podstatus.PodFinished(pod) {
 			continue
 		}
 		why := "node " + node.Name + " is getting another Pod range"
-		pod = object.MarkNotReady(pod, "SandboxChanged", why, time.Now())
+		pod = podstatus.MarkNotReady(pod, "SandboxChanged", why, time.Now())
 		dropForeignAddresses(&pod.Status, pod, node)
 		tx.SetStatus(pod)
 	}
@@ -117,7 +118,7 @@ func previousCIDRs(req nodeproto.Registration) (all []netip.Prefix) {
 	}
 	for i := range req.Pods {
 		pod := &req.Pods[i]
-		if ip, err := netip.ParseAddr(pod.Status.PodIP); err == nil && !object.PodFinished(pod) {
+		if ip, err := netip.ParseAddr(pod.Status.PodIP); err == nil && !podstatus.PodFinished(pod) {
 			all = append(all, netip.PrefixFrom(ip, ip.BitLen()))
 		}
 	}

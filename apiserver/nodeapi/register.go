@@ -18,6 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -223,9 +225,9 @@ func updatePods(tx *state.Txn, req nodeproto.Registration, before, node *corev1.
 		})
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, req.Node.Name) {
-		if !onNode[pod.UID] && object.PodReady(pod) {
+		if !onNode[pod.UID] && podstatus.PodReady(pod) {
 			why := "node " + req.Node.Name + " registered without this Pod and has not started it yet"
-			tx.SetStatus(object.MarkNotReady(pod, "NotOnNode", why, time.Now()))
+			tx.SetStatus(podstatus.MarkNotReady(pod, "NotOnNode", why, time.Now()))
 		}
 	}
 }
@@ -307,7 +309,7 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 // deleteReplacements deletes the Pods of ReplicaSets that wait for the claims of an adopted Pod. Otherwise they could
 // start on its volumes before their ReplicaSet has counted it.
 func deleteReplacements(tx *state.Txn, adopted *corev1.Pod) {
-	for _, name := range object.Claims(adopted) {
+	for _, name := range provision.Claims(adopted) {
 		claim := state.Key{Namespace: adopted.Namespace, Name: name}
 		for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsByClaim, claim.String())) {
 			owner := metav1.GetControllerOfNoCopy(pod)

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -89,7 +90,7 @@ func reportPod(tx *state.Txn, node *corev1.Node, s nodeproto.PodStatus) {
 	if !ok {
 		return
 	}
-	if object.IsJobPod(pod) && object.PodFinished(pod) && !object.IsTerminalPhase(s.Status.Phase) {
+	if object.IsJobPod(pod) && podstatus.PodFinished(pod) && !podstatus.IsTerminalPhase(s.Status.Phase) {
 		return // The node has lost the Pod's containers. The Job has counted the Pod, so it must not run again.
 	}
 	changed := *pod

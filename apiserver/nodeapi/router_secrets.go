@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -59,8 +60,8 @@ func (h *Handler) routersForIngress(c state.Change[*networkingv1.Ingress]) []str
 	if c.Old == nil || c.New == nil || !slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New)) {
 		return h.routerNodes()
 	}
-	before, _ := object.IngressClass(c.Old)
-	if after, _ := object.IngressClass(c.New); after == before {
+	before, _ := traffic.IngressClass(c.Old)
+	if after, _ := traffic.IngressClass(c.New); after == before {
 		return nil
 	}
 	return h.routerNodes()

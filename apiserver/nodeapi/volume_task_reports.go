@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -182,5 +183,5 @@ func cleanConsistency(c object.Consistency) object.Consistency {
 }
 
 func cleanText(text string, limit int) string {
-	return fmt.Sprintf("%.*s", limit, object.OneLine(text))
+	return fmt.Sprintf("%.*s", limit, display.OneLine(text))
 }

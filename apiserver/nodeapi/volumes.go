@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -29,13 +31,13 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		}
 		volume := volumes.MountableVolume(view, claim)
 		// The Pod of an image claim may have been scheduled before the claim existed.
-		if volume == nil || object.IsImageClaim(pod.Annotations, spec, name) &&
-			!slices.Contains([]string{"", pod.Spec.NodeName}, object.VolumeNode(volume)) {
+		if volume == nil || dockeropts.IsImageClaim(pod.Annotations, spec, name) &&
+			!slices.Contains([]string{"", pod.Spec.NodeName}, provision.VolumeNode(volume)) {
 			return
 		}
 		found[name] = withTakeover(volume, tables.ProjectOf(view, pod), name)
 	}
-	for _, claim := range object.Claims(declared) {
+	for _, claim := range provision.Claims(declared) {
 		add(claim)
 	}
 	if owner, _ := tables.Owners(view, pod); owner != nil {
@@ -48,19 +50,19 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 	return found
 }
 
-// withTakeover returns the volume of a claim with its object.TakeoverAnnotation. project may be nil.
+// withTakeover returns the volume of a claim with its dockeropts.TakeoverAnnotation. project may be nil.
 func withTakeover(volume *corev1.PersistentVolume, project *corev1.Namespace, claim string) corev1.PersistentVolume {
 	if project == nil || project.Labels[object.ComposeProjectLabel] == "" {
 		return *volume
 	}
-	byClaim, _ := object.DockerVolumesOf(project) // validated
-	text, _ := json.Marshal(object.Takeover{
+	byClaim, _ := dockeropts.DockerVolumesOf(project) // validated
+	text, _ := json.Marshal(dockeropts.Takeover{
 		DockerVolume: byClaim[claim],
 		Project:      project.Labels[object.ComposeProjectLabel],
-		Adopt:        project.Annotations[object.AdoptAnnotation] == "true",
+		Adopt:        project.Annotations[dockeropts.AdoptAnnotation] == "true",
 	})
 	annotated := volume.DeepCopy()
-	metav1.SetMetaDataAnnotation(&annotated.ObjectMeta, object.TakeoverAnnotation, string(text))
+	metav1.SetMetaDataAnnotation(&annotated.ObjectMeta, dockeropts.TakeoverAnnotation, string(text))
 	return *annotated
 }
 
@@ -87,7 +89,7 @@ func volumesToExpand(view state.Reader, node string) map[string]resource.Quantit
 	var capacities map[string]resource.Quantity
 	for claim := range state.ListBy(view, tables.ResizingClaims, "") {
 		volume, ok := state.Get[*corev1.PersistentVolume](view, state.Key{Name: claim.Spec.VolumeName})
-		if !ok || object.VolumeNode(volume) != node {
+		if !ok || provision.VolumeNode(volume) != node {
 			continue
 		}
 		if capacities == nil {
@@ -128,10 +130,10 @@ func nodesWithVolumeWork(c state.Change[*corev1.PersistentVolume]) []string {
 	switch {
 	case c.New == nil:
 		return nil
-	case c.New.Annotations[object.EraseAnnotation] == "true",
+	case c.New.Annotations[provision.EraseAnnotation] == "true",
 		c.New.Annotations[object.DataLossAnnotation] != "", volumes.IsSealed(c.New), volumes.IsMissing(c.New),
 		c.Old != nil && c.Old.Spec.Capacity.Storage().Cmp(*c.New.Spec.Capacity.Storage()) < 0:
-		return object.VolumeNodes(c.New)
+		return provision.VolumeNodes(c.New)
 	}
 	return nil
 }
@@ -139,11 +141,11 @@ func nodesWithVolumeWork(c state.Change[*corev1.PersistentVolume]) []string {
 // reportVolume records a node's report about a volume. The volume's object is deleted once every node has erased it.
 func reportVolume(tx *state.Txn, node string, report nodeproto.VolumeReport) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: report.Name})
-	if !ok || !slices.Contains(object.VolumeNodes(volume), node) {
+	if !ok || !slices.Contains(provision.VolumeNodes(volume), node) {
 		return
 	}
 	switch {
-	case report.Erased && volume.Annotations[object.EraseAnnotation] == "true":
+	case report.Erased && volume.Annotations[provision.EraseAnnotation] == "true":
 		volumes.MarkErased(tx, volume, node)
 	case !report.Erased && !report.Capacity.IsZero():
 		markVolumeCreated(tx, volume)
@@ -153,10 +155,10 @@ func reportVolume(tx *state.Txn, node string, report nodeproto.VolumeReport) {
 
 // markVolumeCreated records that a single-node volume has been created on its node.
 func markVolumeCreated(tx *state.Txn, volume *corev1.PersistentVolume) {
-	if object.VolumeNode(volume) == "" || volume.Annotations[object.ProvisionedAnnotation] == "true" {
+	if provision.VolumeNode(volume) == "" || volume.Annotations[provision.ProvisionedAnnotation] == "true" {
 		return
 	}
 	updated := volume.DeepCopy()
-	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.ProvisionedAnnotation, "true")
+	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, provision.ProvisionedAnnotation, "true")
 	tx.Update(updated)
 }

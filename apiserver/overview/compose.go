@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -17,7 +18,7 @@ import (
 // completeService adds the details of a Compose service to its workload.
 func completeService(o *Objects, w *Workload, spec *corev1.PodSpec) {
 	w.Images = nil
-	for c := range object.Containers(spec) { // a service that lends its network is an init container
+	for c := range podspec.Containers(spec) { // a service that lends its network is an init container
 		w.Images = append(w.Images, c.Image)
 		if c.Name != w.Name {
 			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, o.find))

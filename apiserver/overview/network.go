@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // Host is one host name of an Ingress, a route or the web UI. Its State is the worse of its own and its certificate's.
@@ -111,7 +112,7 @@ func (v *Viewer) hosts(app string) (all []Host) {
 			all = append(all, v.hostsOfIngress(ing)...)
 		}
 	}
-	for route := range list[*object.IngressRoute](v.Objects, app) {
+	for route := range list[*traefikapi.IngressRoute](v.Objects, app) {
 		if hosts.ServesIngressRoute(v.Objects.View, route) {
 			all = append(all, v.hostsOfIngressRoute(route)...)
 		}
@@ -152,7 +153,7 @@ func (v *Viewer) hostsOfIngress(ing *networkingv1.Ingress) (all []Host) {
 	return all
 }
 
-func (v *Viewer) hostsOfIngressRoute(route *object.IngressRoute) (all []Host) {
+func (v *Viewer) hostsOfIngressRoute(route *traefikapi.IngressRoute) (all []Host) {
 	at := endpoint{port: rules.HTTPPort}
 	if rules.RouteUsesTLS(route) {
 		at = endpoint{tls: true, port: rules.HTTPSPort}
@@ -171,7 +172,7 @@ func hasCertificate(ing *networkingv1.Ingress, host string) bool {
 }
 
 func (v *Viewer) hostsOfRoute(obj object.Object) (all []Host) {
-	route, _ := object.RouteOf(obj)
+	route, _ := traffic.RouteOf(obj)
 	served := gateway.Rules(hosts.Lookup(v.Objects.View), route)
 	for name, at := range v.endpointsOf(route) {
 		h := v.hostOf(obj, name, at, served)
@@ -191,7 +192,7 @@ type endpoint struct {
 
 // endpointsOf returns the host names of a route, or none if no Gateway accepts it. It prefers listeners with TLS. Names
 // on a hidden Gateway are assumed to be served on the HTTPS port.
-func (v *Viewer) endpointsOf(route *object.Route) map[string]endpoint {
+func (v *Viewer) endpointsOf(route *traffic.Route) map[string]endpoint {
 	all, gateways := map[string]endpoint{}, object.KindFor[*gatewayv1.Gateway]()
 	var hidden []string
 	for _, parent := range gateway.Parents(hosts.Lookup(v.Objects.View), route) {
@@ -215,7 +216,7 @@ func (v *Viewer) endpointsOf(route *object.Route) map[string]endpoint {
 
 // knownNames returns what the user may know of the names that hidden Gateways serve for a route: those that the route
 // or the health report spells out. If there are none, the route's own wildcards stand for them.
-func (v *Viewer) knownNames(route *object.Route, hidden []string) []string {
+func (v *Viewer) knownNames(route *traffic.Route, hidden []string) []string {
 	own, subject := gateway.HostsOf(route), health.RefOf(route.Object)
 	isHealthy := func(ref health.Ref) bool { return v.Health.Checks.StateOf(ref) == health.Healthy }
 	known := slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {

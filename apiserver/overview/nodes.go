@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -41,7 +42,7 @@ func (v *Viewer) Nodes() Nodes {
 	}
 	for _, namespace := range v.Objects.namespacesWithVisiblePods("") {
 		for pod := range state.List[*corev1.Pod](v.Objects.View, namespace) { // a count needs no redaction
-			if pod.Spec.NodeName != "" && !object.PodFinished(pod) {
+			if pod.Spec.NodeName != "" && !podstatus.PodFinished(pod) {
 				pods[pod.Spec.NodeName]++
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // The limits of a picture. It keeps the objects that need attention most.
@@ -155,7 +155,7 @@ func (p *Picture) connectService(s Service) {
 func (p *Picture) connectPods() {
 	for _, w := range p.Workloads.Items {
 		for _, pod := range w.Pods.Items {
-			for _, claim := range object.Claims(pod.obj) {
+			for _, claim := range provision.Claims(pod.obj) {
 				p.connect(pod.Ref, health.Ref{Kind: "PersistentVolumeClaim", Namespace: pod.Namespace, Name: claim})
 			}
 			if pod.Node != "" {

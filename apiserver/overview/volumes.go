@@ -12,6 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -53,11 +55,11 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 		Class: ptr.Deref(claim.Spec.StorageClassName, ""),
 	}
 	volume.Status, volume.Compose = string(claim.Status.Phase), composeview.NamedPart(claim)
-	if claim.Annotations[object.SizeAnnotation] == object.OpenSize {
+	if claim.Annotations[dockeropts.SizeAnnotation] == dockeropts.OpenSize {
 		volume.Size = 0
 	}
 	if pv, ok := get[*corev1.PersistentVolume](v.Objects, "", claim.Spec.VolumeName); ok {
-		volume.Node = object.VolumeNode(pv)
+		volume.Node = provision.VolumeNode(pv)
 		if node := v.Health.itemOf(health.Ref{Kind: "Node", Name: volume.Node}); node.State == health.Down {
 			node.Ref, node.Status = volume.Ref, volume.Status
 			node.Compose = volume.Compose

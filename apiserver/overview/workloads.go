@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -157,7 +158,7 @@ func (v *Viewer) podItem(pod *corev1.Pod) Item {
 			item.Cause, item.Log = check.Steps[0].Text, check.Steps[0].Log
 		}
 	}
-	switch problem := object.DiagnosePod(pod); {
+	switch problem := podproblem.DiagnosePod(pod); {
 	case pod.DeletionTimestamp != nil:
 		item.Status = "Terminating"
 	case problem.CrashLooping && problem.Reason == "":
@@ -174,7 +175,7 @@ func (v *Viewer) podOf(pod *corev1.Pod) Pod {
 		Node:    pod.Spec.NodeName,
 		Created: pod.CreationTimestamp.Time,
 		Images:  imagesOf(&pod.Spec),
-		Output:  object.DiagnosePod(pod).Output,
+		Output:  podproblem.DiagnosePod(pod).Output,
 		obj:     pod,
 	}
 	for _, c := range slices.Concat(pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses) {

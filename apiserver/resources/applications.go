@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -52,7 +53,7 @@ func applicationTable(r state.Reader, checks *health.Checks, kind object.Kind, o
 func applicationCells(r state.Reader, checks *health.Checks, obj object.Object, inventory *object.Inventory) []any {
 	var charts, versions, appVersions, status, ready, message string
 	if inventory != nil && inventory.Spec.Skipped != "" {
-		status, message = "Skipped", object.Printable(inventory.Spec.Skipped)
+		status, message = "Skipped", display.Printable(inventory.Spec.Skipped)
 	} else if inventory != nil {
 		charts, versions, appVersions = inventory.Spec.Charts()
 		app := checks.Application(r, inventory)

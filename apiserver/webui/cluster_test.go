@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/uiapi"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -149,9 +150,11 @@ func pod(rs *appsv1.ReplicaSet, i int, crash string) *corev1.Pod {
 		return p
 	}
 	p.Status.ContainerStatuses = []corev1.ContainerStatus{{
-		Name:                 "main",
-		RestartCount:         4,
-		State:                corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: object.CrashLoop}},
+		Name:         "main",
+		RestartCount: 4,
+		State: corev1.ContainerState{
+			Waiting: &corev1.ContainerStateWaiting{Reason: podproblem.CrashLoop},
+		},
 		LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Message: crash}},
 	}}
 	return p

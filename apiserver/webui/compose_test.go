@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 const projectApp = "blog/project.blog"
@@ -23,7 +24,7 @@ func composeProject(t *testing.T) []object.Object {
 		obj.SetLabels(labels)
 	}
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("blog", "web-data", nil)}
-	claim.Labels = map[string]string{object.ComposeProjectLabel: "blog", object.ComposeVolumeLabel: "web_data"}
+	claim.Labels = map[string]string{object.ComposeProjectLabel: "blog", dockeropts.ComposeVolumeLabel: "web_data"}
 	inventory := inventoryOf(object.ComposeKind, "blog", "blog")
 	inventory.Spec.Workloads[0].Name = "my-web"
 	deployment, service := objects[0], objects[slices.IndexFunc(objects, isService)]

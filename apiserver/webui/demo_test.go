@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // condition is how a web application of demo is doing.
@@ -190,7 +191,7 @@ func database(namespace, name string, on *corev1.Node) []object.Object {
 	claim.Status.Capacity = corev1.ResourceList{"storage": resource.MustParse("20Gi")}
 	volume := &corev1.PersistentVolume{ObjectMeta: meta("", claim.Spec.VolumeName, nil)}
 	volume.Spec.ClaimRef = &corev1.ObjectReference{Namespace: namespace, Name: claim.Name, UID: claim.UID}
-	volume.Spec.NodeAffinity, volume.Status.Phase = object.VolumeAffinityFor(on.Name), corev1.VolumeBound
+	volume.Spec.NodeAffinity, volume.Status.Phase = provision.VolumeAffinityFor(on.Name), corev1.VolumeBound
 	p := &corev1.Pod{ObjectMeta: meta(namespace, name+"-0", set), Spec: template(name, "17.2").Spec}
 	p.Labels, p.CreationTimestamp = set.Spec.Template.Labels, minutesAgo(9)
 	p.Spec.Volumes = []corev1.Volume{{Name: "data"}}

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -168,7 +169,7 @@ func TestHostsLinkOnlyToWebAddresses(t *testing.T) {
 	plain := site("a", "plain.example.com", "/docs/v1", "plain", "/docs", "plain")
 	plain.Spec.TLS = nil
 	gw := &gatewayv1.Gateway{ObjectMeta: meta("a", "edge", nil)}
-	gw.Spec.GatewayClassName = object.DefaultIngressClass
+	gw.Spec.GatewayClassName = traffic.DefaultIngressClass
 	gw.Spec.Listeners = []gatewayv1.Listener{{Name: "web", Port: 8080, Protocol: gatewayv1.HTTPProtocolType}}
 	route := &gatewayv1.HTTPRoute{ObjectMeta: meta("a", "route", nil)}
 	route.Spec.ParentRefs = []gatewayv1.ParentReference{{Name: "edge"}}
@@ -197,7 +198,7 @@ func TestP15RouteWithoutGatewayIsNoHealthyHost(t *testing.T) {
 
 func TestP15HostOnHiddenGatewayHasItsHealth(t *testing.T) {
 	gw := &gatewayv1.Gateway{ObjectMeta: meta("a", "edge", nil)}
-	gw.Spec.GatewayClassName = object.DefaultIngressClass
+	gw.Spec.GatewayClassName = traffic.DefaultIngressClass
 	gw.Spec.Listeners = []gatewayv1.Listener{{Name: "web", Port: 80, Protocol: gatewayv1.HTTPProtocolType}}
 	gw.Spec.Listeners[0].Hostname = new(gatewayv1.Hostname("edge.example.com"))
 	route := &gatewayv1.HTTPRoute{ObjectMeta: meta("a", "route", nil)}

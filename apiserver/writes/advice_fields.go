@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -141,9 +142,10 @@ func mapAdvice(values map[string]*string, field string) (lines []string) {
 		switch value := values[key]; {
 		case strings.HasPrefix(key, "kubectl.kubernetes.io/"): // kubectl's own, may contain the whole object
 		case value == nil:
-			lines = append(lines, fmt.Sprintf("Remove %s from %s in that file", object.Printable(key), field))
+			lines = append(lines, fmt.Sprintf("Remove %s from %s in that file", display.Printable(key), field))
 		default:
-			lines = append(lines, fmt.Sprintf("Set %s: %q under %s in that file", object.Printable(key), *value, field))
+			lines = append(lines,
+				fmt.Sprintf("Set %s: %q under %s in that file", display.Printable(key), *value, field))
 		}
 	}
 	return lines

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/resources"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -205,7 +206,7 @@ func (d *dryRun) writeResult(w http.ResponseWriter, view *state.Snapshot, result
 		return d.invalidError(result.Problems)
 	}
 	for _, text := range result.Warnings[:min(len(result.Warnings), maxWarnings)] {
-		if header, err := utilnet.NewWarningHeader(299, "", object.OneLine(text)); err == nil {
+		if header, err := utilnet.NewWarningHeader(299, "", display.OneLine(text)); err == nil {
 			w.Header().Add("Warning", header)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 const (
@@ -48,7 +48,7 @@ type quantityText string
 // huge exponent.
 func (l messageLayouts) check(data []byte, t reflect.Type, depth int) error {
 	if t == reflect.TypeFor[quantityText]() {
-		if _, err := object.ParseQuantity(string(data)); errors.Is(err, object.ErrQuantityRange) {
+		if _, err := podspec.ParseQuantity(string(data)); errors.Is(err, podspec.ErrQuantityRange) {
 			return apierrors.NewBadRequest(err.Error())
 		}
 		return nil

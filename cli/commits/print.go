@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -104,7 +104,7 @@ func changeLocation(c plan.ObjectChange) string {
 const encryptedText = "(encrypted)"
 
 func FieldText(f plan.FieldChange) string {
-	before, after := plan.Excerpts(object.Printable(f.Old), object.Printable(f.New))
+	before, after := plan.Excerpts(display.Printable(f.Old), display.Printable(f.New))
 	if f.Encrypted {
 		before, after = encryptedText, encryptedText
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -66,7 +66,7 @@ func (e *Editor) location() string {
 
 // suggestion returns the end of a message with a name that has a prefix or suffix, or is spelled similarly.
 func suggestion(name string, names []string) string {
-	similar := object.Closest(name, names)
+	similar := display.Closest(name, names)
 	if i := slices.IndexFunc(names, func(other string) bool { return strings.Contains(other, name) }); i >= 0 {
 		similar = names[i]
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // relation selects objects of one kind that belong to the described object.
@@ -163,10 +164,10 @@ func (d *description) externalAccess() {
 	var nodePorts []string
 	for i := range svc.Spec.Ports {
 		if port := &svc.Spec.Ports[i]; port.NodePort != 0 {
-			nodePorts = append(nodePorts, fmt.Sprintf("%d for %s", port.NodePort, object.FormatPort(port)))
+			nodePorts = append(nodePorts, fmt.Sprintf("%d for %s", port.NodePort, traffic.FormatPort(port)))
 		}
 	}
-	balancer := object.BalancerOf(svc)
+	balancer := traffic.BalancerOf(svc)
 	var lines []string
 	if balancer.Address != "" {
 		lines = append(lines, balancer.Address+", all ports")

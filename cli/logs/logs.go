@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
 // logsOptions are the flags of `logs`.
@@ -141,7 +142,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if len(pods) == 1 && pods[0].Spec.NodeName == "" {
-		problem := object.DiagnosePod(pods[0])
+		problem := podproblem.DiagnosePod(pods[0])
 		reason := output.OneLine(cmp.Or(problem.Message, problem.Reason, "starting"))
 		return command.Negativef("pod %q has no logs: it is not scheduled yet: %s", pods[0].Name, reason)
 	}

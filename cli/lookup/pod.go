@@ -19,6 +19,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 )
 
@@ -100,7 +102,7 @@ func compareForLogs(a, b *corev1.Pod) int {
 		switch {
 		case p.DeletionTimestamp != nil:
 			return 3
-		case object.PodReady(p):
+		case podstatus.PodReady(p):
 			return 0
 		case p.Status.Phase == corev1.PodRunning:
 			return 1
@@ -189,8 +191,8 @@ func ContainerNames(pod *corev1.Pod) []string {
 // PodsUsingClaim returns the Pods that use a claim.
 func PodsUsingClaim(namespace, claim string, pods []*corev1.Pod) (names []string) {
 	for _, pod := range pods {
-		for _, used := range object.Claims(pod) {
-			if pod.Namespace == namespace && used == claim && !object.PodFinished(pod) {
+		for _, used := range provision.Claims(pod) {
+			if pod.Namespace == namespace && used == claim && !podstatus.PodFinished(pod) {
 				names = append(names, pod.Name)
 			}
 		}

@@ -10,12 +10,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // OneLine returns untrusted text, such as from a repository or a container, as one line without control characters, so
 // that it is safe to print to a terminal.
-func OneLine(text string) string { return object.OneLine(text) }
+func OneLine(text string) string { return display.OneLine(text) }
 
 // Quoted puts a commit's subject in quotation marks. It does not escape inner quotation marks, which are common: Git
 // itself writes Revert "…".

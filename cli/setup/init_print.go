@@ -12,9 +12,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
@@ -220,11 +222,11 @@ func (in *initializer) projectSteps() (steps []string) {
 		switch o := d.Object.(type) {
 		case *object.Cluster:
 			hasCA = o.Spec.Certificates != nil
-		case *object.IngressRoute:
+		case *traefikapi.IngressRoute:
 			hasRoutes = hasRoutes || project != ""
 		case *corev1.Namespace:
-			mayRun = mayRun || project != "" && o.Annotations[object.AdoptAnnotation] == ""
-			if project != "" && object.LacksNode(o) {
+			mayRun = mayRun || project != "" && o.Annotations[dockeropts.AdoptAnnotation] == ""
+			if project != "" && dockeropts.LacksNode(o) {
 				lackNode = append(lackNode, project)
 			}
 		}

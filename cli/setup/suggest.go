@@ -14,6 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -128,25 +130,25 @@ func (s *suggester) addNamespace(name string) {
 func (s *suggester) addClasses(m map[string]any) {
 	s.addStorageClass(textAt(m, "storageClassName"))
 	s.addStorageClass(textAt(m, "storageClass"))
-	s.addIngressClass(cmp.Or(textAt(m, "ingressClassName"), textAt(m, object.IngressClassAnnotation)))
+	s.addIngressClass(cmp.Or(textAt(m, "ingressClassName"), textAt(m, traffic.IngressClassAnnotation)))
 	visitMaps(m["ingress"], func(ingress map[string]any) { s.addIngressClass(textAt(ingress, "className")) })
 }
 
 func (s *suggester) addStorageClass(name string) {
 	class, _ := s.declared[decode.Identity{Kind: "StorageClass", Name: name}].(*storagev1.StorageClass)
-	works := name == object.DefaultStorageClass || s.volumeClasses[name] ||
-		class != nil && object.Provisioner(class.Provisioner) != ""
+	works := name == provision.DefaultStorageClass || s.volumeClasses[name] ||
+		class != nil && provision.Provisioner(class.Provisioner) != ""
 	if isName(name) && !works && s.spec.StorageClasses[name] == "" {
-		s.add(Setting{Field: "storageClasses", Key: name, Value: object.DefaultStorageClass})
+		s.add(Setting{Field: "storageClasses", Key: name, Value: provision.DefaultStorageClass})
 	}
 }
 
 func (s *suggester) addIngressClass(name string) {
 	class, _ := s.declared[decode.Identity{Kind: "IngressClass", Name: name}].(*networkingv1.IngressClass)
 	switch {
-	case !isName(name) || name == object.DefaultIngressClass || slices.Contains(s.spec.IngressClasses, name):
+	case !isName(name) || name == traffic.DefaultIngressClass || slices.Contains(s.spec.IngressClasses, name):
 	case class != nil: // it is served, or its controller is deployed
-	case object.IngressController(name, nil) == "":
+	case traffic.IngressController(name, nil) == "":
 		s.decide("Ingresses of class %s are not served, because routers listen on all addresses of the nodes. "+
 			"If that is safe, add %[1]s to spec.ingressClasses.", name)
 	default:

@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // ComposeProject is a Compose project in a Status.
@@ -30,7 +31,7 @@ func (in *statusInput) composeProjects(notReady []Workload, find composeview.Fin
 		byName[p.Name] = p
 		spec, _ := object.PodSpec(obj)
 		names := []string{part.Name}
-		for c := range object.Containers(spec) {
+		for c := range podspec.Containers(spec) {
 			if c.Name != obj.GetName() {
 				names = append(names, composeview.ServiceOf(obj.GetNamespace(), c.Name, find))
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // shownFindings is how many findings `health` prints. With their details, they fill a screen.
@@ -116,7 +116,7 @@ func (p *printer) recoveryPoints(points []health.RecoveryPoint) {
 		claims = append(claims, point.Namespace+"/"+point.Claim+" ("+age+")")
 	}
 	if len(claims) > 0 {
-		p.note("Last restorable backups, oldest first: " + object.FirstFew(claims))
+		p.note("Last restorable backups, oldest first: " + display.FirstFew(claims))
 	}
 }
 
@@ -154,7 +154,7 @@ func (p *printer) healthy(report health.Report) {
 	case 1:
 		p.stateLine(report.State, report.Since, " in namespace "+output.OneLine(report.Namespaces[0]))
 	default:
-		p.stateLine(report.State, report.Since, " in namespaces "+output.OneLine(object.FirstFew(report.Namespaces)))
+		p.stateLine(report.State, report.Since, " in namespaces "+output.OneLine(display.FirstFew(report.Namespaces)))
 	}
 }
 
@@ -165,7 +165,7 @@ func (p *printer) finding(f health.Finding, written ...string) {
 		p.line(output.Faint.Paint(p.w, "  │ "+line))
 	}
 	if others := otherSubjects(f); len(others) > 0 {
-		text := "Also affects " + output.OneLine(object.FirstFew(others))
+		text := "Also affects " + output.OneLine(display.FirstFew(others))
 		p.line("  " + output.WrapIndented(text, output.WidthOf(p.w), "  "))
 	}
 	if f.Command != "" {
@@ -206,7 +206,7 @@ func (p *printer) suspended(findings []health.Finding) {
 		names = append(names, f.NameOf(f.Root))
 	}
 	if len(names) > 0 {
-		p.note("Suspended: " + object.FirstFew(names))
+		p.note("Suspended: " + display.FirstFew(names))
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // hostsOptions are the flags of `hosts`.
@@ -237,5 +237,5 @@ func (p *printer) servicesText(routes []ingress.Target) string {
 			}
 		}
 	}
-	return cmp.Or(object.FirstFew(services), "a redirect")
+	return cmp.Or(display.FirstFew(services), "a redirect")
 }

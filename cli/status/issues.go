@@ -8,10 +8,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -50,7 +51,7 @@ func (p *printer) services(issues []Issue) []output.Cell {
 
 // readSecretIssues returns nothing if the server is too old for ExternalSecrets, or if the user may not list them.
 func (r *reader) readSecretIssues(ctx context.Context) error {
-	all, _, err := client.List[*object.ExternalSecret](ctx, r.client, r.input.namespace, r.query)
+	all, _, err := client.List[*esapi.ExternalSecret](ctx, r.client, r.input.namespace, r.query)
 	for _, e := range all {
 		if symptom := health.ExternalSecretSymptom(e); symptom != nil {
 			issue := Issue{e.Namespace, e.Name, reasonOf(symptom), e.Status.RefreshTime}
@@ -103,6 +104,6 @@ func customResourceCells(all []CustomResource) []output.Cell {
 		if isUnread(r) {
 			return output.Yellow.Cell(text + " · not readable by any running Pod")
 		}
-		return output.Plain(text + " · readable by Pods of " + output.OneLine(object.FirstFew(r.Readers)))
+		return output.Plain(text + " · readable by Pods of " + output.OneLine(display.FirstFew(r.Readers)))
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
@@ -98,7 +99,7 @@ func unlockedCells(inputs []string) []output.Cell {
 	if len(inputs) == 0 {
 		return nil
 	}
-	return output.PlainCells(output.OneLine(object.FirstFew(inputs)),
+	return output.PlainCells(output.OneLine(display.FirstFew(inputs)),
 		"a rebuild would have to fetch them: run `mainstay lock`")
 }
 

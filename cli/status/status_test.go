@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
 var testNow = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
@@ -367,7 +368,7 @@ func TestStatusSaysThatAPodMayStillRun(t *testing.T) {
 	const why = "it may still be running on node n1"
 	pod := crashing("db")
 	pod.DeletionTimestamp = at(testNow, time.Minute)
-	mayStillRun := corev1.PodCondition{Type: object.MayStillRun, Status: corev1.ConditionTrue, Message: why}
+	mayStillRun := corev1.PodCondition{Type: podproblem.MayStillRun, Status: corev1.ConditionTrue, Message: why}
 	pod.Status.Conditions = append(pod.Status.Conditions, mayStillRun)
 	got := (&statusInput{pods: []*corev1.Pod{pod}}).notReady()
 	if len(got) != 1 || got[0].Reason != "Pod db: "+why {

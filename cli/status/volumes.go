@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -64,7 +64,7 @@ func (in *statusInput) volumeSummary() *VolumeSummary {
 		return nil
 	}
 	for _, v := range in.volumes {
-		node := object.VolumeNode(v)
+		node := provision.VolumeNode(v)
 		s.recordIssues(v, in)
 		switch v.Status.Phase {
 		case corev1.VolumeBound:
@@ -80,7 +80,7 @@ func (in *statusInput) volumeSummary() *VolumeSummary {
 				Claim:     v.Spec.ClaimRef.Namespace + "/" + v.Spec.ClaimRef.Name,
 				Size:      v.Spec.Capacity.Storage().String(),
 				Node:      node,
-				KeptUntil: v.Annotations[object.KeptUntilAnnotation],
+				KeptUntil: v.Annotations[provision.KeptUntilAnnotation],
 			})
 		}
 	}
@@ -132,8 +132,8 @@ func (s *VolumeSummary) recordIssues(v *corev1.PersistentVolume, in *statusInput
 	}
 	claim, size := ref.Namespace+"/"+ref.Name, v.Spec.Capacity.Storage().String()
 	users := lookup.PodsUsingClaim(ref.Namespace, ref.Name, in.pods)
-	if v.Annotations[object.PendingDeletionAnnotation] != "" && len(users) > 0 {
-		s.PendingDeletion = append(s.PendingDeletion, DeletingVolume{claim, size, object.VolumeNode(v), users})
+	if v.Annotations[provision.PendingDeletionAnnotation] != "" && len(users) > 0 {
+		s.PendingDeletion = append(s.PendingDeletion, DeletingVolume{claim, size, provision.VolumeNode(v), users})
 	}
 	for _, node := range in.nodes {
 		if disk, isOversized := health.IsOversized(in.claims[claim], v, node); isOversized {

@@ -9,18 +9,18 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 func volumeFor(claim, node string, phase corev1.PersistentVolumePhase, until string) *corev1.PersistentVolume {
 	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v-" + claim}}
 	if until != "" {
-		v.Annotations = map[string]string{object.KeptUntilAnnotation: until}
+		v.Annotations = map[string]string{provision.KeptUntilAnnotation: until}
 	}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("2Gi")}
 	v.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: claim}
 	if node != "" {
-		v.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+		v.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 	}
 	v.Status.Phase = phase
 	return v
@@ -55,11 +55,11 @@ func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 
 func TestStatusShowsVolumeWarnings(t *testing.T) {
 	unwanted := volumeFor("data-db-0", "n1", corev1.VolumeBound, "")
-	unwanted.Annotations = map[string]string{object.PendingDeletionAnnotation: "true"}
+	unwanted.Annotations = map[string]string{provision.PendingDeletionAnnotation: "true"}
 	huge := volumeFor("huge", "n1", corev1.VolumeBound, "")
-	huge.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	huge.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	small := node("n1")
-	small.Status.Capacity = corev1.ResourceList{object.VolumesDisk: resource.MustParse("1Gi")}
+	small.Status.Capacity = corev1.ResourceList{provision.VolumesDisk: resource.MustParse("1Gi")}
 	db := readyPod("shop", "db-0")
 	db.Spec.Volumes = []corev1.Volume{{Name: "data"}}
 	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data-db-0"}
@@ -91,7 +91,7 @@ func TestStatusShowsNodeOfDeclaredVolume(t *testing.T) {
 
 func TestStatusNamesMissingVolumes(t *testing.T) {
 	pruned := volumeFor("pruned", "n1", corev1.VolumeFailed, "")
-	pruned.Annotations = map[string]string{object.MissingAnnotation: "true"}
+	pruned.Annotations = map[string]string{provision.MissingAnnotation: "true"}
 	db := readyPod("shop", "db")
 	db.Spec.NodeName = "n2"
 	db.Spec.Volumes = []corev1.Volume{{Name: "data"}}
@@ -117,9 +117,9 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 // A volume keeps its size when its claim requests less again.
 func TestStatusOmitsAnOversizedRequestThatWasTakenBack(t *testing.T) {
 	volume := volumeFor("huge", "n1", corev1.VolumeBound, "")
-	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	small := node("n1")
-	small.Status.Capacity = corev1.ResourceList{object.VolumesDisk: resource.MustParse("1Gi")}
+	small.Status.Capacity = corev1.ResourceList{provision.VolumesDisk: resource.MustParse("1Gi")}
 	in := &statusInput{volumes: []*corev1.PersistentVolume{volume}, nodes: []*corev1.Node{small}}
 	for request, want := range map[string]int{"2Gi": 1, "1Gi": 0} {
 		claim := &corev1.PersistentVolumeClaim{}

@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -33,7 +35,7 @@ func nodeSummary(nodes []*corev1.Node, pods []*corev1.Pod) NodeSummary {
 		s.Pods.Allocatable += n.Status.Allocatable.Pods().Value()
 	}
 	for _, p := range pods {
-		if p.Spec.NodeName == "" || object.PodFinished(p) {
+		if p.Spec.NodeName == "" || podstatus.PodFinished(p) {
 			continue
 		}
 		requests := resource.PodRequests(p, resource.PodResourcesOptions{})
@@ -48,11 +50,11 @@ func podSummary(pods []*corev1.Pod) PodSummary {
 	s := PodSummary{Phases: map[string]int{}}
 	for _, p := range pods {
 		s.Phases[podPhase(p)]++
-		if p.DeletionTimestamp != nil || object.IsJobPod(p) && object.PodFinished(p) {
+		if p.DeletionTimestamp != nil || object.IsJobPod(p) && podstatus.PodFinished(p) {
 			continue
 		}
 		s.Total++
-		if object.PodReady(p) {
+		if podstatus.PodReady(p) {
 			s.Ready++
 		}
 	}
@@ -113,7 +115,7 @@ func (in *statusInput) workloadOf(obj object.Object, why *health.Unready) Worklo
 	if why.Pod == nil {
 		return w
 	}
-	w.Pod, w.output = why.Pod.Name, output.OneLine(object.DiagnosePod(why.Pod).Output)
+	w.Pod, w.output = why.Pod.Name, output.OneLine(podproblem.DiagnosePod(why.Pod).Output)
 	if why.FailsProbe {
 		w.output = in.probeMessage(why.Pod)
 	}
@@ -232,7 +234,7 @@ func isOutdated(e *corev1.Event, pods map[types.NamespacedName]*corev1.Pod) bool
 	if !ok || e.InvolvedObject.UID != "" && e.InvolvedObject.UID != pod.UID {
 		return true
 	}
-	return e.Reason == reasonUnhealthy && object.PodReady(pod)
+	return e.Reason == reasonUnhealthy && podstatus.PodReady(pod)
 }
 
 // reasonUnhealthy is the Event reason that agents use for failed probes.

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 const recommendationsPath = "/mainstay/v1/recommendations"
@@ -217,7 +218,7 @@ func composeAmount(name corev1.ResourceName, amount *resource.Quantity) string {
 
 func joinAmounts(list corev1.ResourceList, format amountFormat) string {
 	var texts []string
-	for _, name := range object.ResizableResources() {
+	for _, name := range podspec.ResizableResources() {
 		if amount, ok := list[name]; ok {
 			texts = append(texts, format(name, &amount))
 		}

@@ -9,7 +9,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -59,7 +59,7 @@ func Readmit(r state.Reader, pod *corev1.Pod) (*corev1.Pod, bool) {
 	}
 	want.addTo(bare)
 	if pod.Spec.NodeName != "" {
-		bare = object.WithSizesOf(bare, pod) // an autoscaler may have replaced the defaults
+		bare = podspec.WithSizesOf(bare, pod) // an autoscaler may have replaced the defaults
 	} else if unsized != pod {
 		ApplyRecommendation(r, bare)
 	}

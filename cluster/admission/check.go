@@ -12,6 +12,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -97,7 +98,7 @@ func indexRepository(all []Declared) *repository {
 
 // describe returns the kind, name and source location of a class, a LimitRange or a ResourceQuota.
 func (r *repository) describe(obj object.Object) string {
-	name := object.KindOf(obj).Kind + " " + object.Shorten(obj.GetName())
+	name := object.KindOf(obj).Kind + " " + display.Shorten(obj.GetName())
 	i, declared := r.position[obj]
 	if !declared {
 		return name
@@ -226,7 +227,8 @@ func (c *checker) checkPriority(i int, specPath string, spec *corev1.PodSpec) {
 }
 
 func (c *checker) addUndeclared(i int, field, kind, name string) {
-	c.add(i, field, "%s %s is not declared in the repository: add it, or remove this field", kind, object.Shorten(name))
+	c.add(i, field, "%s %s is not declared in the repository: add it, or remove this field", kind,
+		display.Shorten(name))
 }
 
 func (c *checker) checkRuntime(i int, specPath string, spec *corev1.PodSpec) {

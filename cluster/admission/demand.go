@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -76,14 +77,14 @@ func (c *demandCounter) findAutoscalersAndDefaultClass() {
 			id := workloadID{o.Spec.ScaleTargetRef.Kind, o.Namespace, o.Spec.ScaleTargetRef.Name}
 			put(&c.maxReplicas, id, max(c.maxReplicas[id], int(o.Spec.MaxReplicas)))
 		case *storagev1.StorageClass:
-			isDefault := object.IsDefaultClass(o) && o.Name != object.DefaultStorageClass
+			isDefault := provision.IsDefaultClass(o) && o.Name != provision.DefaultStorageClass
 			if isDefault && (c.defaultClass == "" || o.Name < c.defaultClass) {
 				c.defaultClass = o.Name
 			}
 		}
 	}
 	if c.defaultClass == "" {
-		c.defaultClass = object.DefaultStorageClass
+		c.defaultClass = provision.DefaultStorageClass
 	}
 }
 

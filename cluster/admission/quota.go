@@ -9,6 +9,7 @@ import (
 	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -55,7 +56,7 @@ func adviceForUnsupported(name corev1.ResourceName) string {
 	}
 	request := requestsPrefix + strings.TrimPrefix(string(name), limitsPrefix)
 	if !strings.HasPrefix(string(name), requestsPrefix) && isExtendedRequest(corev1.ResourceName(request)) {
-		return "write " + object.Shorten(request)
+		return "write " + display.Shorten(request)
 	}
 	return "remove it"
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -90,5 +91,5 @@ func (d demand) describe(name corev1.ResourceName) string {
 	if part := composeview.PartOf(obj); part != nil {
 		return fmt.Sprintf("%s for %s (%s)", &size, part, details)
 	}
-	return fmt.Sprintf("%s for %s %s (%s)", &size, object.KindOf(obj).Kind, object.Shorten(obj.GetName()), details)
+	return fmt.Sprintf("%s for %s %s (%s)", &size, object.KindOf(obj).Kind, display.Shorten(obj.GetName()), details)
 }

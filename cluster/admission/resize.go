@@ -8,12 +8,13 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // IsResizable reports whether a live Pod can change to after without being replaced, if its node has room.
 func IsResizable(before, after *corev1.Pod) bool {
-	return apiequality.Semantic.DeepEqual(before.Spec, object.WithSizesOf(after, before).Spec) &&
+	return apiequality.Semantic.DeepEqual(before.Spec, podspec.WithSizesOf(after, before).Spec) &&
 		qos.ComputePodQOS(before) == qos.ComputePodQOS(after) &&
 		requestsWithinLimits(after) && agentSupportsResize(before) && restartsAfterResize(before, after)
 }
@@ -21,7 +22,7 @@ func IsResizable(before, after *corev1.Pod) bool {
 // requestsWithinLimits reports whether no request exceeds its limit. A request can exceed its limit if the limit is a
 // LimitRange default that has changed since the Pod was created.
 func requestsWithinLimits(pod *corev1.Pod) bool {
-	for c := range object.Containers(&pod.Spec) {
+	for c := range podspec.Containers(&pod.Spec) {
 		for name, limit := range c.Resources.Limits {
 			if limit.Cmp(c.Resources.Requests[name]) < 0 {
 				return false
@@ -36,7 +37,7 @@ func requestsWithinLimits(pod *corev1.Pod) bool {
 // gVisor or Kata.
 func agentSupportsResize(pod *corev1.Pod) bool {
 	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-	return !object.PodFinished(pod) &&
+	return !podstatus.PodFinished(pod) &&
 		slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return s.Resources != nil })
 }
 
@@ -47,7 +48,7 @@ func restartsAfterResize(before, after *corev1.Pod) bool {
 		return true
 	}
 	for i := range after.Spec.Containers {
-		if object.ResizeRestarts(&after.Spec.Containers[i], before.Spec.Containers[i].Resources) {
+		if podspec.ResizeRestarts(&after.Spec.Containers[i], before.Spec.Containers[i].Resources) {
 			return false
 		}
 	}
@@ -57,13 +58,13 @@ func restartsAfterResize(before, after *corev1.Pod) bool {
 // ResizeFits reports whether a node has room for one of its Pods to change from before to after. pods are all Pods of
 // the node.
 func ResizeFits(node *corev1.Node, before, after *corev1.Pod, pods []*corev1.Pod) bool {
-	for _, name := range object.ResizableResources() {
+	for _, name := range podspec.ResizableResources() {
 		total := milliRequest(after, name)
 		if total <= milliRequest(before, name) {
 			continue
 		}
 		for _, pod := range pods {
-			if pod.UID != before.UID && !object.PodFinished(pod) {
+			if pod.UID != before.UID && !podstatus.PodFinished(pod) {
 				total += milliRequest(pod, name)
 			}
 		}

@@ -11,7 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/kubectl/pkg/util/qos"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -29,13 +32,13 @@ const (
 )
 
 // AutoscalerOf returns the VerticalPodAutoscaler that changes a workload's Pods, or nil. workload may be nil.
-func AutoscalerOf(r state.Reader, workload object.Object) *object.VerticalPodAutoscaler {
+func AutoscalerOf(r state.Reader, workload object.Object) *vpaapi.VerticalPodAutoscaler {
 	if workload == nil {
 		return nil
 	}
-	for a := range state.List[*object.VerticalPodAutoscaler](r, workload.GetNamespace()) {
+	for a := range state.List[*vpaapi.VerticalPodAutoscaler](r, workload.GetNamespace()) {
 		ref := a.Spec.TargetRef
-		if ref.Name == workload.GetName() && ref.Kind == object.KindOf(workload).Kind && a.Mode() != object.ModeOff {
+		if ref.Name == workload.GetName() && ref.Kind == object.KindOf(workload).Kind && a.Mode() != vpaapi.ModeOff {
 			return a
 		}
 	}
@@ -45,7 +48,7 @@ func AutoscalerOf(r state.Reader, workload object.Object) *object.VerticalPodAut
 // ApplyRecommendation gives a new Pod the size that its workload's VerticalPodAutoscaler recommends. Call it after
 // AdmitPod. Like AdmitPod, it accepts a shallow copy.
 func ApplyRecommendation(r state.Reader, pod *corev1.Pod) {
-	if state.Len[*object.VerticalPodAutoscaler](r) == 0 {
+	if state.Len[*vpaapi.VerticalPodAutoscaler](r) == 0 {
 		return
 	}
 	_, workload := tables.Owners(r, pod)
@@ -96,7 +99,7 @@ func withOwnContainers(pod *corev1.Pod) *corev1.Pod {
 // LimitRange or a ResourceQuota does not allow all of it, the Pod gets as much as is allowed, and limitedBy names that
 // object.
 func Recommended(
-	r state.Reader, a *object.VerticalPodAutoscaler, workload object.Object, declared *corev1.Pod,
+	r state.Reader, a *vpaapi.VerticalPodAutoscaler, workload object.Object, declared *corev1.Pod,
 ) (sized *corev1.Pod, limitedBy string) {
 	wanted := withOwnContainers(declared)
 	for i := range wanted.Spec.Containers {
@@ -104,7 +107,7 @@ func Recommended(
 		policy := a.PolicyFor(c.Name) // a commit may have changed it since the status was written
 		for name, request := range policy.Clamp(a.Status.Recommendation.For(c.Name).Target) {
 			limit, isLimited := c.Resources.Limits[name]
-			if isLimited && policy.ControlledValues != object.RequestsOnly {
+			if isLimited && policy.ControlledValues != vpaapi.RequestsOnly {
 				limit = larger(ScaledLimit(c.Resources, name, request), lowestLimit(declared, c.Name, name))
 				c.Resources.Limits = with(c.Resources.Limits, corev1.ResourceList{name: limit})
 			}
@@ -134,7 +137,7 @@ func lowestLimit(pod *corev1.Pod, container string, name corev1.ResourceName) re
 	if name != corev1.ResourceMemory {
 		return resource.Quantity{}
 	}
-	options, _ := object.ContainerOptionsOf(pod.Annotations, container) // they were validated with the commit
+	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, container) // they were validated with the commit
 	return *resource.NewQuantity(max(minMemoryLimit, options.MemoryReservation), resource.BinarySI)
 }
 
@@ -167,7 +170,7 @@ func quantityOf(steps float64, name corev1.ResourceName) resource.Quantity {
 func Approach(from, to *corev1.Pod, isAllowed func(*corev1.Pod) bool) *corev1.Pod {
 	whole, shrunk := withOwnContainers(from), withOwnContainers(from)
 	for i, c := range to.Spec.Containers {
-		whole.Spec.Containers[i] = *object.WithSize(&from.Spec.Containers[i], c.Resources)
+		whole.Spec.Containers[i] = *podspec.WithSize(&from.Spec.Containers[i], c.Resources)
 		for name, request := range c.Resources.Requests {
 			if request.Cmp(from.Spec.Containers[i].Resources.Requests[name]) < 0 {
 				shrunk = moved(shrunk, to, i, name, 1)
@@ -182,7 +185,7 @@ func Approach(from, to *corev1.Pod, isAllowed func(*corev1.Pod) bool) *corev1.Po
 		pod = shrunk
 	}
 	for i := range pod.Spec.Containers {
-		for _, name := range object.ResizableResources() {
+		for _, name := range podspec.ResizableResources() {
 			const resolution = 1 << 20 // finer than one step, up to a tebibyte
 			at := func(n int) *corev1.Pod { return moved(pod, to, i, name, float64(n)/resolution) }
 			if n := sort.Search(resolution, func(n int) bool { return !isAllowed(at(n + 1)) }); n > 0 {

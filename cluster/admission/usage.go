@@ -10,6 +10,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -68,7 +70,7 @@ func addScaled(total, usage corev1.ResourceList, n int) {
 // podUsage returns what a Pod uses, by canonical names. A finished Pod only counts as an object.
 func podUsage(pod *corev1.Pod) corev1.ResourceList {
 	usage := corev1.ResourceList{countPods: countQuantity(1)}
-	if object.PodFinished(pod) {
+	if podstatus.PodFinished(pod) {
 		return usage
 	}
 	usage[corev1.ResourcePods] = countQuantity(1)
@@ -95,7 +97,7 @@ func objectUsage(obj object.Object, defaultClass string) corev1.ResourceList {
 		size := o.Spec.Resources.Requests[corev1.ResourceStorage].DeepCopy()
 		size.RoundUp(0)
 		usage[corev1.ResourceRequestsStorage] = size
-		class, hasClass := object.ClaimClass(o)
+		class, hasClass := provision.ClaimClass(o)
 		if !hasClass {
 			class = defaultClass
 		}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -55,7 +56,7 @@ func (s *Sources) valuesUsedBy(obj object.Object) []string {
 		return values
 	}
 	seen := map[string]bool{}
-	for ref := range object.References(&pod.Spec) {
+	for ref := range podspec.References(&pod.Spec) {
 		if ref.Kind == "ConfigMap" && !seen[ref.Name] {
 			seen[ref.Name] = true
 			config := s.find("v1", "ConfigMap", state.Key{Namespace: pod.Namespace, Name: ref.Name})

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -47,19 +48,19 @@ func get[T object.Object](r state.Reader, namespace, name string) T {
 }
 
 // Routes yields all HTTPRoutes and GRPCRoutes.
-func Routes(r state.Reader) iter.Seq[*object.Route] {
+func Routes(r state.Reader) iter.Seq[*traffic.Route] {
 	return routes(state.List[*gatewayv1.HTTPRoute](r, ""), state.List[*gatewayv1.GRPCRoute](r, ""))
 }
 
-func routes(http iter.Seq[*gatewayv1.HTTPRoute], grpc iter.Seq[*gatewayv1.GRPCRoute]) iter.Seq[*object.Route] {
-	return func(yield func(*object.Route) bool) {
+func routes(http iter.Seq[*gatewayv1.HTTPRoute], grpc iter.Seq[*gatewayv1.GRPCRoute]) iter.Seq[*traffic.Route] {
+	return func(yield func(*traffic.Route) bool) {
 		for o := range http {
-			if route, _ := object.RouteOf(o); !yield(route) {
+			if route, _ := traffic.RouteOf(o); !yield(route) {
 				return
 			}
 		}
 		for o := range grpc {
-			if route, _ := object.RouteOf(o); !yield(route) {
+			if route, _ := traffic.RouteOf(o); !yield(route) {
 				return
 			}
 		}
@@ -71,7 +72,7 @@ func gatewayParts(r state.Reader, name string) []ingress.Host {
 	if state.Len[*gatewayv1.Gateway](r) == 0 {
 		return nil
 	}
-	matching := map[object.Object]*object.Route{} // deduplicates routes with several host names
+	matching := map[object.Object]*traffic.Route{} // deduplicates routes with several host names
 	add := func(name string) {
 		byHost := routes(state.ListBy(r, tables.HTTPRoutesByHost, name), state.ListBy(r, tables.GRPCRoutesByHost, name))
 		for route := range byHost {
@@ -108,7 +109,7 @@ func GatewayKeys(r state.Reader) iter.Seq[string] {
 }
 
 // RoutesOf yields the routes that name a Gateway.
-func RoutesOf(r state.Reader, gw state.Key) iter.Seq[*object.Route] {
+func RoutesOf(r state.Reader, gw state.Key) iter.Seq[*traffic.Route] {
 	return routes(
 		state.ListBy(r, tables.HTTPRoutesByGateway, gw.String()),
 		state.ListBy(r, tables.GRPCRoutesByGateway, gw.String()),

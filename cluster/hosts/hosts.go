@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -127,8 +128,8 @@ func tlsOnlyHosts(ing *networkingv1.Ingress, httpsHosts map[string]*ingress.Host
 func IngressFilter(r state.Reader) func(*networkingv1.Ingress) bool {
 	classes := slices.Collect(state.List[*networkingv1.IngressClass](r, ""))
 	return func(ing *networkingv1.Ingress) bool {
-		class, _ := object.IngressClass(ing)
-		return object.IngressController(class, classes) == object.IngressRouter
+		class, _ := traffic.IngressClass(ing)
+		return traffic.IngressController(class, classes) == traffic.IngressRouter
 	}
 }
 
@@ -171,9 +172,9 @@ func Addresses(r state.Reader) []string {
 
 // hasPortConflict reports whether something other than the router uses the node's HTTP or HTTPS port.
 func hasPortConflict(node *corev1.Node) bool {
-	used := object.UsedPorts(node)
+	used := traffic.UsedPorts(node)
 	return slices.ContainsFunc([]int32{rules.HTTPPort, rules.HTTPSPort}, func(port int32) bool {
-		return object.IsPortConflict(used[object.FormatPort(&corev1.ServicePort{Port: port})])
+		return traffic.IsPortConflict(used[traffic.FormatPort(&corev1.ServicePort{Port: port})])
 	})
 }
 

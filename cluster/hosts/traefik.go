@@ -12,14 +12,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // IngressRoutes yields the IngressRoutes that routers serve.
-func IngressRoutes(r state.Reader) iter.Seq[*object.IngressRoute] {
-	return func(yield func(*object.IngressRoute) bool) {
-		for route := range state.List[*object.IngressRoute](r, "") {
+func IngressRoutes(r state.Reader) iter.Seq[*traefikapi.IngressRoute] {
+	return func(yield func(*traefikapi.IngressRoute) bool) {
+		for route := range state.List[*traefikapi.IngressRoute](r, "") {
 			if ServesIngressRoute(r, route) && !yield(route) {
 				return
 			}
@@ -29,10 +30,10 @@ func IngressRoutes(r state.Reader) iter.Seq[*object.IngressRoute] {
 
 // ServesIngressRoute reports whether routers serve an IngressRoute. They do unless its class belongs to another
 // controller.
-func ServesIngressRoute(r state.Reader, route *object.IngressRoute) bool {
-	class, _ := object.IngressRouteClass(route)
+func ServesIngressRoute(r state.Reader, route *traefikapi.IngressRoute) bool {
+	class, _ := traffic.IngressRouteClass(route)
 	classes := slices.Collect(state.List[*networkingv1.IngressClass](r, ""))
-	return object.IngressController(class, classes) == object.IngressRouter
+	return traffic.IngressController(class, classes) == traffic.IngressRouter
 }
 
 // withIngressRoutes adds what IngressRoutes contribute to the other parts of the Host with a key. As in Traefik, a rule
@@ -43,12 +44,12 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 		ingress.Key(name, rules.HTTPPort):  rules.HTTPPort,
 		ingress.Key(name, rules.HTTPSPort): rules.HTTPSPort,
 	}[key]
-	if port == 0 || state.Len[*object.IngressRoute](r) == 0 {
+	if port == 0 || state.Len[*traefikapi.IngressRoute](r) == 0 {
 		return parts
 	}
 	routes := slices.Collect(state.ListBy(r, tables.IngressRoutesByHost, name))
 	routes = slices.AppendSeq(routes, state.ListBy(r, tables.IngressRoutesByHost, ingress.AnyHost))
-	slices.SortFunc(routes, func(a, b *object.IngressRoute) int { return state.KeyOf(a).Compare(state.KeyOf(b)) })
+	slices.SortFunc(routes, func(a, b *traefikapi.IngressRoute) int { return state.KeyOf(a).Compare(state.KeyOf(b)) })
 	exists := len(parts) > 0
 	for _, route := range slices.Compact(routes) {
 		part, needed := rules.RoutePart(route, name, port)
@@ -70,23 +71,23 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 }
 
 // hasTLSOptions reports whether the TLS options that an IngressRoute names exist.
-func hasTLSOptions(r state.Reader, route *object.IngressRoute) bool {
+func hasTLSOptions(r state.Reader, route *traefikapi.IngressRoute) bool {
 	options := traefikapi.RouteOptions(route)
 	return options == "" || slices.ContainsFunc(traefik.Candidates(options), func(ref config.Ref) bool {
-		return get[*object.TLSOption](r, ref.Namespace, ref.Name) != nil
+		return get[*traefikapi.TLSOption](r, ref.Namespace, ref.Name) != nil
 	})
 }
 
 // complete resolves the middlewares of a new Host, and gives it the default certificates if it has no others.
 func complete(r state.Reader, host *ingress.Host) *ingress.Host {
 	find := func(ref config.Ref) *config.Middleware {
-		if m := get[*object.Middleware](r, ref.Namespace, ref.Name); m != nil {
+		if m := get[*traefikapi.Middleware](r, ref.Namespace, ref.Name); m != nil {
 			return &m.Spec
 		}
 		return nil
 	}
 	projects := func(name string) (namespaces []string) {
-		for m := range state.List[*object.Middleware](r, "") {
+		for m := range state.List[*traefikapi.Middleware](r, "") {
 			if m.Name == name && m.Labels[object.ComposeProjectLabel] != "" {
 				namespaces = append(namespaces, m.Namespace)
 			}
@@ -106,8 +107,9 @@ func complete(r state.Reader, host *ingress.Host) *ingress.Host {
 
 // defaultCertificates returns the Secrets of the TLSStore.
 func defaultCertificates(r state.Reader) (secrets []ingress.Secret) {
-	for store := range state.List[*object.TLSStore](r, "") {
-		for _, c := range append([]object.TLSStoreSecret{store.Spec.DefaultCertificate}, store.Spec.Certificates...) {
+	for store := range state.List[*traefikapi.TLSStore](r, "") {
+		for _, c := range append([]traefikapi.TLSStoreSecret{store.Spec.DefaultCertificate},
+			store.Spec.Certificates...) {
 			if c.SecretName != "" {
 				secrets = append(secrets, ingress.Secret{Namespace: store.Namespace, Name: c.SecretName})
 			}
@@ -132,7 +134,7 @@ func TraefikSecrets(r state.Reader) (keys []state.Key) {
 
 // passwordSecrets returns the Secrets of the Middlewares for basic authentication.
 func passwordSecrets(r state.Reader) (keys []state.Key) {
-	for m := range state.List[*object.Middleware](r, "") {
+	for m := range state.List[*traefikapi.Middleware](r, "") {
 		if auth := m.Spec.BasicAuth; auth != nil {
 			keys = append(keys, state.Key{Namespace: m.Namespace, Name: auth.Secret})
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -28,7 +29,7 @@ func parseObject[T any](t *testing.T, text string) *T {
 // secureHostWith returns the Host a.test on the HTTPS port, in a cluster with these objects and a TLSStore.
 func secureHostWith(t *testing.T, objects ...object.Object) (*ingress.Host, state.Reader) {
 	t.Helper()
-	store := parseObject[object.TLSStore](t, `{metadata: {namespace: edge, name: default},
+	store := parseObject[traefikapi.TLSStore](t, `{metadata: {namespace: edge, name: default},
  spec: {defaultCertificate: {secretName: any}, certificates: [{secretName: more}]}}`)
 	view := statetest.New(t, append([]object.Object{cluster(), store}, objects...)...).View()
 	host, ok := Get(view, ingress.Key("a.test", rules.HTTPSPort))
@@ -38,8 +39,8 @@ func secureHostWith(t *testing.T, objects ...object.Object) (*ingress.Host, stat
 	return host, view
 }
 
-func ingressRoute(t *testing.T, spec, services string) *object.IngressRoute {
-	return parseObject[object.IngressRoute](t, fmt.Sprintf(`{metadata: {namespace: shop, name: web},
+func ingressRoute(t *testing.T, spec, services string) *traefikapi.IngressRoute {
+	return parseObject[traefikapi.IngressRoute](t, fmt.Sprintf(`{metadata: {namespace: shop, name: web},
  spec: {%s, routes: [{match: 'Host("a.test")', services: [%s]}]}}`, spec, services))
 }
 
@@ -67,7 +68,7 @@ func TestCertificateComesFromSecretResolverOrStore(t *testing.T) {
 		for _, secret := range host.TLS.Certificates {
 			got = append(got, secret.Namespace+"/"+secret.Name)
 			isSent := slices.Contains(TraefikSecrets(view), state.Key{Namespace: secret.Namespace, Name: secret.Name})
-			if _, isRoute := tc.route.(*object.IngressRoute); isRoute && !isSent {
+			if _, isRoute := tc.route.(*traefikapi.IngressRoute); isRoute && !isSent {
 				t.Errorf("%s: routers do not get %v", name, secret)
 			}
 		}

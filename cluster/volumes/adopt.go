@@ -5,6 +5,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -24,7 +25,7 @@ func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 		volume := &reported[i]
 		stored, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: volume.Name})
 		switch {
-		case !object.IsProvisionedVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
+		case !provision.IsProvisionedVolume(volume) || len(validation.IsDNS1123Subdomain(volume.Name)) > 0:
 		case isNewVolume(tx, node, volume.Name): // its transfer stores it
 		case !ok:
 			adopted := adoptedVolume(volume, node)
@@ -36,9 +37,9 @@ func Adopt(tx *state.Txn, node string, reported []corev1.PersistentVolume) {
 			tx.Create(adopted)
 		case nodeWasRenamed(tx, stored, node):
 			updated := stored.DeepCopy()
-			updated.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+			updated.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 			tx.Update(updated)
-		case object.VolumeNode(stored) == node:
+		case provision.VolumeNode(stored) == node:
 			if isFirstJoin || isClaimed(tx, stored) {
 				updateLineage(tx, stored, volume)
 			}
@@ -72,15 +73,15 @@ func adoptedVolume(reported *corev1.PersistentVolume, node string) *corev1.Persi
 			Name:       ref.Name,
 		}
 	}
-	if volume.Spec.NodeAffinity != nil || volume.Spec.CSI.Driver == object.LocalVolumes {
-		volume.Spec.NodeAffinity = object.VolumeAffinityFor(node)
-		volume.Annotations = map[string]string{object.ProvisionedAnnotation: "true"}
+	if volume.Spec.NodeAffinity != nil || volume.Spec.CSI.Driver == provision.LocalVolumes {
+		volume.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
+		volume.Annotations = map[string]string{provision.ProvisionedAnnotation: "true"}
 	} else {
-		volume.Annotations = map[string]string{object.NodesAnnotation: node}
+		volume.Annotations = map[string]string{provision.NodesAnnotation: node}
 		volume.Spec.CSI.VolumeAttributes, volume.Spec.MountOptions = nil, nil // Bind sets them again
 	}
 	copyLineage(volume, reported)
-	SetFormerClaims(volume, object.FormerClaims(reported))
+	SetFormerClaims(volume, provision.FormerClaims(reported))
 	volume.Status.Phase = corev1.VolumeReleased
 	volume.Status.LastPhaseTransitionTime = reported.Status.LastPhaseTransitionTime // when it was bound to its claim
 	return volume
@@ -89,8 +90,8 @@ func adoptedVolume(reported *corev1.PersistentVolume, node string) *corev1.Persi
 // nodeWasRenamed reports whether the volume's machine has been renamed to node: the store places the volume on a
 // different node, which no longer exists.
 func nodeWasRenamed(r state.Reader, volume *corev1.PersistentVolume, node string) bool {
-	before := object.VolumeNode(volume)
-	if before == "" || before == node || !object.IsProvisionedVolume(volume) {
+	before := provision.VolumeNode(volume)
+	if before == "" || before == node || !provision.IsProvisionedVolume(volume) {
 		return false
 	}
 	_, exists := state.Get[*corev1.Node](r, state.Key{Name: before})

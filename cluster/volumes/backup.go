@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -24,7 +25,7 @@ func BackupSkipped(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 		return "mainstay.yaml has no spec.backups"
 	case tables.Level(r) < object.BackupsLevel:
 		return "not all servers can make backups yet: upgrade the older ones"
-	case claim.Annotations[object.EphemeralAnnotation] == "true":
+	case claim.Annotations[provision.EphemeralAnnotation] == "true":
 		return "the volume is ephemeral"
 	case claim.Annotations[object.BackupAnnotation] == "false":
 		return wording.For(claim).Text(wording.OptedOut, "backup")
@@ -43,7 +44,7 @@ func isExcludedByPods(r state.Reader, claim *corev1.PersistentVolumeClaim) (excl
 		if template == nil {
 			continue
 		}
-		for volume, name := range object.Claims(pod) {
+		for volume, name := range provision.Claims(pod) {
 			if name != claim.Name {
 				continue
 			}
@@ -58,7 +59,7 @@ func isExcludedByPods(r state.Reader, claim *corev1.PersistentVolumeClaim) (excl
 
 // DiffersByNode reports whether a volume is a path that has other data on each node. It cannot be backed up.
 func DiffersByNode(volume *corev1.PersistentVolume) bool {
-	return object.VolumeNode(volume) == "" && (volume.Spec.HostPath != nil || volume.Spec.Local != nil)
+	return provision.VolumeNode(volume) == "" && (volume.Spec.HostPath != nil || volume.Spec.Local != nil)
 }
 
 // BoundSince returns when a claim got its volume.

@@ -11,7 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -27,9 +28,9 @@ func Bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.Per
 		owned.Status.Phase = corev1.VolumeReleased // so that the phase transition time is updated
 	}
 	owned.Spec.ClaimRef = claimRefTo(claim)
-	delete(owned.Annotations, object.KeptUntilAnnotation)
-	class, ok := Class(tx, object.VolumeClass(volume))
-	if ok && object.IsProvisionedVolume(volume) && volume.Spec.CSI.VolumeAttributes == nil { // restored from a node
+	delete(owned.Annotations, provision.KeptUntilAnnotation)
+	class, ok := Class(tx, provision.VolumeClass(volume))
+	if ok && provision.IsProvisionedVolume(volume) && volume.Spec.CSI.VolumeAttributes == nil { // restored from a node
 		owned.Spec.CSI.VolumeAttributes, owned.Spec.MountOptions = class.Parameters, class.MountOptions
 	}
 	tx.Update(owned)
@@ -68,15 +69,15 @@ func newVolume(
 		VolumeMode:                    ptr.To(modeOf(claim.Spec.VolumeMode)),
 	}
 	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{
-		Driver:           object.Provisioner(class.Provisioner),
+		Driver:           provision.Provisioner(class.Provisioner),
 		VolumeHandle:     volume.Name,
 		VolumeAttributes: attributesFor(claim, class),
 	}
 	switch {
 	case isNodeLocal(class):
-		volume.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+		volume.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 	case node != "":
-		volume.Annotations = map[string]string{object.NodesAnnotation: node}
+		volume.Annotations = map[string]string{provision.NodesAnnotation: node}
 	}
 	return volume
 }
@@ -84,12 +85,12 @@ func newVolume(
 // attributesFor returns the parameters of a class, with those that a claim sets for a local volume.
 func attributesFor(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) map[string]string {
 	attributes := class.Parameters
-	if object.Provisioner(class.Provisioner) != object.LocalVolumes {
+	if provision.Provisioner(class.Provisioner) != provision.LocalVolumes {
 		return attributes
 	}
 	for annotation, attribute := range map[string]string{
-		object.SizeAnnotation:     object.SizeAttribute,
-		object.RootModeAnnotation: object.RootModeAttribute,
+		dockeropts.SizeAnnotation:     dockeropts.SizeAttribute,
+		dockeropts.RootModeAnnotation: dockeropts.RootModeAttribute,
 	} {
 		if value := claim.Annotations[annotation]; value != "" {
 			attributes = labels.Merge(attributes, labels.Set{attribute: value})
@@ -111,8 +112,8 @@ func claimRefTo(claim *corev1.PersistentVolumeClaim) *corev1.ObjectReference {
 func bindClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) {
 	bound := claim.DeepCopy()
 	bound.Spec.VolumeName = volume.Name
-	if _, hasClass := object.ClaimClass(claim); !hasClass {
-		bound.Spec.StorageClassName = ptr.To(object.VolumeClass(volume))
+	if _, hasClass := provision.ClaimClass(claim); !hasClass {
+		bound.Spec.StorageClassName = ptr.To(provision.VolumeClass(volume))
 	}
 	tx.Update(bound)
 	bound.Status.Phase = corev1.ClaimBound
@@ -140,7 +141,7 @@ func statusOf(
 	volume *corev1.PersistentVolume, phase corev1.PersistentVolumePhase, now time.Time,
 ) corev1.PersistentVolumeStatus {
 	var details []string
-	if node := object.VolumeNode(volume); node != "" {
+	if node := provision.VolumeNode(volume); node != "" {
 		details = append(details, "on "+node)
 	}
 	if IsMissing(volume) {
@@ -160,16 +161,16 @@ func statusOf(
 // object is deleted.
 func RecordNodeUse(tx *state.Txn, name, node string) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
-	if !ok || !object.IsProvisionedVolume(volume) || object.VolumeNode(volume) != "" {
+	if !ok || !provision.IsProvisionedVolume(volume) || provision.VolumeNode(volume) != "" {
 		return
 	}
-	nodes := object.VolumeNodes(volume)
+	nodes := provision.VolumeNodes(volume)
 	if slices.Contains(nodes, node) {
 		return
 	}
 	used := volume.DeepCopy()
 	all := append(nodes, node)
 	slices.Sort(all)
-	metav1.SetMetaDataAnnotation(&used.ObjectMeta, object.NodesAnnotation, strings.Join(all, ","))
+	metav1.SetMetaDataAnnotation(&used.ObjectMeta, provision.NodesAnnotation, strings.Join(all, ","))
 	tx.Update(used)
 }

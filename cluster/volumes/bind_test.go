@@ -10,7 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -19,7 +20,7 @@ import (
 func nfs() *storagev1.StorageClass {
 	return &storagev1.StorageClass{
 		ObjectMeta:    metav1.ObjectMeta{Name: "nfs"},
-		Provisioner:   object.DockerVolumes,
+		Provisioner:   provision.DockerVolumes,
 		Parameters:    map[string]string{"type": "nfs", "device": ":/data"},
 		MountOptions:  []string{"ro"},
 		ReclaimPolicy: new(corev1.PersistentVolumeReclaimRetain),
@@ -42,20 +43,20 @@ func TestProvisionFollowsStorageClass(t *testing.T) {
 	local, remote := spec, spec
 	local.StorageClassName = "local"
 	local.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
-	local.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeHandle: "pvc-uid-data"}
-	local.NodeAffinity = object.VolumeAffinityFor("n1")
+	local.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeHandle: "pvc-uid-data"}
+	local.NodeAffinity = provision.VolumeAffinityFor("n1")
 	remote.StorageClassName = "nfs"
 	remote.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
 	remote.MountOptions = []string{"ro"}
 	remote.CSI = &corev1.CSIPersistentVolumeSource{
-		Driver:           object.DockerVolumes,
+		Driver:           provision.DockerVolumes,
 		VolumeHandle:     "pvc-uid-data",
 		VolumeAttributes: nfs().Parameters,
 	}
 	open := *local.DeepCopy()
 	open.CSI.VolumeAttributes = map[string]string{"size": "open", "rootMode": "0755"}
 	likeDocker := func(c *corev1.PersistentVolumeClaim) {
-		c.Annotations = map[string]string{object.SizeAnnotation: "open", object.RootModeAnnotation: "0755"}
+		c.Annotations = map[string]string{dockeropts.SizeAnnotation: "open", dockeropts.RootModeAnnotation: "0755"}
 	}
 	for name, tc := range map[string]struct {
 		claim  []changeClaim
@@ -79,7 +80,7 @@ func TestProvisionFollowsStorageClass(t *testing.T) {
 			if diff := cmp.Diff(tc.want, volume.Spec); diff != "" {
 				t.Errorf("volume (-want +got):\n%s", diff)
 			}
-			if got := volume.Annotations[object.NodesAnnotation]; got != tc.usedOn {
+			if got := volume.Annotations[provision.NodesAnnotation]; got != tc.usedOn {
 				t.Errorf("used on %q, want %q", got, tc.usedOn)
 			}
 			if got := volume.Status; got.Phase != corev1.VolumeBound || got.Reason != tc.reason {
@@ -123,7 +124,7 @@ func TestBindExistingVolume(t *testing.T) {
 		"declared in the repository": {[]changeVolume{class("nfs"), declared}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			kept := annotated(object.KeptUntilAnnotation, "2029-01-01T00:00:00Z")
+			kept := annotated(provision.KeptUntilAnnotation, "2029-01-01T00:00:00Z")
 			s := newStore(t, nfs(), testClaim("data"), testVolume("disk", append(tc.volume, kept)...))
 			statetest.Update(t, s, func(tx *state.Txn) {
 				claim, _ := state.Get[*corev1.PersistentVolumeClaim](tx, dataKey)
@@ -151,7 +152,7 @@ func TestBindExistingVolume(t *testing.T) {
 
 func TestVolumeStatusShowsNodeAndRetention(t *testing.T) {
 	const released = "on n1, kept until 2030-02-01, last used 2030-01-02T04:04:05Z"
-	kept := annotated(object.KeptUntilAnnotation, "2030-02-01T03:04:05Z")
+	kept := annotated(provision.KeptUntilAnnotation, "2030-02-01T03:04:05Z")
 	s := newStore(t, testVolume("disk", kept), testVolume("retained"))
 	for _, step := range []struct {
 		phase  corev1.PersistentVolumePhase
@@ -194,7 +195,7 @@ func TestSharedVolumeRecordsItsNodes(t *testing.T) {
 		})
 	}
 	for name, want := range map[string]string{"shared": "n1,n2", "local": "", "declared": ""} {
-		if got := get[*corev1.PersistentVolume](s, "", name).Annotations[object.NodesAnnotation]; got != want {
+		if got := get[*corev1.PersistentVolume](s, "", name).Annotations[provision.NodesAnnotation]; got != want {
 			t.Errorf("volume %s was used on %q, want %q", name, got, want)
 		}
 	}

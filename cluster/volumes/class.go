@@ -10,17 +10,17 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // DefaultClass returns the class name for claims that specify no class. That is the newest class that Git declares as
-// default, or else object.DefaultStorageClass.
+// default, or else provision.DefaultStorageClass.
 func DefaultClass(r state.Reader) string {
 	var newest *storagev1.StorageClass
 	for class := range state.List[*storagev1.StorageClass](r, "") {
-		if class.Name == object.DefaultStorageClass || !object.IsDefaultClass(class) {
+		if class.Name == provision.DefaultStorageClass || !provision.IsDefaultClass(class) {
 			continue
 		}
 		if newest == nil || newest.CreationTimestamp.Before(&class.CreationTimestamp) {
@@ -28,7 +28,7 @@ func DefaultClass(r state.Reader) string {
 		}
 	}
 	if newest == nil {
-		return object.DefaultStorageClass
+		return provision.DefaultStorageClass
 	}
 	return newest.Name
 }
@@ -38,7 +38,7 @@ func DefaultClass(r state.Reader) string {
 // be declared individually.
 func Class(r state.Reader, name string) (*storagev1.StorageClass, bool) {
 	if name == "" {
-		return &storagev1.StorageClass{Provisioner: object.NoProvisioner}, true
+		return &storagev1.StorageClass{Provisioner: provision.NoProvisioner}, true
 	}
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.StorageClasses[name] != "" {
 		name = cluster.Spec.StorageClasses[name]
@@ -46,15 +46,15 @@ func Class(r state.Reader, name string) (*storagev1.StorageClass, bool) {
 	if class, ok := state.Get[*storagev1.StorageClass](r, state.Key{Name: name}); ok {
 		return class, true
 	}
-	if name == object.DefaultStorageClass {
-		return object.LocalClass(), true
+	if name == provision.DefaultStorageClass {
+		return provision.LocalClass(), true
 	}
 	return nil, false
 }
 
 // className returns the class of a claim. It is the default class if the claim names none.
 func className(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
-	if name, hasClass := object.ClaimClass(claim); hasClass {
+	if name, hasClass := provision.ClaimClass(claim); hasClass {
 		return name
 	}
 	return DefaultClass(r)
@@ -68,8 +68,8 @@ func ClassOf(r state.Reader, claim *corev1.PersistentVolumeClaim) (*storagev1.St
 		return class, name, true
 	}
 	for volume := range state.List[*corev1.PersistentVolume](r, "") {
-		if object.VolumeClass(volume) == name && !object.IsProvisionedVolume(volume) {
-			return &storagev1.StorageClass{Provisioner: object.NoProvisioner}, name, true
+		if provision.VolumeClass(volume) == name && !provision.IsProvisionedVolume(volume) {
+			return &storagev1.StorageClass{Provisioner: provision.NoProvisioner}, name, true
 		}
 	}
 	return nil, name, false
@@ -88,10 +88,10 @@ var networkFileSystems = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "gluste
 // isNodeLocal reports whether a volume of the class can be mounted only on the node that created it. Volume plugins are
 // assumed to share their volumes; the engine's built-in driver shares only network file systems.
 func isNodeLocal(class *storagev1.StorageClass) bool {
-	switch object.Provisioner(class.Provisioner) {
-	case object.LocalVolumes:
+	switch provision.Provisioner(class.Provisioner) {
+	case provision.LocalVolumes:
 		return true
-	case object.DockerVolumes:
+	case provision.DockerVolumes:
 		driver := class.Parameters["driver"]
 		return (driver == "" || driver == "local") &&
 			!slices.Contains(networkFileSystems, strings.ToLower(class.Parameters["type"]))
@@ -101,8 +101,8 @@ func isNodeLocal(class *storagev1.StorageClass) bool {
 
 // CanProvision reports whether Mainstay provisions volumes of the class.
 func CanProvision(class *storagev1.StorageClass) bool {
-	provisioner := object.Provisioner(class.Provisioner)
-	return provisioner == object.LocalVolumes || provisioner == object.DockerVolumes
+	provisioner := provision.Provisioner(class.Provisioner)
+	return provisioner == provision.LocalVolumes || provisioner == provision.DockerVolumes
 }
 
 // AllowsNode reports whether the class lets its volumes be on a node.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 func newClass(name, provisioner string, parameters map[string]string) *storagev1.StorageClass {
@@ -23,9 +24,9 @@ func newClass(name, provisioner string, parameters map[string]string) *storagev1
 
 func TestDefaultClassIsNewest(t *testing.T) {
 	class := func(name string, age time.Duration, isDefault bool) object.Object {
-		c := newClass(name, object.LocalVolumes, nil)
+		c := newClass(name, provision.LocalVolumes, nil)
 		c.CreationTimestamp = metav1.NewTime(now.Add(-age))
-		object.SetDefaultClass(c, isDefault)
+		provision.SetDefaultClass(c, isDefault)
 		return c
 	}
 	for name, tc := range map[string]struct {
@@ -54,11 +55,11 @@ func TestClassResolvesProvisioner(t *testing.T) {
 		class string
 		want  string // the provisioner, "" if nobody declares the class
 	}{
-		"the one that always exists": {"local", object.LocalVolumes},
-		"a declared one":             {"nfs", object.DockerVolumes},
-		"one of another cluster":     {"efs", object.DockerVolumes},
-		"one that means local":       {"gp2", object.LocalVolumes},
-		"none":                       {"", object.NoProvisioner},
+		"the one that always exists": {"local", provision.LocalVolumes},
+		"a declared one":             {"nfs", provision.DockerVolumes},
+		"one of another cluster":     {"efs", provision.DockerVolumes},
+		"one that means local":       {"gp2", provision.LocalVolumes},
+		"none":                       {"", provision.NoProvisioner},
 		"an unknown one":             {"gp3", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,19 +79,19 @@ func TestClassResolvesProvisioner(t *testing.T) {
 
 func TestClassBindingMode(t *testing.T) {
 	type parameters = map[string]string
-	later := newClass("", object.DockerVolumes, parameters{"type": "nfs"})
+	later := newClass("", provision.DockerVolumes, parameters{"type": "nfs"})
 	later.VolumeBindingMode = new(storagev1.VolumeBindingWaitForFirstConsumer)
 	for name, tc := range map[string]struct {
 		class           *storagev1.StorageClass
 		immediate, made bool
 	}{
-		"on one node":            {newClass("", object.LocalVolumes, nil), false, true},
-		"of the engine":          {newClass("", object.DockerVolumes, nil), false, true},
-		"of the engine, by name": {newClass("", object.DockerVolumes, parameters{"driver": "local"}), false, true},
-		"on the network":         {newClass("", object.DockerVolumes, parameters{"type": "NFS"}), true, true},
-		"of a plugin":            {newClass("", object.DockerVolumes, parameters{"driver": "rexray"}), true, true},
+		"on one node":            {newClass("", provision.LocalVolumes, nil), false, true},
+		"of the engine":          {newClass("", provision.DockerVolumes, nil), false, true},
+		"of the engine, by name": {newClass("", provision.DockerVolumes, parameters{"driver": "local"}), false, true},
+		"on the network":         {newClass("", provision.DockerVolumes, parameters{"type": "NFS"}), true, true},
+		"of a plugin":            {newClass("", provision.DockerVolumes, parameters{"driver": "rexray"}), true, true},
 		"on the network, later":  {later, false, true},
-		"declared one by one":    {newClass("", object.NoProvisioner, nil), true, false},
+		"declared one by one":    {newClass("", provision.NoProvisioner, nil), true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := volumes.BindsImmediately(tc.class); got != tc.immediate {
@@ -147,7 +148,7 @@ func TestEphemeralClaimIsOwnedByPod(t *testing.T) {
 			Namespace:   "shop",
 			Name:        "db-tmp",
 			Labels:      map[string]string{"a": "b"},
-			Annotations: map[string]string{"c": "d", object.EphemeralAnnotation: "true"},
+			Annotations: map[string]string{"c": "d", provision.EphemeralAnnotation: "true"},
 			OwnerReferences: []metav1.OwnerReference{{
 				APIVersion:         "v1",
 				Kind:               "Pod",

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -68,6 +69,6 @@ func FormatBytes(bytes int64) string {
 
 // HasLastingData reports whether a claim has a volume that would be worth a backup.
 func HasLastingData(claim *corev1.PersistentVolumeClaim) bool {
-	return claim.Status.Phase == corev1.ClaimBound && claim.Annotations[object.EphemeralAnnotation] != "true" &&
+	return claim.Status.Phase == corev1.ClaimBound && claim.Annotations[provision.EphemeralAnnotation] != "true" &&
 		claim.Annotations[object.BackupAnnotation] != "false"
 }

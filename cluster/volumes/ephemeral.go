@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // EphemeralClaim returns the claim for a Pod's ephemeral volume, or nil if the Pod has no ephemeral volume of this
@@ -26,7 +27,7 @@ func EphemeralClaim(pod *corev1.Pod, volume string) *corev1.PersistentVolumeClai
 			*metav1.NewControllerRef(pod, object.KindFor[*corev1.Pod]().GroupVersionKind),
 		}
 		claim.Status.Phase = corev1.ClaimPending
-		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, object.EphemeralAnnotation, "true")
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, provision.EphemeralAnnotation, "true")
 		return claim
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -102,7 +104,7 @@ func usedMoreRecently(a, b *corev1.PersistentVolume) bool {
 // ephemeral claim deletes its data. So an ephemeral claim inherits only the volume that its Pod used before the cluster
 // was rebuilt.
 func mayInherit(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
-	if claim.Annotations[object.EphemeralAnnotation] != "true" || !object.IsProvisionedVolume(volume) {
+	if claim.Annotations[provision.EphemeralAnnotation] != "true" || !provision.IsProvisionedVolume(volume) {
 		return true
 	}
 	return volume.Spec.ClaimRef.UID == "" && len(PodsUsing(r, state.KeyOf(claim))) > 0
@@ -123,12 +125,12 @@ func mayBind(claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolum
 
 // isMarkedForDeletion reports whether a volume is being deleted, or will be once no Pod uses it.
 func isMarkedForDeletion(volume *corev1.PersistentVolume) bool {
-	return isBeingDeleted(volume) || volume.Annotations[object.PendingDeletionAnnotation] != ""
+	return isBeingDeleted(volume) || volume.Annotations[provision.PendingDeletionAnnotation] != ""
 }
 
 // isBeingDeleted reports whether a volume or its data is being deleted.
 func isBeingDeleted(volume *corev1.PersistentVolume) bool {
-	return volume.DeletionTimestamp != nil || volume.Annotations[object.EraseAnnotation] == "true"
+	return volume.DeletionTimestamp != nil || volume.Annotations[provision.EraseAnnotation] == "true"
 }
 
 // isClaimed reports whether the volume's claim exists and refers back to the volume.
@@ -154,8 +156,8 @@ func ClaimOf(r state.Reader, volume *corev1.PersistentVolume) *corev1.Persistent
 // matchesClassAndMode reports whether a claim asks for this kind of volume: the claim specifies either no class or the
 // volume's class, and the volume modes match.
 func matchesClassAndMode(claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
-	class, hasClass := object.ClaimClass(claim)
-	return (!hasClass || class == object.VolumeClass(volume)) &&
+	class, hasClass := provision.ClaimClass(claim)
+	return (!hasClass || class == provision.VolumeClass(volume)) &&
 		modeOf(claim.Spec.VolumeMode) == modeOf(volume.Spec.VolumeMode)
 }
 
@@ -170,7 +172,7 @@ func AvailableVolumes(r state.Reader, claim *corev1.PersistentVolumeClaim) (avai
 	}
 	class := className(r, claim)
 	for volume := range state.ListBy(r, tables.VolumesByClaim, "") {
-		if object.VolumeClass(volume) == class && !isMarkedForDeletion(volume) && satisfies(claim, volume) {
+		if provision.VolumeClass(volume) == class && !isMarkedForDeletion(volume) && satisfies(claim, volume) {
 			available = append(available, volume)
 		}
 	}
@@ -202,7 +204,7 @@ func MountableOn(volume *corev1.PersistentVolume, node *corev1.Node) bool {
 	if affinity == nil || affinity.Required == nil {
 		return true
 	}
-	if pinnedNode := object.VolumeNode(volume); pinnedNode != "" && object.IsProvisionedVolume(volume) {
+	if pinnedNode := provision.VolumeNode(volume); pinnedNode != "" && provision.IsProvisionedVolume(volume) {
 		return pinnedNode == node.Name
 	}
 	selector, err := nodeaffinity.NewNodeSelector(affinity.Required)
@@ -224,7 +226,7 @@ func PodsUsing(r state.Reader, claim state.Key) (pods []*corev1.Pod) {
 // is Failed while its containers are still running.
 func MayUseVolumes(pod *corev1.Pod) bool {
 	running := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
-	return pod.Spec.NodeName != "" && (!object.PodFinished(pod) ||
+	return pod.Spec.NodeName != "" && (!podstatus.PodFinished(pod) ||
 		slices.ContainsFunc(pod.Status.InitContainerStatuses, running) ||
 		slices.ContainsFunc(pod.Status.ContainerStatuses, running))
 }
@@ -241,8 +243,8 @@ func WritesUnsharedVolume(r state.Reader, namespace string, spec *corev1.PodSpec
 			return false
 		}
 		if volume := BoundVolume(r, claim); volume != nil {
-			return !object.IsSharedVolume(volume.Spec.AccessModes)
+			return !provision.IsSharedVolume(volume.Spec.AccessModes)
 		}
-		return !object.IsSharedVolume(claim.Spec.AccessModes)
+		return !provision.IsSharedVolume(claim.Spec.AccessModes)
 	})
 }

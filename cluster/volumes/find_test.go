@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // The store has two more claims: shop/other names the volume disk, and shop/idle names none.
@@ -32,7 +32,7 @@ func TestReservedVolumeForClaim(t *testing.T) {
 		"left by a claim of another name":      {volume: []changeVolume{releasedBy("shop", "gone")}},
 		"left in another namespace":            {volume: []changeVolume{releasedBy("bank", "data")}},
 		"that is being deleted":                {volume: []changeVolume{terminating}},
-		"whose data is being deleted":          {volume: []changeVolume{annotated(object.EraseAnnotation, "true")}},
+		"whose data is being deleted":          {volume: []changeVolume{annotated(provision.EraseAnnotation, "true")}},
 
 		"named": {claim: []changeClaim{withVolumeName("disk")}, want: true},
 		"named, left by another claim": {
@@ -56,7 +56,7 @@ func TestReservedVolumeForClaim(t *testing.T) {
 		"named, but of another class": {claim: []changeClaim{withVolumeName("disk"), ofClass("fast")}},
 		"named, but its data is being deleted": {
 			claim:  []changeClaim{withVolumeName("disk")},
-			volume: []changeVolume{annotated(object.EraseAnnotation, "true")},
+			volume: []changeVolume{annotated(provision.EraseAnnotation, "true")},
 		},
 		"named, but there is none": {claim: []changeClaim{withVolumeName("tape")}},
 		"named and free": {
@@ -184,7 +184,7 @@ func TestVolumeNodeAffinity(t *testing.T) {
 	}{
 		"anywhere":               {nil, []string{"n1", "n2"}},
 		"an empty affinity":      {&corev1.VolumeNodeAffinity{}, []string{"n1", "n2"}},
-		"on its node":            {object.VolumeAffinityFor("n2"), []string{"n2"}},
+		"on its node":            {provision.VolumeAffinityFor("n2"), []string{"n2"}},
 		"in its zone":            {inZone(corev1.NodeSelectorOpIn), []string{"n1"}},
 		"with a broken affinity": {inZone("Like"), nil},
 	} {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -54,11 +55,11 @@ func withVolumeName(volume string) changeClaim {
 // testVolume returns a volume of 2Gi on node n1 that Mainstay has provisioned for an earlier claim shop/data.
 func testVolume(name string, changes ...changeVolume) *corev1.PersistentVolume {
 	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
-	v.Spec.StorageClassName = object.DefaultStorageClass
+	v.Spec.StorageClassName = provision.DefaultStorageClass
 	v.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	v.Spec.Capacity = storage("2Gi")
-	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeHandle: name}
-	v.Spec.NodeAffinity = object.VolumeAffinityFor("n1")
+	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeHandle: name}
+	v.Spec.NodeAffinity = provision.VolumeAffinityFor("n1")
 	releasedBy("shop", "data")(v)
 	for _, change := range changes {
 		change(v)
@@ -79,7 +80,7 @@ func declared(v *corev1.PersistentVolume) {
 }
 
 func shared(v *corev1.PersistentVolume) {
-	v.Spec.CSI.Driver = object.DockerVolumes
+	v.Spec.CSI.Driver = provision.DockerVolumes
 	v.Spec.NodeAffinity = nil
 }
 

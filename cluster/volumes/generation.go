@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -158,7 +159,7 @@ func SealedAt(volume *corev1.PersistentVolume) time.Time {
 // seal records that a volume is being replaced by another. It changes the given object only.
 func seal(volume, successor *corev1.PersistentVolume, generation int64) {
 	setGeneration(volume, generation)
-	annotate(volume, object.ReplacedByAnnotation, object.VolumeNode(successor)+"/"+successor.Name)
+	annotate(volume, object.ReplacedByAnnotation, provision.VolumeNode(successor)+"/"+successor.Name)
 }
 
 // unseal lets the Pods of a claim mount a sealed volume. It changes the given object only.
@@ -261,7 +262,7 @@ func MountableVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev
 // PodsOnVolume returns the Pods that may be using a claim on the node of a volume. A Pod's nodeName can put it on
 // another node, where it only waits.
 func PodsOnVolume(r state.Reader, claim state.Key, volume *corev1.PersistentVolume) []*corev1.Pod {
-	node := object.VolumeNode(volume)
+	node := provision.VolumeNode(volume)
 	return slices.DeleteFunc(PodsUsing(r, claim), func(pod *corev1.Pod) bool {
 		return node != "" && pod.Spec.NodeName != node
 	})

@@ -10,6 +10,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -23,17 +25,17 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 		return nil
 	}
 	template := tables.TemplateOf(r, creator, pod) // A node may have invented the Pod's own spec.
-	if !object.IsImageClaim(template.Annotations, &template.Spec, name) {
+	if !dockeropts.IsImageClaim(template.Annotations, &template.Spec, name) {
 		return nil
 	}
 	claim := &corev1.PersistentVolumeClaim{}
 	claim.Namespace, claim.Name = pod.Namespace, name
 	claim.Labels = maps.Clone(d.Spec.Selector.MatchLabels)
-	claim.Annotations = map[string]string{object.SizeAnnotation: object.OpenSize}
+	claim.Annotations = map[string]string{dockeropts.SizeAnnotation: dockeropts.OpenSize}
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(d, object.KindOf(d).GroupVersionKind)}
 	claim.Spec = corev1.PersistentVolumeClaimSpec{
 		AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
-		StorageClassName: ptr.To(object.DefaultStorageClass),
+		StorageClassName: ptr.To(provision.DefaultStorageClass),
 		VolumeMode:       ptr.To(corev1.PersistentVolumeFilesystem),
 	}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}

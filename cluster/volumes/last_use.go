@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -35,7 +36,7 @@ func addLastUse(tx *state.Txn, volume *corev1.PersistentVolume, status *corev1.P
 func unusableSince(r state.Reader, volume *corev1.PersistentVolume) string {
 	since := volume.Status.LastPhaseTransitionTime
 	if volume.Status.Phase != corev1.VolumeFailed {
-		node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+		node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 		if !ok || object.NodeReady(node) {
 			return ""
 		}

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -28,7 +29,7 @@ func TestReleasedVolumeSaysWhenItWasLastUsed(t *testing.T) {
 		ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: tc.ready, LastTransitionTime: day(2)}
 		node.Status.Conditions = []corev1.NodeCondition{ready}
 		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
-		volume.Spec.NodeAffinity, volume.Spec.ClaimRef = object.VolumeAffinityFor("n1"), &corev1.ObjectReference{}
+		volume.Spec.NodeAffinity, volume.Spec.ClaimRef = provision.VolumeAffinityFor("n1"), &corev1.ObjectReference{}
 		if tc.phase != corev1.VolumeReleased {
 			volume.Spec.ClaimRef.UID = "claim"
 		}

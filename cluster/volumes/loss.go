@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -75,7 +76,7 @@ func newLoss(id string, cause object.LossCause, from, now time.Time) object.Data
 
 // withWritesOn returns a loss whose writes went to a volume.
 func withWritesOn(loss object.DataLoss, volume *corev1.PersistentVolume) object.DataLoss {
-	loss.Volume, loss.Node = volume.Name, object.VolumeNode(volume)
+	loss.Volume, loss.Node = volume.Name, provision.VolumeNode(volume)
 	loss.History = object.HistoryOf(volume)
 	return loss
 }
@@ -114,7 +115,7 @@ func recordRestore(r state.Reader, task *object.VolumeTask, now time.Time) {
 // given newer volume only.
 func recordSwitch(newer, outdated *corev1.PersistentVolume, task *object.VolumeTask, now time.Time) {
 	loss := newLoss(string(task.UID), object.LossOtherVolume, time.Time{}, now)
-	loss.Volume, loss.Node = outdated.Name, object.VolumeNode(outdated)
+	loss.Volume, loss.Node = outdated.Name, provision.VolumeNode(outdated)
 	lineage.AddLosses(newer, loss)
 }
 

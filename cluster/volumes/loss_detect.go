@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -26,7 +27,7 @@ func DetectDataLosses(tx *state.Txn, now time.Time) {
 	rebuiltAt, isRebuilding := rebuildTime(tx)
 	for _, claim := range claims {
 		stored := BoundVolume(tx, claim)
-		if stored == nil || !IsLocal(stored) || claim.Annotations[object.EphemeralAnnotation] == "true" {
+		if stored == nil || !IsLocal(stored) || claim.Annotations[provision.EphemeralAnnotation] == "true" {
 			continue
 		}
 		losses := append(lossesToOtherVolumes(tx, stored, now), lossesToLaterBackups(tx, stored, now)...)
@@ -54,7 +55,7 @@ func DetectDataLosses(tx *state.Txn, now time.Time) {
 func returnedVolumes(r state.Reader, bound *corev1.PersistentVolume) (returned []*corev1.PersistentVolume) {
 	for other := range state.ListBy(r, tables.VolumesByClaim, claimKey(bound).String()) {
 		isUnused := other.Spec.ClaimRef.UID == "" && !isMarkedForDeletion(other)
-		if isUnused && object.VolumeClass(other) == object.VolumeClass(bound) && !supersedes(other, bound) {
+		if isUnused && provision.VolumeClass(other) == provision.VolumeClass(bound) && !supersedes(other, bound) {
 			returned = append(returned, other)
 		}
 	}
@@ -64,7 +65,7 @@ func returnedVolumes(r state.Reader, bound *corev1.PersistentVolume) (returned [
 // HasReturnedVolume reports whether a node has brought another volume of a claim than its bound, local one.
 func HasReturnedVolume(r state.Reader, bound *corev1.PersistentVolume, node string) bool {
 	return IsLocal(bound) && slices.ContainsFunc(returnedVolumes(r, bound), func(other *corev1.PersistentVolume) bool {
-		return object.VolumeNode(other) == node
+		return provision.VolumeNode(other) == node
 	})
 }
 
@@ -75,7 +76,7 @@ func lossesToOtherVolumes(r state.Reader, bound *corev1.PersistentVolume, now ti
 			continue
 		}
 		loss := newLoss("beside "+other.Name, object.LossOtherVolume, time.Time{}, now)
-		loss.Volume, loss.Node = other.Name, object.VolumeNode(other)
+		loss.Volume, loss.Node = other.Name, provision.VolumeNode(other)
 		losses = append(losses, loss)
 	}
 	return losses

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -13,8 +13,9 @@ import (
 // volumes on the node.
 func MarkMissing(tx *state.Txn, node string, present []string) {
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
-		provisioned := object.IsProvisionedVolume(volume) && volume.Annotations[object.ProvisionedAnnotation] == "true"
-		if !provisioned || object.VolumeNode(volume) != node {
+		provisioned := provision.IsProvisionedVolume(volume) &&
+			volume.Annotations[provision.ProvisionedAnnotation] == "true"
+		if !provisioned || provision.VolumeNode(volume) != node {
 			continue
 		}
 		// With a device, the data is not in the engine's volume, and the node simply recreates the engine's volume.
@@ -24,9 +25,9 @@ func MarkMissing(tx *state.Txn, node string, present []string) {
 			continue
 		}
 		changed := volume.DeepCopy()
-		delete(changed.Annotations, object.MissingAnnotation)
+		delete(changed.Annotations, provision.MissingAnnotation)
 		if missing {
-			changed.Annotations[object.MissingAnnotation] = "true"
+			changed.Annotations[provision.MissingAnnotation] = "true"
 		}
 		tx.Update(changed)
 	}
@@ -34,5 +35,5 @@ func MarkMissing(tx *state.Txn, node string, present []string) {
 
 // IsMissing reports whether a volume's data is missing from its node.
 func IsMissing(volume *corev1.PersistentVolume) bool {
-	return volume.Annotations[object.MissingAnnotation] == "true"
+	return volume.Annotations[provision.MissingAnnotation] == "true"
 }

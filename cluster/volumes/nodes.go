@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -28,7 +28,7 @@ func NodesOf(r state.Reader, claim *corev1.PersistentVolumeClaim) (nodes []strin
 	if volume == nil {
 		return nil
 	}
-	if node := object.VolumeNode(volume); node != "" {
+	if node := provision.VolumeNode(volume); node != "" {
 		return []string{node}
 	}
 	for _, pod := range PodsUsing(r, state.KeyOf(claim)) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -57,12 +58,12 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	}
 	found := false
 	for _, volume := range slices.Collect(state.ListBy(tx, tables.VolumesByClaim, key.String())) {
-		found = Expire(tx, volume, object.DeletionRequested, now) || found
+		found = Expire(tx, volume, provision.DeletionRequested, now) || found
 		for _, name := range lineage.Replaced(volume) { // a copy from before a rename
 			old, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
 			if ok && IsSealed(old) && !isClaimed(tx, old) && object.HistoryOf(old) == object.HistoryOf(volume) &&
 				old.Spec.ClaimRef != nil && claimKey(old) != key {
-				Expire(tx, old, object.DeletionRequested, now)
+				Expire(tx, old, provision.DeletionRequested, now)
 			}
 		}
 	}
@@ -76,13 +77,13 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 func CancelDeletions(tx *state.Txn, since time.Time) {
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
 		deadline, ok := KeptUntil(volume)
-		requested := ok && volume.Annotations[object.PendingDeletionAnnotation] == object.DeletionRequested
+		requested := ok && volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionRequested
 		if !requested || deadline.Before(since) || isBeingDeleted(volume) {
 			continue
 		}
 		updated := volume.DeepCopy()
-		delete(updated.Annotations, object.PendingDeletionAnnotation)
-		delete(updated.Annotations, object.KeptUntilAnnotation)
+		delete(updated.Annotations, provision.PendingDeletionAnnotation)
+		delete(updated.Annotations, provision.KeptUntilAnnotation)
 		tx.Update(updated)
 		if volume.Spec.ClaimRef != nil {
 			ClearDiscarded(tx, claimKey(volume))
@@ -107,15 +108,15 @@ func IsOrphaned(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 }
 
 // Expire marks a volume's data to be deleted once its claim is gone. A new claim of the same name, such as one that a
-// StatefulSet creates, gets a different volume. reason is a value of object.PendingDeletionAnnotation. Expire returns
-// false if there is no data to delete.
+// StatefulSet creates, gets a different volume. reason is a value of provision.PendingDeletionAnnotation. Expire
+// returns false if there is no data to delete.
 func Expire(tx *state.Txn, volume *corev1.PersistentVolume, reason string, now time.Time) bool {
-	if !object.IsProvisionedVolume(volume) || isBeingDeleted(volume) {
+	if !provision.IsProvisionedVolume(volume) || isBeingDeleted(volume) {
 		return false
 	}
 	changed := volume.DeepCopy()
 	SetKeptUntil(changed, now)
-	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.PendingDeletionAnnotation, reason)
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, provision.PendingDeletionAnnotation, reason)
 	tx.Update(changed)
 	return true
 }
@@ -125,7 +126,7 @@ func Expire(tx *state.Txn, volume *corev1.PersistentVolume, reason string, now t
 func ResetClaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 	updated := volume.DeepCopy()
 	for _, annotation := range []string{
-		object.KeptUntilAnnotation, object.PendingDeletionAnnotation, object.EraseAnnotation,
+		provision.KeptUntilAnnotation, provision.PendingDeletionAnnotation, provision.EraseAnnotation,
 	} {
 		delete(updated.Annotations, annotation)
 	}
@@ -137,26 +138,26 @@ func ResetClaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 
 // KeptUntil returns a released volume's retention deadline. ok is false if it has none yet, or is kept forever.
 func KeptUntil(volume *corev1.PersistentVolume) (at time.Time, ok bool) {
-	at, err := time.Parse(time.RFC3339, volume.Annotations[object.KeptUntilAnnotation])
+	at, err := time.Parse(time.RFC3339, volume.Annotations[provision.KeptUntilAnnotation])
 	return at, err == nil
 }
 
 // SetKeptUntil sets the retention deadline of a released volume.
 func SetKeptUntil(volume *corev1.PersistentVolume, at time.Time) {
 	text := at.UTC().Truncate(time.Second).Format(time.RFC3339)
-	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.KeptUntilAnnotation, text)
+	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, provision.KeptUntilAnnotation, text)
 }
 
 // MarkErased records that a node has deleted its copy of a volume's data. Once every node has done so, it deletes the
 // PersistentVolume.
 func MarkErased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
-	remaining := slices.DeleteFunc(object.VolumeNodes(volume), func(name string) bool { return name == node })
+	remaining := slices.DeleteFunc(provision.VolumeNodes(volume), func(name string) bool { return name == node })
 	if len(remaining) == 0 {
 		tx.Delete(volume)
 		return
 	}
 	changed := volume.DeepCopy()
-	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.NodesAnnotation, strings.Join(remaining, ","))
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, provision.NodesAnnotation, strings.Join(remaining, ","))
 	tx.Update(changed)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -171,8 +172,8 @@ func TestClaimIsOrphanedAfterLastOwner(t *testing.T) {
 
 // The claim may have come back since the snapshot was made.
 func TestRestoredVolumeResetsRetention(t *testing.T) {
-	kept := annotated(object.KeptUntilAnnotation, "2029-01-01T00:00:00Z")
-	ordered := annotated(object.EraseAnnotation, "true")
+	kept := annotated(provision.KeptUntilAnnotation, "2029-01-01T00:00:00Z")
+	ordered := annotated(provision.EraseAnnotation, "true")
 	s := newStore(t, testVolume("disk", kept, ordered), testVolume("free", declared))
 	statetest.Update(t, s, func(tx *state.Txn) {
 		for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
@@ -183,7 +184,7 @@ func TestRestoredVolumeResetsRetention(t *testing.T) {
 	if until, ok := volumes.KeptUntil(disk); ok {
 		t.Errorf("the volume is kept only until %s", until)
 	}
-	if disk.Annotations[object.EraseAnnotation] != "" {
+	if disk.Annotations[provision.EraseAnnotation] != "" {
 		t.Error("an order from before the snapshot deletes the data")
 	}
 	if ref := disk.Spec.ClaimRef; ref.Name != "data" || ref.UID != "" {
@@ -192,7 +193,7 @@ func TestRestoredVolumeResetsRetention(t *testing.T) {
 }
 
 func TestSharedVolumeIsDeletedAfterLastNode(t *testing.T) {
-	s := newStore(t, testVolume("disk", shared, annotated(object.NodesAnnotation, "n1,n2,n3")))
+	s := newStore(t, testVolume("disk", shared, annotated(provision.NodesAnnotation, "n1,n2,n3")))
 	for _, tc := range []struct{ node, want string }{{"n2", "n1,n3"}, {"n2", "n1,n3"}, {"n1", "n3"}, {"n3", ""}} {
 		statetest.Update(t, s, func(tx *state.Txn) {
 			volume, _ := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: "disk"})
@@ -200,7 +201,7 @@ func TestSharedVolumeIsDeletedAfterLastNode(t *testing.T) {
 		})
 		left := ""
 		if volume := get[*corev1.PersistentVolume](s, "", "disk"); volume != nil {
-			left = volume.Annotations[object.NodesAnnotation]
+			left = volume.Annotations[provision.NodesAnnotation]
 		}
 		if left != tc.want {
 			t.Errorf("after %s the volume is on %q, want %q", tc.node, left, tc.want)

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -30,19 +30,19 @@ func recordRename(volume *corev1.PersistentVolume, renamed state.Key) {
 	SetFormerClaims(volume, names)
 }
 
-// SetFormerClaims sets the names that object.FormerClaims returns.
+// SetFormerClaims sets the names that provision.FormerClaims returns.
 func SetFormerClaims(volume *corev1.PersistentVolume, names []string) {
 	if len(names) == 0 {
 		return
 	}
 	names = names[max(0, len(names)-maxFormerClaims):]
-	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.FormerClaimsAnnotation, strings.Join(names, ","))
+	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, provision.FormerClaimsAnnotation, strings.Join(names, ","))
 }
 
 // renamedFrom returns the volume that a claim of this name had before a rename. The volume qualifies only if its
 // current claim is gone or is being deleted. renamedFrom returns nil if there is no such volume.
 func renamedFrom(r state.Reader, claim *corev1.PersistentVolumeClaim) (last *corev1.PersistentVolume) {
-	if claim.Annotations[object.EphemeralAnnotation] == "true" {
+	if claim.Annotations[provision.EphemeralAnnotation] == "true" {
 		return nil
 	}
 	for volume := range state.ListBy(r, tables.VolumesByFormerClaim, state.KeyOf(claim).String()) {

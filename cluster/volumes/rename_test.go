@@ -9,13 +9,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 // renamed returns the volume "disk", which the claim shop/data has passed on to shop/new.
 func renamed(changes ...changeVolume) *corev1.PersistentVolume {
-	former := annotated(object.FormerClaimsAnnotation, "data")
+	former := annotated(provision.FormerClaimsAnnotation, "data")
 	return testVolume("disk", append([]changeVolume{releasedBy("shop", "new"), former}, changes...)...)
 }
 
@@ -33,7 +34,7 @@ func TestFormerClaimWaitsForItsVolume(t *testing.T) {
 		"it stays":                 {objects: []object.Object{renamed(), testClaim("new", withVolumeName("disk"))}},
 		"it will be recreated":     {objects: []object.Object{renamed(), sourceOfClaim("new")}},
 		"a third claim names it":   {objects: []object.Object{renamed(), testClaim("third", withVolumeName("disk"))}},
-		"its data is to be erased": {objects: []object.Object{renamed(annotated(object.EraseAnnotation, "true"))}},
+		"its data is to be erased": {objects: []object.Object{renamed(annotated(provision.EraseAnnotation, "true"))}},
 		"in another namespace":     {objects: []object.Object{renamed(releasedBy("other", "new"))}},
 	} {
 		view := newStore(t, tc.objects...).View()

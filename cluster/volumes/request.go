@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -99,7 +100,7 @@ func Promise(tx *state.Txn, name string, to state.Key, now time.Time) {
 	}
 	if !slices.Contains(tables.FormerClaims(volume), to) {
 		promised := volume.DeepCopy()
-		SetFormerClaims(promised, append(object.FormerClaims(volume), to.String()))
+		SetFormerClaims(promised, append(provision.FormerClaims(volume), to.String()))
 		tx.Update(promised)
 	}
 }

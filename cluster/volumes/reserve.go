@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -23,7 +23,7 @@ type binding struct {
 	Namespace string    `json:"namespace"`
 	Claim     string    `json:"claim"`
 	Since     time.Time `json:"since"`
-	Former    []string  `json:"former,omitempty"` // see object.FormerClaims
+	Former    []string  `json:"former,omitempty"` // see provision.FormerClaims
 }
 
 // RestoreBindings restores the bindings that a returning node reports. Each declared volume is reserved for the claim
@@ -32,13 +32,13 @@ func RestoreBindings(tx *state.Txn, node string, reported []corev1.PersistentVol
 	var bindings []binding
 	for i := range reported {
 		volume := &reported[i]
-		if claim := volume.Spec.ClaimRef; claim != nil && !object.IsProvisionedVolume(volume) {
+		if claim := volume.Spec.ClaimRef; claim != nil && !provision.IsProvisionedVolume(volume) {
 			bindings = append(bindings, binding{
 				Volume:    volume.Name,
 				Namespace: claim.Namespace,
 				Claim:     claim.Name,
 				Since:     ptr.Deref(volume.Status.LastPhaseTransitionTime, metav1.Time{}).UTC(),
-				Former:    object.FormerClaims(volume),
+				Former:    provision.FormerClaims(volume),
 			})
 		}
 	}

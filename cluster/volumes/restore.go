@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -86,14 +87,14 @@ func lacksData(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 		return false // It does not name a provisioned volume that is gone.
 	}
 	class, _, ok := ClassOf(r, claim)
-	return ok && object.Provisioner(class.Provisioner) == object.LocalVolumes && len(AwaitedNodes(r)) == 0 &&
+	return ok && provision.Provisioner(class.Provisioner) == provision.LocalVolumes && len(AwaitedNodes(r)) == 0 &&
 		(sourceOf(claim).HasData() || len(AvailableVolumes(r, claim)) == 0)
 }
 
 // isGivenUp reports whether Git declares a volume's node out of service. Otherwise the node or its disk may return,
 // with writes that no backup has.
 func isGivenUp(r state.Reader, volume *corev1.PersistentVolume) bool {
-	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 	return ok && IsOutOfService(node)
 }
 
@@ -152,7 +153,7 @@ func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.Vol
 	reason := wording.For(claim).Text(wording.NoVolume)
 	switch volume := BoundVolume(r, claim); {
 	case volume != nil:
-		reason = fmt.Sprintf("volume %s on node %s is lost", volume.Name, object.VolumeNode(volume))
+		reason = fmt.Sprintf("volume %s on node %s is lost", volume.Name, provision.VolumeNode(volume))
 	case claim.Spec.VolumeName != "":
 		reason = fmt.Sprintf("volume %s does not exist", claim.Spec.VolumeName)
 		from.AllowEmpty = false // The claim asks for data that has existed.

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -25,7 +26,7 @@ func StartTask(tx *state.Txn, namespace string, spec object.VolumeTaskSpec, now 
 		spec.Step = object.StepWait
 		// This node sees the task end, and then lets waiting Pods mount the volume without a back-off.
 		if target, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: spec.Volume}); ok {
-			spec.SourceNode = object.VolumeNode(target)
+			spec.SourceNode = provision.VolumeNode(target)
 		}
 	case spec.Type.IsTransfer():
 		spec.Step = object.StepPending
@@ -81,7 +82,7 @@ func keptVolume(r state.Reader, task *object.VolumeTask) *corev1.PersistentVolum
 func storeUnusedCopy(tx *state.Txn, task *object.VolumeTask, kept *corev1.PersistentVolume, now time.Time) {
 	unused := task.Spec.NewVolume.DeepCopy()
 	if task.Spec.Type != object.TaskMove || kept != nil && IsReachable(tx, kept) {
-		annotate(unused, object.EraseAnnotation, "true")
+		annotate(unused, provision.EraseAnnotation, "true")
 	}
 	unused.Status = statusOf(unused, corev1.VolumeReleased, now)
 	tx.Create(unused)
@@ -102,20 +103,20 @@ func IsOutOfService(node *corev1.Node) bool {
 
 // IsLost reports whether a volume's data is missing, or is on a node that is out of service or has left the cluster.
 func IsLost(r state.Reader, volume *corev1.PersistentVolume) bool {
-	name := object.VolumeNode(volume)
+	name := provision.VolumeNode(volume)
 	node, ok := state.Get[*corev1.Node](r, state.Key{Name: name})
 	return IsMissing(volume) || name != "" && (!ok || IsOutOfService(node))
 }
 
 // IsReachable reports whether a volume's data is on a node that is Ready.
 func IsReachable(r state.Reader, volume *corev1.PersistentVolume) bool {
-	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 	return ok && object.NodeReady(node) && !IsMissing(volume)
 }
 
 // IsLocal reports whether agents store a volume themselves, and so can copy it.
 func IsLocal(volume *corev1.PersistentVolume) bool {
-	return object.IsProvisionedVolume(volume) && volume.Spec.CSI.Driver == object.LocalVolumes
+	return provision.IsProvisionedVolume(volume) && volume.Spec.CSI.Driver == provision.LocalVolumes
 }
 
 // WhyNotMovable says why a claim's volume cannot be moved to another node, or returns "".
@@ -126,20 +127,20 @@ func WhyNotMovable(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 		return wording.For(claim).Text(wording.NoVolume)
 	case claim.DeletionTimestamp != nil || isMarkedForDeletion(volume):
 		return wording.For(claim).Sprintf("the %s is being deleted", wording.Claim)
-	case claim.Annotations[object.EphemeralAnnotation] == "true":
+	case claim.Annotations[provision.EphemeralAnnotation] == "true":
 		return "the volume is ephemeral"
 	case claim.Annotations[object.MoveAnnotation] == "false":
 		return wording.For(claim).Text(wording.OptedOut, "move")
 	case !IsLocal(volume):
-		return "only volumes of the provisioner " + object.LocalVolumes + " can be moved"
+		return "only volumes of the provisioner " + provision.LocalVolumes + " can be moved"
 	case IsLost(r, volume):
 		return "its data is lost"
 	case tables.Level(r) < object.BackupsLevel:
 		return "not all servers can move volumes yet: upgrade the older ones"
 	}
-	node, _ := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	node, _ := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 	if node == nil || !object.HasFeature(node, object.FeatureVolumeTasks) {
-		return fmt.Sprintf("the agent of node %s cannot move volumes: upgrade it", object.VolumeNode(volume))
+		return fmt.Sprintf("the agent of node %s cannot move volumes: upgrade it", provision.VolumeNode(volume))
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -25,7 +26,7 @@ func NewVolume(
 	}
 	volume.Name = "pvc-" + string(task.UID)
 	volume.Spec.CSI.VolumeHandle = volume.Name
-	annotate(volume, object.ProvisionedAnnotation, "true")
+	annotate(volume, provision.ProvisionedAnnotation, "true")
 	if old := BoundVolume(r, claim); old != nil {
 		if task.Spec.Type == object.TaskMove || old.Spec.Capacity.Storage().Cmp(*volume.Spec.Capacity.Storage()) > 0 {
 			volume.Spec.Capacity = old.Spec.Capacity
@@ -35,7 +36,7 @@ func NewVolume(
 			annotate(volume, object.RestoredFromAnnotation, old.Annotations[object.RestoredFromAnnotation])
 			annotate(volume, object.RestoredBackupAnnotation, old.Annotations[object.RestoredBackupAnnotation])
 		}
-		SetFormerClaims(volume, object.FormerClaims(old))
+		SetFormerClaims(volume, provision.FormerClaims(old))
 	}
 	succeed(r, task, claim, volume, now)
 	return volume, nil
@@ -48,12 +49,12 @@ func emptyVolumeFor(
 	if old := BoundVolume(r, claim); old != nil && IsLocal(old) { // its class may be gone
 		volume := &corev1.PersistentVolume{Spec: *old.Spec.DeepCopy()}
 		volume.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}
-		volume.Spec.NodeAffinity = object.VolumeAffinityFor(node)
+		volume.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
 		return volume, nil
 	}
 	class, name, ok := ClassOf(r, claim)
-	if !ok || object.Provisioner(class.Provisioner) != object.LocalVolumes {
-		return nil, fmt.Errorf("class %q is not a StorageClass with the provisioner %s", name, object.LocalVolumes)
+	if !ok || provision.Provisioner(class.Provisioner) != provision.LocalVolumes {
+		return nil, fmt.Errorf("class %q is not a StorageClass with the provisioner %s", name, provision.LocalVolumes)
 	}
 	volume := newVolume(claim, class, node)
 	volume.Spec.StorageClassName = name
@@ -107,14 +108,15 @@ func RebindTarget(
 		return nil, fmt.Sprintf("volume %s has been deleted", task.Spec.Volume)
 	case !matchesClassAndMode(claim, volume):
 		const text = "volume %s has another class or volume mode than the claim: request its class %q"
-		return volume, fmt.Sprintf(text, volume.Name, object.VolumeClass(volume))
+		return volume, fmt.Sprintf(text, volume.Name, provision.VolumeClass(volume))
 	case isHeldByOther(r, volume, claim):
 		holder := tables.Name(r, "PersistentVolumeClaim", claimKey(volume))
 		return volume, fmt.Sprintf("volume %s is still in use by %s", volume.Name, holder)
 	case IsMissing(volume):
 		return volume, fmt.Sprintf("the data of volume %s is missing", volume.Name)
 	case IsLocal(volume) && !IsReachable(r, volume):
-		return volume, fmt.Sprintf("node %s, which has volume %s, is not ready", object.VolumeNode(volume), volume.Name)
+		return volume,
+			fmt.Sprintf("node %s, which has volume %s, is not ready", provision.VolumeNode(volume), volume.Name)
 	}
 	return volume, ""
 }

@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 )
 
@@ -55,7 +55,7 @@ func (r *reservation) Set(list string) error {
 		if !slices.Contains(known, corev1.ResourceName(name)) {
 			return errors.New("only cpu, memory and ephemeral-storage can be reserved")
 		}
-		amount, err := object.ParseQuantity(text)
+		amount, err := podspec.ParseQuantity(text)
 		if err != nil || amount.Sign() < 0 {
 			return fmt.Errorf("%s requires a quantity, such as cpu=500m,memory=1Gi", name)
 		}

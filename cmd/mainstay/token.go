@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -187,7 +187,7 @@ func printTokens(w io.Writer, list []join.TokenInfo) error {
 		expires := t.Expires.Local().Format(time.DateTime)
 		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s", t.ID, t.Role, t.State, t.Uses, yesNo[t.Once], expires)
 		if hasHolders {
-			fmt.Fprint(table, "\t", object.OneLine(t.For))
+			fmt.Fprint(table, "\t", display.OneLine(t.For))
 		}
 		fmt.Fprintln(table)
 	}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
@@ -207,7 +208,7 @@ func (m *metricEvaluator) startingUp(pod *corev1.Pod, report *usage.Report) bool
 	if name, _ := object.MetricResource(m.MetricSpec); name != corev1.ResourceCPU {
 		return false
 	}
-	ready := object.PodCondition(pod, corev1.PodReady)
+	ready := podstatus.PodCondition(pod, corev1.PodReady)
 	if ready.Status == "" || pod.Status.StartTime == nil {
 		return true
 	}
@@ -254,7 +255,7 @@ func (m *metricEvaluator) proposeExternal(
 	}
 	ready := 0
 	for _, pod := range m.pods {
-		if object.PodCondition(pod, corev1.PodReady).Status == corev1.ConditionTrue {
+		if podstatus.PodCondition(pod, corev1.PodReady).Status == corev1.ConditionTrue {
 			ready++
 		}
 	}

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -170,7 +170,7 @@ func parseResponse(status int, body []byte) (map[string]float64, error) {
 	err := json.Unmarshal(body, &response)
 	switch {
 	case err == nil && response.Status == "error":
-		return nil, fmt.Errorf("%.200s", object.OneLine(response.Error))
+		return nil, fmt.Errorf("%.200s", display.OneLine(response.Error))
 	case status != http.StatusOK:
 		return nil, fmt.Errorf("unexpected HTTP status %d: check spec.prometheus.url in mainstay.yaml", status)
 	case err != nil || response.Data.ResultType != "vector":

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -62,7 +63,7 @@ func Controller() engine.Controller {
 }
 
 func addClaimsOfPod(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		add(state.Key{Namespace: pod.Namespace, Name: claim})
 	}
 }
@@ -147,7 +148,7 @@ func (s *claimSync) whySkipped() string {
 		return wording.For(s.claim).Sprintf("the %s is being deleted", wording.Claim)
 	case s.volume == nil || volumes.IsSealed(s.volume):
 		return wording.For(s.claim).Text(wording.NoVolume) + " yet"
-	case object.VolumeNode(s.volume) != "":
+	case provision.VolumeNode(s.volume) != "":
 		return ""
 	case volumes.DiffersByNode(s.volume):
 		return "its path has other data on each node: give the PersistentVolume a nodeAffinity for one node"

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/garbagecollector"
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -56,8 +57,8 @@ func (w *world) addClaim(name string) {
 	claim.UID, claim.Spec.VolumeName = types.UID(name), name
 	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: claim.Namespace, Name: name, UID: claim.UID}
-	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
-	pv.Spec.NodeAffinity = object.VolumeAffinityFor(n1.Name)
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
+	pv.Spec.NodeAffinity = provision.VolumeAffinityFor(n1.Name)
 	pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
 	statetest.Put(w.t, w.store, claim, pv)
 }
@@ -293,7 +294,7 @@ func TestSkippedClaimSaysWhy(t *testing.T) {
 	}
 	for want, change := range map[string]func(*world){
 		"has the annotation": func(w *world) { w.annotate(object.BackupAnnotation, "false") },
-		"ephemeral":          func(w *world) { w.annotate(object.EphemeralAnnotation, "true") },
+		"ephemeral":          func(w *world) { w.annotate(provision.EphemeralAnnotation, "true") },
 		"no spec.backups":    func(w *world) { edit(w, home, func(c *object.Cluster) { c.Spec.Backups = nil }) },
 		"no volume yet":      editVolume(func(s *corev1.PersistentVolumeSpec) { s.ClaimRef.UID = "other" }),
 		"network volume":     editVolume(func(s *corev1.PersistentVolumeSpec) { s.NodeAffinity = nil }),
@@ -363,7 +364,7 @@ func TestBackupOutlivesItsClaimAndItsVolume(t *testing.T) {
 	})
 	w.after(0, "")
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "false")
-	w.after(object.DefaultKeepVolumes, "")
+	w.after(provision.DefaultKeepVolumes, "")
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "true")
 	w.deleteVolume()
 	w.after(0, "")

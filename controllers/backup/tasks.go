@@ -12,6 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -69,11 +71,11 @@ func (s *claimSync) stopsPods() bool {
 // time enough.
 func (s *claimSync) canBackUpEarly(node string) bool {
 	pods := slices.Collect(state.ListBy(s.tx, tables.PodsByClaim, s.key.String()))
-	pods = slices.DeleteFunc(pods, object.PodFinished)
+	pods = slices.DeleteFunc(pods, podstatus.PodFinished)
 	switch {
 	case len(pods) > 0 && s.stopsPods() && !s.canDoWithoutStop(node):
 		return false
-	case slices.ContainsFunc(pods, object.PodReady):
+	case slices.ContainsFunc(pods, podstatus.PodReady):
 		return true
 	case slices.ContainsFunc(pods, s.runsCommandsIn):
 		return s.boundFor() >= commandDelay
@@ -85,7 +87,7 @@ func (s *claimSync) canBackUpEarly(node string) bool {
 // stop them anyway. An older agent would copy the files in use, which is better only than having no backup.
 func (s *claimSync) canDoWithoutStop(name string) bool {
 	node, ok := state.Get[*corev1.Node](s.tx, state.Key{Name: name})
-	isUpgraded := ok && object.HasFeature(node, object.FeatureBackupStop)
+	isUpgraded := ok && object.HasFeature(node, provision.FeatureBackupStop)
 	return s.hasRecoveryFields() && (isUpgraded || volumes.RestorableBackup(s.tx, s.claim) == nil)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -121,7 +122,7 @@ func TestP13RejectedBackupIsNotTheLastOne(t *testing.T) {
 	w.after(0, "") // an older agent would make a Live backup
 	w.expect("the last backup", (&object.Backup{Status: w.status()}).LastGood().ID, "good")
 	edit(w, n1, func(n *corev1.Node) {
-		n.Status.DeclaredFeatures = append(n.Status.DeclaredFeatures, object.FeatureBackupStop)
+		n.Status.DeclaredFeatures = append(n.Status.DeclaredFeatures, provision.FeatureBackupStop)
 	})
 	w.expectStop(false)
 }

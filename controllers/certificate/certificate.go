@@ -14,6 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -39,8 +42,8 @@ func Controller() engine.Controller {
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.FixedKey[*networkingv1.Ingress](singletonKey)),
 			engine.Each(engine.FixedKey[*networkingv1.IngressClass](singletonKey)),
-			engine.Each(engine.FixedKey[*object.IngressRoute](singletonKey)),
-			engine.Each(engine.FixedKey[*object.TLSStore](singletonKey)),
+			engine.Each(engine.FixedKey[*traefikapi.IngressRoute](singletonKey)),
+			engine.Each(engine.FixedKey[*traefikapi.TLSStore](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.GatewayClass](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.Gateway](singletonKey)),
 			engine.EachIgnoreStatus(engine.FixedKey[*gatewayv1.HTTPRoute](singletonKey)),
@@ -50,10 +53,10 @@ func Controller() engine.Controller {
 			engine.EachIgnoreStatus(engine.FixedKey[*corev1.Namespace](singletonKey)),
 			engine.Each(engine.FixedKey[*object.Server](singletonKey)), // for the web UI's host
 			engine.Each(engine.FixedKey[*corev1.Secret](singletonKey)),
-			engine.EachIgnoreStatus(engine.FixedKey[*object.ExternalSecret](singletonKey)),
-			engine.EachIgnoreStatus(engine.FixedKey[*object.ManagedCertificate](singletonKey)),
-			engine.EachIgnoreStatus(engine.FixedKey[*object.Issuer](singletonKey)),
-			engine.EachIgnoreStatus(engine.FixedKey[*object.ClusterIssuer](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*esapi.ExternalSecret](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*certapi.ManagedCertificate](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*certapi.Issuer](singletonKey)),
+			engine.EachIgnoreStatus(engine.FixedKey[*certapi.ClusterIssuer](singletonKey)),
 			engine.Each(engine.FixedKey[*object.Certificate](singletonKey)),
 		},
 		Reconcile: reconcile,
@@ -179,7 +182,7 @@ func syncSecret(tx *state.Txn, c *object.Certificate) {
 	switch {
 	case !ok:
 		tx.Create(want)
-	case object.IsRetained(live), object.IsFetched(live), object.IsIssued(live): // Git no longer provides it.
+	case object.IsRetained(live), esapi.IsFetched(live), certapi.IsIssued(live): // Git no longer provides it.
 		want.ResourceVersion = live.ResourceVersion
 		tx.Update(want)
 	case live.Type != want.Type || !sameData(live.Data, want.Data):

@@ -15,6 +15,7 @@ import (
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
@@ -74,7 +75,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 	if failure != nil {
 		password := []byte(due.repository.Password.Reveal())
 		secrets := slices.AppendSeq([][]byte{password}, maps.Values(due.repository.Credentials))
-		message = object.OneLine(redact.Values(failure.Error(), secrets...))
+		message = display.OneLine(redact.Values(failure.Error(), secrets...))
 		log.Warn("the backup of the cluster's state has failed", "type", due.taskType, "err", message)
 	}
 	err = store.Mutate(ctx, func(tx *state.Txn) { due.record(tx, message, time.Now()) })
@@ -96,7 +97,7 @@ func (cfg Config) nextRun(tx *state.Txn, now time.Time) (due *run, wait time.Dur
 	cluster := tables.Cluster(tx)
 	repository, err := cfg.repository(tx, cluster)
 	if err = errors.Join(editor.Schedule(cluster.Status.Store, ""), err); err != nil {
-		editor.SetBlocked(object.OneLine(err.Error()))
+		editor.SetBlocked(display.OneLine(err.Error()))
 		return nil, retryInterval
 	}
 	editor.SetBlocked("")

@@ -13,6 +13,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -43,7 +46,7 @@ func (r *cronJobSync) deleteBlockedJobs() (rerun bool) {
 
 // cannotStart reports whether none of a Job's Pods is running, and none will start without intervention.
 func (r *cronJobSync) cannotStart(job *batchv1.Job, pods []*corev1.Pod) bool {
-	unfinished := slices.DeleteFunc(slices.Clone(pods), object.PodFinished)
+	unfinished := slices.DeleteFunc(slices.Clone(pods), podstatus.PodFinished)
 	if len(unfinished) == 0 {
 		return ptr.Deref(job.Spec.Suspend, false) || ptr.Deref(job.Spec.Parallelism, 1) == 0
 	}
@@ -59,7 +62,7 @@ func (r *cronJobSync) podBlocked(pod *corev1.Pod) bool {
 	}
 	waiting := pod.Status.Phase == corev1.PodPending
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if !isSidecar(pod, c.Name) && (c.State.Running != nil || object.IsCrashing(&c)) {
+		if !isSidecar(pod, c.Name) && (c.State.Running != nil || podproblem.IsCrashing(&c)) {
 			return false
 		}
 		waiting = waiting || c.State.Waiting != nil
@@ -70,7 +73,7 @@ func (r *cronJobSync) podBlocked(pod *corev1.Pod) bool {
 
 func isSidecar(pod *corev1.Pod, name string) bool {
 	return slices.ContainsFunc(pod.Spec.InitContainers, func(c corev1.Container) bool {
-		return c.Name == name && object.IsSidecar(&c)
+		return c.Name == name && podstatus.IsSidecar(&c)
 	})
 }
 
@@ -110,7 +113,7 @@ func comparableSpec(pod *corev1.Pod) *corev1.PodSpec {
 	spec := pod.Spec.DeepCopy()
 	spec.NodeName, spec.Hostname = "", ""
 	spec.EphemeralContainers = nil
-	for c := range object.Containers(spec) {
+	for c := range podspec.Containers(spec) {
 		c.Env = slices.DeleteFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == "JOB_COMPLETION_INDEX" })
 	}
 	return spec

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -56,7 +57,7 @@ func TestCronJobReplacesOutdatedJobOnlyIfBlocked(t *testing.T) {
 		"starting":           {[]corev1.ContainerState{waitingFor("ContainerCreating")}, "backup:1"},
 		"running":            {[]corev1.ContainerState{running}, "backup:1"},
 		"one of two running": {[]corev1.ContainerState{running, waitingFor("ImagePullBackOff")}, "backup:1"},
-		"between restarts":   {[]corev1.ContainerState{waitingFor(object.CrashLoop)}, "backup:1"},
+		"between restarts":   {[]corev1.ContainerState{waitingFor(podproblem.CrashLoop)}, "backup:1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := hourly(t, batchv1.CronJobSpec{ConcurrencyPolicy: batchv1.ForbidConcurrent})

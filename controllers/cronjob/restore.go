@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -45,7 +46,7 @@ func (r *cronJobSync) orphanedRuns(selects func(job string) bool) map[time.Time]
 		job := pod.Annotations[object.JobAnnotation]
 		if owner, ok := podcontrol.CronJobOf(r.tx, pod); ok && owner.UID == r.cron.UID && selects(job) {
 			_, at, _ := object.SplitCronRun(job)
-			running[at] = running[at] || !object.PodFinished(pod)
+			running[at] = running[at] || !podstatus.PodFinished(pod)
 		}
 	}
 	return running

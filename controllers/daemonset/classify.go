@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -116,10 +117,10 @@ func (r *daemonSetSync) dedupePods(node *corev1.Node, pods []*corev1.Pod) nodePo
 		isNewest := object.PodRevisionHash(pod) == object.RevisionHash(r.history.Newest)
 		switch {
 		case pod.DeletionTimestamp != nil:
-			s.terminating = s.terminating || !object.PodFinished(pod)
+			s.terminating = s.terminating || !podstatus.PodFinished(pod)
 		case isNewest && s.newest == nil:
 			s.newest = pod
-		case !isNewest && s.outdated == nil && !object.PodFinished(pod):
+		case !isNewest && s.outdated == nil && !podstatus.PodFinished(pod):
 			s.outdated = pod
 		default:
 			r.deleteNodePod(&s, pod)
@@ -137,7 +138,7 @@ func podRank(pod *corev1.Pod) int {
 	switch {
 	case podcontrol.Healthy(pod):
 		return 3
-	case object.PodFinished(pod):
+	case podstatus.PodFinished(pod):
 		return 0
 	case pod.Spec.NodeName != "":
 		return 2

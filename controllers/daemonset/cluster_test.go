@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -148,7 +149,7 @@ func (c *cluster) advance(pod *corev1.Pod) {
 		case !ok || !object.NodeReady(node):
 		case pod.DeletionTimestamp != nil:
 			tx.Delete(pod)
-		case !object.PodReady(pod) && !object.PodFinished(pod) && pod.Spec.Containers[0].Image != broken:
+		case !podstatus.PodReady(pod) && !podstatus.PodFinished(pod) && pod.Spec.Containers[0].Image != broken:
 			ready := pod.DeepCopy()
 			ready.Status.Phase = corev1.PodRunning
 			ready.Status.Conditions = []corev1.PodCondition{{
@@ -245,7 +246,7 @@ func (c *cluster) podSummary() string {
 		word := cmp.Or(pod.Spec.NodeName, "none") + ":" + pod.Spec.Containers[0].Image
 		if pod.DeletionTimestamp != nil {
 			word += "-"
-		} else if !object.PodReady(pod) {
+		} else if !podstatus.PodReady(pod) {
 			word += "?"
 		}
 		words = append(words, word)

@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -32,7 +34,7 @@ func (r *daemonSetSync) createMissingPods() {
 	surgeAllowed := r.maxSurge() > 0
 	for i := range r.eligible {
 		switch s := &r.eligible[i]; {
-		case s.newest != nil && object.PodFinished(s.newest):
+		case s.newest != nil && podstatus.PodFinished(s.newest):
 			r.replaceFailedPod(s)
 		case s.primaryPod() == nil && (surgeAllowed || !s.terminating) && !r.burstReached():
 			r.createPod(s, 0)
@@ -62,7 +64,7 @@ func (r *daemonSetSync) replaceFailedPod(s *nodePods) {
 }
 
 func describeFailure(pod *corev1.Pod) string {
-	why := cmp.Or(pod.Status.Message, pod.Status.Reason, object.DiagnosePod(pod).Summary(),
+	why := cmp.Or(pod.Status.Message, pod.Status.Reason, podproblem.DiagnosePod(pod).Summary(),
 		"its containers have exited")
 	return fmt.Sprintf("Found failed daemon pod %s on node %s: %s", pod.Name, pod.Spec.NodeName, why)
 }
@@ -98,7 +100,7 @@ func (r *daemonSetSync) deletePod(pod *corev1.Pod) {
 // deleteNodePod is like deletePod, and also removes the Pod from s.
 func (r *daemonSetSync) deleteNodePod(s *nodePods, pod *corev1.Pod) {
 	r.deletePod(pod)
-	s.terminating = s.terminating || pod.Spec.NodeName != "" && !object.PodFinished(pod)
+	s.terminating = s.terminating || pod.Spec.NodeName != "" && !podstatus.PodFinished(pod)
 	switch pod {
 	case s.newest:
 		s.newest = nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -195,7 +196,7 @@ func TestDaemonSetRandomRolloutsStayWithinBounds(t *testing.T) {
 				serving := map[string]bool{}
 				active := slices.DeleteFunc(c.pods(), func(pod *corev1.Pod) bool { return !podcontrol.Active(pod) })
 				for _, pod := range active {
-					if object.PodReady(pod) {
+					if podstatus.PodReady(pod) {
 						serving[pod.Spec.NodeName] = true
 					}
 				}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -41,7 +41,7 @@ func EvictedPodController() engine.Controller {
 // count, because it would do so again.
 func evictedByNode(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodFailed && pod.DeletionTimestamp == nil &&
-		object.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet
+		podstatus.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet
 }
 
 func deleteEvictedPod(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
@@ -49,7 +49,7 @@ func deleteEvictedPod(tx *state.Txn, key state.Key, now time.Time) (time.Duratio
 	if !ok || !evictedByNode(pod) || !tables.IsDeclared(tx, pod) {
 		return 0, nil
 	}
-	evictedAt := object.PodCondition(pod, corev1.DisruptionTarget).LastTransitionTime
+	evictedAt := podstatus.PodCondition(pod, corev1.DisruptionTarget).LastTransitionTime
 	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: pod.Spec.NodeName})
 	if wait := evictedAt.Add(maxPressureWait).Sub(now); ok && underPressure(node) && wait > 0 {
 		return wait, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -51,17 +52,17 @@ func keepProjectOnNode(tx *state.Txn, key state.Key, now time.Time) (again time.
 
 // assignNode records the node of a project that needs one. A name from Git counts only once a Pod is there.
 func assignNode(tx *state.Txn, namespace *corev1.Namespace) {
-	if namespace.Annotations[object.SingleNodeAnnotation] != "true" {
+	if namespace.Annotations[dockeropts.SingleNodeAnnotation] != "true" {
 		return
 	}
 	node := tables.KnownProjectNode(tx, namespace)
-	if node == "" || node == namespace.Annotations[object.AssignedNodeAnnotation] {
+	if node == "" || node == namespace.Annotations[dockeropts.AssignedNodeAnnotation] {
 		return
 	}
 	for pod := range state.List[*corev1.Pod](tx, namespace.Name) {
 		if pod.Spec.NodeName == node {
 			assigned := namespace.DeepCopy()
-			metav1.SetMetaDataAnnotation(&assigned.ObjectMeta, object.AssignedNodeAnnotation, node)
+			metav1.SetMetaDataAnnotation(&assigned.ObjectMeta, dockeropts.AssignedNodeAnnotation, node)
 			tx.Update(assigned)
 			return
 		}
@@ -70,7 +71,7 @@ func assignNode(tx *state.Txn, namespace *corev1.Namespace) {
 
 // misplacedPods returns the Pods that run on another node than their project's. Jobs may finish where they are.
 func misplacedPods(r state.Reader, namespace *corev1.Namespace) []*corev1.Pod {
-	if namespace.Annotations[object.ProjectNodeAnnotation] == "" && !object.LacksNode(namespace) {
+	if namespace.Annotations[dockeropts.ProjectNodeAnnotation] == "" && !dockeropts.LacksNode(namespace) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(state.List[*corev1.Pod](r, namespace.Name)), func(pod *corev1.Pod) bool {

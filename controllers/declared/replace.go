@@ -8,6 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -50,10 +52,10 @@ func replacePod(tx *state.Txn, key state.Key, now time.Time) (time.Duration, err
 	if ok && podcontrol.Healthy(pod) && len(podcontrol.ImagesToPull(tx, node, images)) > 0 {
 		return 0, nil // The prepull controller requests the images. The node's next report triggers a retry.
 	}
-	if next := object.NewImages(pod); next != nil && !object.PodFinished(pod) {
-		updated := object.WithImages(pod, next)
+	if next := podspec.NewImages(pod); next != nil && !podstatus.PodFinished(pod) {
+		updated := podspec.WithImages(pod, next)
 		delete(updated.Annotations, object.ReplaceAnnotation)
-		delete(updated.Annotations, object.NewImagesAnnotation)
+		delete(updated.Annotations, podspec.NewImagesAnnotation)
 		tx.Update(updated)
 		return 0, nil
 	}

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -43,7 +43,7 @@ func (c podCounter) healthy(rs *appsv1.ReplicaSet) int32 {
 
 // anyRunning reports whether a Pod of rs may still be running. Terminating Pods count, too.
 func (c podCounter) anyRunning(rs *appsv1.ReplicaSet) bool {
-	return c.count(rs, func(pod *corev1.Pod) bool { return !object.PodFinished(pod) }) > 0
+	return c.count(rs, func(pod *corev1.Pod) bool { return !podstatus.PodFinished(pod) }) > 0
 }
 
 func (c podCounter) count(rs *appsv1.ReplicaSet, match func(*corev1.Pod) bool) int32 {

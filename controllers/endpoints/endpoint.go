@@ -8,7 +8,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // portGroup holds endpoints whose target ports have the same numbers. A named target port may resolve to a different
@@ -20,7 +20,7 @@ type portGroup struct {
 
 // shouldBeEndpoint reports whether a Pod is an endpoint at all, ready or not.
 func shouldBeEndpoint(pod *corev1.Pod) bool {
-	return pod.Status.PodIP != "" && !object.PodFinished(pod)
+	return pod.Status.PodIP != "" && !podstatus.PodFinished(pod)
 }
 
 // groupByPorts groups the Pods by the numbers to which the Service's target ports resolve. It keeps their order.
@@ -87,8 +87,8 @@ func endpointOf(svc *corev1.Service, pod *corev1.Pod) discoveryv1.Endpoint {
 	e := discoveryv1.Endpoint{
 		Addresses: []string{pod.Status.PodIP},
 		Conditions: discoveryv1.EndpointConditions{
-			Ready:       new(publish || object.PodReady(pod) && !terminating),
-			Serving:     new(publish || object.PodReady(pod)),
+			Ready:       new(publish || podstatus.PodReady(pod) && !terminating),
+			Serving:     new(publish || podstatus.PodReady(pod)),
 			Terminating: &terminating,
 		},
 		TargetRef: &corev1.ObjectReference{

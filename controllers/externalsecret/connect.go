@@ -12,8 +12,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -40,10 +42,10 @@ func (t *task) checkStore() error {
 		switch {
 		case obj == nil:
 			return fmt.Errorf("%s %s does not exist", id.kind, id.key)
-		case ref.Labeled && obj.GetLabels()[object.WebhookSecretLabel] != "webhook":
-			return fmt.Errorf("%s %s lacks the label %s: webhook", id.kind, id.key, object.WebhookSecretLabel)
+		case ref.Labeled && obj.GetLabels()[esapi.WebhookSecretLabel] != "webhook":
+			return fmt.Errorf("%s %s lacks the label %s: webhook", id.kind, id.key, esapi.WebhookSecretLabel)
 		case ref.Key != "" && len(valueOf(obj, ref.Key)) == 0:
-			return fmt.Errorf("%s %s has no value for the key %s", id.kind, id.key, object.Shorten(ref.Key))
+			return fmt.Errorf("%s %s has no value for the key %s", id.kind, id.key, display.Shorten(ref.Key))
 		}
 	}
 	return nil
@@ -128,7 +130,7 @@ func (m *manager) newProvider(ctx context.Context, t *task, client *secretstore.
 			Secret: func(ref *object.SecretKeyRef) string {
 				return strings.TrimSpace(string(t.referencedSecret(ref).Data[ref.Key]))
 			},
-			AccountToken: func(ref *object.AccountRef) (string, error) { return m.accountToken(t, ref) },
+			AccountToken: func(ref *esapi.AccountRef) (string, error) { return m.accountToken(t, ref) },
 		}, nil
 	}
 	spec, secrets := t.store.Spec.Provider.Webhook, map[string]map[string][]byte{}
@@ -142,7 +144,7 @@ func (m *manager) newProvider(ctx context.Context, t *task, client *secretstore.
 	return webhook, webhook.Prepare(ctx, m.render, remoteRefs(&t.Spec))
 }
 
-func remoteRefs(spec *object.ExternalSecretSpec) (refs []object.RemoteRef) {
+func remoteRefs(spec *esapi.ExternalSecretSpec) (refs []esapi.RemoteRef) {
 	for _, entry := range spec.Data {
 		refs = append(refs, entry.RemoteRef)
 	}
@@ -155,7 +157,7 @@ func remoteRefs(spec *object.ExternalSecretSpec) (refs []object.RemoteRef) {
 }
 
 // accountToken returns a token of one of the store's ServiceAccounts. It is bound to no Pod.
-func (m *manager) accountToken(t *task, ref *object.AccountRef) (string, error) {
+func (m *manager) accountToken(t *task, ref *esapi.AccountRef) (string, error) {
 	account := t.referenced[t.resolve("ServiceAccount", ref.Namespace, ref.Name)]
 	binding := serviceaccount.Binding{
 		Namespace: account.GetNamespace(),

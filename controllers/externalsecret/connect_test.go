@@ -10,9 +10,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -20,9 +20,9 @@ func TestWebhookFollowsTheRule(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	listed, _ := netguard.ParseHosts([]string{server.Listener.Addr().String()})
-	store, ref := &object.SecretStore{}, object.RemoteRef{Key: "db"}
+	store, ref := &esapi.SecretStore{}, esapi.RemoteRef{Key: "db"}
 	timeout := &metav1.Duration{Duration: time.Minute}
-	store.Spec.Provider.Webhook = &object.WebhookProvider{URL: server.URL, Timeout: timeout}
+	store.Spec.Provider.Webhook = &esapi.WebhookProvider{URL: server.URL, Timeout: timeout}
 	for name, tc := range map[string]struct {
 		config Config
 		want   string
@@ -39,7 +39,7 @@ func TestWebhookFollowsTheRule(t *testing.T) {
 		}
 		defer client.Close()
 		webhook := &secretstore.Webhook{Client: client, Spec: store.Spec.Provider.Webhook}
-		err = webhook.Prepare(t.Context(), substitute, []object.RemoteRef{ref})
+		err = webhook.Prepare(t.Context(), substitute, []esapi.RemoteRef{ref})
 		if err == nil {
 			_, err = webhook.Value(t.Context(), ref)
 		}

@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/controllers/garbagecollector"
@@ -162,8 +163,8 @@ func (e *env) secret() *corev1.Secret {
 	return secret
 }
 
-func (e *env) external() *object.ExternalSecret {
-	found, _ := state.Get[*object.ExternalSecret](e.store.View(), dbKey)
+func (e *env) external() *esapi.ExternalSecret {
+	found, _ := state.Get[*esapi.ExternalSecret](e.store.View(), dbKey)
 	return found
 }
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -19,20 +19,20 @@ func (m *manager) fetch(ctx context.Context, t *task) result {
 	values, err := m.readStore(ctx, t)
 	if err != nil {
 		ref := t.Spec.SecretStoreRef
-		reason := object.ReasonSecretError
+		reason := esapi.ReasonSecretError
 		if t.store == nil || t.store.Spec.Provider.Unsupported != "" {
 			reason = tables.ReasonNoUsableStore
 		}
 		return result{reason: reason, err: fmt.Errorf("%s %s: %w", ref.Kind, ref.Name, err)}
 	}
-	if len(values) == 0 && t.Spec.Target.DeletionPolicy == object.DeletionDelete {
-		return result{reason: object.ReasonSecretDeleted, fetched: true}
+	if len(values) == 0 && t.Spec.Target.DeletionPolicy == esapi.DeletionDelete {
+		return result{reason: esapi.ReasonSecretDeleted, fetched: true}
 	}
 	secret, err := m.buildSecret(ctx, t.ExternalSecret, values)
 	if err != nil {
-		return result{reason: object.ReasonSecretError, fetched: true, err: err}
+		return result{reason: esapi.ReasonSecretError, fetched: true, err: err}
 	}
-	return result{reason: object.ReasonSecretSynced, fetched: true, secret: secret}
+	return result{reason: esapi.ReasonSecretSynced, fetched: true, secret: secret}
 }
 
 // readStore returns the values of spec.dataFrom and spec.data. Later entries override earlier ones, in that order.
@@ -69,7 +69,7 @@ type collector struct {
 
 // add takes the result of reading one entry.
 func (c *collector) add(values map[string][]byte, err error) error {
-	if errors.Is(err, secretstore.ErrNotFound) && c.deletionPolicy != object.DeletionRetain {
+	if errors.Is(err, secretstore.ErrNotFound) && c.deletionPolicy != esapi.DeletionRetain {
 		return nil
 	}
 	c.size += sizeOf(values)
@@ -87,7 +87,7 @@ func sizeOf(values map[string][]byte) (size int) {
 	return size
 }
 
-func readOne(ctx context.Context, p secretstore.Provider, entry object.RemoteValue) (map[string][]byte, error) {
+func readOne(ctx context.Context, p secretstore.Provider, entry esapi.RemoteValue) (map[string][]byte, error) {
 	value, err := p.Value(ctx, entry.RemoteRef)
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func readOne(ctx context.Context, p secretstore.Provider, entry object.RemoteVal
 }
 
 func (m *manager) readMany(
-	ctx context.Context, p secretstore.Provider, from *object.RemoteValues,
+	ctx context.Context, p secretstore.Provider, from *esapi.RemoteValues,
 ) (values map[string][]byte, err error) {
 	var conversion, decoding string
 	if from.Extract != nil {

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
@@ -23,7 +23,7 @@ var (
 // renameKeys applies the rewrites, and then replaces the characters that a Secret's keys may not have. Errors do not
 // name keys, because the keys come from a response.
 func (m *manager) renameKeys(
-	ctx context.Context, values map[string][]byte, rewrites []object.KeyRewrite, conversion string,
+	ctx context.Context, values map[string][]byte, rewrites []esapi.KeyRewrite, conversion string,
 ) (map[string][]byte, error) {
 	original := slices.Sorted(maps.Keys(values))
 	keys := slices.Clone(original)
@@ -52,7 +52,7 @@ func convertKey(key, strategy string) string {
 }
 
 // rewrite changes keys in place.
-func (m *manager) rewrite(ctx context.Context, keys []string, rewrite object.KeyRewrite) error {
+func (m *manager) rewrite(ctx context.Context, keys []string, rewrite esapi.KeyRewrite) error {
 	if rewrite.Transform != nil {
 		return m.transform(ctx, keys, rewrite.Transform.Template)
 	}

@@ -8,6 +8,8 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -28,10 +30,10 @@ type result struct {
 }
 
 var readyMessages = map[string]string{
-	object.ReasonSecretSynced:   "the Secret has the store's values",
-	object.ReasonSecretDeleted:  "the store has no values, so there is no Secret",
-	object.ReasonSecretDeclared: "the repository declares the Secret, so nothing is fetched",
-	object.ReasonNoTarget:       "creationPolicy is None, so nothing is fetched",
+	esapi.ReasonSecretSynced:   "the Secret has the store's values",
+	esapi.ReasonSecretDeleted:  "the store has no values, so there is no Secret",
+	esapi.ReasonSecretDeclared: "the repository declares the Secret, so nothing is fetched",
+	esapi.ReasonNoTarget:       "creationPolicy is None, so nothing is fetched",
 }
 
 // record writes the result of a refresh: the Secret, the rollouts that it causes, and the statuses.
@@ -57,7 +59,7 @@ func (t *task) record(tx *state.Txn, r result, now time.Time) {
 	t.recordStore(tx, r, now)
 }
 
-func (t *task) scheduleRetry(status *object.ExternalSecretStatus, now time.Time) {
+func (t *task) scheduleRetry(status *esapi.ExternalSecretStatus, now time.Time) {
 	if t.Status.SyncedResourceVersion != t.version || t.Status.StoreVersion != t.storeVersion {
 		status.Failures = 0
 	}
@@ -70,7 +72,7 @@ func (t *task) scheduleRetry(status *object.ExternalSecretStatus, now time.Time)
 }
 
 func setReady(conditions *[]metav1.Condition, ready metav1.Condition, generation int64, now time.Time) {
-	ready.Type, ready.ObservedGeneration = object.ConditionReady, generation
+	ready.Type, ready.ObservedGeneration = addon.ConditionReady, generation
 	ready.LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 	apimeta.SetStatusCondition(conditions, ready)
 }
@@ -116,7 +118,7 @@ func (t *task) recordStore(tx *state.Txn, r result, now time.Time) {
 	}
 	if stored, ok := getStore(tx, storeKey(t.ExternalSecret)); ok {
 		stored = stored.DeepCopyObject().(object.Object)
-		setReady(&object.AsSecretStore(stored).Status.Conditions, ready, stored.GetGeneration(), now)
+		setReady(&esapi.AsSecretStore(stored).Status.Conditions, ready, stored.GetGeneration(), now)
 		tx.SetStatus(stored)
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -64,7 +64,7 @@ func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator 
 }
 
 func (m *manager) next(r state.Reader, key state.Key, _ time.Time) engine.Task {
-	e, ok := state.Get[*object.ExternalSecret](r, key)
+	e, ok := state.Get[*esapi.ExternalSecret](r, key)
 	if !ok {
 		return engine.Task{}
 	}
@@ -84,7 +84,7 @@ func (m *manager) session(t *task) *secretstore.Session {
 	defer m.mu.Unlock()
 	if m.sessions[t.storeVersion] == nil { // a new session may replace another one
 		view, used := m.store.View(), map[string]bool{}
-		for e := range state.List[*object.ExternalSecret](view, "") {
+		for e := range state.List[*esapi.ExternalSecret](view, "") {
 			used[taskOf(view, e).storeVersion] = true
 		}
 		maps.DeleteFunc(m.sessions, func(version string, _ *secretstore.Session) bool { return !used[version] })

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -54,7 +55,7 @@ func TestP3FailureKeepsTheLastValue(t *testing.T) {
 		if attempts := e.vault.Count("/") - before; attempts < 5 || attempts > 15 {
 			e.Errorf("%d attempts in ten minutes", attempts)
 		}
-		store, _ := state.Get[*object.SecretStore](e.store.View(), storeKey(e.external()))
+		store, _ := state.Get[*esapi.SecretStore](e.store.View(), storeKey(e.external()))
 		if why := tables.SecretPending(e.store.View(), dbKey); why != "" || store.Ready().Reason != "Unavailable" {
 			e.Errorf("Pods wait because %q; the store's condition is %+v", why, store.Ready())
 		}
@@ -138,7 +139,7 @@ func TestSlowStoreDelaysNoOther(t *testing.T) {
 		e.commit(append(manifests, external(extractDB))...)
 		e.want("hunter2", 0)
 		e.pass(time.Minute)
-		slow, _ := state.Get[*object.ExternalSecret](e.store.View(), state.Key{Namespace: "default", Name: "a0"})
+		slow, _ := state.Get[*esapi.ExternalSecret](e.store.View(), state.Key{Namespace: "default", Name: "a0"})
 		if !strings.Contains(slow.Ready().Message, "did not respond in time") {
 			e.Errorf("condition is %+v", slow.Ready())
 		}
@@ -170,9 +171,9 @@ func TestDeletionPolicies(t *testing.T) {
 		exists           bool
 		rollouts         int
 	}{
-		"Retain": {"hunter2", object.ReasonSecretError, true, 0},
-		"Merge":  {"", object.ReasonSecretSynced, true, 1},
-		"Delete": {"", object.ReasonSecretDeleted, false, 1},
+		"Retain": {"hunter2", esapi.ReasonSecretError, true, 0},
+		"Merge":  {"", esapi.ReasonSecretSynced, true, 1},
+		"Delete": {"", esapi.ReasonSecretDeleted, false, 1},
 	} {
 		run(t, func(e *env) {
 			e.commit(web, external("target: {deletionPolicy: "+policy+"}, "+extractDB))
@@ -199,7 +200,7 @@ func TestSwitchBetweenDeclaredAndExternal(t *testing.T) {
 		e.vault.Unseal()
 		e.pass(time.Minute)
 		e.want("hunter2", 0)
-		if object.IsRetained(e.secret()) || !object.IsFetched(e.secret()) {
+		if object.IsRetained(e.secret()) || !esapi.IsFetched(e.secret()) {
 			e.Errorf("annotations are %v", e.secret().Annotations)
 		}
 		e.commit(web, declaredDB)
@@ -210,7 +211,7 @@ func TestSwitchBetweenDeclaredAndExternal(t *testing.T) {
 		e.commit(web, external(extractDB), declaredDB)
 		e.pass(2 * time.Hour)
 		e.want("hunter2", 2)
-		if e.secret().UID != uid || object.IsFetched(e.secret()) {
+		if e.secret().UID != uid || esapi.IsFetched(e.secret()) {
 			e.Errorf("the Secret was deleted in between, or is still marked: %v", e.secret().ObjectMeta)
 		}
 		e.commit(web, external(extractDB))
@@ -306,7 +307,7 @@ func TestStoreStaysWithinItsNamespaces(t *testing.T) {
 	} {
 		run(t, func(e *env) {
 			e.commit(append(manifests, namespace)...)
-			for found := range state.List[*object.ExternalSecret](e.store.View(), "") {
+			for found := range state.List[*esapi.ExternalSecret](e.store.View(), "") {
 				if !strings.Contains(found.Ready().Message, want) || e.vault.Count("/") > 0 {
 					e.Errorf("condition is %+v after %d requests, want %q", found.Ready(), e.vault.Count("/"), want)
 				}

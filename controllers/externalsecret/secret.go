@@ -10,7 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
@@ -20,12 +21,12 @@ const maxRenderInput = 16 << 20
 
 // buildSecret returns the target of an ExternalSecret with these values.
 func (m *manager) buildSecret(
-	ctx context.Context, e *object.ExternalSecret, values map[string][]byte,
+	ctx context.Context, e *esapi.ExternalSecret, values map[string][]byte,
 ) (*corev1.Secret, error) {
 	template := e.Spec.Target.Template
 	if template == nil {
-		metadata := object.SecretTemplateMetadata{Labels: e.Labels, Annotations: e.Annotations}
-		template = &object.SecretTemplate{Metadata: metadata}
+		metadata := addon.SecretTemplateMetadata{Labels: e.Labels, Annotations: e.Annotations}
+		template = &esapi.SecretTemplate{Metadata: metadata}
 	}
 	data, err := m.renderData(ctx, template, values)
 	if err != nil {
@@ -48,7 +49,7 @@ func (m *manager) buildSecret(
 	if errs := kube.Validate(secret); len(errs) > 0 {
 		return nil, invalidSecret(errs[0])
 	}
-	metav1.SetMetaDataAnnotation(&secret.ObjectMeta, object.ExternalSecretAnnotation, e.Name)
+	metav1.SetMetaDataAnnotation(&secret.ObjectMeta, esapi.ExternalSecretAnnotation, e.Name)
 	return secret, nil
 }
 
@@ -62,7 +63,7 @@ func invalidSecret(err *field.Error) error {
 }
 
 func (m *manager) renderData(
-	ctx context.Context, template *object.SecretTemplate, values map[string][]byte,
+	ctx context.Context, template *esapi.SecretTemplate, values map[string][]byte,
 ) (map[string][]byte, error) {
 	if len(template.Data) == 0 {
 		return values, nil
@@ -76,7 +77,7 @@ func (m *manager) renderData(
 		return nil, err
 	}
 	data := map[string][]byte{}
-	if template.MergePolicy == object.TemplateMerge {
+	if template.MergePolicy == esapi.TemplateMerge {
 		maps.Copy(data, values)
 	}
 	for i, t := range request.Templates {

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -14,13 +15,13 @@ import (
 
 // task is an ExternalSecret, with everything in one snapshot that its refresh depends on.
 type task struct {
-	*object.ExternalSecret
+	*esapi.ExternalSecret
 	secret   *corev1.Secret // the target; nil if it does not exist
 	declared bool           // the repository declares the target
 	owner    string         // the ExternalSecret that writes the target; it may be another one with the same target
 	admitted bool           // the store's conditions allow this namespace
 
-	store      *object.SecretStore         // nil if it does not exist
+	store      *esapi.SecretStore          // nil if it does not exist
 	referenced map[reference]object.Object // the objects that the store refers to, if they exist
 
 	// version and storeVersion are digests of names and version numbers, never of values.
@@ -28,8 +29,8 @@ type task struct {
 }
 
 // storeKey returns the key of an ExternalSecret's store. It has no namespace for a ClusterSecretStore.
-func storeKey(e *object.ExternalSecret) state.Key {
-	if e.Spec.SecretStoreRef.Kind == object.ClusterSecretStoreKind {
+func storeKey(e *esapi.ExternalSecret) state.Key {
+	if e.Spec.SecretStoreRef.Kind == esapi.ClusterSecretStoreKind {
 		return state.Key{Name: e.Spec.SecretStoreRef.Name}
 	}
 	return state.Key{Namespace: e.Namespace, Name: e.Spec.SecretStoreRef.Name}
@@ -38,12 +39,12 @@ func storeKey(e *object.ExternalSecret) state.Key {
 // getStore returns a store of either kind.
 func getStore(r state.Reader, key state.Key) (object.Object, bool) {
 	if key.Namespace == "" {
-		return state.GetKind(r, object.KindFor[*object.ClusterSecretStore](), key)
+		return state.GetKind(r, object.KindFor[*esapi.ClusterSecretStore](), key)
 	}
-	return state.GetKind(r, object.KindFor[*object.SecretStore](), key)
+	return state.GetKind(r, object.KindFor[*esapi.SecretStore](), key)
 }
 
-func taskOf(r state.Reader, e *object.ExternalSecret) *task {
+func taskOf(r state.Reader, e *esapi.ExternalSecret) *task {
 	target := state.Key{Namespace: e.Namespace, Name: e.TargetName()}
 	t := &task{ExternalSecret: e, declared: true}
 	if owner := tables.ExternalSecretOf(r, target); owner != nil {
@@ -52,12 +53,12 @@ func taskOf(r state.Reader, e *object.ExternalSecret) *task {
 	t.secret, _ = state.Get[*corev1.Secret](r, target)
 	t.version = digest(e.UID, e.Generation, e.Labels, e.Annotations, t.owner)
 	if store, ok := getStore(r, storeKey(e)); ok {
-		t.readStore(r, object.AsSecretStore(store))
+		t.readStore(r, esapi.AsSecretStore(store))
 	}
 	return t
 }
 
-func (t *task) readStore(r state.Reader, store *object.SecretStore) {
+func (t *task) readStore(r state.Reader, store *esapi.SecretStore) {
 	var labels map[string]string
 	if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: t.Namespace}); ok {
 		labels = namespace.Labels
@@ -98,7 +99,7 @@ func digest(parts ...any) string {
 
 // reload returns the task in a newer snapshot, or nil if a result for t would be out of date.
 func (t *task) reload(r state.Reader) *task {
-	e, ok := state.Get[*object.ExternalSecret](r, state.KeyOf(t.ExternalSecret))
+	e, ok := state.Get[*esapi.ExternalSecret](r, state.KeyOf(t.ExternalSecret))
 	if !ok {
 		return nil
 	}
@@ -111,17 +112,17 @@ func (t *task) reload(r state.Reader) *task {
 // ownsSecret reports whether the target holds this ExternalSecret's values.
 func (t *task) ownsSecret() bool {
 	return t.secret != nil && !object.IsRetained(t.secret) &&
-		t.secret.Annotations[object.ExternalSecretAnnotation] == t.Name
+		t.secret.Annotations[esapi.ExternalSecretAnnotation] == t.Name
 }
 
 // isFrozen reports whether the target must not change any more.
 func (t *task) isFrozen() bool {
-	return t.ownsSecret() && (t.Spec.RefreshPolicy == object.RefreshCreatedOnce || t.Spec.Target.Immutable)
+	return t.ownsSecret() && (t.Spec.RefreshPolicy == esapi.RefreshCreatedOnce || t.Spec.Target.Immutable)
 }
 
 // interval returns the time between refreshes, or 0 if they are not periodic.
 func (t *task) interval() time.Duration {
-	if t.Spec.RefreshPolicy != object.RefreshPeriodic || t.isFrozen() || t.declared || t.TargetName() == "" {
+	if t.Spec.RefreshPolicy != esapi.RefreshPeriodic || t.isFrozen() || t.declared || t.TargetName() == "" {
 		return 0
 	}
 	return t.Spec.RefreshInterval.Duration
@@ -135,7 +136,7 @@ func (t *task) dueAt() (due time.Time, scheduled bool) {
 		return time.Time{}, true
 	case status.RetryTime != nil:
 		return status.RetryTime.Time, true
-	case t.Ready().Reason == object.ReasonSecretSynced && !t.ownsSecret():
+	case t.Ready().Reason == esapi.ReasonSecretSynced && !t.ownsSecret():
 		return time.Time{}, true
 	case t.interval() == 0:
 		return time.Time{}, false
@@ -150,14 +151,14 @@ func (t *task) withoutFetch() (result, bool) {
 	unchanged := t.ownsSecret() && t.Status.SyncedResourceVersion == t.version && t.Status.Failures == 0
 	switch {
 	case t.TargetName() == "":
-		return result{reason: object.ReasonNoTarget}, true
+		return result{reason: esapi.ReasonNoTarget}, true
 	case t.declared:
-		return result{reason: object.ReasonSecretDeclared}, true
+		return result{reason: esapi.ReasonSecretDeclared}, true
 	case t.owner != t.Name: // only a note, if the repository declares the kind's CustomResourceDefinition
 		err := fmt.Errorf("the Secret %s is already the target of ExternalSecret %s", t.TargetName(), t.owner)
-		return result{reason: object.ReasonSecretError, err: err}, true
+		return result{reason: esapi.ReasonSecretError, err: err}, true
 	case t.isFrozen(), unchanged && t.interval() == 0:
-		return result{reason: object.ReasonSecretSynced}, true
+		return result{reason: esapi.ReasonSecretSynced}, true
 	}
 	return result{}, false
 }

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -14,7 +15,7 @@ import (
 // triggers cover all that taskOf reads.
 func triggers() []engine.Trigger {
 	return []engine.Trigger{
-		engine.EachMany(func(r state.Reader, e *object.ExternalSecret, add func(state.Key)) {
+		engine.EachMany(func(r state.Reader, e *esapi.ExternalSecret, add func(state.Key)) {
 			add(state.KeyOf(e))
 			addWriters(r, e.Namespace, e.TargetName(), add)
 		}),
@@ -30,12 +31,12 @@ func triggers() []engine.Trigger {
 		engine.OnChange(addReaders[*corev1.ConfigMap]),
 		engine.OnChange(addReaders[*corev1.ServiceAccount]),
 		engine.OnChange(func(r state.Reader, namespace *corev1.Namespace, add func(state.Key)) {
-			for e := range state.List[*object.ExternalSecret](r, namespace.Name) {
+			for e := range state.List[*esapi.ExternalSecret](r, namespace.Name) {
 				add(state.KeyOf(e))
 			}
 		}),
-		engine.EachManyIgnoreStatus(addUsers[*object.SecretStore]),
-		engine.EachManyIgnoreStatus(addUsers[*object.ClusterSecretStore]),
+		engine.EachManyIgnoreStatus(addUsers[*esapi.SecretStore]),
+		engine.EachManyIgnoreStatus(addUsers[*esapi.ClusterSecretStore]),
 	}
 }
 
@@ -48,7 +49,7 @@ func addWriters(r state.Reader, namespace, secret string, add func(state.Key)) {
 
 // addUsers adds the ExternalSecrets of a store.
 func addUsers[T object.Object](r state.Reader, store T, add func(state.Key)) {
-	for e := range state.List[*object.ExternalSecret](r, store.GetNamespace()) {
+	for e := range state.List[*esapi.ExternalSecret](r, store.GetNamespace()) {
 		if storeKey(e) == state.KeyOf(store) {
 			add(state.KeyOf(e))
 		}
@@ -57,14 +58,14 @@ func addUsers[T object.Object](r state.Reader, store T, add func(state.Key)) {
 
 // addReaders adds the ExternalSecrets whose store may refer to an object.
 func addReaders[T object.Object](r state.Reader, o T, add func(state.Key)) {
-	refersToIt := func(ref object.StoreReference) bool { return ref.Name == o.GetName() }
-	for store := range state.List[*object.SecretStore](r, o.GetNamespace()) {
+	refersToIt := func(ref esapi.StoreReference) bool { return ref.Name == o.GetName() }
+	for store := range state.List[*esapi.SecretStore](r, o.GetNamespace()) {
 		if slices.ContainsFunc(store.References(), refersToIt) {
 			addUsers(r, store, add)
 		}
 	}
-	for store := range state.List[*object.ClusterSecretStore](r, "") {
-		if slices.ContainsFunc(object.AsSecretStore(store).References(), refersToIt) {
+	for store := range state.List[*esapi.ClusterSecretStore](r, "") {
+		if slices.ContainsFunc(esapi.AsSecretStore(store).References(), refersToIt) {
 			addUsers(r, store, add)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -17,8 +18,8 @@ func fetchedSecretGC() engine.Controller {
 	return engine.Controller{
 		Name: "garbage-fetched-secrets",
 		Triggers: []engine.Trigger{
-			engine.Each(func(s *corev1.Secret) (state.Key, bool) { return state.KeyOf(s), object.IsFetched(s) }),
-			engine.EachIgnoreStatus(func(e *object.ExternalSecret) (state.Key, bool) {
+			engine.Each(func(s *corev1.Secret) (state.Key, bool) { return state.KeyOf(s), esapi.IsFetched(s) }),
+			engine.EachIgnoreStatus(func(e *esapi.ExternalSecret) (state.Key, bool) {
 				return state.Key{Namespace: e.Namespace, Name: e.TargetName()}, true
 			}),
 		},
@@ -28,7 +29,7 @@ func fetchedSecretGC() engine.Controller {
 
 func retainIfUnowned(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 	secret, ok := state.Get[*corev1.Secret](tx, key)
-	if ok && object.IsFetched(secret) && tables.ExternalSecretOf(tx, key) == nil {
+	if ok && esapi.IsFetched(secret) && tables.ExternalSecretOf(tx, key) == nil {
 		tx.Update(object.Retain(secret))
 	}
 	return 0, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -31,7 +32,7 @@ func finishedPodGC[T object.Object](name string) engine.Controller {
 		Triggers: []engine.Trigger{
 			engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 				key, ok := owner(pod)
-				return key, ok && object.PodFinished(pod) && pod.DeletionTimestamp == nil
+				return key, ok && podstatus.PodFinished(pod) && pod.DeletionTimestamp == nil
 			}),
 		},
 		Reconcile: deleteFinished[T],
@@ -45,7 +46,7 @@ func deleteFinished[T object.Object](tx *state.Txn, key state.Key, now time.Time
 	}
 	var pods []*corev1.Pod
 	for pod := range state.ListBy(tx, tables.PodsByOwner, string(owner.GetUID())) {
-		if object.PodFinished(pod) && pod.DeletionTimestamp == nil {
+		if podstatus.PodFinished(pod) && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod)
 		}
 	}

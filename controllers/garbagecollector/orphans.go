@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -98,7 +99,7 @@ func willBeAdopted(r state.Reader, pod *corev1.Pod) bool {
 // standsInForDeployment reports whether the Pod still stands in for missing Pods of a Deployment. That applies to Pods
 // of the old template if the cluster was rebuilt during a rollout.
 func standsInForDeployment(r state.Reader, pod *corev1.Pod) bool {
-	if object.PodFinished(pod) || object.IsJobPod(pod) {
+	if podstatus.PodFinished(pod) || object.IsJobPod(pod) {
 		return false
 	}
 	if d, ok := podcontrol.DeploymentOf(r, pod); ok {

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -49,7 +50,7 @@ func podGC() engine.Controller {
 
 // awaitsJobTracking reports whether a Pod exists only so that its Job can count it. Its node may never report it again.
 func awaitsJobTracking(pod *corev1.Pod) bool {
-	return object.HasJobTrackingFinalizer(pod) && object.PodFinished(pod) && pod.DeletionTimestamp != nil
+	return object.HasJobTrackingFinalizer(pod) && podstatus.PodFinished(pod) && pod.DeletionTimestamp != nil
 }
 
 // terminatingOnDeletedNode reports whether a Pod is terminating on a node that no longer exists.

@@ -6,6 +6,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -19,8 +21,8 @@ func retainedConfigGC() engine.Controller {
 		engine.EachMany(addIfRetaining[*corev1.Pod]),
 		engine.EachMany(addIfRetaining[*appsv1.ControllerRevision]),
 		engine.EachMany(addIfRetaining[*corev1.ServiceAccount]),
-		engine.EachMany(addIfRetaining[*object.ExternalSecret]),
-		engine.EachMany(addIfRetaining[*object.ManagedCertificate]),
+		engine.EachMany(addIfRetaining[*esapi.ExternalSecret]),
+		engine.EachMany(addIfRetaining[*certapi.ManagedCertificate]),
 		engine.Each(namespaceIfRetained[*corev1.ConfigMap]),
 		engine.Each(namespaceIfRetained[*corev1.Secret]),
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -49,8 +50,8 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 		return 0, nil
 	}
 	w := &statusWriter{tx: tx, now: now}
-	if _, exists := state.Get[*gatewayv1.GatewayClass](tx, state.Key{Name: object.DefaultIngressClass}); !exists {
-		tx.Create(object.BuiltInGatewayClass())
+	if _, exists := state.Get[*gatewayv1.GatewayClass](tx, state.Key{Name: traffic.DefaultIngressClass}); !exists {
+		tx.Create(traffic.BuiltInGatewayClass())
 	}
 	for class := range state.List[*gatewayv1.GatewayClass](tx, "") {
 		next := class.DeepCopy()
@@ -108,7 +109,7 @@ func (w *statusWriter) syncRoutes() map[listenerKey]int32 {
 				}
 			}
 		}
-		next, _ := object.RouteOf(route.DeepCopyObject().(object.Object))
+		next, _ := traffic.RouteOf(route.DeepCopyObject().(object.Object))
 		gateway.SetRouteStatus(objects, next, parents, w.now)
 		w.write(route.Object, next.Object, !equality.Semantic.DeepEqual(route.Status, next.Status))
 	}

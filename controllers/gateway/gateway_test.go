@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -123,7 +124,7 @@ func TestGatewayRouteParentStatus(t *testing.T) {
 			route, _ := state.Get[*gatewayv1.HTTPRoute](store.View(), state.Key{Namespace: "infra", Name: "r"})
 			parent := route.Status.Parents[0]
 			got := conditionSummary(parent.Conditions)
-			if got != tc.want || parent.ControllerName != object.IngressRouter {
+			if got != tc.want || parent.ControllerName != traffic.IngressRouter {
 				t.Errorf("%s by %s, want %s", got, parent.ControllerName, tc.want)
 			}
 		})
@@ -192,7 +193,7 @@ func TestGatewayStatusHasAddressesAndConditions(t *testing.T) {
 func TestGatewayClassIsBuiltIn(t *testing.T) {
 	store := statetest.New(t, objects(t, "GatewayClass /other {controllerName: example.com/other}")...)
 	settle(t, store)
-	for _, name := range []string{object.DefaultIngressClass, "other"} {
+	for _, name := range []string{traffic.DefaultIngressClass, "other"} {
 		class, _ := state.Get[*gatewayv1.GatewayClass](store.View(), state.Key{Name: name})
 		if class == nil || conditionSummary(class.Status.Conditions) != "Accepted True Accepted" ||
 			len(class.Status.SupportedFeatures) == 0 {

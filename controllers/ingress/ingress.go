@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -23,7 +24,7 @@ const burst = 500
 // singletonKey is the only key of the Ingress controller, because nearly all Ingresses have the same addresses.
 var singletonKey = state.Key{Name: "ingresses"}
 
-var builtInClassKey = state.Key{Name: object.DefaultIngressClass}
+var builtInClassKey = state.Key{Name: traffic.DefaultIngressClass}
 
 // Controllers returns the controllers of Ingresses and of their class.
 func Controllers() []engine.Controller {
@@ -88,17 +89,17 @@ func reconcileClass(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, e
 	}
 	isDefault := true
 	for class := range state.List[*networkingv1.IngressClass](tx, "") {
-		isDefault = isDefault && (class.Name == key.Name || !object.IsDefaultIngressClass(class))
+		isDefault = isDefault && (class.Name == key.Name || !traffic.IsDefaultIngressClass(class))
 	}
 	class, exists := state.Get[*networkingv1.IngressClass](tx, key)
 	switch {
 	case !exists:
-		class = object.BuiltInIngressClass()
-		object.SetDefaultIngressClass(class, isDefault)
+		class = traffic.BuiltInIngressClass()
+		traffic.SetDefaultIngressClass(class, isDefault)
 		tx.Create(class)
-	case !tables.IsDeclared(tx, class) && object.IsDefaultIngressClass(class) != isDefault:
+	case !tables.IsDeclared(tx, class) && traffic.IsDefaultIngressClass(class) != isDefault:
 		class = class.DeepCopy()
-		object.SetDefaultIngressClass(class, isDefault)
+		traffic.SetDefaultIngressClass(class, isDefault)
 		tx.Update(class)
 	}
 	return 0, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -92,9 +93,9 @@ func TestIngressStatusOmitsNodesWithPortConflicts(t *testing.T) {
 	using := func(name, address string, used map[string]string) *corev1.Node {
 		n := node(name, address, corev1.ConditionTrue)
 		n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{
-			Type:    object.PortsInUse,
+			Type:    traffic.PortsInUse,
 			Status:  corev1.ConditionTrue,
-			Message: object.PortsInUseMessage(used),
+			Message: traffic.PortsInUseMessage(used),
 		})
 		return n
 	}
@@ -117,17 +118,17 @@ func TestIngressClassIsDefaultUnlessOverridden(t *testing.T) {
 	isDefault := func() bool {
 		t.Helper()
 		settle(t, store)
-		class, ok := state.Get[*networkingv1.IngressClass](store.View(), state.Key{Name: object.DefaultIngressClass})
-		if !ok || class.Spec.Controller != object.IngressRouter {
+		class, ok := state.Get[*networkingv1.IngressClass](store.View(), state.Key{Name: traffic.DefaultIngressClass})
+		if !ok || class.Spec.Controller != traffic.IngressRouter {
 			t.Fatalf("the built-in class is %+v", class)
 		}
-		return object.IsDefaultIngressClass(class)
+		return traffic.IsDefaultIngressClass(class)
 	}
 	if !isDefault() {
 		t.Error("the only class is not the default one")
 	}
 	other := &networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: "other"}}
-	object.SetDefaultIngressClass(other, true)
+	traffic.SetDefaultIngressClass(other, true)
 	statetest.Put(t, store, other)
 	if isDefault() {
 		t.Error("there are two default classes")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -91,7 +92,7 @@ func cleanUpFinishedJob(tx *state.Txn, job *batchv1.Job, now time.Time) {
 // removeTrackingFinalizer removes the finalizer and returns the changed Pod. If only the finalizer was blocking the
 // Pod's deletion, it deletes the Pod and returns nil.
 func removeTrackingFinalizer(tx *state.Txn, pod *corev1.Pod) *corev1.Pod {
-	if pod.DeletionTimestamp != nil && object.PodFinished(pod) {
+	if pod.DeletionTimestamp != nil && podstatus.PodFinished(pod) {
 		tx.Delete(pod)
 		return nil
 	}

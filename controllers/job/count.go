@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // maxFinishedPods is how many finished Pods a Job keeps. It is large because these Pods are the only record of the
@@ -51,7 +52,7 @@ func (r *jobSync) countPods(pods []*corev1.Pod) {
 // isCountable reports whether a Pod can be counted. A terminating Pod counts as failed immediately, unless the Job
 // waits for its outcome.
 func (r *jobSync) isCountable(pod *corev1.Pod) bool {
-	return object.PodFinished(pod) || pod.DeletionTimestamp != nil && !r.awaitsTerminating()
+	return podstatus.PodFinished(pod) || pod.DeletionTimestamp != nil && !r.awaitsTerminating()
 }
 
 func (r *jobSync) awaitsTerminating() bool {
@@ -62,7 +63,7 @@ func (r *jobSync) classify(pod *corev1.Pod) {
 	switch {
 	case podcontrol.Active(pod):
 		r.active = append(r.active, pod)
-	case !object.PodFinished(pod):
+	case !podstatus.PodFinished(pod):
 		r.terminating = append(r.terminating, pod)
 	case pod.DeletionTimestamp == nil:
 		r.finished = append(r.finished, pod)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -47,7 +48,7 @@ func TestJobCountsEachPodOnce(t *testing.T) {
 
 // disturb does something to a Pod. If that finishes the Pod, it returns the outcome.
 func (w *fixture) disturb(pod *corev1.Pod, random *rand.Rand) corev1.PodPhase {
-	switch move, over := random.IntN(5), object.PodFinished(pod); {
+	switch move, over := random.IntN(5), podstatus.PodFinished(pod); {
 	case move == 0:
 		w.withPod(pod, podcontrol.Delete)
 	case move == 1:
@@ -143,7 +144,7 @@ func TestJobIsImmutableOnceFinished(t *testing.T) {
 func TestJobKeepsNewestFinishedPods(t *testing.T) {
 	w := start(t, sized(3, 1))
 	w.exit(0)
-	oldest := w.pods()[slices.IndexFunc(w.pods(), object.PodFinished)]
+	oldest := w.pods()[slices.IndexFunc(w.pods(), podstatus.PodFinished)]
 	newer := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(w.now.Add(time.Hour))}}
 	w.update(func(tx *state.Txn) {
 		r := newJobSync(tx, w.job(), w.now)

@@ -12,7 +12,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -77,7 +79,7 @@ func (r *jobSync) heldReason() string {
 	}
 	if nodes := podcontrol.UnreportedNodes(r.tx, r.job); len(nodes) > 0 {
 		r.requeueAt(r.now.Add(podcontrol.NodePollInterval))
-		return "waits for nodes that may have run it: start " + object.FirstFew(nodes) + "; " + volumes.LostNodeAdvice
+		return "waits for nodes that may have run it: start " + display.FirstFew(nodes) + "; " + volumes.LostNodeAdvice
 	}
 	return podcontrol.HeldReason(r.tx, r.job)
 }
@@ -143,8 +145,8 @@ func (r *jobSync) failureMessage() string {
 		return interim.Message
 	}
 	cause := wording.Short(r.active[0]).String() + " did not finish"
-	if why := object.DiagnosePod(r.active[0]).Summary(); why != "" {
-		cause += ": " + object.OneLine(why)
+	if why := podproblem.DiagnosePod(r.active[0]).Summary(); why != "" {
+		cause += ": " + display.OneLine(why)
 	}
 	return cause + " (" + interim.Message + ")"
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -121,7 +122,7 @@ func (r *jobSync) save(stored *batchv1.Job) {
 	status.Terminating = new(int32(len(r.terminating)))
 	status.Ready = new(int32(0))
 	for _, pod := range r.active {
-		if object.PodReady(pod) {
+		if podstatus.PodReady(pod) {
 			*status.Ready++
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -93,7 +94,7 @@ func podRank(pod *corev1.Pod) int {
 		return 0
 	case pod.Status.Phase != corev1.PodRunning:
 		return 1
-	case !object.PodReady(pod):
+	case !podstatus.PodReady(pod):
 		return 2
 	}
 	return 3

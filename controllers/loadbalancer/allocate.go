@@ -9,7 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -19,14 +19,14 @@ const NoFreeAddress = "no address is free: " +
 
 // allocation holds the ports or the address allocated to a Service.
 type allocation struct {
-	object.Balancer
+	traffic.Balancer
 	onNodes  bool     // the Service asks for ports of the nodes, not for an address
 	problems []string // one message for each port or address that could not be allocated
 }
 
 // allocator tracks which Service owns each port and address.
 type allocator struct {
-	ranges    []object.AddressRange
+	ranges    []traffic.AddressRange
 	ports     map[string]*corev1.Service
 	addresses map[netip.Addr]*corev1.Service // a nil value marks a reserved address
 }
@@ -34,7 +34,7 @@ type allocator struct {
 // allocate returns one allocation per Service. It makes three passes, each in the given order: Services keep their
 // previous allocations, then requested addresses are assigned, and finally free ports and addresses are assigned.
 // Reserved addresses are never assigned.
-func allocate(services []*corev1.Service, ranges []object.AddressRange, reserved []netip.Addr) []allocation {
+func allocate(services []*corev1.Service, ranges []traffic.AddressRange, reserved []netip.Addr) []allocation {
 	al := &allocator{ranges: ranges, ports: map[string]*corev1.Service{}, addresses: map[netip.Addr]*corev1.Service{}}
 	for _, a := range reserved {
 		al.addresses[a] = nil
@@ -49,16 +49,16 @@ func allocate(services []*corev1.Service, ranges []object.AddressRange, reserved
 }
 
 func (al *allocator) onNodes(svc *corev1.Service) bool {
-	return object.BalancedByNodes(svc, len(al.ranges) > 0)
+	return traffic.BalancedByNodes(svc, len(al.ranges) > 0)
 }
 
 // keepExisting renews a Service's previous allocation, to the extent that its spec still requests it.
 func (al *allocator) keepExisting(svc *corev1.Service, alloc *allocation) {
-	previous := object.BalancerOf(svc)
+	previous := traffic.BalancerOf(svc)
 	if al.onNodes(svc) {
 		for i := range svc.Spec.Ports {
-			port := object.FormatPort(&svc.Spec.Ports[i])
-			if slices.Contains(previous.Ports, port) && al.ports[port] == nil && !object.IsWithheld(svc) {
+			port := traffic.FormatPort(&svc.Spec.Ports[i])
+			if slices.Contains(previous.Ports, port) && al.ports[port] == nil && !traffic.IsWithheld(svc) {
 				al.ports[port] = svc
 			}
 		}
@@ -91,12 +91,12 @@ func (al *allocator) assignFree(svc *corev1.Service, alloc *allocation) {
 		return
 	}
 	alloc.onNodes = true
-	if object.IsWithheld(svc) {
-		alloc.problems = append(alloc.problems, "the Service is not public, so "+object.NotPublished)
+	if traffic.IsWithheld(svc) {
+		alloc.problems = append(alloc.problems, "the Service is not public, so "+traffic.NotPublished)
 		return
 	}
 	for i := range svc.Spec.Ports {
-		port := object.FormatPort(&svc.Spec.Ports[i])
+		port := traffic.FormatPort(&svc.Spec.Ports[i])
 		if al.ports[port] == nil {
 			al.ports[port] = svc
 		}
@@ -112,7 +112,7 @@ func (al *allocator) assignFree(svc *corev1.Service, alloc *allocation) {
 // tryAssign assigns an address to a Service if it is free and within the configured ranges, and reports whether it did.
 func (al *allocator) tryAssign(text string, svc *corev1.Service, alloc *allocation) bool {
 	address, err := netip.ParseAddr(text)
-	if err != nil || !slices.ContainsFunc(al.ranges, func(r object.AddressRange) bool { return r.Contains(address) }) {
+	if err != nil || !slices.ContainsFunc(al.ranges, func(r traffic.AddressRange) bool { return r.Contains(address) }) {
 		return false
 	}
 	if _, taken := al.addresses[address]; taken {
@@ -158,7 +158,7 @@ func (al *allocator) addressAt(index uint64) netip.Addr {
 // addresses.
 func isHostAddress(a netip.Addr) bool { return a.As4()[3] != 0 && a.As4()[3] != 255 }
 
-func sizeOf(r object.AddressRange) uint64 { return uint64(toUint32(r.Last)-toUint32(r.First)) + 1 }
+func sizeOf(r traffic.AddressRange) uint64 { return uint64(toUint32(r.Last)-toUint32(r.First)) + 1 }
 
 func toUint32(a netip.Addr) uint32 {
 	raw := a.As4()

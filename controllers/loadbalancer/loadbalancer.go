@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -61,7 +62,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 		switch {
 		case isLoadBalancer(svc):
 			balancers = append(balancers, svc)
-		case object.HasBalancerAllocation(svc) || len(svc.Status.LoadBalancer.Ingress) > 0:
+		case traffic.HasBalancerAllocation(svc) || len(svc.Status.LoadBalancer.Ingress) > 0:
 			former = append(former, svc)
 		}
 	}

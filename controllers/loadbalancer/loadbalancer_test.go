@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -41,7 +42,7 @@ func node(name, address, used string) *corev1.Node {
 	n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	if used != "" {
 		n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{
-			Type:    object.PortsInUse,
+			Type:    traffic.PortsInUse,
 			Status:  corev1.ConditionTrue,
 			Message: used,
 		})
@@ -51,7 +52,7 @@ func node(name, address, used string) *corev1.Node {
 
 // inNetwork lets a node announce the addresses of a network.
 func inNetwork(n *corev1.Node, network string) *corev1.Node {
-	at := corev1.NodeAddress{Type: object.NodeNetwork, Address: network}
+	at := corev1.NodeAddress{Type: traffic.NodeNetwork, Address: network}
 	n.Status.Addresses = append(n.Status.Addresses, at)
 	return n
 }
@@ -160,7 +161,7 @@ func TestLoadBalancerKeepsItsPorts(t *testing.T) {
 	settleAll(t, store)
 	statetest.Put(t, store, balancer("blog", 80, 8080)) // comes first by name
 	settleAll(t, store)
-	kept := object.BalancerOf(get(t, store, "shop")).Ports
+	kept := traffic.BalancerOf(get(t, store, "shop")).Ports
 	if diff := cmp.Diff([]string{"80/TCP", "443/TCP"}, kept); diff != "" {
 		t.Errorf("the older Service's ports: %s", diff)
 	}
@@ -258,7 +259,7 @@ func TestLoadBalancerReleasesAllOnTypeChange(t *testing.T) {
 }
 
 func TestLoadBalancerNumbersAddressesAcrossRanges(t *testing.T) {
-	d := &allocator{ranges: []object.AddressRange{
+	d := &allocator{ranges: []traffic.AddressRange{
 		{First: netip.MustParseAddr("192.0.2.254"), Last: netip.MustParseAddr("192.0.3.1")},
 		{First: netip.MustParseAddr("10.0.0.7"), Last: netip.MustParseAddr("10.0.0.7")},
 	}}

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -37,7 +38,7 @@ const (
 type host struct {
 	name    string
 	address string
-	used    map[string]string // the program that occupies each port; see object.UsedPorts
+	used    map[string]string // the program that occupies each port; see traffic.UsedPorts
 	// networks lists the subnets in which the node can announce a Service's address.
 	networks []netip.Prefix
 }
@@ -73,12 +74,12 @@ func hostsOf(nodes iter.Seq[*corev1.Node]) (hosts []host) {
 }
 
 func hostOf(node *corev1.Node) host {
-	h := host{name: node.Name, used: object.UsedPorts(node)}
+	h := host{name: node.Name, used: traffic.UsedPorts(node)}
 	for _, a := range node.Status.Addresses {
 		if a.Type == corev1.NodeInternalIP && h.address == "" {
 			h.address = a.Address
 		}
-		if network, err := netip.ParsePrefix(a.Address); err == nil && a.Type == object.NodeNetwork {
+		if network, err := netip.ParsePrefix(a.Address); err == nil && a.Type == traffic.NodeNetwork {
 			h.networks = append(h.networks, network)
 		}
 	}
@@ -125,7 +126,7 @@ func reservedAddresses(r state.Reader) (all []netip.Addr) {
 // updateService records a Service's allocation, the addresses at which it is reachable, and any problems.
 func updateService(tx *state.Txn, svc *corev1.Service, alloc allocation, hosts []host, now time.Time) {
 	after := svc.DeepCopy()
-	object.SetBalancer(after, alloc.Balancer)
+	traffic.SetBalancer(after, alloc.Balancer)
 	tx.Update(after)
 	problems := alloc.problems
 	after.Status.LoadBalancer.Ingress = nil
@@ -141,7 +142,7 @@ func updateService(tx *state.Txn, svc *corev1.Service, alloc allocation, hosts [
 	}
 	reason := reasonAddress
 	switch {
-	case alloc.onNodes && object.IsWithheld(svc):
+	case alloc.onNodes && traffic.IsWithheld(svc):
 		reason = reasonNotPublic
 	case alloc.onNodes:
 		reason = reasonPorts
@@ -153,7 +154,7 @@ func updateService(tx *state.Txn, svc *corev1.Service, alloc allocation, hosts [
 // IsPoolExhaustedFor reports whether a Service waits for any free address.
 func IsPoolExhaustedFor(svc *corev1.Service) bool {
 	c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError)
-	return c != nil && c.Reason == reasonAddress && svc.Spec.LoadBalancerIP == "" && !object.HasBalancerAllocation(svc)
+	return c != nil && c.Reason == reasonAddress && svc.Spec.LoadBalancerIP == "" && !traffic.HasBalancerAllocation(svc)
 }
 
 func unannouncedMessage(svc *corev1.Service, address string) string {
@@ -179,7 +180,7 @@ func nodeIngresses(svc *corev1.Service, allocatedPorts []string, hosts []host) (
 		for i := range svc.Spec.Ports {
 			port := &svc.Spec.Ports[i]
 			status := corev1.PortStatus{Port: port.Port, Protocol: port.Protocol}
-			if text := object.FormatPort(port); !slices.Contains(allocatedPorts, text) || h.used[text] != "" {
+			if text := traffic.FormatPort(port); !slices.Contains(allocatedPorts, text) || h.used[text] != "" {
 				status.Error = ptr.To(errorInUse)
 				unavailable++
 			}

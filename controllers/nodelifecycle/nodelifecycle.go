@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -149,8 +150,8 @@ func markUnreachable(status *corev1.NodeStatus, since, now time.Time) {
 // markPodsNotReady marks the Pods of an unreachable node as not Ready, so that they receive no more traffic.
 func markPodsNotReady(tx *state.Txn, node *corev1.Node, now time.Time) {
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
-		if object.PodReady(pod) {
-			tx.SetStatus(object.MarkNotReady(pod, reasonNodeNotReady, "node "+node.Name+" is unreachable", now))
+		if podstatus.PodReady(pod) {
+			tx.SetStatus(podstatus.MarkNotReady(pod, reasonNodeNotReady, "node "+node.Name+" is unreachable", now))
 		}
 	}
 }

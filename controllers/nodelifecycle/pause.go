@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -97,7 +98,7 @@ func countNodes(r state.Reader) (c nodeCounts) {
 // they would make a dead node count forever.
 func hasPods(r state.Reader, node string) bool {
 	for pod := range state.ListBy(r, tables.PodsByNode, node) {
-		if !object.IsDaemonPod(pod) || object.PodReady(pod) {
+		if !object.IsDaemonPod(pod) || podstatus.PodReady(pod) {
 			return true
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -35,13 +37,13 @@ func (p *evictionPass) evictFromUnreachable(node *corev1.Node, pod *corev1.Pod) 
 
 // markMayStillRun marks a Pod as terminating. A condition and a single Event explain why it is not replaced yet.
 func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
-	if object.PodCondition(pod, object.MayStillRun).Status == corev1.ConditionTrue {
+	if podstatus.PodCondition(pod, podproblem.MayStillRun).Status == corev1.ConditionTrue {
 		return
 	}
 	const format = "the %s may still be running on node %s, which is unreachable, so it is not replaced until " +
 		"the node recovers; if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
 	message := wording.For(pod).Sprintf(format, wording.Pod, node.Name, corev1.TaintNodeOutOfService)
-	cause := corev1.PodCondition{Type: object.MayStillRun, Reason: reasonNodeNotReady, Message: message}
+	cause := corev1.PodCondition{Type: podproblem.MayStillRun, Reason: reasonNodeNotReady, Message: message}
 	if !podcontrol.DeleteBecause(p.tx, pod, cause, p.now) {
 		return
 	}

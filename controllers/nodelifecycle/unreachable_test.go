@@ -10,6 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -37,7 +39,7 @@ func using(onNode string, modes ...corev1.PersistentVolumeAccessMode) func(*core
 		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
 		volume.Spec.AccessModes = modes
 		if onNode != "" {
-			volume.Spec.NodeAffinity = object.VolumeAffinityFor(onNode)
+			volume.Spec.NodeAffinity = provision.VolumeAffinityFor(onNode)
 		}
 		return []object.Object{claim, volume}
 	}
@@ -73,7 +75,7 @@ func TestEvictionWaitsForPodThatMustNotRunTwice(t *testing.T) {
 				if !tc.held {
 					return
 				}
-				why := object.DiagnosePod(terminating(m.store)[0]).Summary()
+				why := podproblem.DiagnosePod(terminating(m.store)[0]).Summary()
 				if !strings.Contains(why, names[0]) || !strings.Contains(why, corev1.TaintNodeOutOfService) {
 					t.Errorf("the Pod's problem is %q, want the node and what to do", why)
 				}

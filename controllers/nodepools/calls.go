@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -135,7 +136,7 @@ func (l *loop) observe(ctx context.Context, verb, machine string, call func(cont
 	}
 	message, outcome := "", "success"
 	if err != nil {
-		message, outcome = object.OneLine(err.Error()), "error"
+		message, outcome = display.OneLine(err.Error()), "error"
 		l.log.Warn("node provider failed", "verb", verb, "machine", machine, "err", err)
 	} else if verb != verbList {
 		l.log.Info("machine "+verb+"d", "machine", machine, "took", time.Since(started))

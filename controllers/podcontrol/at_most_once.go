@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -18,7 +19,7 @@ func MustNotRunTwice(r state.Reader, pod *corev1.Pod) bool {
 			return true
 		}
 	}
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		if isSingleWriterVolume(r, state.Key{Namespace: pod.Namespace, Name: claim}, pod.Spec.NodeName) {
 			return true
 		}
@@ -34,5 +35,5 @@ func isSingleWriterVolume(r state.Reader, key state.Key, node string) bool {
 		return false
 	}
 	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: claim.Spec.VolumeName})
-	return ok && object.VolumeNode(volume) != node && !object.IsSharedVolume(volume.Spec.AccessModes)
+	return ok && provision.VolumeNode(volume) != node && !provision.IsSharedVolume(volume.Spec.AccessModes)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -49,7 +50,7 @@ func podConsumers(r state.Reader, claim state.Key) (consumers []Consumer) {
 }
 
 func usesClaim(pod *corev1.Pod, claim string) bool {
-	for _, name := range object.Claims(pod) {
+	for _, name := range provision.Claims(pod) {
 		if name == claim {
 			return true
 		}

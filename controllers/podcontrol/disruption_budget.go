@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -62,7 +64,7 @@ func countPods(r state.Reader, budget *policyv1.PodDisruptionBudget) (status Bud
 				scales[top.GetUID()] = object.KindOf(top).Workload.Rollout(top).Desired
 			}
 		}
-		if object.PodFinished(pod) {
+		if podstatus.PodFinished(pod) {
 			continue
 		}
 		status.Expected++
@@ -78,13 +80,13 @@ func countPods(r state.Reader, budget *policyv1.PodDisruptionBudget) (status Bud
 
 // isServing reports whether a Pod is Ready, and is not about to be stopped.
 func isServing(r state.Reader, pod *corev1.Pod) bool {
-	return object.PodReady(pod) && Active(pod) &&
+	return podstatus.PodReady(pod) && Active(pod) &&
 		!slices.ContainsFunc(stoppingTasks(r, pod), (*object.VolumeTask).HoldsClaim)
 }
 
 // stoppingTasks returns the tasks that may stop a Pod without deleting it, when they hold its claim.
 func stoppingTasks(r state.Reader, pod *corev1.Pod) (tasks []*object.VolumeTask) {
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		key := state.Key{Namespace: pod.Namespace, Name: claim}
 		if task := tables.BackupTask(r, key); task != nil && task.Spec.StopPods {
 			tasks = append(tasks, task)
@@ -199,7 +201,7 @@ func (b *Budgets) TryEvict(pod *corev1.Pod) string {
 	var charged []*policyv1.PodDisruptionBudget
 	for _, budget := range b.matching(pod) {
 		status := b.statusOf(budget)
-		if !object.PodReady(pod) && canEvictUnhealthy(budget, status) {
+		if !podstatus.PodReady(pod) && canEvictUnhealthy(budget, status) {
 			continue
 		}
 		if status.Allowed < 1 {

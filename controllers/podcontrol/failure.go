@@ -10,7 +10,9 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -61,11 +63,11 @@ func lastFailure(r state.Reader, job *batchv1.Job) (last podFailure) {
 // if the Pod was not disrupted. Do not change the message's prefix: below object.InterruptedLevel, it is all that marks
 // a JobResult as interrupted.
 func InterruptionMessage(pod *corev1.Pod) string {
-	c := object.PodCondition(pod, corev1.DisruptionTarget)
+	c := podstatus.PodCondition(pod, corev1.DisruptionTarget)
 	if c.Status != corev1.ConditionTrue {
 		return ""
 	}
-	return fmt.Sprintf("it was interrupted: %s: %s", wording.Short(pod), object.OneLine(cmp.Or(c.Message, c.Reason)))
+	return fmt.Sprintf("it was interrupted: %s: %s", wording.Short(pod), display.OneLine(cmp.Or(c.Message, c.Reason)))
 }
 
 func failureOf(pod *corev1.Pod) podFailure {
@@ -74,7 +76,7 @@ func failureOf(pod *corev1.Pod) podFailure {
 		return f
 	}
 	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" { // evicted, or past its deadline
-		f.description = ": " + object.OneLine(cmp.Or(pod.Status.Message, pod.Status.Reason))
+		f.description = ": " + display.OneLine(cmp.Or(pod.Status.Message, pod.Status.Reason))
 		return f
 	}
 	// Sidecars come last: they are killed when the Pod terminates, so their exit codes do not explain the failure.
@@ -96,7 +98,7 @@ func failureOf(pod *corev1.Pod) podFailure {
 func withSidecarsLast(pod *corev1.Pod) []corev1.ContainerStatus {
 	var plain, sidecars []corev1.ContainerStatus
 	for _, status := range pod.Status.InitContainerStatuses {
-		isSidecar := func(c corev1.Container) bool { return c.Name == status.Name && object.IsSidecar(&c) }
+		isSidecar := func(c corev1.Container) bool { return c.Name == status.Name && podstatus.IsSidecar(&c) }
 		if slices.ContainsFunc(pod.Spec.InitContainers, isSidecar) {
 			sidecars = append(sidecars, status)
 		} else {
@@ -109,7 +111,7 @@ func withSidecarsLast(pod *corev1.Pod) []corev1.ContainerStatus {
 func describeExit(terminated *corev1.ContainerStateTerminated) (description, output string) {
 	description = fmt.Sprintf(" exited with code %d", terminated.ExitCode)
 	if terminated.Reason != "" && terminated.Reason != "Error" { // "Error" says nothing that the code does not
-		description += " (" + object.Shorten(terminated.Reason) + ")"
+		description += " (" + display.Shorten(terminated.Reason) + ")"
 	}
 	nodeMessage, output := object.SplitMessage(terminated)
 	if nodeMessage != "" {
@@ -122,7 +124,7 @@ func describeExit(terminated *corev1.ContainerStateTerminated) (description, out
 func tailLines(message string) string {
 	var lines []string
 	for line := range strings.Lines(message) {
-		if line = object.OneLine(line); line != "" {
+		if line = display.OneLine(line); line != "" {
 			lines = append(lines, line)
 		}
 	}

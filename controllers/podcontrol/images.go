@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -66,7 +68,7 @@ func AwaitingImages[T object.Object](r state.Reader, node *corev1.Node, add func
 
 // Healthy reports whether the Pod is Ready and active on a node, so that stopping it would be a disruption.
 func Healthy(pod *corev1.Pod) bool {
-	return object.PodReady(pod) && Active(pod) && pod.Spec.NodeName != ""
+	return podstatus.PodReady(pod) && Active(pod) && pod.Spec.NodeName != ""
 }
 
 // pullCondition returns the condition by which an agent that pre-pulls reports success or failure, or nil.
@@ -113,7 +115,7 @@ func imageUsedOnNode(r state.Reader, node *corev1.Node, image string) bool {
 // imageUsedByPod reports whether a container of the Pod was started from the image.
 func imageUsedByPod(pod *corev1.Pod, image string) bool {
 	started := func(c corev1.ContainerStatus) bool {
-		return c.ImageID != "" && imageOf(pod, c.Name) == image && c.Name != object.OutdatedContainer(pod)
+		return c.ImageID != "" && imageOf(pod, c.Name) == image && c.Name != podspec.OutdatedContainer(pod)
 	}
 	return slices.ContainsFunc(pod.Status.InitContainerStatuses, started) ||
 		slices.ContainsFunc(pod.Status.ContainerStatuses, started)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -57,10 +58,10 @@ func (m Move) Wanted() bool { return m.Reason != "" && m.Obstacle == "" }
 // MoveOf decides whether a claim's volume should leave its node.
 func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 	volume := volumes.BoundVolume(r, claim)
-	if volume == nil || claim.DeletionTimestamp != nil || claim.Annotations[object.EphemeralAnnotation] == "true" {
+	if volume == nil || claim.DeletionTimestamp != nil || claim.Annotations[provision.EphemeralAnnotation] == "true" {
 		return Move{}
 	}
-	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 	if !ok || !object.NodeJoined(node) || volumes.IsLost(r, volume) {
 		return Move{}
 	}
@@ -116,7 +117,7 @@ func (c *Consumer) whyLeave(r state.Reader, volume *corev1.PersistentVolume, nod
 // there too. A rebuild can interrupt a move between two volumes of one Pod.
 func (c *Consumer) nodeOfNewerVolume(r state.Reader, volume *corev1.PersistentVolume) string {
 	newest := volume
-	for _, name := range object.Claims(c.Next) {
+	for _, name := range provision.Claims(c.Next) {
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: c.Next.Namespace, Name: name})
 		if !ok {
 			continue
@@ -125,14 +126,14 @@ func (c *Consumer) nodeOfNewerVolume(r state.Reader, volume *corev1.PersistentVo
 		if other == nil || !volumes.IsLocal(other) || volumes.IsLost(r, other) || !leads(other, newest) {
 			continue
 		}
-		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(other)}); ok && c.Allows(node) {
+		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(other)}); ok && c.Allows(node) {
 			newest = other
 		}
 	}
-	if object.VolumeNode(newest) == object.VolumeNode(volume) {
+	if provision.VolumeNode(newest) == provision.VolumeNode(volume) {
 		return ""
 	}
-	return object.VolumeNode(newest)
+	return provision.VolumeNode(newest)
 }
 
 // leads reports whether volume b should follow volume a to its node. One of them must have been transferred.
@@ -170,7 +171,7 @@ func movesOf(r state.Reader, pod *corev1.Pod) (moves []*object.VolumeTask) {
 	if !Active(pod) {
 		return nil
 	}
-	for _, name := range object.Claims(pod) {
+	for _, name := range provision.Claims(pod) {
 		key := state.Key{Namespace: pod.Namespace, Name: name}
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
 		if !ok || !slices.Contains(volumes.NodesOf(r, claim), pod.Spec.NodeName) || !MoveOf(r, claim).Wanted() {

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -24,16 +24,16 @@ func Delete(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 		return
 	}
 	if pod.DeletionTimestamp == nil {
-		tx.Update(object.MarkTerminating(pod, now))
+		tx.Update(podstatus.MarkTerminating(pod, now))
 	}
 }
 
 // Active reports whether the Pod is neither terminating nor finished.
-func Active(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !object.PodFinished(pod) }
+func Active(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) }
 
 // AvailableIn returns how long until a ready Pod is available: 0 if it is. It returns false if the Pod is not ready.
 func AvailableIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Duration, bool) {
-	ready := object.PodCondition(pod, corev1.PodReady)
+	ready := podstatus.PodCondition(pod, corev1.PodReady)
 	if ready.Status != corev1.ConditionTrue {
 		return 0, false
 	}

@@ -7,6 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // Progress is the state of the Progressing condition of a StatefulSet or DaemonSet. The zero value stands for a
@@ -69,11 +71,11 @@ func Stuck(pod *corev1.Pod, now time.Time) (stuck bool, remaining time.Duration)
 	if Healthy(pod) {
 		return false, 0 // It is only waiting for minReadySeconds.
 	}
-	if object.DiagnosePod(pod).Severity >= object.Unscheduled {
+	if podproblem.DiagnosePod(pod).Severity >= podproblem.Unscheduled {
 		return true, 0
 	}
 	since := pod.CreationTimestamp.Time
-	if ready := object.PodCondition(pod, corev1.PodReady).LastTransitionTime; ready.After(since) {
+	if ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime; ready.After(since) {
 		since = ready.Time
 	}
 	remaining = since.Add(object.ProgressDeadline).Sub(now)

@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -15,13 +16,13 @@ const scaleDownDivisor = 10
 // asked for that drain, so it must be gentle with workloads that have no budget, too.
 func CanSpare(r state.Reader, pod *corev1.Pod) bool {
 	_, top := tables.Owners(r, pod)
-	if top == nil || !object.PodReady(pod) || object.IsDaemonPod(pod) || object.IsJobPod(pod) {
+	if top == nil || !podstatus.PodReady(pod) || object.IsDaemonPod(pod) || object.IsJobPod(pod) {
 		return true
 	}
 	desired := object.KindOf(top).Workload.Rollout(top).Desired
 	missing := desired
 	for other := range tables.PodsOf(r, top) {
-		if Active(other) && object.PodReady(other) {
+		if Active(other) && podstatus.PodReady(other) {
 			missing--
 		}
 	}

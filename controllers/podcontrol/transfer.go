@@ -7,6 +7,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -17,7 +19,7 @@ const ReasonWaitingForVolume = "WaitingForVolume"
 
 // IsWaitingForVolume reports whether the scheduler has found that a Pod must wait for a VolumeTask.
 func IsWaitingForVolume(pod *corev1.Pod) bool {
-	return object.PodCondition(pod, corev1.PodScheduled).Reason == ReasonWaitingForVolume
+	return podstatus.PodCondition(pod, corev1.PodScheduled).Reason == ReasonWaitingForVolume
 }
 
 // AwaitsVolumeTask reports whether a claim of a workload's Pods is being transferred, or is held for a backup.
@@ -26,7 +28,7 @@ func AwaitsVolumeTask(r state.Reader, workload object.Object) bool {
 		return false
 	}
 	for pod := range tables.PodsOf(r, workload) {
-		for _, name := range object.Claims(pod) {
+		for _, name := range provision.Claims(pod) {
 			key := state.Key{Namespace: pod.Namespace, Name: name}
 			transfer := tables.Transfer(r, key)
 			if transfer != nil && volumes.IsUnderway(transfer) || tables.HoldingTask(r, key) != nil {
@@ -38,7 +40,7 @@ func AwaitsVolumeTask(r state.Reader, workload object.Object) bool {
 }
 
 func mayUseClaims(workload object.Object) bool {
-	for range object.Claims(&corev1.Pod{Spec: object.KindOf(workload).Workload.Template(workload).Spec}) {
+	for range provision.Claims(&corev1.Pod{Spec: object.KindOf(workload).Workload.Template(workload).Spec}) {
 		return true
 	}
 	set, ok := workload.(*appsv1.StatefulSet)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -53,7 +54,7 @@ func onlyNode(r state.Reader, workload object.Object) (name string) {
 	template := object.KindOf(workload).Workload.Template(workload)
 	namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: workload.GetNamespace()})
 	if ok && template.Labels[object.ComposeProjectLabel] != "" {
-		if node := namespace.Annotations[object.ProjectNodeAnnotation]; node != "" {
+		if node := namespace.Annotations[dockeropts.ProjectNodeAnnotation]; node != "" {
 			return node
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -27,7 +27,7 @@ func podsToDelete(r state.Reader, rs *replicaSet, active []*corev1.Pod, n int) [
 		return cmp.Or(
 			falseFirst(a.Spec.NodeName != "", b.Spec.NodeName != ""),
 			cmp.Compare(phaseOrder(a), phaseOrder(b)),
-			falseFirst(object.PodReady(a), object.PodReady(b)),
+			falseFirst(podstatus.PodReady(a), podstatus.PodReady(b)),
 			cmp.Compare(deletionCost(a), deletionCost(b)),
 			cmp.Compare(siblings[b.Spec.NodeName], siblings[a.Spec.NodeName]),
 			laterFirst(readySince(a), readySince(b)),
@@ -88,7 +88,7 @@ func phaseOrder(pod *corev1.Pod) int {
 }
 
 func readySince(pod *corev1.Pod) time.Time {
-	ready := object.PodCondition(pod, corev1.PodReady)
+	ready := podstatus.PodCondition(pod, corev1.PodReady)
 	if ready.Status != corev1.ConditionTrue {
 		return time.Time{}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -22,7 +22,7 @@ func updateStatus(tx *state.Txn, rs *replicaSet, now time.Time) (next time.Durat
 	template := labels.SelectorFromSet(rs.spec.Template.Labels)
 	terminating := int32(0)
 	for pod := range state.ListBy(tx, tables.PodsByOwner, string(rs.owner.GetUID())) {
-		if pod.DeletionTimestamp != nil && !object.PodFinished(pod) {
+		if pod.DeletionTimestamp != nil && !podstatus.PodFinished(pod) {
 			terminating++
 		}
 		if !podcontrol.Active(pod) {

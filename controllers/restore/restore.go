@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -70,10 +72,10 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 // createEphemeralClaims creates the claims that must be filled before their Pod is scheduled. The scheduler creates all
 // others.
 func createEphemeralClaims(tx *state.Txn, pod *corev1.Pod) {
-	if pod.DeletionTimestamp != nil || object.PodFinished(pod) {
+	if pod.DeletionTimestamp != nil || podstatus.PodFinished(pod) {
 		return
 	}
-	for volume := range object.Claims(pod) {
+	for volume := range provision.Claims(pod) {
 		claim := volumes.EphemeralClaim(pod, volume)
 		if claim == nil || !datasource.Of(claim.Namespace, &claim.Spec).HasData() {
 			continue
@@ -111,7 +113,7 @@ func hasSameSource(a, b *object.VolumeTaskSpec) bool {
 // hasPod reports whether a Pod needs a claim. Until then, the right node for its volume is unknown.
 func hasPod(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
 	for pod := range state.ListBy(r, tables.PodsByClaim, state.KeyOf(claim).String()) {
-		if pod.DeletionTimestamp == nil && !object.PodFinished(pod) {
+		if pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) {
 			return true
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -219,7 +220,7 @@ func declaredOutOfService(w *world) {
 
 func missing(w *world) {
 	edit(w, state.Key{Name: w.claim().Spec.VolumeName}, func(v *corev1.PersistentVolume) {
-		metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.MissingAnnotation, "true")
+		metav1.SetMetaDataAnnotation(&v.ObjectMeta, provision.MissingAnnotation, "true")
 	})
 }
 
@@ -308,7 +309,7 @@ func TestP13LostVolumeIsReleased(t *testing.T) {
 			w.report(object.VolumeTaskStatus{Completed: object.StepCopy, Snapshot: tc.snapshot})
 			w.report(object.VolumeTaskStatus{Completed: object.StepFinish, Snapshot: tc.snapshot})
 			old, ok := state.Get[*corev1.PersistentVolume](w.store.View(), state.Key{Name: lost})
-			if !ok || old.Status.Phase != corev1.VolumeReleased || old.Annotations[object.EraseAnnotation] != "" {
+			if !ok || old.Status.Phase != corev1.VolumeReleased || old.Annotations[provision.EraseAnnotation] != "" {
 				t.Errorf("the lost volume is not kept: %v", old)
 			}
 			if node := w.pod().Spec.NodeName; node != "n2" {

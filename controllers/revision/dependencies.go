@@ -6,8 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -42,7 +42,7 @@ func growthMessage(claim *corev1.PersistentVolumeClaim) string {
 
 // pendingSecrets returns the changed ExternalSecrets that have not been fetched yet. New values may replace Pods.
 func pendingSecrets(r state.Reader) (pending []pendingWorkload) {
-	for e := range state.List[*object.ExternalSecret](r, "") {
+	for e := range state.List[*esapi.ExternalSecret](r, "") {
 		if e.Ready().ObservedGeneration != e.Generation {
 			w := pendingf("ExternalSecret %s: its values are being fetched", state.KeyOf(e))
 			w.object, w.progress = e, sinceActivation

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,7 +27,7 @@ func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
 		}
 		for pod := range state.ListBy(c, tables.PodsByNode, node.Name) {
 			// A node that is down cannot confirm that a Pod has stopped. The Pod's workload says whether that matters.
-			gone := object.PodFinished(pod) || pod.DeletionTimestamp != nil && !object.NodeReady(node)
+			gone := podstatus.PodFinished(pod) || pod.DeletionTimestamp != nil && !object.NodeReady(node)
 			if due, evicted := c.evictionTime(pod, node); evicted && !gone {
 				pending = append(pending, c.pendingEviction(pod, due))
 			}
@@ -112,7 +113,7 @@ func (b *budgetProgress) read(namespace string) map[state.Key]time.Time {
 	}
 	times := map[state.Key]time.Time{}
 	for pod := range state.List[*corev1.Pod](b, namespace) {
-		if ready := object.PodCondition(pod, corev1.PodReady); ready.Status == corev1.ConditionTrue {
+		if ready := podstatus.PodCondition(pod, corev1.PodReady); ready.Status == corev1.ConditionTrue {
 			podcontrol.BudgetsOf(b, pod, func(key state.Key) {
 				times[key] = later(times[key], ready.LastTransitionTime.Time)
 			})

@@ -10,7 +10,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -77,10 +80,10 @@ func lists(ids []string, obj object.Object) bool {
 func (c *progressCheck) ignoredMessage() string {
 	var parts []string
 	if len(c.ignored) > 0 {
-		parts = append(parts, "still unavailable, and not affected by this commit: "+object.FirstFew(c.ignored))
+		parts = append(parts, "still unavailable, and not affected by this commit: "+display.FirstFew(c.ignored))
 	}
 	if len(c.unmoved) > 0 {
-		parts = append(parts, "volumes that cannot leave their nodes: "+object.FirstFew(c.unmoved))
+		parts = append(parts, "volumes that cannot leave their nodes: "+display.FirstFew(c.unmoved))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -125,8 +128,8 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 	for pod := range tables.PodsOf(r, workload) {
 		switch {
 		case !isAwaited(r, workload, pod):
-		case podcontrol.Active(pod) && object.PodReady(pod):
-			lastReady = later(lastReady, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
+		case podcontrol.Active(pod) && podstatus.PodReady(pod):
+			lastReady = later(lastReady, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
 		case !stalled || waitingSince(r, pod, now).Before(oldestProblem):
 			stalled, oldestProblem = true, waitingSince(r, pod, now)
 		}
@@ -143,7 +146,7 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 // it backs off, and the Pod of a node that is down for as long as the node exists.
 func isAwaited(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 	if _, ok := workload.(*appsv1.DaemonSet); !ok {
-		return !object.PodFinished(pod)
+		return !podstatus.PodFinished(pod)
 	}
 	node, isBound := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName})
 	return !isBound || object.NodeReady(node)
@@ -159,10 +162,10 @@ func waitingSince(r state.Reader, pod *corev1.Pod, now time.Time) time.Time {
 		return pod.DeletionTimestamp.Time
 	case podcontrol.IsWaitingForVolume(pod) && !lacksSource(r, pod):
 		return now
-	case object.DiagnosePod(pod).CrashLooping:
+	case podproblem.DiagnosePod(pod).CrashLooping:
 		return start
 	}
-	return later(start, object.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
+	return later(start, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
 }
 
 // withPodDeadline adds a deadline to the result of checkPod, which may be nil. No controller enforces one.

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -45,7 +46,7 @@ func containerFailed(r state.Reader, pending []pendingWorkload) bool {
 	return slices.ContainsFunc(unreadyPods(r, pending[i].object), func(pod *corev1.Pod) bool {
 		statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
 		return slices.ContainsFunc(statuses, func(c corev1.ContainerStatus) bool {
-			return object.IsCrashing(&c) || runningButNotReady(c)
+			return podproblem.IsCrashing(&c) || runningButNotReady(c)
 		})
 	})
 }
@@ -90,10 +91,10 @@ const reasonUnhealthy = "Unhealthy"
 
 // stuckReason returns why a Pod will not become ready by itself, or "" if it still might.
 func stuckReason(pod *corev1.Pod) string {
-	problem := object.DiagnosePod(pod)
+	problem := podproblem.DiagnosePod(pod)
 	why := problem.Summary()
 	switch {
-	case problem.Severity == object.Unscheduled:
+	case problem.Severity == podproblem.Unscheduled:
 		return cmp.Or(why, "not scheduled")
 	case problem.CrashLooping:
 		return joinReason(wording.For(pod).Text(wording.CrashLoop), why)

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -36,7 +37,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(engine.FixedKey[*object.NodePool](activeKey)),
 		engine.Each(engine.FixedKey[*object.Machine](activeKey)),
 		engine.Each(engine.FixedKey[*object.JobResult](activeKey)),
-		engine.Each(engine.FixedKey[*object.ExternalSecret](activeKey)),
+		engine.Each(engine.FixedKey[*esapi.ExternalSecret](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
 		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {

@@ -12,6 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -63,7 +65,7 @@ func podsOfTask(r state.Reader, task *object.VolumeTask) []*corev1.Pod {
 
 // lacksSource reports whether a claim of a Pod waits for data that no transfer is bringing.
 func lacksSource(r state.Reader, pod *corev1.Pod) bool {
-	for _, name := range object.Claims(pod) {
+	for _, name := range provision.Claims(pod) {
 		key := state.Key{Namespace: pod.Namespace, Name: name}
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
 		if ok && tables.Transfer(r, key) == nil && volumes.AwaitedData(r, claim) != "" {
@@ -96,7 +98,7 @@ func describeExpectedLoss(r state.Reader, key state.Key) string {
 	if volume == nil {
 		return ""
 	}
-	node, ok := state.Get[*corev1.Node](r, state.Key{Name: object.VolumeNode(volume)})
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})
 	isOutOfService := func(taint corev1.Taint) bool { return taint.Key == corev1.TaintNodeOutOfService }
 	if !ok || !slices.ContainsFunc(node.Spec.Taints, isOutOfService) {
 		return ""
@@ -153,8 +155,8 @@ func (c *progressCheck) stopProgress(pod *corev1.Pod) time.Time {
 	if _, top := tables.Owners(c, pod); top != nil {
 		for sibling := range tables.PodsOf(c, top) {
 			last = later(last, scheduledAt(sibling))
-			if object.PodReady(sibling) {
-				last = later(last, object.PodCondition(sibling, corev1.PodReady).LastTransitionTime.Time)
+			if podstatus.PodReady(sibling) {
+				last = later(last, podstatus.PodCondition(sibling, corev1.PodReady).LastTransitionTime.Time)
 			}
 		}
 	}
@@ -164,8 +166,8 @@ func (c *progressCheck) stopProgress(pod *corev1.Pod) time.Time {
 // scheduledAt returns when a Pod with claims was bound, or was found to be unschedulable. Until then it may have waited
 // for its data. It returns the zero time for other Pods.
 func scheduledAt(pod *corev1.Pod) time.Time {
-	for range object.Claims(pod) {
-		return object.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time
+	for range provision.Claims(pod) {
+		return podstatus.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time
 	}
 	return time.Time{}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -159,13 +161,13 @@ func checkPod(r state.Reader, pod *corev1.Pod) *pendingWorkload {
 		return pendingf("%s: the old Pod is terminating", name)
 	case awaitsReplacement(pod):
 		return &pendingWorkload{message: func() string { return name + ": " + replacementMessage(r, pod) }}
-	case object.ResizeMessage(pod) != "":
-		return pendingf("%s: %s", name, object.ResizeMessage(pod))
-	case object.OutdatedContainer(pod) != "":
-		return pendingf("%s: container %s is restarting with its new image", name, object.OutdatedContainer(pod))
-	case pod.Status.Phase == corev1.PodSucceeded || object.PodReady(pod):
+	case podspec.ResizeMessage(pod) != "":
+		return pendingf("%s: %s", name, podspec.ResizeMessage(pod))
+	case podspec.OutdatedContainer(pod) != "":
+		return pendingf("%s: container %s is restarting with its new image", name, podspec.OutdatedContainer(pod))
+	case pod.Status.Phase == corev1.PodSucceeded || podstatus.PodReady(pod):
 		return nil
-	case object.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet:
+	case podstatus.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet:
 		return pendingf("%s was evicted by node %s and will be recreated", name, pod.Spec.NodeName)
 	case pod.Status.Phase == corev1.PodFailed:
 		message := func() string { return joinReason(name+" failed", stuckReason(pod)) }
@@ -199,6 +201,6 @@ func replacementMessage(r state.Reader, pod *corev1.Pod) string {
 // blocksRollout reports whether a Pod of a workload is not ready but should be, or keeps its successor from starting.
 func blocksRollout(pod *corev1.Pod) bool {
 	stuckTerminating := pod.DeletionTimestamp != nil && stuckReason(pod) != ""
-	return (podcontrol.Active(pod) || stuckTerminating) && !object.PodReady(pod) &&
+	return (podcontrol.Active(pod) || stuckTerminating) && !podstatus.PodReady(pod) &&
 		metav1.GetControllerOfNoCopy(pod) != nil
 }

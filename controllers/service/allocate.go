@@ -10,7 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -69,7 +69,7 @@ func fullyAllocated(svc *corev1.Service) bool {
 
 func nodePortsAllocated(svc *corev1.Service) bool {
 	spec := &svc.Spec
-	if hasNodePorts(spec) && object.IsInternalBalancer(svc) {
+	if hasNodePorts(spec) && traffic.IsInternalBalancer(svc) {
 		return true // it gets no automatic ones
 	}
 	for _, p := range spec.Ports {

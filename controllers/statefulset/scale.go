@@ -6,6 +6,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // scaleUp creates missing Pods, lowest ordinal first. In an ordered StatefulSet, each Pod waits until all Pods with
@@ -17,7 +18,7 @@ func (r *statefulSetSync) scaleUp() {
 			return
 		case pod == nil:
 			r.createPod(i)
-		case object.PodFinished(pod):
+		case podstatus.PodFinished(pod):
 			r.deleteAt(r.pods, i)
 		}
 		if r.ordered() && !r.available(r.pods[i]) {

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -49,7 +50,7 @@ func (r *statefulSetSync) countReplicas() {
 		if !podcontrol.Active(pod) {
 			continue
 		}
-		if object.PodReady(pod) {
+		if podstatus.PodReady(pod) {
 			s.ReadyReplicas++
 		}
 		if r.available(pod) {

@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -47,8 +49,8 @@ func claimController() engine.Controller {
 			}
 		}),
 		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-			for volume, claim := range object.Claims(pod) {
-				if object.PodFinished(pod) || volumes.EphemeralClaim(pod, volume) != nil {
+			for volume, claim := range provision.Claims(pod) {
+				if podstatus.PodFinished(pod) || volumes.EphemeralClaim(pod, volume) != nil {
 					addWithSuccessors(r, state.Key{Namespace: pod.Namespace, Name: claim}, add)
 				}
 			}
@@ -133,9 +135,9 @@ func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 func deleteClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	key := state.KeyOf(claim)
 	volume := volumes.BoundVolume(tx, claim)
-	if claim.Annotations[object.EphemeralAnnotation] == "true" && len(volumes.PodsUsing(tx, key)) == 0 &&
+	if claim.Annotations[provision.EphemeralAnnotation] == "true" && len(volumes.PodsUsing(tx, key)) == 0 &&
 		volume != nil && volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
-		volumes.Expire(tx, volume, object.DeletionWithPod, now)
+		volumes.Expire(tx, volume, provision.DeletionWithPod, now)
 	}
 	volumes.RemoveClaim(tx, claim, now)
 }
@@ -179,7 +181,7 @@ func markLost(tx *state.Txn, claim *corev1.PersistentVolumeClaim) {
 // rebuild, the node reports the Pod and the volume, but not the claim.
 func recreateEphemeral(tx *state.Txn, key state.Key) {
 	for _, pod := range volumes.PodsUsing(tx, key) {
-		for volume, claim := range object.Claims(pod) {
+		for volume, claim := range provision.Claims(pod) {
 			if claim != key.Name || pod.DeletionTimestamp != nil {
 				continue
 			}
@@ -209,18 +211,18 @@ func syncBound(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev
 		removeCondition(tx, claim, corev1.PersistentVolumeClaimControllerResizeError)
 		return
 	}
-	class, ok := volumes.Class(tx, object.VolumeClass(volume))
-	if !ok || !object.IsProvisionedVolume(volume) || !ptr.Deref(class.AllowVolumeExpansion, false) {
+	class, ok := volumes.Class(tx, provision.VolumeClass(volume))
+	if !ok || !provision.IsProvisionedVolume(volume) || !ptr.Deref(class.AllowVolumeExpansion, false) {
 		const text = "StorageClass %q does not support volume expansion: " +
 			"set allowVolumeExpansion: true in the class, or request at most %s"
 		setCondition(tx, claim, corev1.PersistentVolumeClaimControllerResizeError,
-			fmt.Sprintf(text, object.VolumeClass(volume), volume.Spec.Capacity.Storage()), now)
+			fmt.Sprintf(text, provision.VolumeClass(volume), volume.Spec.Capacity.Storage()), now)
 		return
 	}
 	larger := volume.DeepCopy()
 	larger.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: *wanted}
 	tx.Update(larger)
-	if volume.Spec.CSI.Driver != object.LocalVolumes { // the size is not enforced, so the node has nothing to do
+	if volume.Spec.CSI.Driver != provision.LocalVolumes { // the size is not enforced, so the node has nothing to do
 		grown := *claim
 		grown.Status.Capacity = larger.Spec.Capacity
 		tx.SetStatus(&grown)

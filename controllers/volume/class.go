@@ -8,11 +8,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-var localKey = state.Key{Name: object.DefaultStorageClass}
+var localKey = state.Key{Name: provision.DefaultStorageClass}
 
 // classController returns the controller that maintains the built-in StorageClass, so that API clients see it.
 func classController() engine.Controller {
@@ -38,12 +39,12 @@ func syncLocalClass(tx *state.Txn, key state.Key) {
 	class, exists := state.Get[*storagev1.StorageClass](tx, key)
 	switch {
 	case !exists:
-		class = object.LocalClass()
-		object.SetDefaultClass(class, isDefault)
+		class = provision.LocalClass()
+		provision.SetDefaultClass(class, isDefault)
 		tx.Create(class)
-	case !tables.IsDeclared(tx, class) && object.IsDefaultClass(class) != isDefault:
+	case !tables.IsDeclared(tx, class) && provision.IsDefaultClass(class) != isDefault:
 		class = class.DeepCopy()
-		object.SetDefaultClass(class, isDefault)
+		provision.SetDefaultClass(class, isDefault)
 		tx.Update(class)
 	}
 }

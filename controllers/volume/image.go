@@ -8,14 +8,15 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // addImageClaims adds the claims with which a Pod keeps the VOLUMEs of its images.
 func addImageClaims(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
-	for _, claim := range object.ImageClaims(pod.Annotations, &pod.Spec) {
+	for _, claim := range dockeropts.ImageClaims(pod.Annotations, &pod.Spec) {
 		add(state.Key{Namespace: pod.Namespace, Name: claim})
 	}
 }
@@ -24,10 +25,10 @@ func addImageClaims(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
 // has had a volume, as after a revert or a rebuild. It does nothing for other claims.
 func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 	for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsByClaim, key.String())) {
-		if !podcontrol.Active(pod) || !object.IsImageClaim(pod.Annotations, &pod.Spec, key.Name) {
+		if !podcontrol.Active(pod) || !dockeropts.IsImageClaim(pod.Annotations, &pod.Spec, key.Name) {
 			continue
 		}
-		isRequested := object.RequestsClaim(pod, key.Name)
+		isRequested := dockeropts.RequestsClaim(pod, key.Name)
 		claim, exists := state.Get[*corev1.PersistentVolumeClaim](tx, key)
 		if !exists {
 			if !isRequested && volumes.LastVolume(tx, key) == nil {
@@ -49,10 +50,10 @@ func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 func serveRequest(tx *state.Txn, pod *corev1.Pod, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	volume := volumes.LastVolume(tx, state.KeyOf(claim))
 	switch {
-	case volume != nil && volumes.IsLocal(volume) && object.VolumeNode(volume) == pod.Spec.NodeName:
+	case volume != nil && volumes.IsLocal(volume) && provision.VolumeNode(volume) == pod.Spec.NodeName:
 	case volume == nil && mayStartEmpty(tx, claim, pod.Spec.NodeName):
 		volumes.Provision(tx, claim, pod.Spec.NodeName, now)
-	case volume == nil || object.VolumeNode(volume) != "":
+	case volume == nil || provision.VolumeNode(volume) != "":
 		podcontrol.Delete(tx, pod, now)
 	}
 }

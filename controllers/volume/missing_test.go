@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -15,7 +15,7 @@ import (
 func TestClaimIsLostWhileItsDataIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		made := func(v *corev1.PersistentVolume) {
-			v.Annotations = map[string]string{object.ProvisionedAnnotation: "true"}
+			v.Annotations = map[string]string{provision.ProvisionedAnnotation: "true"}
 		}
 		s := newStore(t, aClaim(boundTo("disk")), aVolume(made))
 		run(t, s)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -70,7 +71,7 @@ func TestClaimAndVolumeTriggers(t *testing.T) {
 	expired := keptFor(-40 * 365 * 24 * time.Hour)
 	inUse := func(v *corev1.PersistentVolume) { v.Status.Phase = corev1.VolumeBound }
 	free := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef, v.Spec.StorageClassName = nil, "disks" }
-	nfs, disks := aClass("nfs", object.DockerVolumes), aClass("disks", object.NoProvisioner)
+	nfs, disks := aClass("nfs", provision.DockerVolumes), aClass("disks", provision.NoProvisioner)
 	for name, tc := range map[string]struct {
 		objects      []object.Object
 		change       func(*state.Txn)
@@ -147,7 +148,7 @@ func describeBoth(r state.Reader) string {
 		return text + "gone"
 	}
 	text += string(volume.Status.Phase)
-	if volume.Annotations[object.EraseAnnotation] == "true" {
+	if volume.Annotations[provision.EraseAnnotation] == "true" {
 		text += " erase"
 	}
 	return text
@@ -160,7 +161,7 @@ func TestStorageClassLocalIsDefaultUnlessOverridden(t *testing.T) {
 		mustBeDefault := func(want bool) {
 			t.Helper()
 			local, ok := state.Get[*storagev1.StorageClass](s.View(), localKey)
-			if !ok || object.IsDefaultClass(local) != want {
+			if !ok || provision.IsDefaultClass(local) != want {
 				t.Errorf("class local is %v, want it to be the default: %v", local, want)
 			}
 		}
@@ -171,8 +172,8 @@ func TestStorageClassLocalIsDefaultUnlessOverridden(t *testing.T) {
 		})
 		synctest.Wait()
 		mustBeDefault(true)
-		other := aClass("nfs", object.DockerVolumes)
-		object.SetDefaultClass(other, true)
+		other := aClass("nfs", provision.DockerVolumes)
+		provision.SetDefaultClass(other, true)
 		statetest.Update(t, s, create(other))
 		synctest.Wait()
 		mustBeDefault(false)
@@ -186,7 +187,7 @@ func TestStorageClassLocalIsDefaultUnlessOverridden(t *testing.T) {
 func TestClaimWaitsForUnreportedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		claim := aClaim(func(c *corev1.PersistentVolumeClaim) { c.Spec.StorageClassName = new("nfs") })
-		s := newStore(t, claim, aClass("nfs", object.DockerVolumes))
+		s := newStore(t, claim, aClass("nfs", provision.DockerVolumes))
 		statetest.Update(t, s, func(tx *state.Txn) {
 			cluster := tables.Cluster(tx).DeepCopy()
 			cluster.Status.Conditions = []metav1.Condition{{Type: object.Recovering, Status: metav1.ConditionTrue}}

@@ -14,6 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -55,7 +57,7 @@ func volumeController() engine.Controller {
 				}
 			}),
 			engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-				if object.PodFinished(pod) {
+				if podstatus.PodFinished(pod) {
 					eachClaim(pod, func(claim state.Key) { addVolumesOfClaim(r, claim, add) })
 				}
 			}),
@@ -74,7 +76,7 @@ func volumeController() engine.Controller {
 
 // eachClaim calls visit for the key of each claim that a Pod uses.
 func eachClaim(pod *corev1.Pod, visit func(state.Key)) {
-	for _, claim := range object.Claims(pod) {
+	for _, claim := range provision.Claims(pod) {
 		visit(state.Key{Namespace: pod.Namespace, Name: claim})
 	}
 }
@@ -88,13 +90,13 @@ func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration
 	}
 	claim := volumes.ClaimOf(tx, volume)
 	switch {
-	case volume.Annotations[object.EraseAnnotation] == "true":
+	case volume.Annotations[provision.EraseAnnotation] == "true":
 		deleteIfErased(tx, volume)
 	case claim != nil && claim.Spec.VolumeName == volume.Name:
 		// The claim controller completes the binding if necessary.
 	case volume.DeletionTimestamp != nil: // removed from Git, and no longer in use
 		tx.Delete(volume)
-	case volume.Spec.ClaimRef == nil, !object.IsProvisionedVolume(volume) && volume.Spec.ClaimRef.UID == "":
+	case volume.Spec.ClaimRef == nil, !provision.IsProvisionedVolume(volume) && volume.Spec.ClaimRef.UID == "":
 		volumes.SetPhase(tx, volume, corev1.VolumeAvailable, now)
 	case claim != nil && willBind(tx, volume, claim), volumes.ReturnsToFormerClaim(tx, volume):
 	default:
@@ -121,7 +123,7 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
 	// If this store has never seen the claim, as after a rebuild, there is no evidence that anyone removed it.
 	unseen := volume.Spec.ClaimRef.UID == "" && !isReplaced(tx, volume)
-	if !object.IsProvisionedVolume(volume) || (retained || unseen) && !hasDeadline {
+	if !provision.IsProvisionedVolume(volume) || (retained || unseen) && !hasDeadline {
 		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
 		return 0
 	}
@@ -138,7 +140,7 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone boo
 	case neededForRollback(tx, volume), volumes.HasLostWrites(tx, volume), claimGone && neededByStatefulSet(tx, volume):
 		remaining = recheckInterval
 	default:
-		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.EraseAnnotation, "true")
+		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, provision.EraseAnnotation, "true")
 		volumes.DiscardExpired(tx, volume)
 	}
 	tx.Update(changed)
@@ -155,7 +157,7 @@ func isReplaced(r state.Reader, volume *corev1.PersistentVolume) bool {
 // neededForRollback reports whether the claim of a volume may be declared again without a new commit.
 func neededForRollback(r state.Reader, volume *corev1.PersistentVolume) bool {
 	cluster := tables.Cluster(r)
-	if cluster == nil || volume.Annotations[object.PendingDeletionAnnotation] == object.DeletionWithPod {
+	if cluster == nil || volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionWithPod {
 		return false
 	}
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
@@ -168,7 +170,7 @@ func neededForRollback(r state.Reader, volume *corev1.PersistentVolume) bool {
 func neededByStatefulSet(r state.Reader, volume *corev1.PersistentVolume) bool {
 	claim := volume.Spec.ClaimRef
 	prefix, ordinal, ok := object.SplitOrdinal(claim.Name)
-	if !ok || volume.Annotations[object.PendingDeletionAnnotation] != "" {
+	if !ok || volume.Annotations[provision.PendingDeletionAnnotation] != "" {
 		return false
 	}
 	for set := range state.List[*appsv1.StatefulSet](r, claim.Namespace) {
@@ -189,7 +191,7 @@ func neededByStatefulSet(r state.Reader, volume *corev1.PersistentVolume) bool {
 
 // retentionPeriod returns the configured retention period for released volumes, but at least minRetention.
 func retentionPeriod(r state.Reader) time.Duration {
-	period := object.DefaultKeepVolumes
+	period := provision.DefaultKeepVolumes
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.KeepVolumes != nil {
 		period = cluster.Spec.KeepVolumes.Duration
 	}
@@ -199,7 +201,7 @@ func retentionPeriod(r state.Reader) time.Duration {
 // deleteIfErased deletes a volume once no node has its data. Nodes that have left the cluster are ignored: if such a
 // node returns with the data, it reports the volume, and the volume is recreated.
 func deleteIfErased(tx *state.Txn, volume *corev1.PersistentVolume) {
-	for _, node := range object.VolumeNodes(volume) {
+	for _, node := range provision.VolumeNodes(volume) {
 		if _, exists := state.Get[*corev1.Node](tx, state.Key{Name: node}); exists {
 			return
 		}

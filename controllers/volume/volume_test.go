@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -42,11 +43,11 @@ func newStore(t *testing.T, objects ...object.Object) *state.Store {
 // aVolume returns the volume "disk", which Mainstay has provisioned on n1 for the claim shop/data.
 func aVolume(changes ...changeVolume) *corev1.PersistentVolume {
 	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "disk"}}
-	v.Spec.StorageClassName = object.DefaultStorageClass
+	v.Spec.StorageClassName = provision.DefaultStorageClass
 	v.Spec.Capacity = storage("2Gi")
 	v.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
-	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeHandle: "disk"}
-	v.Spec.NodeAffinity = object.VolumeAffinityFor("n1")
+	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeHandle: "disk"}
+	v.Spec.NodeAffinity = provision.VolumeAffinityFor("n1")
 	v.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: "data", UID: "uid-data"}
 	for _, change := range changes {
 		change(v)
@@ -68,11 +69,11 @@ func unseen(v *corev1.PersistentVolume) { v.Spec.ClaimRef.UID = "" }
 func terminating(v *corev1.PersistentVolume) { v.DeletionTimestamp = &metav1.Time{Time: now} }
 
 func erasing(v *corev1.PersistentVolume) {
-	metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.EraseAnnotation, "true")
+	metav1.SetMetaDataAnnotation(&v.ObjectMeta, provision.EraseAnnotation, "true")
 }
 
 func ephemeral(v *corev1.PersistentVolume) {
-	metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.PendingDeletionAnnotation, object.DeletionWithPod)
+	metav1.SetMetaDataAnnotation(&v.ObjectMeta, provision.PendingDeletionAnnotation, provision.DeletionWithPod)
 }
 
 // activeRevision returns the active revision, with the given phase and fallback.
@@ -83,7 +84,7 @@ func activeRevision(phase, fallback string) *object.Revision {
 }
 
 // elsewhere ties a volume to a node that does not exist.
-func elsewhere(v *corev1.PersistentVolume) { v.Spec.NodeAffinity = object.VolumeAffinityFor("n2") }
+func elsewhere(v *corev1.PersistentVolume) { v.Spec.NodeAffinity = provision.VolumeAffinityFor("n2") }
 
 func keptFor(left time.Duration) changeVolume {
 	return func(v *corev1.PersistentVolume) { volumes.SetKeptUntil(v, now.Add(left)) }
@@ -180,7 +181,7 @@ func TestVolumeLifecycle(t *testing.T) {
 						t.Errorf("the controller checks again after %s, want %s", again, until.Sub(now))
 					}
 				}
-				if volume.Annotations[object.EraseAnnotation] == "true" {
+				if volume.Annotations[provision.EraseAnnotation] == "true" {
 					got += " erase"
 				}
 			}
@@ -197,7 +198,7 @@ func TestVolumeIsKeptWhileRollbackIsPossible(t *testing.T) {
 	var again time.Duration
 	statetest.Update(t, s, func(tx *state.Txn) { again, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 	volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
-	if volume.Annotations[object.EraseAnnotation] != "" || again != recheckInterval {
+	if volume.Annotations[provision.EraseAnnotation] != "" || again != recheckInterval {
 		t.Errorf("the volume has %v, and is checked again after %s", volume.Annotations, again)
 	}
 }
@@ -215,7 +216,7 @@ func TestVolumeIsKeptForStatefulSetPod(t *testing.T) {
 		s := newStore(t, aVolume(keptFor(0), ofClaim), set)
 		statetest.Update(t, s, func(tx *state.Txn) { _, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 		volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
-		if got := volume.Annotations[object.EraseAnnotation] == ""; got != kept {
+		if got := volume.Annotations[provision.EraseAnnotation] == ""; got != kept {
 			t.Errorf("data of %s is kept: %v, want %v", claim, got, kept)
 		}
 	}
@@ -241,7 +242,7 @@ func TestClaimLifecycle(t *testing.T) {
 	}
 	larger := func(c *corev1.PersistentVolumeClaim) { c.Spec.Resources.Requests = storage("3Gi") }
 	free := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef, v.Spec.StorageClassName = nil, "disks" }
-	remote := func(v *corev1.PersistentVolume) { v.Spec.CSI.Driver = object.DockerVolumes }
+	remote := func(v *corev1.PersistentVolume) { v.Spec.CSI.Driver = provision.DockerVolumes }
 	withResizeError := func(c *corev1.PersistentVolumeClaim) {
 		c.Status.Conditions = []corev1.PersistentVolumeClaimCondition{
 			{Type: corev1.PersistentVolumeClaimControllerResizeError},
@@ -275,7 +276,7 @@ func TestClaimLifecycle(t *testing.T) {
 		"gets its old volume back": {volume: []changeVolume{unseen}, want: "Bound disk 2Gi"},
 		"is ephemeral, and gets the volume of its running Pod back": {
 			claim: []changeClaim{func(c *corev1.PersistentVolumeClaim) {
-				c.Annotations = map[string]string{object.EphemeralAnnotation: "true"}
+				c.Annotations = map[string]string{provision.EphemeralAnnotation: "true"}
 			}},
 			volume: []changeVolume{unseen},
 			others: []object.Object{podWithClaim()},
@@ -322,7 +323,7 @@ func TestClaimLifecycle(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := []object.Object{
-				aClass("nfs", object.DockerVolumes), aClass("disks", object.NoProvisioner), aClaim(tc.claim...),
+				aClass("nfs", provision.DockerVolumes), aClass("disks", provision.NoProvisioner), aClaim(tc.claim...),
 			}
 			if tc.volume != nil {
 				objects = append(objects, aVolume(tc.volume...))
@@ -358,7 +359,7 @@ func describe(r state.Reader, key state.Key) string {
 // The data of an ephemeral volume is deleted with its Pod, unless its class says otherwise.
 func TestClaimDeletionErasesOnlyEphemeralData(t *testing.T) {
 	ephemeral := func(c *corev1.PersistentVolumeClaim) {
-		metav1.SetMetaDataAnnotation(&c.ObjectMeta, object.EphemeralAnnotation, "true")
+		metav1.SetMetaDataAnnotation(&c.ObjectMeta, provision.EphemeralAnnotation, "true")
 	}
 	for name, tc := range map[string]struct {
 		claim  changeClaim

@@ -6,13 +6,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 func TestP5BackupLeavesTheStopToANodeThatCanUndoIt(t *testing.T) {
 	w := newWorld(t, database(), budget(0))
 	n1, pod := w.machine("n1"), w.pod("db-0")
-	n1.features = append(n1.features, object.FeatureBackupStop)
+	n1.features = append(n1.features, provision.FeatureBackupStop)
 	n1.register()
 	step := func() object.TaskStep { return tables.BackupTask(w.store.View(), keyOf(data)).Spec.Step }
 	w.setBudget(1)

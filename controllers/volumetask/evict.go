@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -54,7 +55,7 @@ func (p *pass) usersToEvict(task *object.VolumeTask) []*corev1.Pod {
 func (p *pass) nodeStops(task *object.VolumeTask, pod *corev1.Pod) bool {
 	canStop := func(name string) bool {
 		node := p.node(name)
-		return node != nil && object.HasFeature(node, object.FeatureBackupStop)
+		return node != nil && object.HasFeature(node, provision.FeatureBackupStop)
 	}
 	source := cmp.Or(task.Spec.SourceNode, task.Spec.Node)
 	isRunning := podcontrol.Active(pod) && pod.Status.Phase == corev1.PodRunning
@@ -116,12 +117,13 @@ func (p *pass) stopStragglers(task *object.VolumeTask, list func(*object.VolumeT
 func (p *pass) evictFromOldVolumes(claim *corev1.PersistentVolumeClaim, bound *corev1.PersistentVolume) {
 	for _, pod := range volumes.PodsUsing(p.tx, state.KeyOf(claim)) {
 		node := pod.Spec.NodeName
-		if node == object.VolumeNode(bound) || !volumes.HasReturnedVolume(p.tx, bound, node) {
+		if node == provision.VolumeNode(bound) || !volumes.HasReturnedVolume(p.tx, bound, node) {
 			continue
 		}
 		// A nodeName can also put a new Pod on that node, where it only waits.
 		if pod.Status.Phase == corev1.PodRunning || !podcontrol.IsPinned(p.tx, pod) {
-			p.evictFor(pod, fmt.Sprintf("the data of %s is on node %s", wording.Short(claim), object.VolumeNode(bound)))
+			p.evictFor(pod,
+				fmt.Sprintf("the data of %s is on node %s", wording.Short(claim), provision.VolumeNode(bound)))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // group holds the transfers whose claims share Pods. They go to one node, and switch together. Moves never share a
@@ -59,7 +60,7 @@ func (p *pass) groupOf(task *object.VolumeTask) *group {
 		pods = append(pods, &corev1.Pod{Spec: task.Spec.Pod.Spec})
 	}
 	for _, pod := range pods {
-		for _, claim := range object.Claims(pod) {
+		for _, claim := range provision.Claims(pod) {
 			g.claims = append(g.claims, claim)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -128,7 +129,7 @@ func (m *machine) syncPods() {
 
 func (m *machine) startPod(pod *corev1.Pod) {
 	running := &runningPod{pod: pod, mounts: map[string]*disk{}}
-	for _, name := range object.Claims(pod) {
+	for _, name := range provision.Claims(pod) {
 		claim := get[*corev1.PersistentVolumeClaim](m.w, state.Key{Namespace: pod.Namespace, Name: name})
 		if claim == nil {
 			return
@@ -147,18 +148,18 @@ func (m *machine) startPod(pod *corev1.Pod) {
 }
 
 func (m *machine) mount(volume *corev1.PersistentVolume) *disk {
-	if volume == nil || object.VolumeNode(volume) != m.name {
+	if volume == nil || provision.VolumeNode(volume) != m.name {
 		return nil
 	}
 	d := m.disks[volume.Name]
 	switch {
-	case d == nil && volume.Annotations[object.ProvisionedAnnotation] == "true":
+	case d == nil && volume.Annotations[provision.ProvisionedAnnotation] == "true":
 		return nil
 	case d == nil:
 		d = &disk{}
 		m.disks[volume.Name] = d
 		edit(m.w, state.KeyOf(volume), func(v *corev1.PersistentVolume) {
-			metav1.SetMetaDataAnnotation(&v.ObjectMeta, object.ProvisionedAnnotation, "true")
+			metav1.SetMetaDataAnnotation(&v.ObjectMeta, provision.ProvisionedAnnotation, "true")
 		})
 	case volumes.IsSealed(d.record) && object.VolumeGeneration(volume) <= object.VolumeGeneration(d.record):
 		return nil
@@ -256,7 +257,7 @@ func (m *machine) read(j *job) (writes int, ok bool) {
 	case served == nil:
 		return 0, false
 	case d == nil: // never mounted
-		return 0, served.volume.Annotations[object.ProvisionedAnnotation] == ""
+		return 0, served.volume.Annotations[provision.ProvisionedAnnotation] == ""
 	case spec.Type != object.TaskMove || spec.Step != object.StepFinish || j.sealed:
 		return d.writes, true
 	case served.task.Spec.Step != object.StepFinish || source.inUse(spec.Volume) ||

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/test/tier"
@@ -144,9 +145,9 @@ func heal(w *world, random *rand.Rand) {
 		w.settle()
 	}
 	volume := w.volume(data)
-	if volume == nil || object.VolumeNode(volume) == drained.name {
+	if volume == nil || provision.VolumeNode(volume) == drained.name {
 		w.fatalf("the data is not on a node that is not drained")
 	}
-	w.wantRunning(data, object.VolumeNode(volume))
-	w.wantRunning(wal, object.VolumeNode(volume))
+	w.wantRunning(data, provision.VolumeNode(volume))
+	w.wantRunning(wal, provision.VolumeNode(volume))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -46,7 +47,7 @@ func TestDrainCopiesBeforeItEvictsAndReleasesTheOldVolume(t *testing.T) {
 
 	w.machine("n2").stalled = false
 	w.runUntil(func() bool { return w.claim(data).Spec.VolumeName != old.Name })
-	if node := object.VolumeNode(w.volume(wal)); node != "n2" {
+	if node := provision.VolumeNode(w.volume(wal)); node != "n2" {
 		t.Errorf("the Pod's other claim is on %s when the first one switches", node)
 	}
 	w.settle()
@@ -128,7 +129,7 @@ func TestDrainMovesUnusedVolumeUnlessItsWorkloadToleratesIt(t *testing.T) {
 		w.settle()
 		w.drain("n1")
 		w.settle()
-		if node := object.VolumeNode(w.volume("files")); node != want {
+		if node := provision.VolumeNode(w.volume("files")); node != want {
 			t.Errorf("with tolerations %v, the volume is on %s, want %s", tolerations, node, want)
 		}
 	}
@@ -331,7 +332,7 @@ func TestPendingPodOfDaemonSetMovesNoVolume(t *testing.T) {
 	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: "n2"} // as the DaemonSet pins it
 	w.declare(set, pod)
 	w.settle()
-	if node := object.VolumeNode(w.volume("files")); node != "n1" {
+	if node := provision.VolumeNode(w.volume("files")); node != "n1" {
 		t.Errorf("the volume is on %s, want n1", node)
 	}
 }
@@ -364,7 +365,7 @@ func TestVolumesOfAPodReuniteAfterRebuildHasSplitThem(t *testing.T) {
 		w.sleep(time.Minute)
 		w.settle()
 		if drained == "" { // both were adopted in the same second
-			want = object.VolumeNode(w.volume(data))
+			want = provision.VolumeNode(w.volume(data))
 		}
 		w.wantRunning(data, want)
 		w.wantRunning(wal, want)

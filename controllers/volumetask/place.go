@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -108,10 +109,10 @@ func isComma(r rune) bool { return r == ',' }
 // must find both together.
 func (p *pass) homeNode(g *group, task *object.VolumeTask) *corev1.Node {
 	volume := volumes.BoundVolume(p.tx, p.claim(task))
-	if volume == nil || g.isMove() || !p.isReady(object.VolumeNode(volume)) {
+	if volume == nil || g.isMove() || !p.isReady(provision.VolumeNode(volume)) {
 		return nil
 	}
-	node := p.node(object.VolumeNode(volume))
+	node := p.node(provision.VolumeNode(volume))
 	if volumes.IsMissing(volume) && !p.suits(g, task, node) {
 		return nil
 	}
@@ -159,13 +160,13 @@ func (p *pass) sourceProblem(task *object.VolumeTask) string {
 	case source == nil:
 		return fmt.Sprintf("volume %s has been deleted", task.Spec.Volume)
 	case !volumes.IsLocal(source):
-		return fmt.Sprintf("volume %s is not of the provisioner %s", source.Name, object.LocalVolumes)
+		return fmt.Sprintf("volume %s is not of the provisioner %s", source.Name, provision.LocalVolumes)
 	case volumes.IsMissing(source):
 		return fmt.Sprintf("the data of volume %s is missing", source.Name)
 	case !volumes.IsReachable(p.tx, source):
-		return "node " + object.VolumeNode(source) + " is not ready"
-	case !object.HasFeature(p.node(object.VolumeNode(source)), object.FeatureVolumeTasks):
-		return fmt.Sprintf("the agent of node %s is too old: upgrade it", object.VolumeNode(source))
+		return "node " + provision.VolumeNode(source) + " is not ready"
+	case !object.HasFeature(p.node(provision.VolumeNode(source)), object.FeatureVolumeTasks):
+		return fmt.Sprintf("the agent of node %s is too old: upgrade it", provision.VolumeNode(source))
 	}
 	return ""
 }
@@ -220,7 +221,7 @@ func (p *pass) request(s search) volumes.NodeRequest {
 		if current.Spec.Node != "" {
 			chosen = current.Spec.Node
 		} else if target := p.source(task); task.Spec.Type == object.TaskRebind && target != nil {
-			chosen = object.VolumeNode(target)
+			chosen = provision.VolumeNode(target)
 		}
 	}
 	for node := range state.List[*corev1.Node](p.tx, "") {
@@ -252,7 +253,7 @@ func (p *pass) assign(g *group, task *object.VolumeTask, node string) {
 	placed.Spec.Node, placed.Spec.NewVolume = node, volume
 	placed.Spec.Pod = templateOf(g)
 	if source := p.source(task); source != nil {
-		placed.Spec.Volume, placed.Spec.SourceNode = source.Name, object.VolumeNode(source)
+		placed.Spec.Volume, placed.Spec.SourceNode = source.Name, provision.VolumeNode(source)
 	}
 	p.enter(placed, object.StepCopy)
 	message := fmt.Sprintf("%s to node %s started", task.Spec.Type, node)

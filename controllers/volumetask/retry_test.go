@@ -9,6 +9,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -97,11 +99,11 @@ func TestMoveEvictsBatchPodAsADisruption(t *testing.T) {
 	w, pod := startBatchPod(t)
 	w.drain("n1")
 	w.reach("files", object.StepStop)
-	if c := object.PodCondition(w.pod(pod.Name), corev1.DisruptionTarget); c.Status != corev1.ConditionTrue {
+	if c := podstatus.PodCondition(w.pod(pod.Name), corev1.DisruptionTarget); c.Status != corev1.ConditionTrue {
 		t.Errorf("the condition of the evicted Pod is %+v", c)
 	}
 	w.settle()
-	if node := object.VolumeNode(w.volume("files")); node != "n2" {
+	if node := provision.VolumeNode(w.volume("files")); node != "n2" {
 		w.fatalf("the volume is on %s, want n2", node)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -28,7 +29,7 @@ func (p *pass) startMove(claim *corev1.PersistentVolumeClaim) {
 			Claim:      claim.Name,
 			Reason:     move.Reason,
 			Volume:     volume.Name,
-			SourceNode: object.VolumeNode(volume),
+			SourceNode: provision.VolumeNode(volume),
 		}, p.now)
 	case move.Reason != "":
 		message := fmt.Sprintf("The volume cannot move, although %s: %s", move.Reason, move.Obstacle)
@@ -55,7 +56,7 @@ func (p *pass) recover(claim *corev1.PersistentVolumeClaim) {
 		task.Spec.Step == object.StepFinish):
 	case newer != nil && !volumes.IsSealed(newer) && newer.Spec.ClaimRef.Namespace == claim.Namespace &&
 		newer.Spec.ClaimRef.Name == claim.Name:
-		reason := fmt.Sprintf("node %s has returned with newer data", object.VolumeNode(newer))
+		reason := fmt.Sprintf("node %s has returned with newer data", provision.VolumeNode(newer))
 		volumes.StartTask(p.tx, claim.Namespace, object.VolumeTaskSpec{
 			Type:   object.TaskRebind,
 			Claim:  claim.Name,
@@ -143,7 +144,7 @@ func (p *pass) whyInvalid(task *object.VolumeTask) string {
 	bound := volumes.BoundVolume(p.tx, claim)
 	switch {
 	case task.Spec.Type == object.TaskMove:
-		if bound == nil || bound.Name != task.Spec.Volume || object.VolumeNode(bound) != task.Spec.SourceNode {
+		if bound == nil || bound.Name != task.Spec.Volume || provision.VolumeNode(bound) != task.Spec.SourceNode {
 			return "the claim's volume has changed"
 		}
 	case task.Spec.Type == object.TaskRebind || task.Spec.Commit != "":

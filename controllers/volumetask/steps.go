@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -168,7 +169,7 @@ func describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolum
 		content = fmt.Sprintf(", restored from backup %s of %s", snapshot.ID, snapshot.Time.UTC().Format(time.RFC3339))
 	}
 	message := "Bound to volume " + volume.Name
-	if node := object.VolumeNode(volume); node != "" {
+	if node := provision.VolumeNode(volume); node != "" {
 		message += " on node " + node
 	}
 	message += content

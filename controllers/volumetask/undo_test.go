@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 func TestP5MoveEvictsOnlyAfterTheLastPassOfAllClaims(t *testing.T) {
@@ -43,7 +44,7 @@ func TestP5MoveEvictsOnlyAfterTheLastPassOfAllClaims(t *testing.T) {
 // upgradeAgents lets Moves leave it to the nodes to stop Pods. The machines never do, as if each stop had expired.
 func (w *world) upgradeAgents() {
 	for _, m := range w.machines {
-		m.features = append(m.features, object.FeatureBackupStop)
+		m.features = append(m.features, provision.FeatureBackupStop)
 		m.register()
 	}
 }

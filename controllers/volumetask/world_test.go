@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -76,7 +77,8 @@ func (w *world) fatalf(format string, args ...any) {
 		w.logf("task %s: %s on %q, waiting: %s", task.Name, task.Spec.Step, task.Spec.Node, task.Spec.Waiting)
 	}
 	for pod := range state.List[*corev1.Pod](w.store.View(), "") {
-		w.logf("Pod %s on %q: %s", pod.Name, pod.Spec.NodeName, object.PodCondition(pod, corev1.PodScheduled).Message)
+		w.logf("Pod %s on %q: %s", pod.Name, pod.Spec.NodeName,
+			podstatus.PodCondition(pod, corev1.PodScheduled).Message)
 	}
 	w.t.Fatalf("%s, after:\n%s", fmt.Sprintf(format, args...), strings.Join(w.log[max(0, len(w.log)-60):], "\n"))
 }

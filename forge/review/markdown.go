@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 func codeSpan(text string) string { return truncatedCodeSpan(maxValueLen, text) }
 
 func truncatedCodeSpan(limit int, text string) string {
-	text = object.Printable(text)
+	text = display.Printable(text)
 	if runes := []rune(text); len(runes) > limit {
 		text = string(runes[:limit-1]) + "…"
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -267,7 +268,7 @@ func TestCommentNamesDeletedVolumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFixture(t, map[string]string{"web.yaml": web("web:1")})
 		disk := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "disk"}}
-		disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+		disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 		disk.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "default", Name: "old"}
 		statetest.Put(t, s.store, disk)
 		defer s.startAndPoll()()

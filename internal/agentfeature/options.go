@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
-// The options that object.FeatureDockerOptions stands for. Never add one: each later option is a feature of its own.
+// The options that dockeropts.FeatureDockerOptions stands for. Never add one: each later option is a feature of its
+// own.
 var (
 	firstPodOptions       = []string{"files", "dockerDNS", "extraHosts", "project", "hostname"}
 	firstContainerOptions = []string{
@@ -22,19 +23,19 @@ var (
 )
 
 func featureOf(key string) string {
-	container, option := object.SplitDockerOption(key)
+	container, option := dockeropts.SplitDockerOption(key)
 	switch {
 	case container == "" && !slices.Contains(firstPodOptions, option):
 		return "DockerPodOption/" + option
 	case container != "" && !slices.Contains(firstContainerOptions, option):
 		return "DockerContainerOption/" + option
 	}
-	return object.FeatureDockerOptions
+	return dockeropts.FeatureDockerOptions
 }
 
 // Required returns the features that the options in a Pod's annotations need, sorted.
 func Required(annotations map[string]string) (features []string) {
-	for _, key := range object.DockerOptionKeys(annotations) {
+	for _, key := range dockeropts.DockerOptionKeys(annotations) {
 		features = append(features, featureOf(key))
 	}
 	slices.Sort(features)
@@ -44,22 +45,22 @@ func Required(annotations map[string]string) (features []string) {
 // Supported returns the features for all options that this version knows.
 func Supported() []string {
 	all := map[string]string{}
-	for _, option := range object.OptionNames[object.PodOptions]() {
-		all[object.PodOptionKey(option)] = ""
+	for _, option := range dockeropts.OptionNames[dockeropts.PodOptions]() {
+		all[dockeropts.PodOptionKey(option)] = ""
 	}
-	for _, option := range object.OptionNames[object.ContainerOptions]() {
-		all[object.ContainerOptionKey("any", option)] = ""
+	for _, option := range dockeropts.OptionNames[dockeropts.ContainerOptions]() {
+		all[dockeropts.ContainerOptionKey("any", option)] = ""
 	}
 	return Required(all)
 }
 
 // CheckOptions returns an error if a Pod's annotations have an option that this version does not know.
 func CheckOptions(annotations map[string]string) error {
-	for _, key := range object.DockerOptionKeys(annotations) {
+	for _, key := range dockeropts.DockerOptionKeys(annotations) {
 		if !slices.Contains(Supported(), featureOf(key)) {
 			return fmt.Errorf("the node's agent does not know the option %s: upgrade the agent", key)
 		}
 	}
-	_, err := object.PodOptionsOf(annotations)
+	_, err := dockeropts.PodOptionsOf(annotations)
 	return err
 }

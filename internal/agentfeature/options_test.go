@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // nestedFields has the fields inside each option. Add rows for a new option, but never change those of a released one.
@@ -39,8 +39,8 @@ func collectFields(found map[string]string, path string, t reflect.Type) {
 
 func TestOptionsGainNoNestedField(t *testing.T) {
 	found := map[string]string{}
-	collectFields(found, "pod", reflect.TypeFor[object.PodOptions]())
-	collectFields(found, "container", reflect.TypeFor[object.ContainerOptions]())
+	collectFields(found, "pod", reflect.TypeFor[dockeropts.PodOptions]())
+	collectFields(found, "container", reflect.TypeFor[dockeropts.ContainerOptions]())
 	delete(found, "pod") // each option has a feature
 	delete(found, "container")
 	if diff := cmp.Diff(nestedFields, found); diff != "" {

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 var (
@@ -34,7 +35,7 @@ func IsMonitoredPath(name string) bool { return slices.Contains(monitoredPaths, 
 
 // HostPaths returns the paths of the node in which the containers of a Pod have data.
 func HostPaths(spec *corev1.PodSpec) (paths []string) {
-	for c := range object.Containers(spec) {
+	for c := range podspec.Containers(spec) {
 		for _, m := range c.VolumeMounts {
 			for _, v := range spec.Volumes {
 				if v.Name == m.Name && v.HostPath != nil && !IsSystemPath(v.HostPath.Path) &&

@@ -3,7 +3,7 @@ package composeview
 import (
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Keys is what the files of a project set. It has the keys of each service under "services.NAME", those of each volume
@@ -16,7 +16,8 @@ func (p Part) Section() string { return p.Kind + "s." + p.Name }
 
 // projectAnnotations are those of a Namespace that come from keys.
 var projectAnnotations = []string{
-	object.ProjectNodeAnnotation, object.AdoptAnnotation, object.SingleNodeAnnotation, object.DockerVolumesAnnotation,
+	dockeropts.ProjectNodeAnnotation, dockeropts.AdoptAnnotation, dockeropts.SingleNodeAnnotation,
+	dockeropts.DockerVolumesAnnotation,
 }
 
 // IsProjectField reports whether a field of a Namespace comes from the Compose file, even if a manifest declares it.

@@ -9,6 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // The kinds of parts.
@@ -41,7 +43,7 @@ func PartOf(obj metav1.Object) *Part {
 	if project == "" {
 		return nil
 	}
-	if path := obj.GetAnnotations()[object.ComposeSourceAnnotation]; path != "" { // a volume without a name
+	if path := obj.GetAnnotations()[dockeropts.ComposeSourceAnnotation]; path != "" { // a volume without a name
 		first, _, _ := strings.Cut(path, ", ")
 		name, _ := SplitDirectory(first)
 		if service := labels[object.ComposeServiceLabel]; service != "" {
@@ -89,7 +91,7 @@ func ContainerOf(workload object.Object, service string) string {
 	if part.Name == service {
 		return workload.GetName()
 	}
-	for c := range object.Containers(spec) {
+	for c := range podspec.Containers(spec) {
 		if c.Name == strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(service)) {
 			return c.Name
 		}

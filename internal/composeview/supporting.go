@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 var (
@@ -19,7 +20,7 @@ var (
 
 // IsDerived reports whether a field only follows the files and secret values that services use.
 func IsDerived(field string) bool {
-	return derivedField.MatchString(field) || field == annotationField(object.ComposeFilesAnnotation)
+	return derivedField.MatchString(field) || field == annotationField(dockeropts.ComposeFilesAnnotation)
 }
 
 // DataKeyOf names a field with data of a ConfigMap or Secret: by the path of the mounted file, or as a variable. It
@@ -30,7 +31,7 @@ func DataKeyOf(obj object.Object, field string) string {
 		return ""
 	}
 	key := m[1] + m[2]
-	if path := object.MountedFiles(obj.GetAnnotations())[key]; path != "" {
+	if path := dockeropts.MountedFiles(obj.GetAnnotations())[key]; path != "" {
 		return path
 	}
 	switch name, word := obj.GetName(), hiddenWord.FindStringSubmatch(key); {

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 const (
@@ -31,7 +32,7 @@ func (users Users) Condition() corev1.NodeCondition {
 		Type:    conditionListening,
 		Status:  corev1.ConditionTrue,
 		Reason:  "PortsListed",
-		Message: object.PortsInUseMessage(names),
+		Message: traffic.PortsInUseMessage(names),
 	}
 }
 

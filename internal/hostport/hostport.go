@@ -10,7 +10,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // InUse is the waiting reason of a Pod whose host port has another user.
@@ -20,7 +21,7 @@ const InUse = "HostPortInUse"
 // Its user may just be restarting or upgrading.
 const GracePeriod = time.Minute
 
-// Names of users with a special meaning. Servers of all versions know them; see object.IsPortConflict.
+// Names of users with a special meaning. Servers of all versions know them; see traffic.IsPortConflict.
 const (
 	Kernel  = "the kernel"
 	Unknown = "a program"
@@ -52,7 +53,7 @@ func (users Users) Blocking(pod *corev1.Pod) (blocking Users) {
 	if pod.Spec.HostNetwork {
 		return nil // it binds its ports like any other program
 	}
-	for c := range object.Containers(&pod.Spec) {
+	for c := range podspec.Containers(&pod.Spec) {
 		for _, p := range c.Ports {
 			if p.HostPort == 0 {
 				continue
@@ -95,7 +96,7 @@ type Frontend struct {
 
 // OfService returns the ports of a Service's LoadBalancer on the nodes, its node ports, and those of its external IPs.
 func OfService(svc *corev1.Service) (frontends []Frontend) {
-	for _, port := range object.BalancerOf(svc).Ports {
+	for _, port := range traffic.BalancerOf(svc).Ports {
 		frontends = append(frontends, Frontend{Port: port})
 	}
 	for _, p := range svc.Spec.Ports {
@@ -112,5 +113,5 @@ func OfService(svc *corev1.Service) (frontends []Frontend) {
 }
 
 func format(port int32, protocol corev1.Protocol) string {
-	return object.FormatPort(&corev1.ServicePort{Port: port, Protocol: protocol})
+	return traffic.FormatPort(&corev1.ServicePort{Port: port, Protocol: protocol})
 }

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -84,4 +85,28 @@ func PodImages(spec *corev1.PodSpec) []string {
 	}
 	slices.Sort(images)
 	return slices.Compact(images)
+}
+
+// MountedVolumes yields the volumes of a Pod that a container mounts, with their index. As the kubelet does, nodes
+// ignore unmounted volumes.
+func MountedVolumes(spec *corev1.PodSpec) iter.Seq2[int, *corev1.Volume] {
+	return func(yield func(int, *corev1.Volume) bool) {
+		for i := range spec.Volumes {
+			v := &spec.Volumes[i]
+			mounted := anyMounts(spec.Containers, v.Name) || anyMounts(spec.InitContainers, v.Name)
+			if mounted && !yield(i, v) {
+				return
+			}
+		}
+	}
+}
+
+func anyMounts(containers []corev1.Container, volume string) bool {
+	mountsVolume := func(m corev1.VolumeMount) bool { return m.Name == volume }
+	for i := range containers {
+		if slices.ContainsFunc(containers[i].VolumeMounts, mountsVolume) {
+			return true
+		}
+	}
+	return false
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // ApplicationsLevel added Inventories, and BeforeAnnotation on other workloads than Jobs.
@@ -92,7 +94,7 @@ func (s *InventorySpec) Charts() (charts, versions, appVersions string) {
 	var columns [3][]string
 	for _, r := range s.Releases {
 		for i, text := range []string{r.Chart, r.Version, r.AppVersion} {
-			columns[i] = append(columns[i], cmp.Or(Printable(text), "<none>"))
+			columns[i] = append(columns[i], cmp.Or(display.Printable(text), "<none>"))
 		}
 	}
 	return strings.Join(columns[0], ","), strings.Join(columns[1], ","), strings.Join(columns[2], ",")

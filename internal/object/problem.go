@@ -3,6 +3,8 @@ package object
 import (
 	"fmt"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // Problem is one reason to reject a commit, or one object that a Held commit would delete. It never contains a value
@@ -52,19 +54,19 @@ func (p Problem) String() string {
 // Text formats a problem as `mainstay lint` prints it: path:line:column: field: message (object). All characters are
 // printable, even if the text is from a repository.
 func (p Problem) Text() string {
-	location := OneLine(p.Path)
+	location := display.OneLine(p.Path)
 	if p.Line > 0 {
 		location += fmt.Sprintf(":%d", p.Line)
 		if p.Column > 0 {
 			location += fmt.Sprintf(":%d", p.Column)
 		}
 	}
-	message := OneLine(p.Message)
+	message := display.OneLine(p.Message)
 	if p.Field != "" {
-		message = OneLine(p.Field) + ": " + message
+		message = display.OneLine(p.Field) + ": " + message
 	}
 	if p.Object != "" {
-		message += " (" + OneLine(p.Object) + ")"
+		message += " (" + display.OneLine(p.Object) + ")"
 	}
 	if location == "" {
 		return message

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // requestedDeletionsAnnotation of a Revision holds its RequestedDeletions as JSON. It is an annotation, not a field, so
@@ -58,7 +60,8 @@ func (d *RequestedDeletions) String() string {
 	case d.ClaimCount == 1:
 		parts = append(parts, "DELETES THE DATA of 1 claim")
 	case len(d.Claims) > 0:
-		parts = append(parts, fmt.Sprintf("DELETES THE DATA of %d claims (%s)", d.ClaimCount, FirstFew(d.Claims)))
+		parts = append(parts,
+			fmt.Sprintf("DELETES THE DATA of %d claims (%s)", d.ClaimCount, display.FirstFew(d.Claims)))
 	case d.ClaimCount > 0:
 		parts = append(parts, fmt.Sprintf("DELETES THE DATA of %d claims", d.ClaimCount))
 	}

@@ -193,3 +193,14 @@ func Owners(pod *corev1.Pod, find func(ref *metav1.OwnerReference) Object) (owne
 	}
 	return owner, top
 }
+
+// PodAnnotations returns the annotations of a Pod, or of a workload's Pods. It returns nil for other objects.
+func (k Kind) PodAnnotations(obj Object) map[string]string {
+	if pod, ok := obj.(*corev1.Pod); ok {
+		return pod.Annotations
+	}
+	if k.Workload != nil {
+		return k.Workload.Template(obj).Annotations
+	}
+	return nil
+}

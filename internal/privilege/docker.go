@@ -8,27 +8,28 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // isPrivilegedOption reports whether optionGrants looks at an annotation.
 func isPrivilegedOption(key string) bool {
-	_, option := object.SplitDockerOption(key)
+	_, option := dockeropts.SplitDockerOption(key)
 	return slices.Contains([]string{"devices", "deviceCgroupRules", "deviceRequests", "mounts"}, option)
 }
 
 // optionGrants returns the access to devices and shares that Docker options give. at is the path of the Pod's spec.
 func optionGrants(annotations map[string]string, spec *corev1.PodSpec, at Path) (grants []Grant) {
-	if !object.HasDockerOptions(annotations) {
+	if !dockeropts.HasDockerOptions(annotations) {
 		return nil
 	}
 	for container, c := range Containers(spec, at) {
-		o, _ := object.ContainerOptionsOf(annotations, c.Name) // validation reports errors
+		o, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validation reports errors
 		add := func(class Class, option, what, value string) {
 			grants = append(grants, Grant{
 				Class:   class,
 				Message: "container " + c.Name + " can use " + what,
 				Value:   value,
-				Field:   at[:len(at)-1].To("metadata", "annotations", object.ContainerOptionKey(c.Name, option)),
+				Field:   at[:len(at)-1].To("metadata", "annotations", dockeropts.ContainerOptionKey(c.Name, option)),
 				Quotes:  container.To("name"),
 			})
 		}
@@ -54,20 +55,20 @@ func optionGrants(annotations map[string]string, spec *corev1.PodSpec, at Path) 
 // takeoverGrants returns the access to Docker volumes that the Pods of a Compose project have.
 func takeoverGrants(namespace *corev1.Namespace) (grants []Grant) {
 	annotations := Path{"metadata", "annotations"}
-	adopts := namespace.Annotations[object.AdoptAnnotation] == "true"
+	adopts := namespace.Annotations[dockeropts.AdoptAnnotation] == "true"
 	if adopts {
 		grants = append(grants, Grant{
 			Message: "can use the anonymous volumes of Compose project " + namespace.Labels[object.ComposeProjectLabel],
-			Field:   annotations.To(object.AdoptAnnotation),
+			Field:   annotations.To(dockeropts.AdoptAnnotation),
 			Quotes:  Path{"metadata", "labels", object.ComposeProjectLabel},
 		})
 	}
-	volumes, _ := object.DockerVolumesOf(namespace) // validated
+	volumes, _ := dockeropts.DockerVolumesOf(namespace) // validated
 	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
 		if volume := volumes[claim]; adopts || volume.External {
 			grants = append(grants, Grant{
 				Message: "can write to the Docker volume " + volume.Name,
-				Field:   annotations.To(object.DockerVolumesAnnotation),
+				Field:   annotations.To(dockeropts.DockerVolumesAnnotation),
 			})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // baselineCapabilities are the capabilities that the baseline Pod Security Standard lets a container add.
@@ -190,7 +191,7 @@ func volumeGrants(v *corev1.PersistentVolume) (grants []Grant) {
 // classGrants returns the options that a StorageClass passes to a volume driver. They can mount any host path. Their
 // values are not shown, because they may hold a password.
 func classGrants(c *storagev1.StorageClass) (grants []Grant) {
-	if c.Provisioner != object.DockerVolumes {
+	if c.Provisioner != provision.DockerVolumes {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Parameters)) {

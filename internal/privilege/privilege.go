@@ -12,6 +12,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Class groups the privileges that the minimum policy treats alike.
@@ -87,8 +88,8 @@ func classified(class Class, grants []Grant) []Grant {
 func DependsOn(obj object.Object, field Path) bool {
 	switch obj.(type) {
 	case *corev1.Namespace:
-		return slices.Contains(field, EnforceLabel) || slices.Contains(field, object.AdoptAnnotation) ||
-			slices.Contains(field, object.DockerVolumesAnnotation)
+		return slices.Contains(field, EnforceLabel) || slices.Contains(field, dockeropts.AdoptAnnotation) ||
+			slices.Contains(field, dockeropts.DockerVolumesAnnotation)
 	case *corev1.Service:
 		return slices.Contains(field, "externalIPs")
 	case *corev1.PersistentVolume, *storagev1.StorageClass, *nodev1.RuntimeClass,

@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -68,7 +70,7 @@ func KeptPublic(deferrals []Deferral) map[string]bool {
 	for _, d := range deferrals {
 		for _, c := range d.Changes {
 			if strings.Contains(c.Fields, gateway.PublicAnnotation) ||
-				strings.Contains(c.Fields, object.PublicServiceAnnotation) {
+				strings.Contains(c.Fields, traffic.PublicServiceAnnotation) {
 				kept[c.Object] = true
 			}
 		}
@@ -102,7 +104,7 @@ func Accept(deferrals []Deferral, accepted []string) (rest []Deferral, notes []o
 	for _, value := range accepted {
 		if !isFound[value] {
 			const text = "%s: %s in the commit message has no effect: write all, or an object from `mainstay plan`"
-			message := fmt.Sprintf(text, Trailer, object.Printable(object.Shorten(value)))
+			message := fmt.Sprintf(text, Trailer, display.Printable(display.Shorten(value)))
 			notes = append(notes, object.Problem{Code: object.CodeNoEffect, Message: message})
 		}
 	}
@@ -153,7 +155,7 @@ func (d *Deferral) effects() (effects []string) {
 		switch {
 		case strings.Contains(c.Fields, gateway.PublicAnnotation):
 			own = append(own, "stop serving its sites, which are public now")
-		case strings.Contains(c.Fields, object.PublicServiceAnnotation):
+		case strings.Contains(c.Fields, traffic.PublicServiceAnnotation):
 			own = append(own, "close those of its ports on the nodes that are public now")
 		case c.Object == d.Object:
 			own = append(own, c.Action+" "+cmp.Or(c.Fields, "it"))

@@ -11,6 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
 func composeMeta(name, label, composeName string) metav1.ObjectMeta {
@@ -22,7 +24,7 @@ func TestRefsNameServicesAndVolumes(t *testing.T) {
 	type claim = corev1.PersistentVolumeClaim
 	plain := metav1.ObjectMeta{Namespace: "my-shop", Name: "web"}
 	db := composeMeta("my-db", object.ComposeServiceLabel, "my_db")
-	data := Name(&claim{ObjectMeta: composeMeta("db-data", object.ComposeVolumeLabel, "db_data")})
+	data := Name(&claim{ObjectMeta: composeMeta("db-data", dockeropts.ComposeVolumeLabel, "db_data")})
 	image := Name(&claim{ObjectMeta: composeMeta("my-db.image", object.ComposeServiceLabel, "my_db")})
 	for _, tc := range []struct {
 		got  any
@@ -31,7 +33,7 @@ func TestRefsNameServicesAndVolumes(t *testing.T) {
 		{Name(&appsv1.Deployment{ObjectMeta: db}), "service my_shop/my_db"},
 		{Short(&appsv1.Deployment{ObjectMeta: db}), "service my_db"},
 		{Short(&corev1.Pod{ObjectMeta: db}), "replica my-db"},
-		{object.ContainerTitle(&corev1.Pod{ObjectMeta: db}, "my-db"), "container my_db"},
+		{podproblem.ContainerTitle(&corev1.Pod{ObjectMeta: db}, "my-db"), "container my_db"},
 		{data.As("PersistentVolumeClaim"), "volume my_shop/db_data"},
 		{data.Short().Capitalized(), "Volume db_data"},
 		{data.Quoted(), "volume db_data"},

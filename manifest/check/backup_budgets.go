@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -60,7 +61,7 @@ func podsByNamespace(c *manifest.Compilation) map[string][]declaredPods {
 		id := decode.Identity{Kind: d.Kind.Kind, Namespace: d.Object.GetNamespace(), Name: d.Object.GetName()}
 		pods := declaredPods{title: d.Name(), labels: template.Labels, varies: isScaled[id]}
 		pods.count(d.Object)
-		for _, name := range object.Claims(&corev1.Pod{Spec: template.Spec}) {
+		for _, name := range provision.Claims(&corev1.Pod{Spec: template.Spec}) {
 			claimID := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: id.Namespace, Name: name}
 			claim, ok := c.ByID[claimID]
 			if ok && stopsForBackups(claim.Object.GetAnnotations()) {

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -79,7 +80,8 @@ func checkDataSources(c *manifest.Compilation) {
 			c.Reject(s.problem(object.CodeInvalidReference, text, from.Kind, from, claimKind, s.ID.Namespace))
 		case s.spec.Selector != nil || isNotLocal(c, s.spec):
 			const text = "only new volumes of the provisioner %s can be filled: use the class %s, and no selector"
-			c.Reject(s.problem(object.CodeUnsupportedValue, text, object.LocalVolumes, object.DefaultStorageClass))
+			c.Reject(s.problem(object.CodeUnsupportedValue, text, provision.LocalVolumes,
+				provision.DefaultStorageClass))
 		case from.IsClaim():
 			checkOriginal(c, s)
 		case c.Settings.Backups == nil && !c.Unparsed.MayDeclareAny("Cluster"):
@@ -108,7 +110,7 @@ func checkOriginal(c *manifest.Compilation, s sourcedClaim) {
 		c.RejectUndeclared(id, s.problem(object.CodeUndeclaredReference, text, claimKind, s.source, s.source.Field))
 	case isNotLocal(c, original):
 		const text = "claim %s cannot be cloned: its class does not have the provisioner %s"
-		c.Reject(s.problem(object.CodeUnsupportedValue, text, s.source, object.LocalVolumes))
+		c.Reject(s.problem(object.CodeUnsupportedValue, text, s.source, provision.LocalVolumes))
 	case leadsTo(c, s.source, s.spec):
 		c.Reject(s.problem(object.CodeInvalidReference, "the claim would be a copy of itself: remove %s",
 			s.source.Field))
@@ -162,10 +164,10 @@ func isNotLocal(c *manifest.Compilation, spec *corev1.PersistentVolumeClaimSpec)
 	}
 	name := cmp.Or(c.Settings.StorageClasses[*spec.StorageClassName], *spec.StorageClassName)
 	if d, ok := c.ByID[decode.Identity{Kind: "StorageClass", Name: name}]; ok {
-		provisioner := object.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner)
-		return provisioner != "" && provisioner != object.LocalVolumes // checkStorage reports the others
+		provisioner := provision.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner)
+		return provisioner != "" && provisioner != provision.LocalVolumes // checkStorage reports the others
 	}
-	return name == "" || name != object.DefaultStorageClass && hasVolumeOf(c, name)
+	return name == "" || name != provision.DefaultStorageClass && hasVolumeOf(c, name)
 }
 
 // dataSourceNotes returns notes on data sources that have no effect here.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
@@ -36,7 +36,8 @@ func TestDataSourceIsChecked(t *testing.T) {
 			source+"}}]}")
 	}
 	const fromSet = "dataSource: {kind: PersistentVolumeClaim, name: d-my-db-0}"
-	nfs := loadtest.ManifestOf("storage.k8s.io/v1", "StorageClass", "name: nfs", "provisioner: "+object.DockerVolumes)
+	nfs := loadtest.ManifestOf("storage.k8s.io/v1", "StorageClass", "name: nfs",
+		"provisioner: "+provision.DockerVolumes)
 	onNFS := claimOfSize("name: a", "2Gi", "storageClassName: nfs")
 	for name, tc := range map[string]struct {
 		documents []string

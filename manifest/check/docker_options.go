@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
@@ -11,7 +12,7 @@ import (
 // agent, which would ignore them.
 func checkOptionsAreScheduled(c *manifest.Compilation) {
 	for _, d := range c.All {
-		if !object.HasDockerOptions(d.Kind.PodAnnotations(d.Object)) {
+		if !dockeropts.HasDockerOptions(d.Kind.PodAnnotations(d.Object)) {
 			continue
 		}
 		if spec, path := object.PodSpec(d.Object); spec.NodeName != "" {

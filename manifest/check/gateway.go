@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -67,14 +68,14 @@ func checkGateways(c *manifest.Compilation) {
 		if gw, ok := d.Object.(*gatewayv1.Gateway); ok {
 			t.checkCertificates(d, gw)
 		}
-		if route, ok := object.RouteOf(d.Object); ok {
+		if route, ok := traffic.RouteOf(d.Object); ok {
 			t.checkRoute(d, route)
 		}
 	}
 	checkListenerProtocols(c)
 }
 
-func (t gatewayResolver) checkRoute(d decode.Located, route *object.Route) {
+func (t gatewayResolver) checkRoute(d decode.Located, route *traffic.Route) {
 	for i, parent := range gateway.Parents(t, route) {
 		isUnparsed := parent.Gateway == nil && t.Unparsed.MayDeclare("Gateway", string(parent.Ref.Name))
 		isUnsupported := ptr.Deref(parent.Ref.Kind, "Gateway") != "Gateway"

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -28,7 +29,7 @@ func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
 	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *gatewayv1.GatewayClass:
-			if o.Spec.ControllerName != object.IngressRouter {
+			if o.Spec.ControllerName != traffic.IngressRouter {
 				const text = "Mainstay's own routers serve the Gateways of this class, since %s cannot run here"
 				other := display.Shorten(string(o.Spec.ControllerName))
 				notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.controllerName", text, other))
@@ -39,7 +40,7 @@ func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
 			}
 			class := o.Spec.GatewayClassName
 			_, known := c.ByID[decode.Identity{Kind: "GatewayClass", Name: string(class)}]
-			if !known && class != object.DefaultIngressClass {
+			if !known && class != traffic.DefaultIngressClass {
 				undeclared[class]++
 				if undeclared[class] == 1 {
 					first = append(first, d)
@@ -109,7 +110,7 @@ func (t gatewayResolver) certificateNotes(
 func (t gatewayResolver) routeNotes() (notes []object.Problem) {
 	var owners map[requestMatch]routeOwner
 	for _, d := range t.All {
-		route, ok := object.RouteOf(d.Object)
+		route, ok := traffic.RouteOf(d.Object)
 		if !ok {
 			continue
 		}
@@ -147,7 +148,7 @@ func (t gatewayResolver) routeNotes() (notes []object.Problem) {
 }
 
 // patternNotes returns notes on the paths of a route that look like patterns but are compared literally.
-func patternNotes(d decode.Located, route *object.Route) (notes []object.Problem) {
+func patternNotes(d decode.Located, route *traffic.Route) (notes []object.Problem) {
 	for i := range route.Rules {
 		for j, m := range route.Rules[i].Matches {
 			if route.GRPC || m.Path == nil || ptr.Deref(m.Path.Type, "") == gatewayv1.PathMatchRegularExpression {
@@ -173,7 +174,7 @@ func ingressOwners(c *manifest.Compilation) map[requestMatch]routeOwner {
 	owners := map[requestMatch]routeOwner{}
 	classes := c.IngressClasses()
 	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
-		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
+		if class, _ := traffic.IngressClass(ing); traffic.IngressController(class, classes) != traffic.IngressRouter {
 			continue
 		}
 		var parts []ingress.Host

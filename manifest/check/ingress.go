@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -42,7 +43,7 @@ func checkIngresses(c *manifest.Compilation) {
 	classes := c.IngressClasses()
 	owners := make(map[hostPath]routeOwner)
 	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
-		if class, _ := object.IngressClass(ing); object.IngressController(class, classes) != object.IngressRouter {
+		if class, _ := traffic.IngressClass(ing); traffic.IngressController(class, classes) != traffic.IngressRouter {
 			continue // another controller's rules are unknown here
 		}
 		for _, p := range rules.Problems(ing) {
@@ -76,7 +77,7 @@ func checkDefaultIngressClass(c *manifest.Compilation) {
 	var first *decode.Located
 	for d, class := range manifest.OfType[*networkingv1.IngressClass](c.All) {
 		switch {
-		case !object.IsDefaultIngressClass(class):
+		case !traffic.IsDefaultIngressClass(class):
 		case first == nil:
 			first = &d
 		default:
@@ -163,7 +164,7 @@ func backendProblem(svc *corev1.Service, b *ingress.Backend) string {
 		name := fmt.Sprint(port.Port)
 		switch {
 		case cmp.Or(port.Protocol, corev1.ProtocolTCP) != corev1.ProtocolTCP:
-			name = object.FormatPort(&port)
+			name = traffic.FormatPort(&port)
 		case port.Port == b.Port, b.Port == 0 && port.Name == b.PortName:
 			return ""
 		case b.Port != 0 && port.TargetPort.IntVal == b.Port:
@@ -186,16 +187,16 @@ func routerPorts(obj object.Object, classes []*networkingv1.IngressClass) []int3
 	var usesTLS bool
 	switch o := obj.(type) {
 	case *networkingv1.Ingress:
-		class, _ = object.IngressClass(o)
+		class, _ = traffic.IngressClass(o)
 		usesTLS = len(rules.TLS(o)) > 0
 	case *traefikapi.IngressRoute:
-		class, _ = object.IngressRouteClass(o)
+		class, _ = traffic.IngressRouteClass(o)
 		usesTLS = rules.RouteUsesTLS(o)
 	default:
 		return nil
 	}
 	switch {
-	case object.IngressController(class, classes) != object.IngressRouter:
+	case traffic.IngressController(class, classes) != traffic.IngressRouter:
 		return nil
 	case usesTLS:
 		return []int32{rules.HTTPPort, rules.HTTPSPort}

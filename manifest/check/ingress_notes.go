@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -25,12 +26,12 @@ func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
 	count := make(map[string]int)
 	var first []decode.Located
 	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
-		class, _ := object.IngressClass(ing)
+		class, _ := traffic.IngressClass(ing)
 		count[class]++
 		if count[class] == 1 {
 			first = append(first, d)
 		}
-		if object.IngressController(class, classes) == object.IngressRouter {
+		if traffic.IngressController(class, classes) == traffic.IngressRouter {
 			notes = append(notes, certificateNotes(c, d, ing, hasCA)...)
 			for _, n := range rules.Notes(ing) {
 				notes = append(notes, d.FieldProblem(object.CodeSuspiciousValue, n.Field, "%s", n.Message))
@@ -38,7 +39,7 @@ func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
 		}
 	}
 	for _, d := range first {
-		class, field := object.IngressClass(d.Object.(*networkingv1.Ingress))
+		class, field := traffic.IngressClass(d.Object.(*networkingv1.Ingress))
 		if text := ClassNote("Ingress", class, classes); text != "" {
 			if more := count[class] - 1; more > 0 {
 				text += fmt.Sprintf(" (and %d more)", more)
@@ -52,19 +53,19 @@ func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
 // ClassNote returns a note on the class of an object of a kind, or "" if none is needed.
 func ClassNote(kind, class string, classes []*networkingv1.IngressClass) string {
 	declared := slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool { return c.Name == class })
-	controller := object.IngressController(class, classes)
+	controller := traffic.IngressController(class, classes)
 	switch {
-	case controller == object.IngressRouter && !declared && class != "" && class != object.DefaultIngressClass:
+	case controller == traffic.IngressRouter && !declared && class != "" && class != traffic.DefaultIngressClass:
 		return "no IngressClass " + display.Shorten(class) + " is declared, so Mainstay's own routers serve this " +
 			kind
 	case controller == "":
 		return "this " + kind + " is not served: the class name " + display.Shorten(class) +
 			" suggests an internal Ingress, but routers " +
 			"listen on all addresses of the nodes. To serve it, declare the class with the controller " +
-			object.IngressRouter
-	case controller != object.IngressRouter:
+			traffic.IngressRouter
+	case controller != traffic.IngressRouter:
 		return "this " + kind + " is left to " + display.Shorten(controller) + ", the controller of its class; " +
-			"Mainstay's own routers serve the class " + object.DefaultIngressClass
+			"Mainstay's own routers serve the class " + traffic.DefaultIngressClass
 	}
 	return ""
 }

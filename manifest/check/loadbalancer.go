@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -22,7 +23,7 @@ import (
 func checkLoadBalancerIP(c *manifest.Compilation, d decode.Located, claim decode.Claim) {
 	ip, err := netip.ParseAddr(claim.LoadBalancerIP)
 	ranges, _ := kube.BalancerRanges(&object.Cluster{Spec: c.Settings}) // validation reports invalid ranges
-	if err == nil && slices.ContainsFunc(ranges, func(r object.AddressRange) bool { return r.Contains(ip) }) {
+	if err == nil && slices.ContainsFunc(ranges, func(r traffic.AddressRange) bool { return r.Contains(ip) }) {
 		return
 	}
 	const text = "%s is not in spec.loadBalancer.addresses of %s: add it there, or remove it here"
@@ -39,15 +40,15 @@ func loadBalancerNotes(c *manifest.Compilation) (notes []object.Problem) {
 	taken := map[string]decode.Located{}
 	for _, d := range services {
 		svc := d.Object.(*corev1.Service)
-		if object.IsWithheld(svc) && len(ranges) == 0 {
+		if traffic.IsWithheld(svc) && len(ranges) == 0 {
 			continue // the decoder has a note on it
 		}
-		if class := svc.Spec.LoadBalancerClass; class != nil && *class != object.BalancerOnNodes {
+		if class := svc.Spec.LoadBalancerClass; class != nil && *class != traffic.BalancerOnNodes {
 			const text = "there is no load balancer of class %s here: the built-in one is used instead"
 			notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Facts.Class, "spec.loadBalancerClass", text,
 				display.Shorten(*class)))
 		}
-		if object.BalancedByNodes(svc, len(ranges) > 0) {
+		if traffic.BalancedByNodes(svc, len(ranges) > 0) {
 			notes = append(notes, portNotes(d, taken, others)...)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -16,14 +17,14 @@ func checkProjectNodes(c *manifest.Compilation) {
 		nodes++
 	}
 	for d, namespace := range manifest.OfType[*corev1.Namespace](c.All) {
-		if nodes > 1 && object.LacksNode(namespace) {
+		if nodes > 1 && dockeropts.LacksNode(namespace) {
 			const text = "%s, and the repository declares %d: %s"
 			field := ""
 			if d.IsFromCompose() { // a manifest that declares the Namespace has no such field
 				field = decode.SingleNodeField
 			}
 			c.Reject(d.ProblemAt(object.CodeMissingField, d.Facts.SingleNode, field, text,
-				composeview.NeedsNode(namespace, d.IsFromCompose()), nodes, object.NodeAdvice("")))
+				composeview.NeedsNode(namespace, d.IsFromCompose()), nodes, dockeropts.NodeAdvice("")))
 		}
 	}
 }

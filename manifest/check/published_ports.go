@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -85,7 +86,7 @@ func nodesOfProjects(all []decode.Located) map[string]string {
 	nodes := map[string]string{}
 	for _, d := range all {
 		if namespace, ok := d.Object.(*corev1.Namespace); ok {
-			nodes[namespace.Name] = namespace.Annotations[object.ProjectNodeAnnotation]
+			nodes[namespace.Name] = namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 		}
 	}
 	return nodes

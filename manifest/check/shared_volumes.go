@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -60,16 +61,16 @@ func storageUses(c *manifest.Compilation) (volumes, directories []storageUse) {
 	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *corev1.Namespace:
-			byClaim, _ := object.DockerVolumesOf(o) // it has been validated
+			byClaim, _ := dockeropts.DockerVolumesOf(o) // it has been validated
 			for _, name := range slices.Sorted(maps.Keys(byClaim)) {
 				id := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: o.Name, Name: name}
 				if claim, ok := c.ByID[id]; ok {
-					isAdopted := byClaim[name].External || o.Annotations[object.AdoptAnnotation] == "true"
+					isAdopted := byClaim[name].External || o.Annotations[dockeropts.AdoptAnnotation] == "true"
 					volumes = append(volumes, storageUse{claim: claim, name: byClaim[name].Name, isAdopted: isAdopted})
 				}
 			}
 		case *corev1.PersistentVolumeClaim:
-			paths := o.Annotations[object.ComposeSourceAnnotation]
+			paths := o.Annotations[dockeropts.ComposeSourceAnnotation]
 			if !strings.HasPrefix(paths, ".") || d.File == nil || d.File.Renderer == nil {
 				continue
 			}

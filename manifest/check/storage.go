@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -53,7 +54,7 @@ func checkStorage(c *manifest.Compilation, d decode.Located) {
 // classMappingAdvice returns the advice for a class that this cluster does not have.
 func classMappingAdvice(name string) string {
 	const text = "map it to another class in %s, such as spec.storageClasses: {%s: %s}"
-	return fmt.Sprintf(text, source.ClusterFile, display.Shorten(name), object.DefaultStorageClass)
+	return fmt.Sprintf(text, source.ClusterFile, display.Shorten(name), provision.DefaultStorageClass)
 }
 
 // hasClass reports whether the cluster can provision volumes of a class, or maps the class to another one.
@@ -65,7 +66,7 @@ func hasClass(c *manifest.Compilation, name string) bool {
 // needs no StorageClass object, because the class name only matches volumes with claims.
 func hasVolumeOf(c *manifest.Compilation, class string) bool {
 	for _, volume := range manifest.OfType[*corev1.PersistentVolume](c.All) {
-		if object.VolumeClass(volume) == class {
+		if provision.VolumeClass(volume) == class {
 			return true
 		}
 	}
@@ -76,9 +77,9 @@ func hasVolumeOf(c *manifest.Compilation, class string) bool {
 func canProvision(c *manifest.Compilation, name string) bool {
 	d, declared := c.ByID[decode.Identity{Kind: "StorageClass", Name: name}]
 	if !declared {
-		return name == object.DefaultStorageClass
+		return name == provision.DefaultStorageClass
 	}
-	return object.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner) != ""
+	return provision.Provisioner(d.Object.(*storagev1.StorageClass).Provisioner) != ""
 }
 
 // checkClassMappings reports entries in the Cluster's spec.storageClasses that map to a class the cluster cannot
@@ -93,7 +94,7 @@ func checkClassMappings(c *manifest.Compilation) {
 		const text = "%s cannot replace %s: " +
 			"use %s, or a declared StorageClass that this cluster supports"
 		c.Reject(c.Cluster.ProblemAt(object.CodeInvalidReference, c.Cluster.Pos, "spec.storageClasses", text,
-			display.Shorten(to), display.Shorten(from), object.DefaultStorageClass))
+			display.Shorten(to), display.Shorten(from), provision.DefaultStorageClass))
 	}
 }
 
@@ -132,11 +133,11 @@ func storageNotes(c *manifest.Compilation) (notes []object.Problem) {
 			continue
 		}
 		provisioner := class.Provisioner
-		if provisioner == object.LocalVolumes || provisioner == object.DockerVolumes ||
-			provisioner == object.NoProvisioner {
+		if provisioner == provision.LocalVolumes || provisioner == provision.DockerVolumes ||
+			provisioner == provision.NoProvisioner {
 			continue
 		}
-		substitute := cmp.Or(c.Settings.StorageClasses[class.Name], object.DefaultStorageClass)
+		substitute := cmp.Or(c.Settings.StorageClasses[class.Name], provision.DefaultStorageClass)
 		const text = "parameters and mountOptions of %s have no effect here: " +
 			"its volumes are provisioned like those of class %s"
 		notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Pos, "", text,

@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -18,14 +19,14 @@ type Facts struct {
 	Scale     *ScaleFacts
 	Before    yamltree.Position // the position of object.BeforeAnnotation
 	After     yamltree.Position // the position of object.AfterAnnotation
-	// SingleNode is the position of object.SingleNodeAnnotation.
+	// SingleNode is the position of dockeropts.SingleNodeAnnotation.
 	SingleNode yamltree.Position
 	// PlainValue is the position of a Secret's first value that is not encrypted, or zero if there is none.
 	PlainValue yamltree.Position
 }
 
-// SingleNodeField is the field path of object.SingleNodeAnnotation.
-const SingleNodeField = "metadata.annotations[" + object.SingleNodeAnnotation + "]"
+// SingleNodeField is the field path of dockeropts.SingleNodeAnnotation.
+const SingleNodeField = "metadata.annotations[" + dockeropts.SingleNodeAnnotation + "]"
 
 // Reference names an object that a container needs in order to start. The object must be declared.
 type Reference struct {
@@ -51,7 +52,7 @@ func factsOf(obj object.Object, v *yamltree.Value) Facts {
 		f.addService(svc, v)
 		f.addLoadBalancer(svc, v)
 	}
-	if namespace, ok := obj.(*corev1.Namespace); ok && object.LacksNode(namespace) {
+	if namespace, ok := obj.(*corev1.Namespace); ok && dockeropts.LacksNode(namespace) {
 		_, f.SingleNode, _ = v.Lookup(SingleNodeField)
 	}
 	if _, ok := obj.(*corev1.Secret); ok {

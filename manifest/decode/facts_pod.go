@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -83,7 +84,7 @@ func scalarText(v *yamltree.Value) string {
 }
 
 func (f *Facts) addPodSpec(specPath string, spec *corev1.PodSpec, v *yamltree.Value) {
-	for ref := range object.References(spec) {
+	for ref := range podspec.References(spec) {
 		if ref.Optional {
 			continue
 		}

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -49,7 +49,7 @@ func (f *Facts) addService(svc *corev1.Service, v *yamltree.Value) {
 
 // HostPort is a port that nodes open for a Service of type LoadBalancer, or for Pods with a hostPort.
 type HostPort struct {
-	Port  string // the port and protocol, formatted by object.FormatPort
+	Port  string // the port and protocol, formatted by traffic.FormatPort
 	IP    string // the hostIP; "" for all addresses
 	Field string
 	Pos   yamltree.Position
@@ -61,7 +61,7 @@ func (f *Facts) addLoadBalancer(svc *corev1.Service, v *yamltree.Value) {
 		return
 	}
 	for i := range svc.Spec.Ports {
-		f.addPort(object.FormatPort(&svc.Spec.Ports[i]), fmt.Sprintf("spec.ports[%d].port", i), v)
+		f.addPort(traffic.FormatPort(&svc.Spec.Ports[i]), fmt.Sprintf("spec.ports[%d].port", i), v)
 	}
 	_, f.Class, _ = v.Lookup("spec.loadBalancerClass")
 	if ip := svc.Spec.LoadBalancerIP; ip != "" {
@@ -83,7 +83,7 @@ func (f *Facts) addHostPorts(specPath string, spec *corev1.PodSpec, v *yamltree.
 			p := &spec.Containers[i].Ports[j]
 			if p.HostPort != 0 {
 				port := corev1.ServicePort{Port: p.HostPort, Protocol: p.Protocol}
-				f.addPort(object.FormatPort(&port), fmt.Sprintf("%s.containers[%d].ports[%d]", specPath, i, j), v)
+				f.addPort(traffic.FormatPort(&port), fmt.Sprintf("%s.containers[%d].ports[%d]", specPath, i, j), v)
 				if p.HostIP != "0.0.0.0" && p.HostIP != "::" {
 					f.Ports[len(f.Ports)-1].IP = p.HostIP
 				}

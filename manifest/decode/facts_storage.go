@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -64,12 +66,12 @@ func hasImageClaim(obj object.Object, volume *corev1.Volume) bool {
 		return false
 	}
 	template := &d.Spec.Template
-	return object.IsImageClaim(template.Annotations, &template.Spec, volume.PersistentVolumeClaim.ClaimName)
+	return dockeropts.IsImageClaim(template.Annotations, &template.Spec, volume.PersistentVolumeClaim.ClaimName)
 }
 
 // addClaimSpec records the class and the volume that a claim refers to. specPath is the field path of its spec.
 func (f *Facts) addClaimSpec(specPath string, claim *corev1.PersistentVolumeClaim, v *yamltree.Value) {
-	if class, specified := object.ClaimClass(claim); specified && class != "" {
+	if class, specified := provision.ClaimClass(claim); specified && class != "" {
 		f.addStorageRef("StorageClass", class, specPath+".storageClassName", v)
 	}
 	// Volumes that Mainstay provisions are named pvc-… and are not declared in the repository.

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -202,7 +203,7 @@ func (d *fieldDecoder) emptyEntry(k yamltree.Key, elemType reflect.Type) *yamltr
 func (d *fieldDecoder) acceptKey(k yamltree.Key, keyType reflect.Type) bool {
 	isHugePages := keyType == reflect.TypeFor[corev1.ResourceName]() &&
 		strings.HasPrefix(k.Name, corev1.ResourceHugePagesPrefix)
-	if isHugePages && object.HugePageSize(corev1.ResourceName(k.Name)) == 0 {
+	if isHugePages && podspec.HugePageSize(corev1.ResourceName(k.Name)) == 0 {
 		d.reportf(&yamltree.Value{Position: k.Position}, "must name a page size, as in hugepages-2Mi")
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -39,8 +40,8 @@ func (d *Decoder) markPrivate(kind object.Kind, v *yamltree.Value) *yamltree.Val
 		key, whyPrivate = gateway.PublicAnnotation, whyPrivateGateway
 		effect = gateway.NotServed
 	case kind.Kind == "Service" && yamltree.StringOf(v.Get("spec").Get("type")) == "LoadBalancer":
-		key, whyPrivate = object.PublicServiceAnnotation, whyPrivateService
-		effect = object.NotPublished + "; an address pool still gives it an address, see spec.loadBalancerIP"
+		key, whyPrivate = traffic.PublicServiceAnnotation, whyPrivateService
+		effect = traffic.NotPublished + "; an address pool still gives it an address, see spec.loadBalancerIP"
 		if ranges := v.Get("spec").Get("loadBalancerSourceRanges"); ranges != nil && len(ranges.Items) > 0 {
 			effect = "it gets no automatic node ports, to which spec.loadBalancerSourceRanges would not apply"
 		}
@@ -85,11 +86,11 @@ func withAnnotation(v *yamltree.Value, key, value string) *yamltree.Value {
 // whyPrivateService is like whyPrivateGateway for a LoadBalancer. Its name says nothing: a VPN server must be public.
 func whyPrivateService(v *yamltree.Value) (field, why string) {
 	class := yamltree.StringOf(v.Get("spec").Get("loadBalancerClass"))
-	if object.IngressController(class, nil) == "" || internalClass.MatchString(class) {
+	if traffic.IngressController(class, nil) == "" || internalClass.MatchString(class) {
 		return "spec.loadBalancerClass", "this class is for internal Services"
 	}
 	annotations := v.Get("metadata").Get("annotations")
-	if annotations == nil || class == object.BalancerOnNodes {
+	if annotations == nil || class == traffic.BalancerOnNodes {
 		return "", ""
 	}
 	for i, key := range annotations.Keys {
@@ -105,7 +106,7 @@ func whyPrivateService(v *yamltree.Value) (field, why string) {
 func whyPrivateGateway(v *yamltree.Value) (field, why string) {
 	for _, field := range []string{"metadata.name", "spec.gatewayClassName"} {
 		name, _, _ := v.Lookup(field)
-		if object.IngressController(yamltree.StringOf(name), nil) == "" { // the rule for the names of Ingress classes
+		if traffic.IngressController(yamltree.StringOf(name), nil) == "" { // the rule for the names of Ingress classes
 			return field, "the name suggests an internal Gateway"
 		}
 	}

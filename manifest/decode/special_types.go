@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -56,8 +57,8 @@ func (d *fieldDecoder) decodeQuantity(v *yamltree.Value, dst reflect.Value) {
 	case v.Type == yamltree.Number && !jsonNumber.MatchString(v.Text):
 		d.reportf(v, "must be a quantity such as 500m or 128Mi%s", d.explainNumber(v.Text))
 	default:
-		q, err := object.ParseQuantity(strings.TrimSpace(v.Text))
-		if errors.Is(err, object.ErrQuantityRange) {
+		q, err := podspec.ParseQuantity(strings.TrimSpace(v.Text))
+		if errors.Is(err, podspec.ErrQuantityRange) {
 			d.reportf(v, "is out of range: %v", err)
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/pod-security-admission/api"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // defaultCPUShares is Docker's CPU weight for a container.
@@ -16,16 +16,16 @@ const defaultCPUShares = 1024
 // optionViolations returns the Docker options that a standard does not allow. Kubernetes' checks know none of them. The
 // option user needs no check: validation holds it to runAsNonRoot.
 func optionViolations(level api.LevelVersion, pod *corev1.PodTemplateSpec, prefix string) (all []violation) {
-	if !object.HasDockerOptions(pod.Annotations) {
+	if !dockeropts.HasDockerOptions(pod.Annotations) {
 		return nil
 	}
 	const devices = "must be removed, as it gives access to the host's devices"
 	const priority = "priority over other containers"
 	for _, c := range containersOf(&pod.Spec) {
-		o, _ := object.ContainerOptionsOf(pod.Annotations, c.Name) // validation reports errors
+		o, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name) // validation reports errors
 		forbid := func(isSet bool, option, advice string) {
 			if isSet {
-				field := prefix + "metadata.annotations[" + object.ContainerOptionKey(c.Name, option) + "]"
+				field := prefix + "metadata.annotations[" + dockeropts.ContainerOptionKey(c.Name, option) + "]"
 				all = append(all, violation{field, advice})
 			}
 		}
@@ -43,8 +43,8 @@ func optionViolations(level api.LevelVersion, pod *corev1.PodTemplateSpec, prefi
 	return all
 }
 
-func mountsShare(mounts map[string]object.MountOptions) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(mounts)), func(m object.MountOptions) bool {
+func mountsShare(mounts map[string]dockeropts.MountOptions) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(mounts)), func(m dockeropts.MountOptions) bool {
 		return m.Share != nil
 	})
 }

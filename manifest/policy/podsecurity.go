@@ -12,6 +12,7 @@ import (
 	standards "k8s.io/pod-security-admission/policy"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -185,7 +186,7 @@ func violationsOf(d decode.Located, level api.LevelVersion) (all []violation) {
 // isSecuritySetting reports whether encrypting a field, or one below it, could hide a violation.
 func isSecuritySetting(name string) bool {
 	return slices.Contains([]string{"securityContext", "hostNetwork", "hostPID", "hostIPC", "hostPort"}, name) ||
-		object.IsDockerOption(name)
+		dockeropts.IsDockerOption(name)
 }
 
 // failedChecks returns the reasons for which a standard forbids a Pod.

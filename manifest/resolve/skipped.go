@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
@@ -180,7 +181,7 @@ func (s *skipper) componentOf(d decode.Located) *skip.Component {
 	case *object.Definition:
 		return s.mayOmit(skip.ByDefinition(o.Spec.Group, o.Spec.Names.Kind, s.spec), d.Application)
 	case *storagev1.StorageClass:
-		if object.Provisioner(o.Provisioner) == "" {
+		if provision.Provisioner(o.Provisioner) == "" {
 			return s.mayOmit(skip.Storage(s.spec), d.Application)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -87,19 +88,19 @@ func supplyIngressClasses(all []decode.Located, cluster *decode.Located) []decod
 		j := slices.IndexFunc(all, func(d decode.Located) bool { return d.ID == id })
 		if j >= 0 {
 			declared := all[j].Object.(*networkingv1.IngressClass)
-			if declared.Spec.Controller == object.IngressRouter {
+			if declared.Spec.Controller == traffic.IngressRouter {
 				continue
 			}
-			if object.IsDefaultIngressClass(declared) {
+			if traffic.IsDefaultIngressClass(declared) {
 				annotations = ", annotations: {" + networkingv1.AnnotationIsDefaultIngressClass + `: "true"}`
 			}
 			all = slices.Delete(all, j, j+1)
 		}
 		const text = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: %q%s}, " +
 			"spec: {controller: %s}}"
-		manifest := fmt.Sprintf(text, name, annotations, object.IngressRouter)
+		manifest := fmt.Sprintf(text, name, annotations, traffic.IngressRouter)
 		class, ok := decode.Supply(manifest, entryPlace(cluster, "spec.ingressClasses", i))
-		if ok && name != object.DefaultIngressClass {
+		if ok && name != traffic.DefaultIngressClass {
 			all = append(all, class)
 		}
 	}

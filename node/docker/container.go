@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -33,7 +33,7 @@ type containerManager struct {
 // StartContainer implements runtime.Runtime. It makes three calls to the engine if all goes well.
 func (cm *containerManager) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
 	err := cm.startContainer(ctx, s, cfg)
-	if wait, ok := errors.AsType[*runtime.WaitError](err); ok && wait.Reason == object.WaitingForTakeover {
+	if wait, ok := errors.AsType[*runtime.WaitError](err); ok && wait.Reason == dockeropts.WaitingForTakeover {
 		err = cmp.Or(cm.sandboxes.yieldToCompose(ctx, cfg.Pod), err)
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	enginevolume "github.com/docker/docker/api/types/volume"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -43,7 +43,7 @@ func engineVolumeName(volume string) string { return "ms_" + volume }
 
 // engineVolumeOf is like engineVolumeName, but also works for volumes that Git declares.
 func engineVolumeOf(pv *corev1.PersistentVolume) string {
-	if object.IsProvisionedVolume(pv) {
+	if provision.IsProvisionedVolume(pv) {
 		return engineVolumeName(pv.Name)
 	}
 	_, options := driverOptions(pv) // Git can change the options, but Docker volumes are immutable
@@ -72,11 +72,12 @@ func (ev *engineVolumes) Create(ctx context.Context, pv *corev1.PersistentVolume
 	case existing != nil:
 		return name, ev.checkOwner(existing)
 	}
-	if pv.Annotations[object.ProvisionedAnnotation] == "true" && options["device"] == "" { // the data was on the engine
+	if pv.Annotations[provision.ProvisionedAnnotation] == "true" &&
+		options["device"] == "" { // the data was on the engine
 		return "", fmt.Errorf("the data of volume %s is no longer on this node: restore the Docker volume %s, "+
 			"or delete the volume with a Delete-Volume line in a commit message", pv.Name, name)
 	}
-	if object.IsProvisionedVolume(pv) && isShareable(driver, options) {
+	if provision.IsProvisionedVolume(pv) && isShareable(driver, options) {
 		mkdir := func(root string) error { return mkdirWorldWritable(root, pv.Name) }
 		if err := ev.withShareMounted(ctx, options, mkdir); err != nil {
 			return "", err
@@ -203,7 +204,7 @@ func (ev *engineVolumes) listByName(ctx context.Context) (map[string]*corev1.Per
 func (ev *engineVolumes) List(ctx context.Context) (provisioned []corev1.PersistentVolume, err error) {
 	all, err := ev.listByName(ctx)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if object.IsProvisionedVolume(all[name]) {
+		if provision.IsProvisionedVolume(all[name]) {
 			provisioned = append(provisioned, ev.bindings.WithLastClaim(all[name]))
 		}
 	}
@@ -237,7 +238,7 @@ func (ev *engineVolumes) Delete(ctx context.Context, volume string) error {
 	if err := json.Unmarshal([]byte(v.Labels[labelVolume]), &pv); err != nil {
 		return fmt.Errorf("read the labels of volume %s: %w", name, err)
 	}
-	if options := maps.Clone(v.Options); object.IsProvisionedVolume(&pv) && isShareable(v.Driver, options) {
+	if options := maps.Clone(v.Options); provision.IsProvisionedVolume(&pv) && isShareable(v.Driver, options) {
 		options["device"] = strings.TrimSuffix(options["device"], "/"+volume)
 		if options["device"] == "" || options["device"] == v.Options["device"] {
 			return fmt.Errorf("volume %s is not in a directory of its own", name)

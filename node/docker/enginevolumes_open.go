@@ -13,7 +13,7 @@ import (
 	enginevolume "github.com/docker/docker/api/types/volume"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -59,7 +59,7 @@ func (ev *engineVolumes) existingVolume(
 		return nil, err
 	case v != nil:
 		return v, ev.checkOwner(v)
-	case object.IsProvisionedVolume(pv) && pv.Annotations[object.NodesAnnotation] == "":
+	case provision.IsProvisionedVolume(pv) && pv.Annotations[provision.NodesAnnotation] == "":
 		return nil, runtime.ErrNoData
 	}
 	return nil, errors.New("no Pod has mounted it on this node yet") // but it may have data

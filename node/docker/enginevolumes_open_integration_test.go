@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -17,12 +17,12 @@ func TestShareIsOpenedWithoutAPod(t *testing.T) {
 	share := filepath.Join(engine.host.Dir, "share")
 	check(t, os.Mkdir(share, 0o755))
 	pv := localVolume("pv-share", "1Gi", map[string]string{"type": "none", "o": "bind", "device": share})
-	pv.Spec.CSI.Driver = object.DockerVolumes
+	pv.Spec.CSI.Driver = provision.DockerVolumes
 	f := engine.withPV(pv)
 	if _, _, err := f.OpenVolume(t.Context(), &pv); !errors.Is(err, runtime.ErrNoData) {
 		t.Errorf("open a volume that no Pod has used: %v, want %v", err, runtime.ErrNoData)
 	}
-	pv.Annotations = map[string]string{object.NodesAnnotation: "other"}
+	pv.Annotations = map[string]string{provision.NodesAnnotation: "other"}
 	if _, _, err := f.OpenVolume(t.Context(), &pv); err == nil || errors.Is(err, runtime.ErrNoData) {
 		t.Errorf("open a volume that another node has used: %v, want an error that does not say it is empty", err)
 	}

@@ -15,7 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
@@ -40,7 +40,7 @@ func (ef *etcFiles) writeHosts(p *corev1.Pod, ip netip.Addr) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if options, _ := object.PodOptionsOf(p.Annotations); len(options.ExtraHosts) > 0 {
+	if options, _ := dockeropts.PodOptionsOf(p.Annotations); len(options.ExtraHosts) > 0 {
 		servers, err := ef.network.nameservers()
 		if err != nil {
 			return "", err
@@ -55,7 +55,7 @@ func appendExtraHosts(content []byte, hosts map[string][]string, gateway netip.A
 	content = append(content, "\n# Entries added by extraHosts.\n"...)
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		for _, address := range hosts[name] {
-			if address == object.HostGateway {
+			if address == dockeropts.HostGateway {
 				address = gateway.String()
 			}
 			content = fmt.Appendf(content, "%s\t%s\n", address, name)

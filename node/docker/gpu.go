@@ -10,7 +10,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -34,11 +35,11 @@ func gpuSpans(p *corev1.Pod) (spans map[string]gpuSpan, total int) {
 	spans = map[string]gpuSpan{}
 	assigned := 0 // GPUs assigned to sidecars and app containers so far
 	for i, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-		limit := c.Resources.Limits[object.GPU]
+		limit := c.Resources.Limits[podspec.GPU]
 		span := gpuSpan{from: assigned, to: assigned + int(limit.Value())}
 		spans[c.Name] = span
 		total = max(total, span.to)
-		if i >= len(p.Spec.InitContainers) || object.IsSidecar(&c) {
+		if i >= len(p.Spec.InitContainers) || podstatus.IsSidecar(&c) {
 			assigned = span.to
 		}
 	}

@@ -20,7 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -135,7 +135,7 @@ func (e *recordingEngine) exit(id string) {
 }
 
 func withGPUs(name string, n int64) corev1.Container {
-	limits := corev1.ResourceList{object.GPU: *resource.NewQuantity(n, resource.DecimalSI)}
+	limits := corev1.ResourceList{podspec.GPU: *resource.NewQuantity(n, resource.DecimalSI)}
 	return corev1.Container{Name: name, Image: busybox, Resources: corev1.ResourceRequirements{Limits: limits}}
 }
 

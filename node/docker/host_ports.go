@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -69,6 +69,6 @@ func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod)
 	if len(blocking) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf(text, blocking[0].Port, object.Printable(blocking[0].Name))
+	message := fmt.Sprintf(text, blocking[0].Port, display.Printable(blocking[0].Name))
 	return &runtime.WaitError{Reason: hostport.InUse, Message: message}
 }

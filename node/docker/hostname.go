@@ -8,6 +8,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 const (
@@ -30,12 +32,12 @@ func hostname(p *corev1.Pod) string {
 	return strings.TrimRight(name[:min(len(name), maxHostname)], "-.")
 }
 
-func optionHostname(p *corev1.Pod) string { return p.Annotations[object.PodOptionKey("hostname")] }
+func optionHostname(p *corev1.Pod) string { return p.Annotations[dockeropts.PodOptionKey("hostname")] }
 
 // hostDomain returns the domain of a Pod that has a subdomain or the option domainname, and "" for other Pods.
 func hostDomain(p *corev1.Pod) string {
-	for c := range object.Containers(&p.Spec) {
-		if domain := p.Annotations[object.ContainerOptionKey(c.Name, "domainname")]; domain != "" {
+	for c := range podspec.Containers(&p.Spec) {
+		if domain := p.Annotations[dockeropts.ContainerOptionKey(c.Name, "domainname")]; domain != "" {
 			return domain
 		}
 	}

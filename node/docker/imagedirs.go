@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -33,7 +33,7 @@ type imageDirMounter struct {
 // mounts returns a mount for each VOLUME of the image that is below a mount in declared. declared has one mount for
 // each of the container's volumeMounts, in the same order.
 func (d imageDirMounter) mounts(ctx context.Context, declared []mount.Mount) (extra []mount.Mount, _ error) {
-	if name := object.ImageVolume(d.cfg.Pod.Annotations, d.cfg.Container.Name); name != "" {
+	if name := dockeropts.ImageVolume(d.cfg.Pod.Annotations, d.cfg.Container.Name); name != "" {
 		return d.keptMounts(ctx, name, declared)
 	}
 	if len(declared) == 0 {
@@ -171,7 +171,7 @@ func (d imageDirMounter) seed(ctx context.Context, dir imageDir, path, sub strin
 
 // grantAccess lets the container write to a new directory, as if it had created the directory itself.
 func (d imageDirMounter) grantAccess(root *os.Root, sub string, v *corev1.Volume) error {
-	if v.Name == object.ImageVolume(d.cfg.Pod.Annotations, d.cfg.Container.Name) {
+	if v.Name == dockeropts.ImageVolume(d.cfg.Pod.Annotations, d.cfg.Container.Name) {
 		return nil // As in Docker, it has the image's owner and mode.
 	}
 	info, err := root.Stat(sub)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
@@ -52,7 +52,7 @@ func (d imageDirMounter) unmountedPaths(ctx context.Context, declared []mount.Mo
 	if len(paths) == 0 {
 		return nil, err
 	}
-	options, err := object.ContainerOptionsOf(d.cfg.Pod.Annotations, d.cfg.Container.Name)
+	options, err := dockeropts.ContainerOptionsOf(d.cfg.Pod.Annotations, d.cfg.Container.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
@@ -53,7 +53,7 @@ func podWith(name, script string, changes ...changeSpec) *corev1.Pod {
 
 func driverVolume(name string, options map[string]string) corev1.PersistentVolume {
 	v := localVolume(name, "1Gi", options)
-	v.Spec.CSI.Driver = object.DockerVolumes
+	v.Spec.CSI.Driver = provision.DockerVolumes
 	return v
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -25,7 +25,8 @@ func withCurrentImages(p *runtime.Pod, cache *inspectCache, list []container.Sum
 		original, latest := containerOf(pod, name), containerOf(manifest, name)
 		if original != nil && latest != nil &&
 			(original.Image != latest.Image || original.ImagePullPolicy != latest.ImagePullPolicy) {
-			pod = object.WithImages(pod, object.Images{name: {Name: latest.Image, PullPolicy: latest.ImagePullPolicy}})
+			pod = podspec.WithImages(pod,
+				podspec.Images{name: {Name: latest.Image, PullPolicy: latest.ImagePullPolicy}})
 		}
 	}
 	return pod

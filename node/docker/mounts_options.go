@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -23,7 +24,7 @@ func (mt *mounter) mountWithOptions(
 	ctx context.Context, v volume.Pod, cfg runtime.ContainerConfig, index int,
 ) (mount.Mount, error) {
 	spec := &cfg.Container.VolumeMounts[index]
-	all, err := object.ContainerOptionsOf(cfg.Pod.Annotations, cfg.Container.Name)
+	all, err := dockeropts.ContainerOptionsOf(cfg.Pod.Annotations, cfg.Container.Name)
 	if err != nil {
 		return mount.Mount{}, &runtime.ConfigError{Err: err}
 	}
@@ -53,7 +54,7 @@ func (mt *mounter) mountWithOptions(
 	return m, nil
 }
 
-func applyBindOptions(m *mount.Mount, options object.MountOptions) {
+func applyBindOptions(m *mount.Mount, options dockeropts.MountOptions) {
 	if options.Propagation != "" {
 		m.BindOptions.Propagation = mount.Propagation(options.Propagation)
 	}
@@ -66,7 +67,7 @@ func applyBindOptions(m *mount.Mount, options object.MountOptions) {
 
 // shareMount returns the mount of a share whose options are in a file. Its Docker volume is anonymous, so it goes with
 // the container, and no name depends on a password. The engine unmounts such a volume before it removes it.
-func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *object.Share) (mount.Mount, error) {
+func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *dockeropts.Share) (mount.Mount, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return mount.Mount{}, err
@@ -78,7 +79,7 @@ func (mt *mounter) shareMount(file string, spec *corev1.VolumeMount, share *obje
 	// With these flags, the kernel ignores the type and takes the device for a path on the node.
 	isBind := func(flag string) bool { return flag == "bind" || flag == "rbind" || flag == "remount" }
 	hasBind := slices.ContainsFunc(strings.Split(options["o"], ","), isBind)
-	if hasBind || !slices.Contains(object.ShareTypes, share.Type) {
+	if hasBind || !slices.Contains(dockeropts.ShareTypes, share.Type) {
 		return mount.Mount{}, errors.New("a share cannot be a directory of the node: use a hostPath")
 	}
 	m, err := mt.engineVolumes.mountOf("", share.SubPath)
@@ -153,7 +154,8 @@ func (mt *mounter) withImageDir(
 
 // applyRelabeling turns the mounts that the engine must relabel into binds. Only their syntax has that option.
 func applyRelabeling(hostConfig *container.HostConfig, cfg runtime.ContainerConfig) {
-	options, _ := object.ContainerOptionsOf(cfg.Pod.Annotations, cfg.Container.Name) // the mounts have been prepared
+	options, _ := dockeropts.ContainerOptionsOf(cfg.Pod.Annotations,
+		cfg.Container.Name) // the mounts have been prepared
 	hostConfig.Mounts = slices.DeleteFunc(slices.Clone(hostConfig.Mounts), func(m mount.Mount) bool {
 		mode := options.Mounts[m.Target].Relabel
 		if mode == "" || m.Type != mount.TypeBind {

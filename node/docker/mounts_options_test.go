@@ -12,23 +12,24 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // withMountOptions gives the Pod's mounts Docker options.
-func withMountOptions(p *corev1.Pod, options map[string]object.MountOptions) *corev1.Pod {
+func withMountOptions(p *corev1.Pod, options map[string]dockeropts.MountOptions) *corev1.Pod {
 	p.Annotations = map[string]string{}
-	object.ContainerOptions{Mounts: options}.Annotate(p.Annotations, p.Spec.Containers[0].Name)
+	dockeropts.ContainerOptions{Mounts: options}.Annotate(p.Annotations, p.Spec.Containers[0].Name)
 	return p
 }
 
 func TestMountOptions(t *testing.T) {
 	engine := newFixture(t)
 	engine.addDatabaseImage(t)
-	attributes := map[string]string{object.SizeAttribute: object.OpenSize, object.RootModeAttribute: "0755"}
+	attributes := map[string]string{dockeropts.SizeAttribute: dockeropts.OpenSize, dockeropts.RootModeAttribute: "0755"}
 	filling := func(name, at, script string) *corev1.Pod {
 		p := podWith(name, "cd "+at+"; "+script, database, withClaim(corev1.VolumeMount{MountPath: at}))
-		return withMountOptions(p, map[string]object.MountOptions{at: {Fill: true}})
+		return withMountOptions(p, map[string]dockeropts.MountOptions{at: {Fill: true}})
 	}
 	expect := func(t *testing.T, got, want string) {
 		t.Helper()
@@ -75,12 +76,12 @@ func TestMountOptions(t *testing.T) {
 			{Name: "files", MountPath: "/w/share", SubPath: "flags"},
 			{Name: "host", MountPath: "/w/host", ReadOnly: true},
 		}
-		withMountOptions(p, map[string]object.MountOptions{
-			"/w/share": {Fill: true, Share: &object.Share{Type: "tmpfs", Device: "tmpfs"}},
+		withMountOptions(p, map[string]dockeropts.MountOptions{
+			"/w/share": {Fill: true, Share: &dockeropts.Share{Type: "tmpfs", Device: "tmpfs"}},
 			"/w/host":  {Relabel: "z", MustExist: true, Recursive: "enabled"},
 		})
-		options := object.FileOptions{UID: 7, Links: map[string]string{"content/link": "run"}}
-		object.PodOptions{Files: map[string]object.FileOptions{"files": options}}.Annotate(p.Annotations)
+		options := dockeropts.FileOptions{UID: 7, Links: map[string]string{"content/link": "run"}}
+		dockeropts.PodOptions{Files: map[string]dockeropts.FileOptions{"files": options}}.Annotate(p.Annotations)
 		check(t, engine.WriteFiles(t.Context(), p, "files", []runtime.File{
 			{Path: "content/run", Mode: 0o755, Data: []byte("1")},
 			{Path: "flags", Mode: 0o644, Data: []byte("size=1m\n")},
@@ -99,7 +100,7 @@ func TestMountOptions(t *testing.T) {
 	t.Run("a path that must exist is not created", func(t *testing.T) {
 		missing := &corev1.HostPathVolumeSource{Path: filepath.Join(t.TempDir(), "missing")}
 		p := podWith("missing", "true", withVolume(corev1.VolumeSource{HostPath: missing}, corev1.VolumeMount{}))
-		err := engine.start(t, withMountOptions(p, map[string]object.MountOptions{"/v": {MustExist: true}}), 0)
+		err := engine.start(t, withMountOptions(p, map[string]dockeropts.MountOptions{"/v": {MustExist: true}}), 0)
 		if _, statErr := os.Stat(missing.Path); err == nil || statErr == nil {
 			t.Errorf("start: %v; stat: %v", err, statErr)
 		}

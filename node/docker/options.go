@@ -12,11 +12,12 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// This file applies the Docker options of containers: see object.ContainerOptions.
+// This file applies the Docker options of containers: see dockeropts.ContainerOptions.
 
 const (
 	labelLimits      = "mainstay.dev/limits"       // limitOptions as JSON, if any is set
@@ -63,7 +64,7 @@ func (d *containerDefaults) applyOptions(
 	}
 }
 
-func applyProcessOptions(o *object.ContainerOptions, config *container.Config, hostConfig *container.HostConfig) {
+func applyProcessOptions(o *dockeropts.ContainerOptions, config *container.Config, hostConfig *container.HostConfig) {
 	if o.Init {
 		hostConfig.Init = new(true)
 	}
@@ -84,7 +85,7 @@ func applyProcessOptions(o *object.ContainerOptions, config *container.Config, h
 	}
 }
 
-func applyDeviceOptions(o *object.ContainerOptions, hostConfig *container.HostConfig) {
+func applyDeviceOptions(o *dockeropts.ContainerOptions, hostConfig *container.HostConfig) {
 	hostConfig.DeviceCgroupRules = o.DeviceCgroupRules
 	for _, d := range o.Devices {
 		if !path.IsAbs(d.Host) {
@@ -168,7 +169,7 @@ func describeOptions(d *runtime.Container, config *container.Config) {
 }
 
 // applyLogOptions changes the limits in a result of withLogLimits.
-func applyLogOptions(o *object.ContainerOptions, log container.LogConfig) {
+func applyLogOptions(o *dockeropts.ContainerOptions, log container.LogConfig) {
 	if o.LogMaxSize > 0 {
 		log.Config["max-size"] = strconv.FormatInt(o.LogMaxSize, 10)
 	}
@@ -179,8 +180,8 @@ func applyLogOptions(o *object.ContainerOptions, log container.LogConfig) {
 
 // shmSize returns the size of a Pod's /dev/shm, or 0 for the engine's default.
 func shmSize(p *corev1.Pod) (size int64) {
-	for c := range object.Containers(&p.Spec) {
-		o, _ := object.ContainerOptionsOf(p.Annotations, c.Name) // the container's start reports errors
+	for c := range podspec.Containers(&p.Spec) {
+		o, _ := dockeropts.ContainerOptionsOf(p.Annotations, c.Name) // the container's start reports errors
 		size = max(size, o.ShmSize)
 	}
 	return size
@@ -196,7 +197,7 @@ type limitOptions struct {
 	CPUSet      string `json:"cpuSet,omitempty"`
 }
 
-func newLimitOptions(o *object.ContainerOptions) limitOptions {
+func newLimitOptions(o *dockeropts.ContainerOptions) limitOptions {
 	return limitOptions{o.Plain, o.MemorySwap, o.MemoryReservation, o.CPUShares, o.CPUSet}
 }
 

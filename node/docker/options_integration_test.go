@@ -14,12 +14,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // runWith starts a Pod's container with options, and with one hidden variable.
-func (f *fixture) runWith(t *testing.T, p *corev1.Pod, options object.ContainerOptions) runtime.Container {
+func (f *fixture) runWith(t *testing.T, p *corev1.Pod, options dockeropts.ContainerOptions) runtime.Container {
 	t.Helper()
 	c := &p.Spec.Containers[0]
 	p.Annotations = map[string]string{}
@@ -59,7 +59,7 @@ df /dev/shm; cd /proc/sys/net/ipv4; cat ip_unprivileged_port_start ping_group_ra
 cat /sys/fs/cgroup/cpu.weight /sys/fs/cgroup/cpu/cpu.shares 2>/dev/null`
 	id := f.createUnmanaged(t, &container.Config{Cmd: []string{"sleep", "600"}})
 	check(t, f.engine.startContainerByID(t.Context(), id))
-	ours := f.runWith(t, pod("plain", "sleep", "600"), object.ContainerOptions{Plain: true})
+	ours := f.runWith(t, pod("plain", "sleep", "600"), dockeropts.ContainerOptions{Plain: true})
 	want := f.shell(t, runtime.Container{ID: id}, script)
 	if diff := cmp.Diff(want, f.shell(t, ours, script)); diff != "" || !strings.Contains(want, "CapEff") {
 		t.Errorf("-docker run +Pod:\n%s", diff)
@@ -69,17 +69,17 @@ cat /sys/fs/cgroup/cpu.weight /sys/fs/cgroup/cpu/cpu.shares 2>/dev/null`
 func TestContainerGetsItsOptions(t *testing.T) {
 	f := sharedFixture(t)
 	p := pod("options", "sh", "-c", "trap 'exit 7' USR1; touch /run/up; while :; do sleep 0.05; done")
-	c := f.runWith(t, p, object.ContainerOptions{
+	c := f.runWith(t, p, dockeropts.ContainerOptions{
 		Init:        true,
 		User:        "postgres",
 		Groups:      []string{"44"},
 		StopSignal:  "10",
 		Tmpfs:       map[string]string{"/run": "size=1m,mode=1777"},
 		ShmSize:     128 << 20,
-		Devices:     []object.Device{{Host: "/dev/zero", Path: "/dev/nothing"}},
+		Devices:     []dockeropts.Device{{Host: "/dev/zero", Path: "/dev/nothing"}},
 		Sysctls:     map[string]string{"net.ipv4.conf.eth0.src_valid_mark": "1", "kernel.msgmax": "9000"},
 		Domainname:  "example.com",
-		Ulimits:     map[string]object.Ulimit{"nofile": {Soft: 500, Hard: 600}},
+		Ulimits:     map[string]dockeropts.Ulimit{"nofile": {Soft: 500, Hard: 600}},
 		OOMScoreAdj: new(123),
 		LogMaxSize:  5000,
 	})
@@ -135,7 +135,7 @@ func TestDriftCorrectionAndResizingKeepOptions(t *testing.T) {
 	p := pod("option-limits", "sleep", "600")
 	spec := &p.Spec.Containers[0]
 	spec.Resources.Limits = resourceList("", "64Mi")
-	c := f.runWith(t, p, object.ContainerOptions{
+	c := f.runWith(t, p, dockeropts.ContainerOptions{
 		MemorySwap: 256 << 20, MemoryReservation: 32 << 20, CPUShares: 300, CPUSet: "0", PidsLimit: 77,
 	})
 	expect := func(when string, drifted bool) {
@@ -167,9 +167,9 @@ func TestOptionsThatDependOnTheImage(t *testing.T) {
 		Healthcheck: &container.HealthConfig{Test: []string{"CMD-SHELL", "exit 0"}, Interval: time.Minute},
 	}), container.CommitOptions{})
 	check(t, err)
-	for want, options := range map[string]object.ContainerOptions{
+	for want, options := range map[string]dockeropts.ContainerOptions{
 		"entrypoint": {NoCommand: true},
-		"command":    {NoEntrypoint: true, HealthCheck: &object.HealthCheck{}},
+		"command":    {NoEntrypoint: true, HealthCheck: &dockeropts.HealthCheck{}},
 	} {
 		p := pod("only-" + want)
 		p.Spec.Containers[0].Image = image.ID

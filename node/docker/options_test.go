@@ -6,16 +6,16 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 func TestDeviceOptionsGetDockersDefaults(t *testing.T) {
 	var got container.HostConfig
-	applyDeviceOptions(&object.ContainerOptions{
-		Devices: []object.Device{{Host: "example.com/gpu=0"}},
-		DeviceRequests: []object.DeviceRequest{
+	applyDeviceOptions(&dockeropts.ContainerOptions{
+		Devices: []dockeropts.Device{{Host: "example.com/gpu=0"}},
+		DeviceRequests: []dockeropts.DeviceRequest{
 			{},
 			{Driver: "nvidia", IDs: []string{"1"}, Capabilities: []string{"video"}},
 		},

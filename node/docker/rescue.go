@@ -19,7 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
@@ -71,7 +71,7 @@ func storageKey(p *corev1.Pod, v *corev1.Volume) string {
 }
 
 func claimOf(p *corev1.Pod, v *corev1.Volume) string {
-	for name, claim := range object.Claims(p) {
+	for name, claim := range provision.Claims(p) {
 		if name == v.Name {
 			return claim
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -25,7 +25,7 @@ const (
 // sizeSuffix returns the end of the name of a container that was resized to r.
 func sizeSuffix(r corev1.ResourceRequirements) string {
 	var parts []string
-	for _, name := range object.ResizableResources() {
+	for _, name := range podspec.ResizableResources() {
 		for _, list := range []corev1.ResourceList{r.Requests, r.Limits} {
 			if amount, set := list[name]; set {
 				parts = append(parts, amount.String())
@@ -41,7 +41,7 @@ func sizeSuffix(r corev1.ResourceRequirements) string {
 func parseSizeSuffix(name string, labels map[string]string) (size corev1.ResourceRequirements, ok bool) {
 	suffix, ok := strings.CutPrefix(name, "/"+nameFromLabels(labels)+resizedMark)
 	parts := strings.Split(suffix, "_")
-	if !ok || len(parts) != 2*len(object.ResizableResources()) {
+	if !ok || len(parts) != 2*len(podspec.ResizableResources()) {
 		return size, false
 	}
 	lists := []corev1.ResourceList{{}, {}}
@@ -49,11 +49,11 @@ func parseSizeSuffix(name string, labels map[string]string) (size corev1.Resourc
 		if part == noAmount {
 			continue
 		}
-		amount, err := object.ParseQuantity(part)
+		amount, err := podspec.ParseQuantity(part)
 		if err != nil {
 			return size, false
 		}
-		lists[i%2][object.ResizableResources()[i/2]] = amount
+		lists[i%2][podspec.ResizableResources()[i/2]] = amount
 	}
 	return corev1.ResourceRequirements{Requests: lists[0], Limits: lists[1]}, true
 }
@@ -94,7 +94,7 @@ func (cm *containerManager) resize(ctx context.Context, id string, c *corev1.Con
 func describeLimits(d *runtime.Container, c *container.InspectResponse, spec *corev1.Container) {
 	labels := c.Config.Labels
 	if size, resized := parseSizeSuffix(c.Name, labels); resized {
-		spec = object.WithSize(spec, size)
+		spec = podspec.WithSize(spec, size)
 		d.SpecHash = runtime.ContainerHash(spec)
 	}
 	d.Drifted = limitsDrifted(c, spec)
@@ -110,11 +110,11 @@ func withCurrentSizes(p *runtime.Pod) *corev1.Pod {
 	for _, attempt := range p.Containers { // oldest first
 		spec := containerOf(pod, attempt.Name)
 		if spec == nil || attempt.Resources == nil ||
-			len(object.ResizedResources(spec.Resources, *attempt.Resources)) == 0 {
+			len(podspec.ResizedResources(spec.Resources, *attempt.Resources)) == 0 {
 			continue
 		}
 		pod = pod.DeepCopy()
-		*containerOf(pod, attempt.Name) = *object.WithSize(spec, *attempt.Resources)
+		*containerOf(pod, attempt.Name) = *podspec.WithSize(spec, *attempt.Resources)
 	}
 	return pod
 }

@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
 )
 
@@ -75,8 +75,8 @@ func TestDNSQueriesGoToTheNode(t *testing.T) {
 	p = pod("asks-as-in-docker", "sh", "-c", "nslookup kubernetes.default.svc.cluster.local 127.0.0.11; cat /etc/hosts")
 	p.Spec.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 53, HostPort: 53, Protocol: corev1.ProtocolUDP}}
 	p.Annotations = map[string]string{}
-	hosts := map[string][]string{"My_Host": {object.HostGateway}}
-	object.PodOptions{DockerDNS: true, ExtraHosts: hosts}.Annotate(p.Annotations)
+	hosts := map[string][]string{"My_Host": {dockeropts.HostGateway}}
+	dockeropts.PodOptions{DockerDNS: true, ExtraHosts: hosts}.Annotate(p.Annotations)
 	got := f.output(t, p)
 	if !strings.Contains(got, "Address: 10.96.0.1") || !strings.Contains(got, "10.244.3.1\tMy_Host") {
 		t.Errorf("got %s", got)

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -31,7 +31,7 @@ func localVolume(name, size string, parameters map[string]string) corev1.Persist
 	v := corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(size)}
 	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{
-		Driver:           object.LocalVolumes,
+		Driver:           provision.LocalVolumes,
 		VolumeHandle:     name,
 		VolumeAttributes: parameters,
 	}
@@ -198,7 +198,7 @@ func TestDriverVolumes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			first, second := localVolume("one-"+name, "1Gi", options), localVolume("two-"+name, "1Gi", options)
-			first.Spec.CSI.Driver, second.Spec.CSI.Driver = object.DockerVolumes, object.DockerVolumes
+			first.Spec.CSI.Driver, second.Spec.CSI.Driver = provision.DockerVolumes, provision.DockerVolumes
 			engine.withPV(first).runScript(t, "a-"+name, "echo first >/v/f")
 			if got := engine.withPV(second).runScript(t, "b-"+name, "ls /v | wc -l"); got != "0\n" {
 				t.Errorf("the second volume has %s files of the first", got)
@@ -227,7 +227,7 @@ func TestForeignVolumesAreUntouched(t *testing.T) {
 	engine := sharedFixture(t)
 	engine.host.API(t, "POST", "/volumes/create", map[string]string{"Name": engineVolumeName("foreign")}, nil)
 	v := localVolume("foreign", "1Gi", nil)
-	v.Spec.CSI.Driver = object.DockerVolumes
+	v.Spec.CSI.Driver = provision.DockerVolumes
 	p := pod("thief", "true")
 	withClaim(corev1.VolumeMount{})(&p.Spec, &p.Spec.Containers[0])
 	if err := engine.withPV(v).start(t, p, 0); err == nil || !strings.Contains(err.Error(), "not managed") {
@@ -259,7 +259,7 @@ func TestCleanupRemovesNFSVolumes(t *testing.T) {
 	share := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "share"}}
 	share.Spec.NFS = &corev1.NFSVolumeSource{Server: "127.0.0.1", Path: "/srv"}
 	data := localVolume("data", "1Gi", nil)
-	data.Spec.CSI.Driver = object.DockerVolumes
+	data.Spec.CSI.Driver = provision.DockerVolumes
 	for pv, stays := range map[*corev1.PersistentVolume]bool{share: false, &data: true} {
 		name, err := f.engineVolumes.Create(t.Context(), pv)
 		check(t, err)
@@ -287,7 +287,7 @@ func TestImageVolumesNeedANewEngine(t *testing.T) {
 // P13: a node that has lost its disk must not give a database an empty volume.
 func TestLostVolumeIsNotRecreated(t *testing.T) {
 	v := localVolume("lost", "16Mi", nil)
-	v.Annotations = map[string]string{object.ProvisionedAnnotation: "true"}
+	v.Annotations = map[string]string{provision.ProvisionedAnnotation: "true"}
 	f := sharedFixture(t).withPV(v)
 	p := pod("db", "true")
 	withClaim(corev1.VolumeMount{})(&p.Spec, &p.Spec.Containers[0])
@@ -354,8 +354,8 @@ func (f *fixture) awaitLine(t *testing.T, p *corev1.Pod, line string) string {
 // P13: docker volume prune must not give a database an empty volume.
 func TestPrunedVolumeIsNotRecreated(t *testing.T) {
 	v := localVolume("pruned", "16Mi", nil)
-	v.Spec.CSI.Driver = object.DockerVolumes
-	v.Annotations = map[string]string{object.ProvisionedAnnotation: "true"}
+	v.Spec.CSI.Driver = provision.DockerVolumes
+	v.Annotations = map[string]string{provision.ProvisionedAnnotation: "true"}
 	_, err := sharedFixture(t).volumes.MountVolume(t.Context(), &v, true)
 	if err == nil || !strings.Contains(err.Error(), "no longer on this node") {
 		t.Errorf("error = %v, want that the data is gone", err)

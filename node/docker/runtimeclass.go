@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 )
@@ -44,7 +45,7 @@ func classifyHandler(name string, spec system.Runtime) runtimeHandler {
 // check returns an error if the runtime cannot run the Pod as its spec says.
 func (h runtimeHandler) check(p *corev1.Pod) error {
 	sidecars := slices.ContainsFunc(p.Spec.InitContainers, func(c corev1.Container) bool {
-		return object.IsSidecar(&c)
+		return podstatus.IsSidecar(&c)
 	})
 	switch {
 	case h.ownKernel && (p.Spec.HostPID || p.Spec.HostIPC || ptr.Deref(p.Spec.ShareProcessNamespace, false)):

@@ -14,7 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
@@ -103,7 +103,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		return runtime.Sandbox{}, err
 	}
 	defer ns.Close()
-	options, _ := object.PodOptionsOf(p.Annotations) // servers have validated them
+	options, _ := dockeropts.PodOptionsOf(p.Annotations) // servers have validated them
 	s.IP, err = network.Attach(ctx, podnet.Sandbox{
 		Key:       c.ID,
 		NetNS:     "/proc/self/fd/" + strconv.Itoa(int(ns.Fd())),

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -71,7 +71,7 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	for _, dir := range []string{sp.volumes.LocalDir(), sp.dataDir} { // LocalDir exists if there are volumes
 		if volumes, err := host.DiskAt(dir); err == nil && volumes.Space.Total >= 1<<30 {
 			rounded := volumes.Space.Total >> 30 << 30 // round down to whole GiB, which is easier to read
-			info.Capacity[object.VolumesDisk] = *resource.NewQuantity(int64(rounded), resource.BinarySI)
+			info.Capacity[provision.VolumesDisk] = *resource.NewQuantity(int64(rounded), resource.BinarySI)
 			break
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -35,7 +35,7 @@ const adoptAdvice = "`x-mainstay: {adopt: true}`"
 var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 func waitForTakeover(format string, args ...any) *runtime.WaitError {
-	return &runtime.WaitError{Reason: object.WaitingForTakeover, Message: fmt.Sprintf(format, args...)}
+	return &runtime.WaitError{Reason: dockeropts.WaitingForTakeover, Message: fmt.Sprintf(format, args...)}
 }
 
 // listForeign returns the containers of others that match the filters, the newest first.
@@ -59,7 +59,7 @@ func ofComposeProject(project string) filters.Args {
 // checkComposeStopped returns a *runtime.WaitError while Compose runs the project of a Pod. Both would write to the
 // same files, and the Pod would take the ports.
 func (e *engine) checkComposeStopped(ctx context.Context, p *corev1.Pod) error {
-	project := p.Annotations[object.PodOptionKey("project")]
+	project := p.Annotations[dockeropts.PodOptionKey("project")]
 	if project == "" {
 		return nil
 	}
@@ -114,7 +114,7 @@ func foreignName(c container.Summary) string {
 type foreignVolumes struct{ own *engineVolumes }
 
 // Find implements volume.Foreign.
-func (f foreignVolumes) Find(ctx context.Context, t object.Takeover, service, path string) (string, error) {
+func (f foreignVolumes) Find(ctx context.Context, t dockeropts.Takeover, service, path string) (string, error) {
 	if t.Name == "" {
 		return f.findUnnamed(ctx, t, service, path)
 	}
@@ -137,7 +137,7 @@ func (f foreignVolumes) Find(ctx context.Context, t object.Takeover, service, pa
 }
 
 // findUnnamed looks at what the service's old container has mounted at a path.
-func (f foreignVolumes) findUnnamed(ctx context.Context, t object.Takeover, service, path string) (string, error) {
+func (f foreignVolumes) findUnnamed(ctx context.Context, t dockeropts.Takeover, service, path string) (string, error) {
 	old, m, err := f.oldMount(ctx, t.Project, service, path)
 	if err != nil || m.Type == mount.TypeVolume && !anonymousName.MatchString(m.Name) {
 		return "", err // The Compose file no longer mounts that volume.

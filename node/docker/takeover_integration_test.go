@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -36,10 +37,10 @@ func (f *fixture) composeUp(t *testing.T, project, image, script string, binds .
 	return created.ID
 }
 
-func takingOver(name string, takeover object.Takeover) corev1.PersistentVolume {
+func takingOver(name string, takeover dockeropts.Takeover) corev1.PersistentVolume {
 	pv := localVolume(name, "1Gi", map[string]string{"size": "open"})
 	text, _ := json.Marshal(takeover)
-	pv.Annotations = map[string]string{object.TakeoverAnnotation: string(text)}
+	pv.Annotations = map[string]string{dockeropts.TakeoverAnnotation: string(text)}
 	return pv
 }
 
@@ -89,19 +90,19 @@ func TestP12Takeover(t *testing.T) {
 func (f *fixture) testNamedTakeover(t *testing.T) {
 	ctx, data := t.Context(), withClaim(corev1.VolumeMount{})
 	old := f.composeUp(t, "shop", busybox, "echo old >/v/rows", "shop_data:/v")
-	takeover := object.Takeover{Project: "shop", DockerVolume: object.DockerVolume{Name: "shop_data"}}
+	takeover := dockeropts.Takeover{Project: "shop", DockerVolume: dockeropts.DockerVolume{Name: "shop_data"}}
 	plain := takingOver("named", takeover)
 	takeover.Adopt = true
 	adopting := takingOver("named", takeover)
 
 	p := podWith("named", "echo new >>/v/rows; cat /v/rows", data)
-	p.Annotations = map[string]string{object.PodOptionKey("project"): "shop"}
+	p.Annotations = map[string]string{dockeropts.PodOptionKey("project"): "shop"}
 	_, err := f.EnsureSandbox(ctx, p)
-	wantWait(t, err, object.WaitingForTakeover, "(shop_main_1): run `docker compose -p shop stop`")
+	wantWait(t, err, dockeropts.WaitingForTakeover, "(shop_main_1): run `docker compose -p shop stop`")
 	check(t, f.engine.forceRemove(ctx, old))
-	wantWait(t, f.withPV(plain).start(t, p, 0), object.WaitingForTakeover, "adopt: true")
+	wantWait(t, f.withPV(plain).start(t, p, 0), dockeropts.WaitingForTakeover, "adopt: true")
 	other := f.composeUp(t, "other", busybox, "true", "shop_data:/v")
-	wantWait(t, f.withPV(adopting).start(t, p, 0), object.WaitingForTakeover, "docker stop other_main_1")
+	wantWait(t, f.withPV(adopting).start(t, p, 0), dockeropts.WaitingForTakeover, "docker stop other_main_1")
 	check(t, f.engine.forceRemove(ctx, other))
 	f.prune(t)
 	if got := f.withPV(adopting).outputOf(t, p); got != "old\nnew\n" {
@@ -146,7 +147,7 @@ func keepingImageVolumes(name, script string) *corev1.Pod {
 		spec.Volumes = append(spec.Volumes, claim)
 	})
 	p.Annotations = map[string]string{}
-	object.ContainerOptions{ImageVolumes: "kept"}.Annotate(p.Annotations, p.Spec.Containers[0].Name)
+	dockeropts.ContainerOptions{ImageVolumes: "kept"}.Annotate(p.Annotations, p.Spec.Containers[0].Name)
 	return p
 }
 
@@ -155,9 +156,9 @@ func (f *fixture) testImageVolumeTakeover(t *testing.T) {
 	old := f.composeUp(t, "blog", dbImage, "echo old >/v/data/rows")
 	check(t, f.engine.stop(ctx, old, 0))
 	p := keepingImageVolumes("unnamed", "echo new >>/v/data/rows")
-	plain := takingOver("unnamed", object.Takeover{Project: "blog"})
-	wantWait(t, f.withPV(plain).start(t, p, 0), object.WaitingForTakeover, "blog_main_1 on this node has the data")
-	f.withPV(takingOver("unnamed", object.Takeover{Project: "blog", Adopt: true})).outputOf(t, p)
+	plain := takingOver("unnamed", dockeropts.Takeover{Project: "blog"})
+	wantWait(t, f.withPV(plain).start(t, p, 0), dockeropts.WaitingForTakeover, "blog_main_1 on this node has the data")
+	f.withPV(takingOver("unnamed", dockeropts.Takeover{Project: "blog", Adopt: true})).outputOf(t, p)
 
 	check(t, f.engine.startContainerByID(ctx, old))
 	if _, out, err := f.Exec(ctx, old, []string{"cat", "/v/data/rows"}); string(out) != "old\nnew\n" {
@@ -178,8 +179,8 @@ func (f *fixture) testImageVolumeTakeover(t *testing.T) {
 // P13: the next Pod gets what the last one has written to a VOLUME of the image.
 func (f *fixture) testNewImageVolume(t *testing.T) {
 	p := keepingImageVolumes("first", "stat -c %u:%a /v/data; echo new >>/v/data/seed")
-	wantWait(t, f.start(t, p, 0), object.RequestingVolume, "VOLUME /v/data")
-	bound := f.withPV(takingOver("fresh", object.Takeover{Project: "fresh", Adopt: true}))
+	wantWait(t, f.start(t, p, 0), dockeropts.RequestingVolume, "VOLUME /v/data")
+	bound := f.withPV(takingOver("fresh", dockeropts.Takeover{Project: "fresh", Adopt: true}))
 	got := bound.outputOf(t, p) + bound.outputOf(t, keepingImageVolumes("second", "cat /v/data/seed"))
 	if want := "999:700\nseed\nnew\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -188,9 +189,10 @@ func (f *fixture) testNewImageVolume(t *testing.T) {
 
 func (f *fixture) testExternalVolume(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
-	pv := takingOver("external", object.Takeover{DockerVolume: object.DockerVolume{Name: "media", External: true}})
+	pv := takingOver("external",
+		dockeropts.Takeover{DockerVolume: dockeropts.DockerVolume{Name: "media", External: true}})
 	p := podWith("external", "echo new >/v/rows", withClaim(corev1.VolumeMount{}))
-	wantWait(t, f.withPV(pv).start(t, p, 0), object.WaitingForTakeover, "docker volume create media")
+	wantWait(t, f.withPV(pv).start(t, p, 0), dockeropts.WaitingForTakeover, "docker volume create media")
 
 	options := map[string]string{"type": "none", "o": "bind", "device": dir} // only the engine mounts it
 	_, err := f.engine.cli().VolumeCreate(ctx, enginevolume.CreateOptions{Name: "media", DriverOpts: options})

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
@@ -51,7 +51,7 @@ func TestFullVolumeGrowsBeforeItsContainerRestarts(t *testing.T) {
 
 func TestDriverVolumeIsMeasured(t *testing.T) {
 	pv := localVolume("pv-measured", "1Gi", map[string]string{"type": "tmpfs", "device": "tmpfs", "o": "size=4m"})
-	pv.Spec.CSI.Driver = object.DockerVolumes
+	pv.Spec.CSI.Driver = provision.DockerVolumes
 	f := sharedFixture(t).withPV(pv)
 	p := pod("measured", "sleep", "3600")
 	withClaim(corev1.VolumeMount{})(&p.Spec, &p.Spec.Containers[0])

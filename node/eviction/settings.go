@@ -12,7 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -118,9 +119,9 @@ func parseAmount(text string) (Amount, error) {
 		}
 		return Amount{Percent: percent}, nil
 	}
-	quantity, err := object.ParseQuantity(text)
-	if errors.Is(err, object.ErrQuantityRange) {
-		return Amount{}, fmt.Errorf("%q: %w", object.Shorten(text), err)
+	quantity, err := podspec.ParseQuantity(text)
+	if errors.Is(err, podspec.ErrQuantityRange) {
+		return Amount{}, fmt.Errorf("%q: %w", display.Shorten(text), err)
 	}
 	number := quantity.Value()
 	if err != nil || number < 0 || quantity.CmpInt64(number) != 0 { // a fraction is a typo, such as 500m for 500Mi

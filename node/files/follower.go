@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 const (
@@ -93,7 +94,7 @@ func New(cfg Config) *Follower {
 func (f *Follower) Add(p *corev1.Pod) {
 	f.Tokens.add(p)
 	var keys []string
-	for ref := range object.MountedReferences(&p.Spec) {
+	for ref := range podspec.MountedReferences(&p.Spec) {
 		keys = append(keys, ref.ObjectKey(p.Namespace))
 	}
 	f.mu.Lock()
@@ -257,11 +258,11 @@ func (f *Follower) applyResponse(resp *nodeproto.FilesResponse) {
 	}
 	for i := range resp.ConfigMaps {
 		cm := &resp.ConfigMaps[i]
-		put(object.Reference{Kind: "ConfigMap", Name: cm.Name}.ObjectKey(cm.Namespace), cm)
+		put(podspec.Reference{Kind: "ConfigMap", Name: cm.Name}.ObjectKey(cm.Namespace), cm)
 	}
 	for i := range resp.Secrets {
 		secret := &resp.Secrets[i]
-		put(object.Reference{Kind: "Secret", Name: secret.Name}.ObjectKey(secret.Namespace), secret)
+		put(podspec.Reference{Kind: "Secret", Name: secret.Name}.ObjectKey(secret.Namespace), secret)
 	}
 	for _, key := range resp.Missing {
 		put(key, nil)

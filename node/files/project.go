@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -123,7 +124,7 @@ func (t *projection) addSources(sources []corev1.VolumeProjection) {
 }
 
 func (t *projection) addConfigMap(name string, items []corev1.KeyToPath, optional *bool) {
-	key := object.Reference{Kind: "ConfigMap", Name: name}.ObjectKey(t.pod.Namespace)
+	key := podspec.Reference{Kind: "ConfigMap", Name: name}.ObjectKey(t.pod.Namespace)
 	cm, exists := t.objects[key].(*corev1.ConfigMap)
 	if !exists && !ptr.Deref(optional, false) {
 		t.addError("configmap %q not found", name)
@@ -140,7 +141,7 @@ func (t *projection) addConfigMap(name string, items []corev1.KeyToPath, optiona
 }
 
 func (t *projection) addSecret(name string, items []corev1.KeyToPath, optional *bool) {
-	key := object.Reference{Kind: "Secret", Name: name}.ObjectKey(t.pod.Namespace)
+	key := podspec.Reference{Kind: "Secret", Name: name}.ObjectKey(t.pod.Namespace)
 	secret, exists := t.objects[key].(*corev1.Secret)
 	if why := t.pending[key]; why != "" { // even if it is optional: the files of an earlier value must stay
 		t.addError("%s", why)

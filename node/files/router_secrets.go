@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // SetRouterSecrets replaces the list of Secrets that the node's router needs. Servers send them only if the node has a
@@ -16,7 +16,7 @@ func (f *Follower) SetRouterSecrets(secrets []ingress.Secret) {
 	f.routerSecrets = make(map[string]ingress.Secret, len(secrets))
 	added := map[string]bool{}
 	for _, secret := range secrets {
-		key := object.Reference{Kind: "Secret", Name: secret.Name}.ObjectKey(secret.Namespace)
+		key := podspec.Reference{Kind: "Secret", Name: secret.Name}.ObjectKey(secret.Namespace)
 		_, had := before[key]
 		_, known := f.cache.objects[key] // already cached because a Pod mounts it
 		f.routerSecrets[key] = secret

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 func TestCapacityIncludesGPUsAndHugePages(t *testing.T) {
@@ -19,7 +19,7 @@ func TestCapacityIncludesGPUsAndHugePages(t *testing.T) {
 		hugePagesDir + "/hugepages-2048kB/nr_hugepages":    "512\n",
 		hugePagesDir + "/hugepages-1048576kB/nr_hugepages": "0\n",
 	}))
-	want := corev1.ResourceList{object.GPU: resource.MustParse("4"), "hugepages-2Mi": resource.MustParse("1Gi")}
+	want := corev1.ResourceList{podspec.GPU: resource.MustParse("4"), "hugepages-2Mi": resource.MustParse("1Gi")}
 	if diff := cmp.Diff(want, capacity); diff != "" {
 		t.Errorf("capacity (-want +got):\n%s", diff)
 	}

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // hugePagesDir has a directory for each page size that the kernel supports, such as hugepages-2048kB.
@@ -33,7 +33,7 @@ func HugePagePools(root string) map[int64]int64 {
 // hugePageLimit returns how many bytes of pages of one size a container may use.
 func hugePageLimit(c *corev1.Container, size int64) int64 {
 	for name, limit := range c.Resources.Limits {
-		if object.HugePageSize(name) == size {
+		if podspec.HugePageSize(name) == size {
 			return limit.Value()
 		}
 	}
@@ -55,9 +55,9 @@ func hugeTLBPrefix(size int64) string {
 // AddDevices adds the host's GPUs and huge pages to its capacity.
 func AddDevices(capacity corev1.ResourceList, root string) {
 	if gpus, _ := FindGPUs(root); len(gpus) > 0 {
-		capacity[object.GPU] = *resource.NewQuantity(int64(len(gpus)), resource.DecimalSI)
+		capacity[podspec.GPU] = *resource.NewQuantity(int64(len(gpus)), resource.DecimalSI)
 	}
 	for size, bytes := range HugePagePools(root) {
-		capacity[object.HugePages(size)] = *resource.NewQuantity(bytes, resource.BinarySI)
+		capacity[podspec.HugePages(size)] = *resource.NewQuantity(bytes, resource.BinarySI)
 	}
 }

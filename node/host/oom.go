@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // OOM scores, with Kubernetes' values. When the host runs out of memory, the kernel kills high scores first.
@@ -32,7 +32,7 @@ func oomScore(p *corev1.Pod, c *corev1.Container, hostMemory int64) int {
 		return bestEffortOOMScore
 	}
 	request := c.Resources.Requests.Memory().Value()
-	if object.IsSidecar(c) { // a sidecar must not be killed before every app container
+	if podstatus.IsSidecar(c) { // a sidecar must not be killed before every app container
 		smallest := slices.MinFunc(p.Spec.Containers, func(a, b corev1.Container) int {
 			return a.Resources.Requests.Memory().Cmp(*b.Resources.Requests.Memory())
 		})

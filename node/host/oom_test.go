@@ -9,7 +9,7 @@ import (
 	kubeletqos "k8s.io/kubernetes/pkg/kubelet/qos"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // randomPod returns a Pod of any QoS class, with or without sidecars and a critical priority.
@@ -19,7 +19,7 @@ func randomPod(random *rand.Rand) *corev1.Pod {
 	p := &corev1.Pod{Spec: corev1.PodSpec{Containers: make([]corev1.Container, 1)}}
 	p.Spec.InitContainers = []corev1.Container{{Name: "init"}, {Name: "sidecar"}}[:random.IntN(3)]
 	p.Spec.Containers = []corev1.Container{{Name: "a"}, {Name: "b"}}[:1+random.IntN(2)]
-	for c := range object.Containers(&p.Spec) {
+	for c := range podspec.Containers(&p.Spec) {
 		if c.Name == "sidecar" {
 			c.RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways)
 		}
@@ -43,7 +43,7 @@ func TestOOMScoresMatchKubelet(t *testing.T) {
 	scores := map[int]bool{}
 	for range 2000 {
 		p := randomPod(random)
-		for c := range object.Containers(&p.Spec) {
+		for c := range podspec.Containers(&p.Spec) {
 			got, want := oomScore(p, c, hostMemory), kubeletqos.GetContainerOOMScoreAdjust(p, c, hostMemory)
 			if got != want {
 				t.Fatalf("score of %s = %d, want %d, in %+v", c.Name, got, want, p.Spec)

@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // Freezer suspends Pods for a moment, so that their files can be copied as of one instant.
@@ -52,7 +52,7 @@ type FreezeGate struct {
 func (g *FreezeGate) Freeze(
 	ctx context.Context, claim types.NamespacedName, limit time.Duration, backend FreezeBackend,
 ) (thaw func() error, err error) {
-	usesClaim := func(pod *corev1.Pod) bool { return object.UsesClaim(pod, claim) }
+	usesClaim := func(pod *corev1.Pod) bool { return provision.UsesClaim(pod, claim) }
 	err = g.await(ctx, func() bool {
 		isFree := g.claim.Name == "" && !slices.ContainsFunc(g.starting, usesClaim)
 		if isFree {
@@ -90,7 +90,7 @@ func (g *FreezeGate) suspend(
 	}
 	var ids []string
 	for _, pod := range pods {
-		if !object.UsesClaim(pod.Pod, claim) {
+		if !provision.UsesClaim(pod.Pod, claim) {
 			continue
 		}
 		for _, c := range pod.Containers {
@@ -134,7 +134,7 @@ func (g *FreezeGate) AwaitThaw(ctx context.Context, id string) error {
 // BeginStart waits until no claim of a Pod is frozen, and delays new freezes of its claims until end is called.
 func (g *FreezeGate) BeginStart(ctx context.Context, pod *corev1.Pod) (end func(), err error) {
 	err = g.await(ctx, func() bool {
-		if object.UsesClaim(pod, g.claim) {
+		if provision.UsesClaim(pod, g.claim) {
 			return false
 		}
 		g.starting = append(g.starting, pod)

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Runtime runs Pods. Every method is idempotent, safe for concurrent use, and returns when its context ends. A Runtime
@@ -268,9 +268,9 @@ type ContainerConfig struct {
 	// BeforeStart is called between creating the container and starting it. It may be nil.
 	BeforeStart func()
 
-	Options   object.ContainerOptions // from Pod's annotations
-	HiddenEnv []string                // NAME=value; kept with the container, but not in its environment or labels
-	Retries   int                     // restarts in a row after exits; 0 without Options.Restart
+	Options   dockeropts.ContainerOptions // from Pod's annotations
+	HiddenEnv []string                    // NAME=value; kept with the container, but not in its environment or labels
+	Retries   int                         // restarts in a row after exits; 0 without Options.Restart
 }
 
 // File is a file in a volume.

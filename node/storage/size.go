@@ -7,15 +7,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
 const (
 	// SizeParameter is the parameter of a StorageClass that says whether a volume's size is enforced.
-	SizeParameter = object.SizeAttribute
+	SizeParameter = dockeropts.SizeAttribute
 	// UnlimitedSize is the value of SizeParameter that lets a volume grow until the node's disk is full.
-	UnlimitedSize = object.OpenSize
+	UnlimitedSize = dockeropts.OpenSize
 )
 
 // isUnlimited reports whether a volume's size is not enforced.

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
@@ -194,7 +194,8 @@ func (s *Store) create(ctx context.Context, pv *corev1.PersistentVolume, dir str
 // rootMode returns the mode of a new volume's root directory.
 func rootMode(pv *corev1.PersistentVolume) fs.FileMode {
 	if pv.Spec.CSI != nil {
-		if mode, err := strconv.ParseUint(pv.Spec.CSI.VolumeAttributes[object.RootModeAttribute], 8, 9); err == nil {
+		if mode, err := strconv.ParseUint(pv.Spec.CSI.VolumeAttributes[dockeropts.RootModeAttribute], 8,
+			9); err == nil {
 			return fs.FileMode(mode)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 )
@@ -21,7 +23,7 @@ import (
 type Foreign interface {
 	// Find returns the Docker volume to adopt for a path of a container, or "". The error is a *runtime.WaitError if
 	// the container must not start with an empty volume there.
-	Find(ctx context.Context, t object.Takeover, container, path string) (name string, err error)
+	Find(ctx context.Context, t dockeropts.Takeover, container, path string) (name string, err error)
 	// Source returns the mount source of a volume: a directory, or its name. It returns "" if the volume is gone.
 	Source(ctx context.Context, name string) (string, error)
 	// CheckUnused returns a *runtime.WaitError while a running container of somebody else uses a volume.
@@ -66,7 +68,7 @@ func (m *Manager) MountImageClaim(
 	if _, known := cfg.Volumes[claim]; !known {
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			message := fmt.Sprintf("waiting for claim %s, which keeps the image's VOLUME %s", claim, paths[0])
-			return "", nil, &runtime.WaitError{Reason: object.RequestingVolume, Message: message}
+			return "", nil, &runtime.WaitError{Reason: dockeropts.RequestingVolume, Message: message}
 		}
 	}
 	use := claimUse{claim: claim, paths: map[string]string{}}
@@ -116,8 +118,8 @@ func (m *Manager) takeOver(ctx context.Context, pv *corev1.PersistentVolume, con
 func (m *Manager) findToAdopt(
 	ctx context.Context, pv *corev1.PersistentVolume, container string, use claimUse, adopted storage.Adopted,
 ) (storage.Adopted, error) {
-	t, ok := object.TakeoverOf(pv)
-	isLost := pv.Annotations[object.ProvisionedAnnotation] == "true" && !m.local.Has(pv.Name)
+	t, ok := dockeropts.TakeoverOf(pv)
+	isLost := pv.Annotations[provision.ProvisionedAnnotation] == "true" && !m.local.Has(pv.Name)
 	isChosen := pv.Annotations[object.RestoredByAnnotation] != "" // A commit has asked for a backup, even if empty.
 	if !ok || isLost || isChosen || adopted[storage.Whole] != "" {
 		return nil, nil
@@ -145,7 +147,7 @@ func (m *Manager) findToAdopt(
 // checkSubPaths returns an error if a container would find a directory empty in which Compose has left files. Relative
 // paths such as ./data/db and ./data/web share a claim, so another service may be using it already.
 func (m *Manager) checkSubPaths(
-	ctx context.Context, name string, t object.Takeover, container string, use claimUse,
+	ctx context.Context, name string, t dockeropts.Takeover, container string, use claimUse,
 ) error {
 	if t.Name != "" {
 		return nil
@@ -194,7 +196,7 @@ func (m *Manager) isFreshRestore(name string) bool {
 	}
 	a := record.Annotations
 	return a[object.RestoredFromAnnotation] != "" &&
-		a[object.TakeoverAnnotation]+a[object.ReplacesAnnotation]+a[object.RestoredByAnnotation] == ""
+		a[dockeropts.TakeoverAnnotation]+a[object.ReplacesAnnotation]+a[object.RestoredByAnnotation] == ""
 }
 
 // adopt records Docker volumes in a volume, which it creates if necessary.

@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -25,7 +27,7 @@ type composeHost struct {
 	isProtected bool
 }
 
-func (h *composeHost) Find(_ context.Context, t object.Takeover, container, path string) (string, error) {
+func (h *composeHost) Find(_ context.Context, t dockeropts.Takeover, container, path string) (string, error) {
 	if t.Name == "" && container == "db" && path == "/db" {
 		return "", errOldData
 	}
@@ -78,8 +80,8 @@ func wantRows(t *testing.T, dir, want string) {
 // projectVolume returns a volume as it is stored. annotations are pairs of a key and a value.
 func projectVolume(name string, annotations ...string) *corev1.PersistentVolume {
 	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
-	attributes := map[string]string{object.SizeAttribute: object.OpenSize}
-	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeAttributes: attributes}
+	attributes := map[string]string{dockeropts.SizeAttribute: dockeropts.OpenSize}
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeAttributes: attributes}
 	for i := 0; i < len(annotations); i += 2 {
 		metav1.SetMetaDataAnnotation(&pv.ObjectMeta, annotations[i], annotations[i+1])
 	}
@@ -90,9 +92,9 @@ func projectVolume(name string, annotations ...string) *corev1.PersistentVolume 
 func (n takeoverNode) mount(
 	service string, pv *corev1.PersistentVolume, dockerVolume string, mounts ...corev1.VolumeMount,
 ) (string, error) {
-	text, _ := json.Marshal(object.Takeover{DockerVolume: object.DockerVolume{Name: dockerVolume}, Adopt: true})
+	text, _ := json.Marshal(dockeropts.Takeover{DockerVolume: dockeropts.DockerVolume{Name: dockerVolume}, Adopt: true})
 	pv = pv.DeepCopy()
-	metav1.SetMetaDataAnnotation(&pv.ObjectMeta, object.TakeoverAnnotation, string(text))
+	metav1.SetMetaDataAnnotation(&pv.ObjectMeta, dockeropts.TakeoverAnnotation, string(text))
 	c := &corev1.Container{Name: service, VolumeMounts: mounts}
 	cfg := runtime.ContainerConfig{Pod: &corev1.Pod{}, Container: c}
 	cfg.Volumes = map[string]corev1.PersistentVolume{"data": *pv}

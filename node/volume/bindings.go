@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // bindingsDir, in the data directory, holds a file for each Git-declared volume that a Pod has mounted here. The file
@@ -26,7 +26,7 @@ func NewBindings(dataDir string) Bindings { return Bindings{dir: filepath.Join(d
 // because the engine already lists those volumes.
 func (b Bindings) file(pv *corev1.PersistentVolume) string {
 	dir := b.dir
-	if object.IsProvisionedVolume(pv) {
+	if provision.IsProvisionedVolume(pv) {
 		dir = filepath.Join(dir, "drivers")
 	}
 	return filepath.Join(dir, filepath.Base(pv.Name)+".json")
@@ -34,7 +34,7 @@ func (b Bindings) file(pv *corev1.PersistentVolume) string {
 
 // save records the claim that a volume is bound to. It skips local volumes, which store their claim with their data.
 func (b Bindings) save(pv *corev1.PersistentVolume) error {
-	if pv.Spec.ClaimRef == nil || object.IsProvisionedVolume(pv) && pv.Spec.CSI.Driver == object.LocalVolumes {
+	if pv.Spec.ClaimRef == nil || provision.IsProvisionedVolume(pv) && pv.Spec.CSI.Driver == provision.LocalVolumes {
 		return nil
 	}
 	var record claimRecord

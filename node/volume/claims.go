@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 )
@@ -33,7 +33,7 @@ type claimRecord struct {
 // MountClaims mounts the volumes of all claims that a container uses, and adds each one's mount source to v.Sources,
 // keyed by the volume's name in the Pod.
 func (m *Manager) MountClaims(ctx context.Context, cfg runtime.ContainerConfig, v Pod) error {
-	for volume, claim := range object.Claims(cfg.Pod) {
+	for volume, claim := range provision.Claims(cfg.Pod) {
 		if !IsMounted(cfg.Container, volume) {
 			continue
 		}
@@ -122,7 +122,7 @@ func (m *Manager) growIfIdle(ctx context.Context, name string) {
 // isClaimReadOnly reports whether a Pod uses a claim only read-only. As in Kubernetes, fsGroup is not applied to a
 // read-only volume.
 func isClaimReadOnly(pod *corev1.Pod, claim string) bool {
-	for volume, name := range object.Claims(pod) {
+	for volume, name := range provision.Claims(pod) {
 		if name == claim && !IsReadOnly(Declared(pod, volume)) {
 			return false
 		}
@@ -160,7 +160,7 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 	}
 	switch source := &pv.Spec; {
 	case isLocal(pv):
-		if (!create || pv.Annotations[object.ProvisionedAnnotation] == "true") && !m.local.Has(pv.Name) {
+		if (!create || pv.Annotations[provision.ProvisionedAnnotation] == "true") && !m.local.Has(pv.Name) {
 			return "", fmt.Errorf("the data of volume %s is no longer on this node: mount or restore %s, "+
 				"or give the volume up with a Restore-Volume or Delete-Volume line in a commit message",
 				pv.Name, m.localDir)
@@ -175,7 +175,7 @@ func (m *Manager) MountVolume(ctx context.Context, pv *corev1.PersistentVolume, 
 	case source.Local != nil:
 		_, err := os.Stat(source.Local.Path)
 		return source.Local.Path, err
-	case source.CSI != nil && source.CSI.Driver == object.DockerVolumes, source.NFS != nil:
+	case source.CSI != nil && source.CSI.Driver == provision.DockerVolumes, source.NFS != nil:
 		return m.drivers.Create(ctx, pv)
 	default:
 		return "", fmt.Errorf("the type of volume %s is not supported by this version of the agent", pv.Name)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
@@ -25,7 +26,7 @@ type Data struct{ m *Manager }
 func (m *Manager) Data() Data { return Data{m} }
 
 func isLocal(pv *corev1.PersistentVolume) bool {
-	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == object.LocalVolumes
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == provision.LocalVolumes
 }
 
 // OpenVolume implements runtime.VolumeData.
@@ -56,7 +57,7 @@ func (d Data) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string
 		dir, err = existingDir(source.HostPath.Path)
 	case source.Local != nil:
 		dir, err = existingDir(source.Local.Path)
-	case source.CSI != nil && source.CSI.Driver == object.DockerVolumes, source.NFS != nil:
+	case source.CSI != nil && source.CSI.Driver == provision.DockerVolumes, source.NFS != nil:
 		return d.m.drivers.Open(ctx, pv)
 	default:
 		err = errors.New("its type is not supported by this version of the agent")
@@ -162,7 +163,7 @@ func (d Data) RecordDataLosses(_ context.Context, name string, losses []object.D
 // StageVolume implements runtime.VolumeData.
 func (d Data) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	if !isLocal(pv) {
-		return "", fmt.Errorf("stage volume %s: only volumes of %s can be staged", pv.Name, object.LocalVolumes)
+		return "", fmt.Errorf("stage volume %s: only volumes of %s can be staged", pv.Name, provision.LocalVolumes)
 	}
 	dir, err := d.m.local.Stage(ctx, pv)
 	if errors.Is(err, storage.ErrPublished) {

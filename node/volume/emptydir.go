@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
@@ -19,7 +19,7 @@ import (
 // prepared under a temporary name, so that it never appears with the wrong mode.
 func (v Pod) emptyDir(name string, e *corev1.EmptyDirVolumeSource) (string, error) {
 	path := filepath.Join(v.dir, volumesDir, name)
-	huge := object.IsHugePages(e.Medium)
+	huge := podspec.IsHugePages(e.Medium)
 	inMemory := e.Medium == corev1.StorageMediumMemory || huge
 	if _, err := os.Stat(path); err == nil && (!inMemory || host.IsMountPoint(path)) {
 		return path, nil
@@ -65,7 +65,7 @@ func mountTmpfs(path string, group int, limit *resource.Quantity) error {
 
 // mountHugePages mounts a hugetlbfs for an emptyDir. Its permissions are the same as mountTmpfs's.
 func (v Pod) mountHugePages(path string, group int, e *corev1.EmptyDirVolumeSource) error {
-	size, err := object.MediumPageSize(&v.pod.Spec, e.Medium)
+	size, err := podspec.MediumPageSize(&v.pod.Spec, e.Medium)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (v Pod) mountHugePages(path string, group int, e *corev1.EmptyDirVolumeSour
 		options += fmt.Sprintf(",size=%d", e.SizeLimit.Value())
 	}
 	if err := syscall.Mount("nodev", path, "hugetlbfs", syscall.MS_NOSUID|syscall.MS_NODEV, options); err != nil {
-		return fmt.Errorf("mount %s on %s: %w", object.HugePages(size), path, err)
+		return fmt.Errorf("mount %s on %s: %w", podspec.HugePages(size), path, err)
 	}
 	if group >= 0 { // hugetlbfs drops the setgid bit from its mode option
 		return os.Chmod(path, publicDirMode|os.ModeSetgid)

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // writeOnce is like writeProjection, but leaves a volume alone that has files. A container that mounts a subPath would
 // otherwise lose its files with the next update.
-func writeOnce(root string, files []runtime.File, options object.FileOptions) error {
+func writeOnce(root string, files []runtime.File, options dockeropts.FileOptions) error {
 	if _, err := os.Stat(filepath.Join(root, dataLink)); err == nil {
 		return linkFiles(root) // a crash may have come before it
 	}
@@ -58,7 +58,7 @@ func joinParts(files []runtime.File, joined map[string][]string) ([]runtime.File
 }
 
 // finishFiles sets the owner of the files in dir, and adds the links. No link can lead a later write out of dir.
-func finishFiles(dir string, files []runtime.File, options object.FileOptions) error {
+func finishFiles(dir string, files []runtime.File, options dockeropts.FileOptions) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 func TestFixedFilesAreJoinedAndNeverUpdated(t *testing.T) {
 	root := t.TempDir()
-	options := object.FileOptions{
+	options := dockeropts.FileOptions{
 		Links:  map[string]string{"d/on/link": "../large"},
 		Joined: map[string][]string{"d/large": {"parts/2", "parts/1"}},
 	}
@@ -28,7 +28,7 @@ func TestFixedFilesAreJoinedAndNeverUpdated(t *testing.T) {
 func TestFixedLinksCannotLeadWritesOutOfTheVolume(t *testing.T) {
 	outside := t.TempDir()
 	for range 8 { // the order of links is random
-		_ = writeOnce(t.TempDir(), nil, object.FileOptions{Links: map[string]string{"a": outside, "a/b": "c"}})
+		_ = writeOnce(t.TempDir(), nil, dockeropts.FileOptions{Links: map[string]string{"a": outside, "a/b": "c"}})
 	}
 	if _, err := os.Lstat(filepath.Join(outside, "b")); err == nil {
 		t.Error("a link was created outside of the volume")

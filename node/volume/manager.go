@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
@@ -156,7 +156,7 @@ func (m *Manager) WriteFiles(p *corev1.Pod, volume string, files []runtime.File)
 	if err != nil {
 		return err
 	}
-	options, err := object.PodOptionsOf(p.Annotations)
+	options, err := dockeropts.PodOptionsOf(p.Annotations)
 	if err != nil {
 		return err
 	}

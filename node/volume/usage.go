@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 )
@@ -24,7 +24,7 @@ func (m *Manager) Usage(ctx context.Context) []usage.Volume {
 	}
 	measures := map[string]measureFunc{}
 	for _, pv := range used {
-		if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != object.LocalVolumes {
+		if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != provision.LocalVolumes {
 			measures[pv.Name] = func() (usage.Volume, error) { return m.measureFileSystem(ctx, &pv) }
 		}
 	}
@@ -94,7 +94,7 @@ func (m *Manager) measureFileSystem(ctx context.Context, pv *corev1.PersistentVo
 		path = pv.Spec.HostPath.Path
 	case pv.Spec.Local != nil:
 		path = pv.Spec.Local.Path
-	case pv.Spec.NFS != nil, object.IsProvisionedVolume(pv):
+	case pv.Spec.NFS != nil, provision.IsProvisionedVolume(pv):
 		path, err = m.drivers.DataDir(ctx, pv)
 	}
 	if path == "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -33,7 +34,7 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 		return err
 	}
 	dir, release, err := j.Runtime.OpenVolume(ctx, j.Volume)
-	if errors.Is(err, runtime.ErrNoData) && j.Volume.Annotations[object.ProvisionedAnnotation] != "true" {
+	if errors.Is(err, runtime.ErrNoData) && j.Volume.Annotations[provision.ProvisionedAnnotation] != "true" {
 		return j.skipEmpty(ctx, repo, status)
 	}
 	if err != nil {

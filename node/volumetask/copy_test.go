@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -69,8 +70,8 @@ func (s *copySource) with(access func()) {
 
 func provisionedVolume(name string) *corev1.PersistentVolume {
 	pv := &corev1.PersistentVolume{}
-	pv.Name, pv.Annotations = name, map[string]string{object.ProvisionedAnnotation: "true"}
-	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	pv.Name, pv.Annotations = name, map[string]string{provision.ProvisionedAnnotation: "true"}
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	return pv
 }
 

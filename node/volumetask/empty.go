@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 )
 
@@ -45,7 +46,7 @@ func (j *Job) hasHadData(ctx context.Context, repo *restic.Repo, dir string) (bo
 
 // hasLocalVolume reports whether the agent itself stores the task's volume, and so notices if that is missing.
 func (j *Job) hasLocalVolume() bool {
-	return j.Volume.Spec.CSI != nil && j.Volume.Spec.CSI.Driver == object.LocalVolumes
+	return j.Volume.Spec.CSI != nil && j.Volume.Spec.CSI.Driver == provision.LocalVolumes
 }
 
 func (j *Job) filledMarker() string { return filepath.Join(j.Dir, filledDir, j.Volume.Name) }

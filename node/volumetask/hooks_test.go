@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -91,8 +91,8 @@ func newHookJob(t testing.TB) (*Job, *hookRuntime) {
 	}
 	job.Volume = &corev1.PersistentVolume{}
 	job.Volume.Name = "first"
-	job.Volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
-	job.Volume.Spec.NodeAffinity = object.VolumeAffinityFor("n1")
+	job.Volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
+	job.Volume.Spec.NodeAffinity = provision.VolumeAffinityFor("n1")
 	rt.SetVolumeDir(t.TempDir())
 	return job, rt
 }

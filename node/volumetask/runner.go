@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -92,9 +93,9 @@ func New(cfg Config) *Runner {
 // Features returns the node's status.declaredFeatures, sorted.
 func (r *Runner) Features() []string {
 	if r.cfg.HasRestic != nil && r.cfg.HasRestic() {
-		return []string{object.FeatureBackupStop, object.FeatureRestic, object.FeatureVolumeTasks}
+		return []string{provision.FeatureBackupStop, object.FeatureRestic, object.FeatureVolumeTasks}
 	}
-	return []string{object.FeatureBackupStop, object.FeatureVolumeTasks}
+	return []string{provision.FeatureBackupStop, object.FeatureVolumeTasks}
 }
 
 // Tasks returns what was last passed to SetTasks.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
@@ -108,7 +109,8 @@ func (j *Job) wasNeverCreated(err error) bool {
 		return false
 	}
 	csi := j.Volume.Spec.CSI
-	return csi != nil && csi.Driver == object.LocalVolumes && j.Volume.Annotations[object.ProvisionedAnnotation] == ""
+	return csi != nil && csi.Driver == provision.LocalVolumes &&
+		j.Volume.Annotations[provision.ProvisionedAnnotation] == ""
 }
 
 // sourceFiles are the files that a pass reads.

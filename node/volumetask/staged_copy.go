@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
@@ -84,7 +84,7 @@ func (j *Job) stageCopy(ctx context.Context, source string) (*stagedCopy, error)
 
 // checkOnlyNode returns an error unless all Pods that use the volume are on this node.
 func (j *Job) checkOnlyNode(ctx context.Context) error {
-	if object.VolumeNode(j.Volume) != "" {
+	if provision.VolumeNode(j.Volume) != "" {
 		return nil
 	}
 	task, err := j.fetch(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -42,10 +43,10 @@ func advancePod(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 	switch {
 	case pod.DeletionTimestamp != nil:
 		tables.RemovePod(tx, pod, now)
-	case object.PodFinished(pod):
+	case podstatus.PodFinished(pod):
 	case jobOf(tx, pod) != nil:
 		completeJobPod(tx, pod)
-	case object.PodReady(pod):
+	case podstatus.PodReady(pod):
 	default:
 		running := pod.DeepCopy()
 		running.Status.Phase = corev1.PodRunning

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -68,7 +69,7 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 
 // unschedulableReason returns the scheduler's reason for not placing a Pod.
 func unschedulableReason(pod *corev1.Pod) string {
-	if c := object.PodCondition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse {
+	if c := podstatus.PodCondition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse {
 		return c.Message
 	}
 	return "it was not scheduled"

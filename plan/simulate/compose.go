@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -40,7 +41,7 @@ func composeName(r state.Reader, key state.Key) string {
 func leftHostPaths(before, after state.Reader) (all []plan.LeftHostPaths) {
 	for namespace := range state.List[*corev1.Namespace](after, "") {
 		old, ok := state.Get[*corev1.Namespace](before, state.KeyOf(namespace))
-		to := namespace.Annotations[object.ProjectNodeAnnotation]
+		to := namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 		if !ok || to == "" || composeview.PartOf(namespace) == nil {
 			continue
 		}

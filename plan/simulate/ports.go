@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -59,7 +60,7 @@ func (c portConflict) note(nodes []string) object.Problem {
 	if len(nodes) > 1 {
 		where += fmt.Sprintf(" and %d more", len(nodes)-1)
 	}
-	message := fmt.Sprintf("port %s is in use by %s on node %s: %s", c.port, object.Printable(c.user), where, c.effect)
+	message := fmt.Sprintf("port %s is in use by %s on node %s: %s", c.port, display.Printable(c.user), where, c.effect)
 	return object.Problem{Code: object.CodeConflict, Message: message}
 }
 

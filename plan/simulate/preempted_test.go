@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -66,7 +66,7 @@ func TestSchedulingGatesAreRemovedByCommit(t *testing.T) {
 	key := state.Key{Namespace: "default", Name: "job"}
 	before, _ := state.Get[*corev1.Pod](s.View(), key)
 	const why = "SchedulingGated: waiting for a commit to remove its scheduling gates: example.com/approval"
-	if got := object.DiagnosePod(before).Summary(); got != why {
+	if got := podproblem.DiagnosePod(before).Summary(); got != why {
 		t.Errorf("wait and status would say %q, want %q", got, why)
 	}
 	applyAndConverge(t, s, web, db, job)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -74,7 +75,7 @@ func emptyClaims(before, after state.Reader) (keys []state.Key) {
 		_, existed := state.Get[*corev1.PersistentVolumeClaim](before, state.KeyOf(claim))
 		_, hasOldVolume := state.Get[*corev1.PersistentVolume](before, state.Key{Name: claim.Spec.VolumeName})
 		if !existed && !hasOldVolume && volumes.BlockedVolume(after, claim) == nil &&
-			claim.Annotations[object.EphemeralAnnotation] != "true" {
+			claim.Annotations[provision.EphemeralAnnotation] != "true" {
 			keys = append(keys, state.KeyOf(claim))
 		}
 	}

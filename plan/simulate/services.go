@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -32,7 +32,7 @@ type podIndex map[label][]*corev1.Pod
 func podsByLabel(r state.Reader) podIndex {
 	found := podIndex{}
 	for pod := range state.List[*corev1.Pod](r, "") {
-		if pod.Spec.NodeName == "" || pod.DeletionTimestamp != nil || object.PodFinished(pod) {
+		if pod.Spec.NodeName == "" || pod.DeletionTimestamp != nil || podstatus.PodFinished(pod) {
 			continue
 		}
 		for key, value := range pod.Labels {

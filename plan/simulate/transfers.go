@@ -11,6 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -116,7 +118,7 @@ func hasCompleted(r state.Reader, task *object.VolumeTask) bool {
 	}
 	bound := volumeOf(r, volumes.ClaimOfTask(task))
 	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
-	return ok && (bound == name || volume.Annotations[object.EraseAnnotation] != "true" &&
+	return ok && (bound == name || volume.Annotations[provision.EraseAnnotation] != "true" &&
 		task.Spec.Step == object.StepFinish && volumes.NewestCopy(r, volume).Name == bound)
 }
 
@@ -125,8 +127,8 @@ func (f *fork) setSource(t *plan.Transfer, volume *corev1.PersistentVolume) {
 	if volume == nil {
 		return
 	}
-	t.Volume, t.FromNode = volume.Name, object.VolumeNode(volume)
-	if csi := volume.Spec.CSI; csi == nil || csi.VolumeAttributes[object.SizeAttribute] != object.OpenSize {
+	t.Volume, t.FromNode = volume.Name, provision.VolumeNode(volume)
+	if csi := volume.Spec.CSI; csi == nil || csi.VolumeAttributes[dockeropts.SizeAttribute] != dockeropts.OpenSize {
 		t.Capacity = volume.Spec.Capacity.Storage().String()
 	}
 	if ref := volume.Spec.ClaimRef; ref != nil && (ref.Namespace != t.Namespace || ref.Name != t.Claim) {

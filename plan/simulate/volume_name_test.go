@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -23,7 +24,7 @@ func TestDeclaredVolumeNameSurvivesMove(t *testing.T) {
 	s := clusterWith(t, cluster, claimsAndUsers("a", "", "")...)
 	first := volumeOfClaim(t, s, "a")
 	volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: first})
-	drain := "{apiVersion: v1, kind: Node, metadata: {name: " + object.VolumeNode(volume) + "}, " +
+	drain := "{apiVersion: v1, kind: Node, metadata: {name: " + provision.VolumeNode(volume) + "}, " +
 		"spec: {taints: [{key: repair, effect: NoExecute}]}}"
 	withMoves := liveCluster()
 	withMoves.Controllers = append(withMoves.Controllers, volumetask.Controller(sched.FindNodes))

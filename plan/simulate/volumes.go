@@ -7,7 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -20,7 +21,7 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 	for volume := range state.List[*corev1.PersistentVolume](before, "") {
 		claim := volumes.ClaimOf(before, volume)
 		deleted := isDeleted(volume, deletes)
-		if !deleted && (!isBoundTo(claim, volume) || claim.Annotations[object.EphemeralAnnotation] == "true") {
+		if !deleted && (!isBoundTo(claim, volume) || claim.Annotations[provision.EphemeralAnnotation] == "true") {
 			continue
 		}
 		current, exists := state.Get[*corev1.PersistentVolume](after, state.KeyOf(volume))
@@ -32,20 +33,20 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 			Claim:       volume.Spec.ClaimRef.Name,
 			Volume:      volume.Name,
 			Size:        volume.Spec.Capacity.Storage().String(),
-			Node:        object.VolumeNode(volume),
-			Provisioned: object.IsProvisionedVolume(volume),
+			Node:        provision.VolumeNode(volume),
+			Provisioned: provision.IsProvisionedVolume(volume),
 		}
 		change.ComposeName = composeName(before, state.Key{Namespace: change.Namespace, Name: change.Claim})
 		change.Unlimited = volume.Spec.CSI != nil &&
-			volume.Spec.CSI.VolumeAttributes[object.SizeAttribute] == object.OpenSize
+			volume.Spec.CSI.VolumeAttributes[dockeropts.SizeAttribute] == dockeropts.OpenSize
 		if exists {
-			change.KeptUntil = current.Annotations[object.KeptUntilAnnotation]
+			change.KeptUntil = current.Annotations[provision.KeptUntilAnnotation]
 		}
 		if deleted {
 			change.UsedBy = stillUsedBy(before, after, volume)
 		}
 		change.Deleted = deleted ||
-			change.Provisioned && (!exists || current.Annotations[object.EraseAnnotation] == "true")
+			change.Provisioned && (!exists || current.Annotations[provision.EraseAnnotation] == "true")
 		released = append(released, change)
 	}
 	slices.SortStableFunc(released, func(a, b plan.VolumeChange) int {
@@ -68,11 +69,11 @@ func stillUsedBy(before, after state.Reader, volume *corev1.PersistentVolume) st
 // oversizedClaims lists the claims whose volume becomes larger than its disk.
 func oversizedClaims(before, after state.Reader) (all []plan.OversizedClaim) {
 	for volume := range state.List[*corev1.PersistentVolume](after, "") {
-		node, ok := state.Get[*corev1.Node](after, state.Key{Name: object.VolumeNode(volume)})
+		node, ok := state.Get[*corev1.Node](after, state.Key{Name: provision.VolumeNode(volume)})
 		if !ok || volume.Spec.ClaimRef == nil {
 			continue
 		}
-		disk, exceeds := object.ExceedsDisk(volume, node)
+		disk, exceeds := provision.ExceedsDisk(volume, node)
 		previous, known := state.Get[*corev1.PersistentVolume](before, state.KeyOf(volume))
 		if !exceeds || known && previous.Spec.Capacity.Storage().Cmp(*volume.Spec.Capacity.Storage()) >= 0 {
 			continue
@@ -90,7 +91,7 @@ func oversizedClaims(before, after state.Reader) (all []plan.OversizedClaim) {
 // isDeleted reports whether the commit's message deletes a volume's data.
 func isDeleted(volume *corev1.PersistentVolume, deletes []string) bool {
 	ref := volume.Spec.ClaimRef
-	if ref == nil || !object.IsProvisionedVolume(volume) {
+	if ref == nil || !provision.IsProvisionedVolume(volume) {
 		return false
 	}
 	claim := state.Key{Namespace: ref.Namespace, Name: ref.Name}

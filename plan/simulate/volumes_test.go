@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 )
@@ -52,7 +53,7 @@ func TestPlanListsVolumesDeletedByTrailer(t *testing.T) {
 	const claim = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: a, namespace: default}, " +
 		"spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 2Gi}}}}"
 	disk := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "disk"}}
-	disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes}
+	disk.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
 	disk.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "default", Name: "a"}
 	s := clusterWith(t, append(nodes("n1"), disk), job)
 	for name, tc := range map[string]struct {
@@ -90,7 +91,7 @@ func TestPlanNamesPodUsingDeletedVolume(t *testing.T) {
 		"volumes: [{name: a, persistentVolumeClaim: {claimName: a}}]}}"
 	cluster := liveCluster()
 	objects := nodes("n1")
-	disk := corev1.ResourceList{object.VolumesDisk: resource.MustParse("100Gi")}
+	disk := corev1.ResourceList{provision.VolumesDisk: resource.MustParse("100Gi")}
 	objects[0].(*corev1.Node).Status.Capacity = disk
 	objects[len(objects)-1].(*object.Cluster).Status.Level = object.Level
 	s := clusterWith(t, objects)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -22,7 +23,7 @@ func unpulledImages(before, after state.Reader) []string {
 	for pod := range state.List[*corev1.Pod](after, "") {
 		previous, ok := state.Get[*corev1.Pod](before, state.KeyOf(pod))
 		if ok && previous.UID == pod.UID &&
-			(previous == pod || len(object.ChangedImages(&previous.Spec, &pod.Spec)) == 0) {
+			(previous == pod || len(podspec.ChangedImages(&previous.Spec, &pod.Spec)) == 0) {
 			continue
 		}
 		for _, image := range object.PodImages(&pod.Spec) {

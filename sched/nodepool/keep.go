@@ -11,6 +11,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -61,12 +64,12 @@ func dataByNode(r state.Reader) map[string]string {
 	data := map[string]string{}
 	for namespace := range state.List[*corev1.Namespace](r, "") {
 		a := namespace.Annotations
-		if node := cmp.Or(a[object.ProjectNodeAnnotation], a[object.AssignedNodeAnnotation]); node != "" {
+		if node := cmp.Or(a[dockeropts.ProjectNodeAnnotation], a[dockeropts.AssignedNodeAnnotation]); node != "" {
 			data[node] = "it is the node of project " + namespace.Name
 		}
 	}
 	for volume := range state.List[*corev1.PersistentVolume](r, "") {
-		for _, node := range object.VolumeNodes(volume) {
+		for _, node := range provision.VolumeNodes(volume) {
 			data[node] = "it holds volume " + volume.Name
 		}
 	}
@@ -154,7 +157,7 @@ func whyProtected(budgets *podcontrol.Budgets, pods []*corev1.Pod) string {
 func whyUnsettled(r state.Reader, pods []*corev1.Pod) string {
 	for _, pod := range pods {
 		_, top := tables.Owners(r, pod)
-		if top == nil || object.IsJobPod(pod) || !object.PodReady(pod) {
+		if top == nil || object.IsJobPod(pod) || !podstatus.PodReady(pod) {
 			continue
 		}
 		kind := object.KindOf(top)

@@ -16,7 +16,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -208,7 +212,7 @@ func TestScaleUpRequestsTheFewestMachines(t *testing.T) {
 
 func TestScaleUpIgnoresRoomThatIsAboutToBeFree(t *testing.T) {
 	w := newWorld(t, poolOf("small", 4, 10))
-	w.put(object.MarkTerminating(w.pod("n1", 4), start))
+	w.put(podstatus.MarkTerminating(w.pod("n1", 4), start))
 	w.put(w.pod("", 4))
 	w.after(time.Second)
 	w.wantCreating(nil)
@@ -256,9 +260,9 @@ func TestScaleUpCountsTheRecommendedSizeOfDaemons(t *testing.T) {
 		meta := metav1.ObjectMeta{Namespace: "a", Name: "logs"}
 		set := &appsv1.DaemonSet{ObjectMeta: meta}
 		set.Spec.Template.Spec.Containers = []corev1.Container{{Name: "app"}}
-		autoscaler := &object.VerticalPodAutoscaler{ObjectMeta: meta}
+		autoscaler := &vpaapi.VerticalPodAutoscaler{ObjectMeta: meta}
 		autoscaler.Spec.TargetRef.Kind, autoscaler.Spec.TargetRef.Name = "DaemonSet", "logs"
-		autoscaler.Status.Recommendation.ContainerRecommendations = []object.ContainerRecommendation{
+		autoscaler.Status.Recommendation.ContainerRecommendations = []vpaapi.ContainerRecommendation{
 			{ContainerName: "app", Target: cpus(recommended)},
 		}
 		w.put(set, autoscaler, w.pod("n1", 4))
@@ -285,7 +289,7 @@ func TestScaleUpReportsThatThePoolIsTooSmall(t *testing.T) {
 
 func volumeOn(node string) *corev1.PersistentVolume {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "data"}}
-	volume.Annotations = map[string]string{object.NodesAnnotation: node}
+	volume.Annotations = map[string]string{provision.NodesAnnotation: node}
 	return volume
 }
 
@@ -453,7 +457,7 @@ func TestP13MachineThatIsDownKeepsTheHostPathsOfEvictedPods(t *testing.T) {
 }
 
 func TestP13NodeOfAProjectStaysWithoutPods(t *testing.T) {
-	for _, annotation := range []string{object.ProjectNodeAnnotation, object.AssignedNodeAnnotation} {
+	for _, annotation := range []string{dockeropts.ProjectNodeAnnotation, dockeropts.AssignedNodeAnnotation} {
 		w := newWorld(t, poolOf("small", 4, 10))
 		w.addMachines(first)
 		w.provider.Listed[second] = "small"

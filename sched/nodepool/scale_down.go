@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -161,7 +162,7 @@ func (s *shrinker) beginDrain(o occupancy) {
 // continueDrain deletes a machine once every Pod has stopped that the drain evicts.
 func (s *shrinker) continueDrain(o occupancy) {
 	for pod := range state.ListBy(s, tables.PodsByNode, o.node.Name) {
-		if !object.PodFinished(pod) && !toleratesScaleDown(pod) {
+		if !podstatus.PodFinished(pod) && !toleratesScaleDown(pod) {
 			s.isBusy = s.isBusy || !object.IsDaemonPod(pod)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -78,5 +79,5 @@ func names(machines []*object.Machine) string {
 	for _, m := range machines {
 		all = append(all, m.Name)
 	}
-	return object.FirstFew(all)
+	return display.FirstFew(all)
 }

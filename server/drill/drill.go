@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -50,7 +51,7 @@ func New(progress io.Writer) *Drill {
 
 // Printf prints a line of progress.
 func (d *Drill) Printf(format string, args ...any) {
-	fmt.Fprintf(d.progress, "%7s  %s\n", d.elapsed(), object.OneLine(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(d.progress, "%7s  %s\n", d.elapsed(), display.OneLine(fmt.Sprintf(format, args...)))
 }
 
 func (d *Drill) elapsed() time.Duration { return time.Since(d.began).Round(time.Second) }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -38,7 +39,7 @@ type Item struct {
 }
 
 func (i Item) with(s State, text string) Item {
-	i.State, i.Text = s, object.OneLine(text)
+	i.State, i.Text = s, display.OneLine(text)
 	return i
 }
 
@@ -122,7 +123,7 @@ func sentences(items []Item) (lines []string) {
 	for _, item := range items {
 		lines = append(lines, item.sentence())
 		for _, detail := range item.Details {
-			lines = append(lines, "  "+object.OneLine(detail))
+			lines = append(lines, "  "+display.OneLine(detail))
 		}
 	}
 	return lines

@@ -15,8 +15,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -85,7 +89,7 @@ func nameOf(obj object.Object) string {
 
 func newRewriter(desired []plan.Desired) *rewriter {
 	r := &rewriter{
-		defaultClass:   object.DefaultStorageClass,
+		defaultClass:   provision.DefaultStorageClass,
 		foreignClasses: map[string]bool{"": true},
 		volumes:        map[string]bool{},
 	}
@@ -95,14 +99,14 @@ func newRewriter(desired []plan.Desired) *rewriter {
 			r.aliases = obj.Spec.StorageClasses
 		case *corev1.PersistentVolume:
 			r.volumes[obj.Name] = true
-			if class := object.VolumeClass(obj); class != object.DefaultStorageClass {
+			if class := provision.VolumeClass(obj); class != provision.DefaultStorageClass {
 				r.foreignClasses[class] = true
 			}
 		case *storagev1.StorageClass:
 			if isOmitted(obj) {
 				r.foreignClasses[obj.Name] = true
 			}
-			if object.IsDefaultClass(obj) {
+			if provision.IsDefaultClass(obj) {
 				r.defaultClass = obj.Name
 			}
 		}
@@ -116,14 +120,14 @@ func isOmitted(obj object.Object) bool {
 	case *corev1.Node, *corev1.PersistentVolume, *corev1.LimitRange, *corev1.ResourceQuota:
 		return true
 	case *storagev1.StorageClass:
-		return object.Provisioner(obj.Provisioner) != object.LocalVolumes
+		return provision.Provisioner(obj.Provisioner) != provision.LocalVolumes
 	}
 	return false
 }
 
 // note records how the drill differs from a real rebuild.
 func (r *rewriter) note(text string) {
-	r.differences = append(r.differences, object.OneLine(r.subject+": "+text))
+	r.differences = append(r.differences, display.OneLine(r.subject+": "+text))
 }
 
 // noteValue is like note, for a text with one of the object's values.
@@ -153,9 +157,9 @@ func (r *rewriter) rewrite(obj object.Object) {
 		obj.AllowedTopologies = nil
 	case *nodev1.RuntimeClass:
 		obj.Scheduling = nil
-	case *object.Issuer, *object.ClusterIssuer:
-		if issuer := object.AsIssuer(obj); issuer.Spec.ACME != nil {
-			issuer.Spec = object.IssuerSpec{SelfSigned: &object.SelfSignedIssuer{}}
+	case *certapi.Issuer, *certapi.ClusterIssuer:
+		if issuer := certapi.AsIssuer(obj); issuer.Spec.ACME != nil {
+			issuer.Spec = certapi.IssuerSpec{SelfSigned: &certapi.SelfSignedIssuer{}}
 			r.note("its certificates are self-signed")
 		}
 	}
@@ -190,7 +194,7 @@ func (r *rewriter) rewriteWorkload(obj object.Object, template *corev1.PodTempla
 
 // rewriteClaim gives a claim a local volume, whatever it has in the real cluster.
 func (r *rewriter) rewriteClaim(meta *metav1.ObjectMeta, spec *corev1.PersistentVolumeClaimSpec) {
-	class, specified := object.ClaimClass(&corev1.PersistentVolumeClaim{ObjectMeta: *meta, Spec: *spec})
+	class, specified := provision.ClaimClass(&corev1.PersistentVolumeClaim{ObjectMeta: *meta, Spec: *spec})
 	if !specified {
 		class = r.defaultClass
 	}
@@ -199,26 +203,26 @@ func (r *rewriter) rewriteClaim(meta *metav1.ObjectMeta, spec *corev1.Persistent
 	if !r.foreignClasses[cmp.Or(r.aliases[class], class)] && !wasDeclared {
 		return
 	}
-	spec.StorageClassName = new(object.DefaultStorageClass)
+	spec.StorageClassName = new(provision.DefaultStorageClass)
 	delete(meta.Annotations, corev1.BetaStorageClassAnnotation)
-	metav1.SetMetaDataAnnotation(meta, object.SizeAnnotation, object.OpenSize)
+	metav1.SetMetaDataAnnotation(meta, dockeropts.SizeAnnotation, dockeropts.OpenSize)
 	r.note("a local volume replaces its storage, which a real rebuild would mount as it is, without a restore")
 }
 
 // rewriteProject frees a Compose project from its node, and from the volumes of the engine.
 func (r *rewriter) rewriteProject(namespace *corev1.Namespace) {
-	dockerVolumes, _ := object.DockerVolumesOf(namespace) // validated
+	dockerVolumes, _ := dockeropts.DockerVolumesOf(namespace) // validated
 	for _, volume := range dockerVolumes {
 		if volume.External {
 			r.noteValue("a local volume replaces the external volume %s", volume.Name)
 		}
 	}
-	if node := namespace.Annotations[object.ProjectNodeAnnotation]; node != "" {
+	if node := namespace.Annotations[dockeropts.ProjectNodeAnnotation]; node != "" {
 		r.noteValue("a real rebuild needs a node named %s", node)
 	}
-	delete(namespace.Annotations, object.ProjectNodeAnnotation)
-	delete(namespace.Annotations, object.AdoptAnnotation)
-	delete(namespace.Annotations, object.DockerVolumesAnnotation)
+	delete(namespace.Annotations, dockeropts.ProjectNodeAnnotation)
+	delete(namespace.Annotations, dockeropts.AdoptAnnotation)
+	delete(namespace.Annotations, dockeropts.DockerVolumesAnnotation)
 }
 
 // unpublish keeps a Service from taking ports of this machine, or addresses of the real cluster.

@@ -9,7 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // isNodeAgent reports whether a DaemonSet's Pods work on their node, and have no data to recover.
@@ -32,7 +33,7 @@ func (r *rewriter) rewritePod(annotations map[string]string, spec *corev1.PodSpe
 		unmounted[v.Name] = v.HostPath != nil && !mayHoldData(v.HostPath)
 		r.rewriteVolume(v)
 	}
-	for c := range object.Containers(spec) {
+	for c := range podspec.Containers(spec) {
 		c.VolumeMounts = slices.DeleteFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return unmounted[m.Name] })
 		for i := range c.VolumeMounts {
 			c.VolumeMounts[i].MountPropagation = nil // no mount may outlive the Pod
@@ -63,7 +64,7 @@ func removeRequests(resources *corev1.ResourceRequirements) {
 	if resources.Requests == nil {
 		resources.Requests = corev1.ResourceList{}
 	}
-	for _, name := range append(object.ResizableResources(), corev1.ResourceEphemeralStorage) {
+	for _, name := range append(podspec.ResizableResources(), corev1.ResourceEphemeralStorage) {
 		resources.Requests[name] = resource.Quantity{}
 	}
 }
@@ -103,7 +104,7 @@ func mayHoldData(hostPath *corev1.HostPathVolumeSource) bool {
 
 // replaceShares puts a tmpfs in the place of each network file system in a container's Docker options.
 func (r *rewriter) replaceShares(annotations map[string]string, c *corev1.Container) {
-	options, _ := object.ContainerOptionsOf(annotations, c.Name) // validated
+	options, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validated
 	for target, mount := range options.Mounts {
 		if mount.Share == nil || mount.Share.Type == "tmpfs" {
 			continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
@@ -116,7 +117,7 @@ func TestRewriteLeavesNoWayToTheRealCluster(t *testing.T) {
 	for _, gone := range []string{
 		"outside", "192.0.2.", "hostNetwork", "hostPID", "hostPort", "hostPath", "localtime", "512Gi",
 		`"LoadBalancer"`, `"storageClassName":"efs"`, `"storageClassName":""`,
-		object.AdoptAnnotation, object.DockerVolumesAnnotation,
+		dockeropts.AdoptAnnotation, dockeropts.DockerVolumesAnnotation,
 	} {
 		if !strings.Contains(before, gone) || strings.Contains(after, gone) {
 			t.Errorf("%s: %d times before, %d after", gone, strings.Count(before, gone), strings.Count(after, gone))

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -21,7 +22,7 @@ import (
 func (w *watcher) survey(r state.Reader, checks *health.Checks) *Report {
 	report := &Report{Commit: commitItem(r), Took: w.elapsed(), Differences: *w.differences.Load()}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") {
-		if claim.Annotations[object.EphemeralAnnotation] != "true" {
+		if claim.Annotations[provision.EphemeralAnnotation] != "true" {
 			report.Claims = append(report.Claims, claimItem(r, claim, w.transfers[state.KeyOf(claim)]))
 		}
 	}

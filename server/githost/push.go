@@ -14,6 +14,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -71,7 +72,7 @@ func (p *push) checkOptions() error {
 	for _, option := range p.options {
 		if option != optionWait {
 			return fmt.Errorf("unknown push option %q: `git push -o %s` shows progress until the rollout is complete",
-				object.Shorten(option), optionWait)
+				display.Shorten(option), optionWait)
 		}
 	}
 	return nil
@@ -238,5 +239,5 @@ func pushErrorMessage(err error) string {
 	case errors.Is(err, state.ErrOutcomeUnknown):
 		return "the servers did not confirm the push: fetch to see whether it was accepted; pushing again is safe"
 	}
-	return object.OneLine(err.Error())
+	return display.OneLine(err.Error())
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp/sideband"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // terminal writes to the terminal of the user who pushes. Git prefixes each line with "remote: ".
@@ -71,7 +71,7 @@ func (t *terminal) printf(format string, args ...any) {
 	if t.mux == nil {
 		return
 	}
-	line := object.Printable(fmt.Sprintf(format, args...)) + "\n"
+	line := display.Printable(fmt.Sprintf(format, args...)) + "\n"
 	_, _ = t.mux.WriteChannel(sideband.ProgressMessage, []byte(line))
 	_ = t.flushAll()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -63,11 +64,11 @@ func commitProgress(r state.Reader, branch plumbing.ReferenceName, commit string
 	switch rev.Status.Phase {
 	case object.RevisionConverged:
 		if rev.Status.Message != "" {
-			return "Rollout complete; " + object.OneLine(rev.Status.Message) + ".", true
+			return "Rollout complete; " + display.OneLine(rev.Status.Message) + ".", true
 		}
 		return "Rollout complete.", true
 	case object.RevisionFailed:
-		text := "Rollout failed: " + object.OneLine(rev.Status.Message)
+		text := "Rollout failed: " + display.OneLine(rev.Status.Message)
 		if rev.Status.RolledBack {
 			text += ". Rolled back: " + rev.Status.Fallback + " is active again."
 		}
@@ -80,7 +81,7 @@ func commitProgress(r state.Reader, branch plumbing.ReferenceName, commit string
 	if rev.Status.Message == "" {
 		return "The commit is active, and its workloads are starting.", false
 	}
-	return "Waiting: " + object.OneLine(rev.Status.Message), false
+	return "Waiting: " + display.OneLine(rev.Status.Message), false
 }
 
 // isHead reports whether the branch points to the commit.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -120,7 +121,7 @@ func (m *nodeFailureSim) runAgent(tx *state.Txn, name string) {
 			continue
 		}
 		known[pod.UID], m.runs[name][pod.UID] = true, true
-		if !object.PodReady(pod) {
+		if !podstatus.PodReady(pod) {
 			changed := pod.DeepCopy()
 			changed.Status.Phase = corev1.PodRunning
 			changed.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
@@ -156,7 +157,7 @@ func (m *nodeFailureSim) check() {
 			active++
 			here[pod.UID] = true
 		}
-		if pod.DeletionTimestamp == nil && object.PodReady(pod) && !m.dead[pod.Spec.NodeName] {
+		if pod.DeletionTimestamp == nil && podstatus.PodReady(pod) && !m.dead[pod.Spec.NodeName] {
 			m.healthy[pod.UID] = pod.Spec.NodeName
 		}
 	}
@@ -175,9 +176,9 @@ func (m *nodeFailureSim) checkConverged() {
 	m.t.Helper()
 	pods, running := 0, 0
 	for pod := range state.List[*corev1.Pod](m.store.View(), "") {
-		if !object.PodReady(pod) || m.dead[pod.Spec.NodeName] {
+		if !podstatus.PodReady(pod) || m.dead[pod.Spec.NodeName] {
 			m.t.Errorf("Pod %s on node %s is ready: %t; the node is dead: %t", pod.Name, pod.Spec.NodeName,
-				object.PodReady(pod), m.dead[pod.Spec.NodeName])
+				podstatus.PodReady(pod), m.dead[pod.Spec.NodeName])
 		}
 		pods++
 	}

@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -55,14 +57,14 @@ func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
 		meta := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "shop", Name: name} }
 		cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
 		cluster.Name = "c"
-		issuer := &object.Issuer{ObjectMeta: meta("ca")}
-		issuer.Spec.CA = &object.CAIssuer{SecretName: "ca-key"}
-		declared := &object.ManagedCertificate{ObjectMeta: meta("web")}
+		issuer := &certapi.Issuer{ObjectMeta: meta("ca")}
+		issuer.Spec.CA = &certapi.CAIssuer{SecretName: "ca-key"}
+		declared := &certapi.ManagedCertificate{ObjectMeta: meta("web")}
 		declared.Spec.SecretName, declared.Spec.IssuerRef.Name = "web-tls", "ca"
-		vault := &object.SecretStore{ObjectMeta: meta("vault")}
-		vault.Spec.Provider.Vault = &object.VaultProvider{}
+		vault := &esapi.SecretStore{ObjectMeta: meta("vault")}
+		vault.Spec.Provider.Vault = &esapi.VaultProvider{}
 		vault.Spec.Provider.Vault.Auth.TokenSecretRef = &object.SecretKeyRef{Name: "token"}
-		external := &object.ExternalSecret{ObjectMeta: meta("db")}
+		external := &esapi.ExternalSecret{ObjectMeta: meta("db")}
 		external.Spec.SecretStoreRef.Name, external.Spec.Target.Name = "vault", "db"
 		store := statetest.New(t, cluster)
 		statetest.Put(t, store, issuer, declared, vault, external, &object.Certificate{ObjectMeta: meta("blog-tls")})

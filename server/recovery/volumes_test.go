@@ -28,6 +28,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/sched"
@@ -133,10 +135,10 @@ func (e *volumeSim) runNodes(tx *state.Txn) {
 		}
 	}
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
-		node := object.VolumeNode(volume)
+		node := provision.VolumeNode(volume)
 		switch {
 		case e.unreachable[node]:
-		case volume.Annotations[object.EraseAnnotation] == "true":
+		case volume.Annotations[provision.EraseAnnotation] == "true":
 			delete(e.disks, volume.Name)
 			volumes.MarkErased(tx, volume, node)
 		case volume.Status.Phase == corev1.VolumeBound:
@@ -150,7 +152,7 @@ func (e *volumeSim) register(name string) {
 	e.t.Helper()
 	req := nodeproto.Registration{Cluster: "home", Node: readyNode(name), Address: name + ":7444"}
 	for _, disk := range e.disks {
-		if object.VolumeNode(&disk) == name {
+		if provision.VolumeNode(&disk) == name {
 			req.Volumes = append(req.Volumes, disk)
 		}
 	}
@@ -240,7 +242,7 @@ func TestVolumeDataOutlivesItsManifests(t *testing.T) {
 				t.Fatalf("data %v of volume %v", e.data(), before)
 			}
 			e.commit(append([]string{anchor}, tc.left...)...)
-			e.now = e.now.Add(object.DefaultKeepVolumes - day)
+			e.now = e.now.Add(provision.DefaultKeepVolumes - day)
 			e.settle()
 			if !slices.Equal(e.data(), []string{before.Name}) {
 				t.Fatalf("the data is gone a day too early")
@@ -249,7 +251,7 @@ func TestVolumeDataOutlivesItsManifests(t *testing.T) {
 			if after := e.volumeOf(tc.claim); after == nil || after.Name != before.Name {
 				t.Fatalf("after the revert the claim has volume %v, want %s", after, before.Name)
 			}
-			e.now = e.now.Add(10 * object.DefaultKeepVolumes)
+			e.now = e.now.Add(10 * provision.DefaultKeepVolumes)
 			e.settle()
 			if !slices.Equal(e.data(), []string{before.Name}) {
 				t.Error("data that is in use again was deleted")
@@ -267,7 +269,7 @@ func TestRevertKeepsDataOfScaledDownStatefulSet(t *testing.T) {
 	e.commit(anchor, shop, paused)
 	e.commit(anchor, shop)
 	e.commit(anchor, shop, paused)
-	e.now = e.now.Add(2 * object.DefaultKeepVolumes)
+	e.now = e.now.Add(2 * provision.DefaultKeepVolumes)
 	e.settle()
 	if got := e.data(); !slices.Equal(got, []string{before.Name}) {
 		t.Errorf("data %v, want %s", got, before.Name)
@@ -309,7 +311,7 @@ func TestVolumeInUseIsNotDeleted(t *testing.T) {
 	})
 	e.settle()
 	volume := e.volumeOf("data")
-	if volume == nil || volume.Annotations[object.EraseAnnotation] != "" {
+	if volume == nil || volume.Annotations[provision.EraseAnnotation] != "" {
 		t.Fatalf("the volume in use is %+v", volume)
 	}
 	statetest.Update(t, e.store, func(tx *state.Txn) { // it does not matter what deletes the claim
@@ -318,7 +320,7 @@ func TestVolumeInUseIsNotDeleted(t *testing.T) {
 	})
 	e.settle()
 	for volume := range state.List[*corev1.PersistentVolume](e.store.View(), "") {
-		if volume.Annotations[object.EraseAnnotation] != "" {
+		if volume.Annotations[provision.EraseAnnotation] != "" {
 			t.Error("the node is told to delete data that its Pod may still use")
 		}
 	}
@@ -345,7 +347,7 @@ func TestStatefulSetGetsEmptyVolumeAfterDataDeletion(t *testing.T) {
 	}
 	statetest.Update(t, e.store, func(tx *state.Txn) {
 		pod, _ := state.Get[*corev1.Pod](tx, state.Key{Namespace: "shop", Name: "queue-0"})
-		tx.Update(object.MarkTerminating(pod, e.now))
+		tx.Update(podstatus.MarkTerminating(pod, e.now))
 	})
 	e.settle()
 	after := e.volumeOf("data-queue-0")
@@ -393,7 +395,7 @@ func TestRebuildFindsVolumeData(t *testing.T) {
 		`{apiVersion: v1, kind: Node, metadata: {name: n2}}`}
 	e.commit(declared...)
 	before := e.volumeOf("data")
-	home := object.VolumeNode(before)
+	home := provision.VolumeNode(before)
 	other := map[string]string{"n1": "n2", "n2": "n1"}[home]
 
 	e.resetStore()
@@ -426,7 +428,7 @@ func TestRebuildFindsVolumeData(t *testing.T) {
 
 func pendingReason(store *state.Store) string {
 	for pod := range state.List[*corev1.Pod](store.View(), "") {
-		return object.PodCondition(pod, corev1.PodScheduled).Message
+		return podstatus.PodCondition(pod, corev1.PodScheduled).Message
 	}
 	return "there is no Pod"
 }
@@ -438,7 +440,7 @@ func TestRestoreDeletesNoVolumeData(t *testing.T) {
 	e.commit(anchor, shop, claim, database)
 	before := e.volumeOf("data")
 	e.commit(anchor, shop)
-	e.now = e.now.Add(2 * object.DefaultKeepVolumes)
+	e.now = e.now.Add(2 * provision.DefaultKeepVolumes)
 	statetest.Update(t, e.store, func(tx *state.Txn) {
 		if err := dropObservedState(tx, e.now); err != nil {
 			t.Fatal(err)

@@ -5,20 +5,21 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // CertificatesBySecret finds ManagedCertificates by the namespace/name of their Secret.
-var CertificatesBySecret = state.NewIndex("secret", func(c *object.ManagedCertificate) []string {
+var CertificatesBySecret = state.NewIndex("secret", func(c *certapi.ManagedCertificate) []string {
 	return []string{c.Namespace + "/" + c.Spec.SecretName}
 })
 
 // GetIssuer returns an Issuer, or the ClusterIssuer if key has no namespace. It returns nil if there is none.
 func GetIssuer(r state.Reader, key state.Key) object.Object {
-	kind := object.KindFor[*object.Issuer]()
+	kind := object.KindFor[*certapi.Issuer]()
 	if key.Namespace == "" {
-		kind = object.KindFor[*object.ClusterIssuer]()
+		kind = object.KindFor[*certapi.ClusterIssuer]()
 	}
 	if issuer, ok := state.GetKind(r, kind, key); ok {
 		return issuer
@@ -27,16 +28,16 @@ func GetIssuer(r state.Reader, key state.Key) object.Object {
 }
 
 // IssuerOf returns the issuer of a Certificate, or nil.
-func IssuerOf(r state.Reader, c *object.ManagedCertificate) *object.Issuer {
-	return object.AsIssuer(GetIssuer(r, state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}))
+func IssuerOf(r state.Reader, c *certapi.ManagedCertificate) *certapi.Issuer {
+	return certapi.AsIssuer(GetIssuer(r, state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}))
 }
 
 // CertificateOf returns the Certificate that creates a Secret, or nil.
-func CertificateOf(r state.Reader, secret state.Key) *object.ManagedCertificate {
-	return certificateOf(r, secret, object.MaxIssuerDepth)
+func CertificateOf(r state.Reader, secret state.Key) *certapi.ManagedCertificate {
+	return certificateOf(r, secret, certapi.MaxIssuerDepth)
 }
 
-func certificateOf(r state.Reader, secret state.Key, depth int) *object.ManagedCertificate {
+func certificateOf(r state.Reader, secret state.Key, depth int) *certapi.ManagedCertificate {
 	for c := range state.ListBy(r, CertificatesBySecret, secret.String()) {
 		if depth > 0 && !IsSecretProvided(r, secret) && whyUnusable(r, c, depth) == "" {
 			return c
@@ -52,11 +53,11 @@ func IsSecretProvided(r state.Reader, secret state.Key) bool {
 
 // WhyUnusable returns why a Certificate cannot be issued until a commit repairs it, or "". That passes the checks only
 // in a repository that declares cert-manager's CustomResourceDefinitions. Nothing waits for such a Certificate.
-func WhyUnusable(r state.Reader, c *object.ManagedCertificate) string {
-	return whyUnusable(r, c, object.MaxIssuerDepth)
+func WhyUnusable(r state.Reader, c *certapi.ManagedCertificate) string {
+	return whyUnusable(r, c, certapi.MaxIssuerDepth)
 }
 
-func whyUnusable(r state.Reader, c *object.ManagedCertificate, depth int) string {
+func whyUnusable(r state.Reader, c *certapi.ManagedCertificate, depth int) string {
 	issuer := IssuerOf(r, c)
 	if issuer == nil {
 		return "its issuer does not exist, or is not supported"

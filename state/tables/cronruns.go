@@ -9,7 +9,9 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -98,7 +100,7 @@ func FailedPodOf(r state.Reader, job *batchv1.Job) object.FailedPod {
 func describeFailedPod(pod *corev1.Pod) object.FailedPod {
 	asItWas := *pod
 	asItWas.DeletionTimestamp = nil // a terminating Pod has no diagnosis
-	problem := fmt.Sprintf("%.*s", maxProblemRunes, object.OneLine(object.DiagnosePod(&asItWas).Summary()))
+	problem := fmt.Sprintf("%.*s", maxProblemRunes, display.OneLine(podproblem.DiagnosePod(&asItWas).Summary()))
 	return object.FailedPod{Name: pod.Name, Container: containerToBlame(pod), Problem: problem}
 }
 

@@ -7,7 +7,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -33,10 +37,10 @@ func DependenciesOf(r state.Reader, namespace string) Dependencies {
 		}
 	}
 	// A Secret that an ExternalSecret is about to replace stays until there is a new value.
-	for e := range state.List[*object.ExternalSecret](r, namespace) {
+	for e := range state.List[*esapi.ExternalSecret](r, namespace) {
 		deps[dependency{"Secret", e.TargetName()}] = reference{required: true}
 	}
-	for c := range state.List[*object.ManagedCertificate](r, namespace) {
+	for c := range state.List[*certapi.ManagedCertificate](r, namespace) {
 		deps[dependency{"Secret", c.Spec.SecretName}] = reference{required: true}
 	}
 	return deps
@@ -52,7 +56,7 @@ func (deps Dependencies) Requires(obj object.Object) bool {
 // podDependencies yields what a Pod with this spec refers to, and whether it is required.
 func podDependencies(r state.Reader, namespace string, spec *corev1.PodSpec) iter.Seq2[dependency, bool] {
 	return func(yield func(dependency, bool) bool) {
-		for ref := range object.References(spec) {
+		for ref := range podspec.References(spec) {
 			if !yield(dependency{ref.Kind, ref.Name}, !ref.Optional) {
 				return
 			}
@@ -78,7 +82,7 @@ func podSpecs(r state.Reader, namespace string) iter.Seq2[*corev1.PodSpec, bool]
 		for pod := range state.List[*corev1.Pod](r, namespace) {
 			_, replaced := object.ReplacementImages(pod)
 			declared := len(pod.OwnerReferences) == 0 && !replaced && IsDeclared(r, pod)
-			if !object.PodFinished(pod) && !yield(&pod.Spec, declared) {
+			if !podstatus.PodFinished(pod) && !yield(&pod.Spec, declared) {
 				return
 			}
 		}

@@ -3,18 +3,19 @@ package tables
 import (
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // ExternalSecretsByTarget finds ExternalSecrets by the namespace/name of their Secret.
-var ExternalSecretsByTarget = state.NewIndex("target", func(e *object.ExternalSecret) []string {
+var ExternalSecretsByTarget = state.NewIndex("target", func(e *esapi.ExternalSecret) []string {
 	return []string{e.Namespace + "/" + e.TargetName()}
 })
 
 // ExternalSecretOf returns the ExternalSecret that creates a Secret. It returns nil if there is none, or if the
 // repository declares the Secret itself.
-func ExternalSecretOf(r state.Reader, secret state.Key) *object.ExternalSecret {
+func ExternalSecretOf(r state.Reader, secret state.Key) *esapi.ExternalSecret {
 	for e := range state.ListBy(r, ExternalSecretsByTarget, secret.String()) {
 		if Source(r, object.KindFor[*corev1.Secret](), secret) == nil {
 			return e
@@ -37,9 +38,9 @@ func SecretPending(r state.Reader, secret state.Key) string {
 	ready, waiting := e.Ready(), "waiting for ExternalSecret "+state.KeyOf(e).String()+": "
 	_, exists := state.Get[*corev1.Secret](r, secret)
 	switch {
-	case ready.ObservedGeneration != e.Generation, !exists && ready.Reason == object.ReasonSecretDeclared:
+	case ready.ObservedGeneration != e.Generation, !exists && ready.Reason == esapi.ReasonSecretDeclared:
 		return waiting + "its values are being fetched"
-	case exists, ready.Reason == object.ReasonSecretDeleted, ready.Reason == ReasonNoUsableStore:
+	case exists, ready.Reason == esapi.ReasonSecretDeleted, ready.Reason == ReasonNoUsableStore:
 		return ""
 	}
 	return waiting + ready.Message

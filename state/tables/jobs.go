@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -38,8 +39,8 @@ func RemovePod(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 		return
 	}
 	tx.Require(pod) // Conflict if the node concurrently reports that the Pod has succeeded.
-	tx.Update(object.MarkTerminating(pod, now))
-	if object.PodFinished(pod) {
+	tx.Update(podstatus.MarkTerminating(pod, now))
+	if podstatus.PodFinished(pod) {
 		return
 	}
 	failed := *pod

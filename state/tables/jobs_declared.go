@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -15,7 +17,7 @@ var (
 	// UnfinishedJobPods finds the unfinished Pods of Jobs by the Job's namespace/name, including the Pods of an earlier
 	// Job with the same name.
 	UnfinishedJobPods = state.NewIndex("unfinished-job", func(pod *corev1.Pod) []string {
-		if job, ok := pod.Annotations[object.JobAnnotation]; ok && !object.PodFinished(pod) {
+		if job, ok := pod.Annotations[object.JobAnnotation]; ok && !podstatus.PodFinished(pod) {
 			return []string{pod.Namespace + "/" + job}
 		}
 		return nil
@@ -59,7 +61,7 @@ const SecretsAnnotation = "mainstay.dev/secret-versions"
 // changes.
 func SecretsOf(r state.Reader, pod *corev1.Pod) (values [][]byte, versions string) {
 	seen := map[string]bool{}
-	for ref := range object.References(&pod.Spec) {
+	for ref := range podspec.References(&pod.Spec) {
 		if ref.Kind != "Secret" || seen[ref.Name] {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -26,8 +27,8 @@ func ProjectNode(r state.Reader, pod *corev1.Pod) (node string, isPinned bool) {
 	switch {
 	case namespace == nil || object.PinnedNode(pod) != "": // a DaemonSet has chosen the node
 		return "", false
-	case !object.LacksNode(namespace):
-		node = namespace.Annotations[object.ProjectNodeAnnotation]
+	case !dockeropts.LacksNode(namespace):
+		node = namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 		return node, node != ""
 	}
 	if node = KnownProjectNode(r, namespace); node == "" {
@@ -40,7 +41,7 @@ func ProjectNode(r state.Reader, pod *corev1.Pod) (node string, isPinned bool) {
 // returns "". After a rebuild, only the Pods can tell.
 func KnownProjectNode(r state.Reader, namespace *corev1.Namespace) string {
 	a := namespace.Annotations
-	if node := cmp.Or(a[object.ProjectNodeAnnotation], a[object.AssignedNodeAnnotation]); node != "" {
+	if node := cmp.Or(a[dockeropts.ProjectNodeAnnotation], a[dockeropts.AssignedNodeAnnotation]); node != "" {
 		return node
 	}
 	found := ""

@@ -5,6 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -14,7 +15,7 @@ import (
 func RecordRefusedNode(tx *state.Txn, name, id string, now time.Time) *object.RefusedNode {
 	refused := &object.RefusedNode{
 		Name: name,
-		ID:   object.Shorten(object.Printable(id)),
+		ID:   display.Shorten(display.Printable(id)),
 		At:   metav1.NewTime(now.Truncate(time.Second)),
 	}
 	cluster := Cluster(tx)

@@ -16,6 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -28,7 +31,7 @@ var (
 	// namespace/<pod-template-hash>.
 	OrphanPods = state.NewIndex("orphan", orphanKeys[*corev1.Pod])
 	// PodsByFile finds Pods by the ConfigMaps and Secrets in their volumes, in the format of
-	// object.Reference.ObjectKey.
+	// podspec.Reference.ObjectKey.
 	PodsByFile = state.NewIndex("file", mountedFileKeys)
 	// ReplicaSetsByOwner finds ReplicaSets by the uid of their controller; "" finds ReplicaSets without one.
 	ReplicaSetsByOwner = state.NewIndex("owner", controllerUID[*appsv1.ReplicaSet])
@@ -40,7 +43,7 @@ var (
 	})
 	// PodsByClaim finds Pods by the namespace/name of each PersistentVolumeClaim that they use.
 	PodsByClaim = state.NewIndex("claim", func(p *corev1.Pod) (claims []string) {
-		for _, claim := range object.Claims(p) {
+		for _, claim := range provision.Claims(p) {
 			claims = append(claims, p.Namespace+"/"+claim)
 		}
 		return claims
@@ -65,18 +68,18 @@ var (
 	})
 	// VolumesToErase finds the PersistentVolumes whose data a node must delete, by that node.
 	VolumesToErase = state.NewIndex("doomed", func(v *corev1.PersistentVolume) []string {
-		if v.Annotations[object.EraseAnnotation] != "true" {
+		if v.Annotations[provision.EraseAnnotation] != "true" {
 			return nil
 		}
-		return object.VolumeNodes(v)
+		return provision.VolumeNodes(v)
 	})
 	// VolumesWithLineage finds the PersistentVolumes that are missing, have lost data, or are released and sealed, by
 	// their node.
 	VolumesWithLineage = state.NewIndex("lineage", func(v *corev1.PersistentVolume) []string {
 		isReplaced := v.Annotations[object.ReplacedByAnnotation] != "" && v.Status.Phase == corev1.VolumeReleased
-		isMissing := v.Annotations[object.MissingAnnotation] != ""
+		isMissing := v.Annotations[provision.MissingAnnotation] != ""
 		if isReplaced || isMissing || v.Annotations[object.DataLossAnnotation] != "" {
-			return []string{object.VolumeNode(v)}
+			return []string{provision.VolumeNode(v)}
 		}
 		return nil
 	})
@@ -115,9 +118,9 @@ var (
 	})
 )
 
-// FormerClaims returns the keys of object.FormerClaims. A claim of another namespace is written as namespace/name.
+// FormerClaims returns the keys of provision.FormerClaims. A claim of another namespace is written as namespace/name.
 func FormerClaims(volume *corev1.PersistentVolume) (keys []state.Key) {
-	for _, name := range object.FormerClaims(volume) {
+	for _, name := range provision.FormerClaims(volume) {
 		key := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: name}
 		if namespace, name, ok := strings.Cut(name, "/"); ok {
 			key = state.Key{Namespace: namespace, Name: name}
@@ -128,15 +131,15 @@ func FormerClaims(volume *corev1.PersistentVolume) (keys []state.Key) {
 }
 
 // routeKeys returns a function that applies keys to routes of one kind.
-func routeKeys[T object.Object](keys func(*object.Route) []string) func(T) []string {
+func routeKeys[T object.Object](keys func(*traffic.Route) []string) func(T) []string {
 	return func(o T) []string {
-		route, _ := object.RouteOf(o)
+		route, _ := traffic.RouteOf(o)
 		return keys(route)
 	}
 }
 
 func mountedFileKeys(p *corev1.Pod) (keys []string) {
-	for ref := range object.MountedReferences(&p.Spec) {
+	for ref := range podspec.MountedReferences(&p.Spec) {
 		if !ref.IsItem() {
 			keys = append(keys, ref.ObjectKey(p.Namespace))
 		}

@@ -8,7 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // These durations are Kubernetes' defaults.
@@ -94,9 +95,9 @@ func (u *updater) needsMoreAfterKill(pod, wanted *corev1.Pod) bool {
 // meetsRequirements reports whether the change of one container meets all evictionRequirements.
 func (u *updater) meetsRequirements(pod, wanted *corev1.Pod) bool {
 	for i := range pod.Spec.Containers {
-		isUnmet := func(r object.EvictionRequirement) bool {
+		isUnmet := func(r vpaapi.EvictionRequirement) bool {
 			required := -1
-			if r.ChangeRequirement == object.TargetHigherThanRequests {
+			if r.ChangeRequirement == vpaapi.TargetHigherThanRequests {
 				required = 1
 			}
 			return !slices.ContainsFunc(r.Resources, func(name corev1.ResourceName) bool {
@@ -113,7 +114,7 @@ func (u *updater) meetsRequirements(pod, wanted *corev1.Pod) bool {
 // resizeHasFailed reports whether a Pod's node could not apply a resize in time.
 func resizeHasFailed(pod *corev1.Pod, now time.Time) bool {
 	for _, conditionType := range []corev1.PodConditionType{corev1.PodResizePending, corev1.PodResizeInProgress} {
-		c := object.PodCondition(pod, conditionType)
+		c := podstatus.PodCondition(pod, conditionType)
 		isLate := c.Reason != "" && now.Sub(c.LastTransitionTime.Time) >= deferredTimeout
 		if c.Status == corev1.ConditionTrue && (isLate || c.Reason == corev1.PodReasonInfeasible) {
 			return true

@@ -14,12 +14,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -124,7 +126,7 @@ func (c *cluster) runNodes(tx *state.Txn) {
 			pod = c.withStatus(pod)
 			tx.SetStatus(pod)
 			report := usage.Pod{UID: string(pod.UID)}
-			if object.PodReady(pod) {
+			if podstatus.PodReady(pod) {
 				report.Containers = []usage.Container{{Name: "app", Amount: c.load}}
 			}
 			reports[node] = append(reports[node], report)
@@ -153,8 +155,8 @@ func (c *cluster) withStatus(pod *corev1.Pod) *corev1.Pod {
 	} else {
 		status.Ready, status.State.Running = true, &corev1.ContainerStateRunning{}
 	}
-	if ready.LastTransitionTime = metav1.Now(); object.PodCondition(pod, corev1.PodReady).Status == ready.Status {
-		ready = object.PodCondition(pod, corev1.PodReady)
+	if ready.LastTransitionTime = metav1.Now(); podstatus.PodCondition(pod, corev1.PodReady).Status == ready.Status {
+		ready = podstatus.PodCondition(pod, corev1.PodReady)
 	}
 	pod.Status.Phase, pod.Status.Conditions = corev1.PodRunning, []corev1.PodCondition{ready}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{status}
@@ -176,7 +178,7 @@ func (c *cluster) summary() string {
 	for _, pod := range c.pods() {
 		r := pod.Spec.Containers[0].Resources
 		text := fmt.Sprintf("%s/%s", r.Requests.Memory(), r.Limits.Memory())
-		if !object.PodReady(pod) {
+		if !podstatus.PodReady(pod) {
 			text += " down"
 		}
 		parts = append(parts, text)
@@ -184,7 +186,7 @@ func (c *cluster) summary() string {
 	slices.Sort(parts)
 	parts = append(parts, fmt.Sprintf("%d stopped", c.stopped))
 	if a := c.autoscaler(); a != nil {
-		if blocked := apimeta.FindStatusCondition(a.Status.Conditions, object.UpdateBlocked); blocked != nil {
+		if blocked := apimeta.FindStatusCondition(a.Status.Conditions, vpaapi.UpdateBlocked); blocked != nil {
 			parts = append(parts, blocked.Reason)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -108,7 +109,7 @@ func (h *history) addMemory(bytes int64) { h.Memory[0].Used = max(h.Memory[0].Us
 
 // addKill records that a container with these resources ran out of memory. Recording it twice changes nothing. advance
 // must have been called.
-func (h *history) addKill(size corev1.ResourceRequirements, policy object.ContainerResourcePolicy) {
+func (h *history) addKill(size corev1.ResourceRequirements, policy vpaapi.ContainerResourcePolicy) {
 	ratio, bump := defaultBumpRatio, float64(defaultMinBump)
 	if policy.OOMBumpUpRatio != nil {
 		ratio = policy.OOMBumpUpRatio.AsApproximateFloat64()
@@ -154,7 +155,7 @@ func (h *history) estimate(s scale, percentile float64) float64 {
 
 // recommend returns the recommendation for one of a Pod's scaled containers. The shorter the history, the further the
 // bounds are from the target: after one day, the upper bound is still twice as high.
-func (h *history) recommend(policy object.ContainerResourcePolicy, containers int) object.ContainerRecommendation {
+func (h *history) recommend(policy vpaapi.ContainerResourcePolicy, containers int) vpaapi.ContainerRecommendation {
 	days := max(float64(h.Seconds), time.Minute.Seconds()) / day.Seconds()
 	amounts := func(percentile, factor float64) corev1.ResourceList {
 		list := corev1.ResourceList{}
@@ -166,7 +167,7 @@ func (h *history) recommend(policy object.ContainerResourcePolicy, containers in
 		return list
 	}
 	target := amounts(targetPercentile, 1)
-	return object.ContainerRecommendation{
+	return vpaapi.ContainerRecommendation{
 		Target:         policy.Clamp(target),
 		LowerBound:     policy.Clamp(amounts(lowerPercentile, math.Pow(1+0.001/days, -2))),
 		UpperBound:     policy.Clamp(amounts(upperPercentile, 1+1/days)),
@@ -187,12 +188,12 @@ func historyOf(w *object.WorkloadUsage, container string) *history {
 
 // recommendPod returns the recommendation for the containers of a workload's template.
 func recommendPod(
-	a *object.VerticalPodAutoscaler, workload object.Object, w *object.WorkloadUsage,
-) (r object.PodRecommendation) {
+	a *vpaapi.VerticalPodAutoscaler, workload object.Object, w *object.WorkloadUsage,
+) (r vpaapi.PodRecommendation) {
 	spec, _ := object.PodSpec(workload)
 	var scaled []string
 	for _, c := range spec.Containers {
-		if a.PolicyFor(c.Name).Mode != object.ModeOff {
+		if a.PolicyFor(c.Name).Mode != vpaapi.ModeOff {
 			scaled = append(scaled, c.Name)
 		}
 	}

@@ -9,8 +9,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -106,7 +108,7 @@ func (l *learner) sample(r state.Reader, reports []*usage.Report, period time.Du
 }
 
 func hasContainer(pod *corev1.Pod, name string) bool {
-	for c := range object.Containers(&pod.Spec) {
+	for c := range podspec.Containers(&pod.Spec) {
 		if c.Name == name {
 			return true
 		}
@@ -149,7 +151,7 @@ func (m *measured) addKills(r state.Reader, workload object.Object, pod *corev1.
 		if status.Resources != nil {
 			size = *status.Resources
 		}
-		var policy object.ContainerResourcePolicy
+		var policy vpaapi.ContainerResourcePolicy
 		if a := anyAutoscalerOf(r, workload); a != nil {
 			policy = a.PolicyFor(status.Name)
 		}
@@ -160,11 +162,11 @@ func (m *measured) addKills(r state.Reader, workload object.Object, pod *corev1.
 }
 
 // anyAutoscalerOf is like admission.AutoscalerOf, but falls back to an autoscaler that only recommends.
-func anyAutoscalerOf(r state.Reader, workload object.Object) *object.VerticalPodAutoscaler {
+func anyAutoscalerOf(r state.Reader, workload object.Object) *vpaapi.VerticalPodAutoscaler {
 	if a := admission.AutoscalerOf(r, workload); a != nil {
 		return a
 	}
-	for a := range state.List[*object.VerticalPodAutoscaler](r, workload.GetNamespace()) {
+	for a := range state.List[*vpaapi.VerticalPodAutoscaler](r, workload.GetNamespace()) {
 		if target := targetOf(r, a); target != nil && target.GetUID() == workload.GetUID() {
 			return a
 		}

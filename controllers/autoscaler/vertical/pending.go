@@ -10,6 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -40,7 +42,7 @@ func PendingController(fits FitsFunc) engine.Controller {
 
 func isUnschedulable(pod *corev1.Pod) bool {
 	return pod.Spec.NodeName == "" && admission.HasRecommendedSize(pod) && pod.Status.NominatedNodeName == "" &&
-		object.PodCondition(pod, corev1.PodScheduled).Reason == corev1.PodReasonUnschedulable
+		podstatus.PodCondition(pod, corev1.PodScheduled).Reason == corev1.PodReasonUnschedulable
 }
 
 // shrinkPending returns when it must be called again, or 0.
@@ -82,7 +84,7 @@ func smallestOf(declared, sized *corev1.Pod) *corev1.Pod {
 	smallest := admission.Approach(declared, sized, func(pod *corev1.Pod) bool {
 		for i := range pod.Spec.Containers {
 			grows := func(name corev1.ResourceName) bool { return direction(declared, pod, i, name) > 0 }
-			if slices.ContainsFunc(object.ResizableResources(), grows) {
+			if slices.ContainsFunc(podspec.ResizableResources(), grows) {
 				return false
 			}
 		}
@@ -113,7 +115,7 @@ func times(pod *corev1.Pod, n int64) *corev1.Pod {
 	pod = pod.DeepCopy()
 	for _, c := range pod.Spec.Containers {
 		for name, request := range c.Resources.Requests {
-			if slices.Contains(object.ResizableResources(), name) {
+			if slices.Contains(podspec.ResizableResources(), name) {
 				request.Mul(n)
 				c.Resources.Requests[name] = request
 			}

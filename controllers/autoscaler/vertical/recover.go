@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -51,7 +52,7 @@ func Recover(tx *state.Txn, now time.Time) {
 func addSizes(w *object.WorkloadUsage, declared, pod *corev1.Pod, now time.Time) {
 	for _, c := range pod.Spec.Containers {
 		for _, original := range object.MeasuredContainers(&declared.Spec, c.Name) {
-			for _, name := range object.ResizedResources(original.Resources, c.Resources) {
+			for _, name := range podspec.ResizedResources(original.Resources, c.Resources) {
 				h, request := historyOf(w, c.Name), c.Resources.Requests[name]
 				h.advance(now)
 				if name == corev1.ResourceCPU {

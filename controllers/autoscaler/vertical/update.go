@@ -11,10 +11,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -53,7 +56,7 @@ type updater struct {
 }
 
 func (u *updater) update() {
-	if mode := u.a.Mode(); mode == object.ModeOff || mode == object.ModeInitial {
+	if mode := u.a.Mode(); mode == vpaapi.ModeOff || mode == vpaapi.ModeInitial {
 		return
 	}
 	for pod := range tables.PodsOf(u.tx, u.workload) {
@@ -64,7 +67,7 @@ func (u *updater) update() {
 	u.wanted, u.budgets = map[string]*corev1.Pod{}, podcontrol.NewBudgets(u.tx)
 	for _, ready := range []bool{false, true} { // Pods that are down have most to gain, and nothing to lose
 		for _, pod := range u.pods {
-			if object.PodReady(pod) == ready && u.resized < maxResizes {
+			if podstatus.PodReady(pod) == ready && u.resized < maxResizes {
 				u.updatePod(pod)
 			}
 		}
@@ -85,11 +88,11 @@ func (u *updater) updatePod(pod *corev1.Pod) {
 		return
 	}
 	wanted, hasFailed := u.wantedFor(pod), resizeHasFailed(pod, u.now) && !u.isHeld()
-	if !hasFailed && (object.ResizeMessage(pod) != "" || !u.isDue(pod, wanted)) {
+	if !hasFailed && (podspec.ResizeMessage(pod) != "" || !u.isDue(pod, wanted)) {
 		return
 	}
 	mode := u.a.Mode()
-	canResize := !hasFailed && (mode == object.ModeInPlace || mode == object.ModeInPlaceOrRecreate) &&
+	canResize := !hasFailed && (mode == vpaapi.ModeInPlace || mode == vpaapi.ModeInPlaceOrRecreate) &&
 		admission.IsResizable(pod, wanted)
 	fitsHere := func(sized *corev1.Pod) bool { return fitsOnNode(u.tx, node, pod, sized) }
 	if canResize && fitsHere(wanted) {
@@ -136,7 +139,7 @@ func (u *updater) wantedFor(pod *corev1.Pod) *corev1.Pod {
 	for i, c := range wanted.Spec.Containers {
 		for _, sized := range u.wanted[key].Spec.Containers {
 			if sized.Name == c.Name && len(u.a.Status.Recommendation.For(c.Name).Target) > 0 {
-				wanted.Spec.Containers[i] = *object.WithSize(&c, sized.Resources)
+				wanted.Spec.Containers[i] = *podspec.WithSize(&c, sized.Resources)
 			}
 		}
 	}
@@ -165,14 +168,14 @@ func (u *updater) fitsSomewhere(sized *corev1.Pod) bool {
 
 // mayEvict is like mayDisrupt, for a Pod that would be replaced.
 func (u *updater) mayEvict(pod *corev1.Pod) (o obstacle, ok bool) {
-	if u.a.Mode() == object.ModeInPlace {
+	if u.a.Mode() == vpaapi.ModeInPlace {
 		const text = "a Pod cannot get the recommendation in place: set updateMode: InPlaceOrRecreate"
 		return obstacle{"NotResizable", text}, false
 	}
 	// During a rollout, the replacement might have a template that has never worked.
 	r := object.KindOf(u.workload).Workload.Rollout(u.workload)
 	isRollingOut := !r.Observed || r.Held || r.Updated != nil && *r.Updated < r.Pods
-	if isRollingOut && object.PodReady(pod) || podcontrol.IsMoving(u.tx, pod) {
+	if isRollingOut && podstatus.PodReady(pod) || podcontrol.IsMoving(u.tx, pod) {
 		return obstacle{}, false
 	}
 	return u.mayDisrupt(pod)
@@ -192,7 +195,7 @@ func (u *updater) mayDisrupt(pod *corev1.Pod) (o obstacle, ok bool) {
 		const text = "Pods are not restarted while there are fewer than %d: add replicas, or lower minReplicas"
 		return obstaclef("TooFewReplicas", text, minReplicas), false
 	}
-	if object.PodReady(pod) && !u.canSpareOne() {
+	if podstatus.PodReady(pod) && !u.canSpareOne() {
 		return obstacle{}, false
 	}
 	if budget := u.budgets.DryRun().TryEvict(pod); budget != "" {
@@ -216,7 +219,7 @@ func (u *updater) canSpareOne() bool {
 		if pod.Spec.NodeName == "" {
 			return false
 		}
-		isResizing := object.ResizeMessage(pod) != "" && !resizeHasFailed(pod, u.now)
+		isResizing := podspec.ResizeMessage(pod) != "" && !resizeHasFailed(pod, u.now)
 		if wait, ready := podcontrol.AvailableIn(pod, r.MinReady, u.now); ready && wait == 0 && !isResizing {
 			missing--
 		}
@@ -241,7 +244,9 @@ func (u *updater) beginRestart(pod *corev1.Pod) bool {
 	o, ok := u.mayDisrupt(pod)
 	u.block(o)
 	// A budget counts a Pod as healthy until its node has stopped the container.
-	isRestarting := func(other *corev1.Pod) bool { return object.ResizeMessage(other) != "" && object.PodReady(other) }
+	isRestarting := func(other *corev1.Pod) bool {
+		return podspec.ResizeMessage(other) != "" && podstatus.PodReady(other)
+	}
 	if !ok || slices.ContainsFunc(u.pods, isRestarting) {
 		return false
 	}
@@ -252,7 +257,7 @@ func (u *updater) beginRestart(pod *corev1.Pod) bool {
 
 func restartsContainer(pod, sized *corev1.Pod) bool {
 	for i := range sized.Spec.Containers {
-		if object.ResizeRestarts(&sized.Spec.Containers[i], pod.Spec.Containers[i].Resources) {
+		if podspec.ResizeRestarts(&sized.Spec.Containers[i], pod.Spec.Containers[i].Resources) {
 			return true
 		}
 	}
@@ -286,7 +291,7 @@ func describeChange(pod, sized *corev1.Pod) string {
 	var changes []string
 	for i, c := range sized.Spec.Containers {
 		before := pod.Spec.Containers[i].Resources
-		for _, name := range object.ResizedResources(before, c.Resources) {
+		for _, name := range podspec.ResizedResources(before, c.Resources) {
 			changes = append(changes, fmt.Sprintf("container %s requests %s %s instead of %s",
 				c.Name, name, new(c.Resources.Requests[name]), new(before.Requests[name])))
 		}

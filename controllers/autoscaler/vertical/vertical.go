@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -38,7 +39,7 @@ const (
 	component = "vpa-updater"
 )
 
-type vpa = object.VerticalPodAutoscaler
+type vpa = vpaapi.VerticalPodAutoscaler
 
 // FitsFunc is sched.ReplacementFits.
 type FitsFunc func(r state.Reader) func(changed *corev1.Pod) bool
@@ -121,7 +122,7 @@ func (s *scaler) reconcile(tx *state.Txn, key state.Key, last autoscalerState, n
 	}
 	a, workload := stored.DeepCopy(), targetOf(tx, stored)
 	if workload == nil { // lint rejects this, but a rollback may delete only the workload
-		a.Status.Recommendation = object.PodRecommendation{}
+		a.Status.Recommendation = vpaapi.PodRecommendation{}
 		setStatus(tx, a, 0, obstacle{}, now)
 		return last
 	}
@@ -181,17 +182,17 @@ func targetOf(r state.Reader, a *vpa) object.Object {
 }
 
 // needsMore reports whether a container needs more memory than before, or has its first recommendation for a resource.
-func needsMore(before, after object.PodRecommendation) bool {
-	return slices.ContainsFunc(after.ContainerRecommendations, func(c object.ContainerRecommendation) bool {
+func needsMore(before, after vpaapi.PodRecommendation) bool {
+	return slices.ContainsFunc(after.ContainerRecommendations, func(c vpaapi.ContainerRecommendation) bool {
 		old := before.For(c.ContainerName).Target
 		return len(c.Target) > len(old) || c.Target.Memory().Cmp(*old.Memory()) > 0
 	})
 }
 
 // differs reports whether a target has changed at all, or a bound significantly.
-func differs(before, after object.PodRecommendation) bool {
+func differs(before, after vpaapi.PodRecommendation) bool {
 	return len(before.ContainerRecommendations) != len(after.ContainerRecommendations) ||
-		slices.ContainsFunc(after.ContainerRecommendations, func(c object.ContainerRecommendation) bool {
+		slices.ContainsFunc(after.ContainerRecommendations, func(c vpaapi.ContainerRecommendation) bool {
 			old := before.For(c.ContainerName)
 			return !apiequality.Semantic.DeepEqual(old.Target, c.Target) ||
 				max(change(old.LowerBound, c.LowerBound), change(old.UpperBound, c.UpperBound),
@@ -221,19 +222,19 @@ func setStatus(tx *state.Txn, a *vpa, pods int, blocked obstacle, now time.Time)
 		})
 	}
 	if len(a.Status.Recommendation.ContainerRecommendations) > 0 {
-		set(object.RecommendationProvided, metav1.ConditionTrue, "Measured", "")
+		set(vpaapi.RecommendationProvided, metav1.ConditionTrue, "Measured", "")
 	} else {
-		set(object.RecommendationProvided, metav1.ConditionFalse, "NotMeasured", "no scaled container was measured yet")
+		set(vpaapi.RecommendationProvided, metav1.ConditionFalse, "NotMeasured", "no scaled container was measured yet")
 	}
 	if pods == 0 {
-		set(object.NoPodsMatched, metav1.ConditionTrue, object.NoPodsMatched, "the workload has no Pods")
+		set(vpaapi.NoPodsMatched, metav1.ConditionTrue, vpaapi.NoPodsMatched, "the workload has no Pods")
 	} else {
-		apimeta.RemoveStatusCondition(&a.Status.Conditions, object.NoPodsMatched)
+		apimeta.RemoveStatusCondition(&a.Status.Conditions, vpaapi.NoPodsMatched)
 	}
 	if blocked.reason != "" {
-		set(object.UpdateBlocked, metav1.ConditionTrue, blocked.reason, blocked.message)
+		set(vpaapi.UpdateBlocked, metav1.ConditionTrue, blocked.reason, blocked.message)
 	} else {
-		apimeta.RemoveStatusCondition(&a.Status.Conditions, object.UpdateBlocked)
+		apimeta.RemoveStatusCondition(&a.Status.Conditions, vpaapi.UpdateBlocked)
 	}
 	a.Status.ObservedGeneration = a.Generation
 	tx.SetStatus(a)

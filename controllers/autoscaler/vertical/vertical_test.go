@@ -12,6 +12,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -260,7 +261,7 @@ func TestHistoryForgetsOldUsage(t *testing.T) {
 			h.addMemory(mebibytes * mebibyte)
 			h.Seconds, now = h.Seconds+3600, now.Add(time.Hour)
 		}
-		r := h.recommend(object.ContainerResourcePolicy{}, 1)
+		r := h.recommend(vpaapi.ContainerResourcePolicy{}, 1)
 		return fmt.Sprint(r.LowerBound.Cpu(), r.Target.Cpu(), r.UpperBound.Cpu(), r.Target.Memory())
 	}
 	for _, step := range []struct {

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // Failure is an error that tells users why there is no certificate. Its flags decide when to retry.
@@ -46,7 +46,7 @@ func Classify(err error) *Failure {
 	case errors.As(err, &problem):
 		return classifyProblem(problem)
 	}
-	return &Failure{Message: unexpectedResponse + object.OneLine(err.Error()), CAProblem: true}
+	return &Failure{Message: unexpectedResponse + display.OneLine(err.Error()), CAProblem: true}
 }
 
 // Explain is like Classify, but does not refer to the settings in mainstay.yaml.
@@ -77,7 +77,7 @@ func detailsOf(failed *acme.AuthorizationError) string {
 func detailOf(err error) string {
 	var problem *acme.Error
 	if !errors.As(err, &problem) {
-		return object.OneLine(err.Error())
+		return display.OneLine(err.Error())
 	}
 	details := []string{problem.Detail}
 	for _, sub := range problem.Subproblems {
@@ -85,7 +85,7 @@ func detailOf(err error) string {
 			details = append(details, sub.Identifier.Value+": "+sub.Detail)
 		}
 	}
-	return object.OneLine(strings.Join(details, "; "))
+	return display.OneLine(strings.Join(details, "; "))
 }
 
 // classifyProblem converts a problem document (RFC 8555, 6.7) into a Failure.
@@ -98,7 +98,7 @@ func classifyProblem(p *acme.Error) *Failure {
 		e.Message = "the CA's rate limit was reached: " + detail
 	case "userActionRequired":
 		e.CAProblem = true
-		e.Message = "the CA requires you to accept its new terms at " + object.OneLine(p.Instance) +
+		e.Message = "the CA requires you to accept its new terms at " + display.OneLine(p.Instance) +
 			": " + detail
 	case "accountDoesNotExist":
 		e.CAProblem = true

@@ -28,6 +28,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -74,10 +75,10 @@ func TestACMEIssuerUsesBothChallengesAndRenews(t *testing.T) {
 		pebble.URL, base64.StdEncoding.EncodeToString(bundle), z.address)
 	keys := parse[corev1.Secret]("metadata: {namespace: cert-manager, name: keys}")
 	keys.Data = map[string][]byte{"a": []byte(tsigSecret + "\n")}
-	tenant := parse[object.Issuer]("{metadata: {namespace: cert-manager, name: tenant}, %s}", spec)
-	c := parse[object.ManagedCertificate](`{metadata: {namespace: shop, name: web}, spec: {secretName: web,
+	tenant := parse[certapi.Issuer]("{metadata: {namespace: cert-manager, name: tenant}, %s}", spec)
+	c := parse[certapi.ManagedCertificate](`{metadata: {namespace: shop, name: web}, spec: {secretName: web,
  dnsNames: ['*.example.com', example.com, shop.example.com], issuerRef: {kind: ClusterIssuer, name: acme}}}`)
-	statetest.Put(t, store, keys, tenant, c, parse[object.ClusterIssuer]("{metadata: {name: acme}, %s}", spec),
+	statetest.Put(t, store, keys, tenant, c, parse[certapi.ClusterIssuer]("{metadata: {name: acme}, %s}", spec),
 		parse[object.Source]("metadata: {namespace: cert-manager, name: secrets.keys}"))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -90,8 +91,8 @@ func TestACMEIssuerUsesBothChallengesAndRenews(t *testing.T) {
 		leader.Go(func() { _ = o.Run(ctx, store, log) })
 	}
 	err := store.Await(ctx, func(r state.Reader) bool {
-		c, _ = state.Get[*object.ManagedCertificate](r, state.KeyOf(c))
-		tenant, _ = state.Get[*object.Issuer](r, state.KeyOf(tenant))
+		c, _ = state.Get[*certapi.ManagedCertificate](r, state.KeyOf(c))
+		tenant, _ = state.Get[*certapi.Issuer](r, state.KeyOf(tenant))
 		hasFailed := c.Issuing().Status == "False" || strings.Contains(c.Issuing().Message, "rejected")
 		return (c.Ready().Status == "True" || hasFailed) && tenant.Ready().Status != ""
 	})
@@ -113,9 +114,9 @@ func TestACMEIssuerUsesBothChallengesAndRenews(t *testing.T) {
 
 // checkRenewal makes the Certificate of a Secret due, and waits for its renewal.
 func checkRenewal(ctx context.Context, t *testing.T, store *state.Store, first *corev1.Secret) {
-	var c *object.ManagedCertificate
+	var c *certapi.ManagedCertificate
 	statetest.Update(t, store, func(tx *state.Txn) {
-		c, _ = state.Get[*object.ManagedCertificate](tx, state.KeyOf(first))
+		c, _ = state.Get[*certapi.ManagedCertificate](tx, state.KeyOf(first))
 		c = c.DeepCopy()
 		c.Spec.RenewBefore = &metav1.Duration{Duration: c.Status.NotAfter.Sub(c.Status.NotBefore.Time) - 1}
 		c.Status.LastAttemptTime = nil
@@ -123,7 +124,7 @@ func checkRenewal(ctx context.Context, t *testing.T, store *state.Store, first *
 		tx.SetStatus(c)
 	})
 	err := store.Await(ctx, func(r state.Reader) bool {
-		c, _ = state.Get[*object.ManagedCertificate](r, state.KeyOf(c))
+		c, _ = state.Get[*certapi.ManagedCertificate](r, state.KeyOf(c))
 		return c.Status.Revision > 1 || c.Issuing().Status == "False"
 	})
 	second, _ := state.Get[*corev1.Secret](store.View(), state.KeyOf(c))
@@ -177,8 +178,8 @@ func TestProvidersUseOnlyTheIssuersCredentials(t *testing.T) {
 		remove, err := p.present(t.Context(), issuer.Record{
 			Domain:           "example.com",
 			KeyAuthorization: "proof",
-			Solver:           parse[object.DNS01Solver]("%s", solver),
-			Value:            func(ref object.KeyRef) string { return values[ref.Key] },
+			Solver:           parse[certapi.DNS01Solver]("%s", solver),
+			Value:            func(ref certapi.KeyRef) string { return values[ref.Key] },
 			Network:          issuer.Network{Trusted: true},
 			Client:           &http.Client{Transport: api},
 		})

@@ -14,8 +14,8 @@ import (
 	"github.com/go-acme/lego/v4/challenge/dns01"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // fakeAWS responds in memory as the API references of Route 53 and STS describe.
@@ -87,8 +87,8 @@ func resourceRecords(value string) string {
 
 func (f *fakeAWS) provider(t *testing.T, fields string) challenge.Provider {
 	return must(providerFor(t.Context(), issuer.Record{
-		Solver: parse[object.DNS01Solver]("route53: {accessKeyID: user, %s}", fields),
-		Value:  func(object.KeyRef) string { return "secret" },
+		Solver: parse[certapi.DNS01Solver]("route53: {accessKeyID: user, %s}", fields),
+		Value:  func(certapi.KeyRef) string { return "secret" },
 		Client: &http.Client{Transport: f},
 	}))
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -64,8 +65,8 @@ func accountAt(r state.Reader, directory string) *object.CertificateAccount {
 
 // signerAt returns the issuer that spec.certificates implies for one of its CAs.
 func (t *implied) signerAt(directory string) *signer {
-	spec := object.IssuerSpec{ACME: &object.ACMEIssuer{Server: directory, Email: t.settings.Contact}}
-	return &signer{Issuer: &object.Issuer{Spec: spec}, settings: t.settings}
+	spec := certapi.IssuerSpec{ACME: &certapi.ACMEIssuer{Server: directory, Email: t.settings.Contact}}
+	return &signer{Issuer: &certapi.Issuer{Spec: spec}, settings: t.settings}
 }
 
 func (t *implied) isWanted() bool { return t.settings != nil && len(t.Spec.Hosts) > 0 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
@@ -168,7 +169,7 @@ func (m *manager) updateStatus(ctx context.Context, t *implied, change func(*obj
 
 // placeOrder makes one attempt to get a certificate, and records the result.
 func (m *manager) placeOrder(ctx context.Context, t *implied, step action, dns dnsResults) error {
-	key, err := generateKey(object.KeyECDSA, 256, randomSeed())
+	key, err := generateKey(certapi.KeyECDSA, 256, randomSeed())
 	if err != nil {
 		return err
 	}
@@ -226,7 +227,7 @@ func (t *implied) recordSuccess(
 	if step == actionIssue {
 		s.RetryAt = nil
 		s.Chain = encodeCertificates(chain)
-		s.Key = pem.EncodeToMemory(encodeKey(key, object.PrivateKeySpec{Encoding: object.EncodingPKCS8}))
+		s.Key = pem.EncodeToMemory(encodeKey(key, certapi.PrivateKeySpec{Encoding: certapi.EncodingPKCS8}))
 		s.Authority = t.settings.Authority
 		s.Hosts = t.Spec.Hosts
 		s.NotBefore, s.NotAfter = timestamp(chain[0].NotBefore), timestamp(chain[0].NotAfter)

@@ -16,7 +16,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -36,8 +38,8 @@ type DNS func(ctx context.Context, r Record) (remove func(), err error)
 type Record struct {
 	Domain, Token, KeyAuthorization string
 
-	Solver  *object.DNS01Solver
-	Value   func(object.KeyRef) string // reads the solver's Secrets
+	Solver  *certapi.DNS01Solver
+	Value   func(certapi.KeyRef) string // reads the solver's Secrets
 	Network Network
 	Client  *http.Client // connects through Network
 }
@@ -85,11 +87,11 @@ func (m *manager) account(ctx context.Context, s *signer) (*object.CertificateAc
 	if cluster := tables.Cluster(m.store.View()); cluster != nil && m.Keys.Get(cluster.Status.ClusterKey) != nil {
 		seed = m.Keys.Get(cluster.Status.ClusterKey).Derive("acme account", spec.Server, s.Namespace, s.Name)
 	}
-	key, err := generateKey(object.KeyECDSA, 256, seed)
+	key, err := generateKey(certapi.KeyECDSA, 256, seed)
 	if err != nil {
 		return nil, err
 	}
-	der := encodeKey(key, object.PrivateKeySpec{Encoding: object.EncodingPKCS8}).Bytes
+	der := encodeKey(key, certapi.PrivateKeySpec{Encoding: certapi.EncodingPKCS8}).Bytes
 	err = m.store.Mutate(ctx, func(tx *state.Txn) {
 		if stored, ok := state.Get[*object.CertificateAccount](tx, state.KeyOf(account)); ok {
 			account.Spec.Key = stored.Spec.Key
@@ -132,7 +134,7 @@ func (s *signer) binding() (*acme.Binding, error) {
 	return &acme.Binding{KID: external.KeyID, Key: key}, nil
 }
 
-func (s *signer) text(ref object.KeyRef) string { return strings.TrimSpace(string(s.value(ref))) }
+func (s *signer) text(ref certapi.KeyRef) string { return strings.TrimSpace(string(s.value(ref))) }
 
 // explain describes an error without the values of the issuer's Secrets, which a response may repeat.
 func (s *signer) explain(err error) acme.Failure {
@@ -140,7 +142,7 @@ func (s *signer) explain(err error) acme.Failure {
 	for _, ref := range s.Secrets() {
 		f.Message = redact.Values(f.Message, s.text(ref.KeyRef))
 	}
-	f.Message = object.OneLine(strings.ToValidUTF8(f.Message[:min(len(f.Message), maxMessage)], ""))
+	f.Message = display.OneLine(strings.ToValidUTF8(f.Message[:min(len(f.Message), maxMessage)], ""))
 	f.Message = cmp.Or(f.Message, "the request failed")
 	return f
 }
@@ -185,14 +187,14 @@ func (m *manager) orderDeclared(ctx context.Context, t *task, key crypto.Signer)
 type solver struct {
 	*manager
 	signer   *signer
-	declared *object.ManagedCertificate // nil for an implied certificate, which uses only HTTP-01
-	client   *http.Client               // for DNS providers
+	declared *certapi.ManagedCertificate // nil for an implied certificate, which uses only HTTP-01
+	client   *http.Client                // for DNS providers
 	// publish makes the routers serve responses, which are keyed as in object.CertificateStatus.
 	publish func(ctx context.Context, responses map[string]string) error
 }
 
 // dnsSolver returns the solver for a host, or nil if the host uses HTTP-01.
-func (s *signer) dnsSolver(c *object.ManagedCertificate, host string) *object.DNS01Solver {
+func (s *signer) dnsSolver(c *certapi.ManagedCertificate, host string) *certapi.DNS01Solver {
 	if s.isImplied() {
 		return nil
 	}

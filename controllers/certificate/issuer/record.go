@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -28,7 +29,7 @@ type outcome struct {
 
 func failed(message string) outcome { return outcome{Failure: acme.Failure{Message: message}} }
 
-func (t *task) writeStatus(tx *state.Txn, s object.ManagedCertificateStatus) {
+func (t *task) writeStatus(tx *state.Txn, s certapi.ManagedCertificateStatus) {
 	t.ManagedCertificate = t.DeepCopy()
 	t.Status = s
 	t.Status = t.status()
@@ -50,7 +51,7 @@ func (t *task) refresh(tx *state.Txn) {
 	if t.hasOutdatedForm() {
 		data := t.secret.Data
 		key, _ := parseKey(data[corev1.TLSPrivateKeyKey]) // this package has written it
-		t.writeSecret(tx, key, data[corev1.TLSCertKey], data[object.CAKey])
+		t.writeSecret(tx, key, data[corev1.TLSCertKey], data[certapi.CAKey])
 	}
 	t.writeStatus(tx, t.Status)
 }
@@ -96,7 +97,7 @@ func (t *task) recordRefusal(tx *state.Txn, message string) {
 func (t *task) record(tx *state.Txn, key crypto.Signer, result outcome) {
 	if result.NoAccount {
 		status := *t.signer.Status.DeepCopy()
-		status.ACME = object.ACMEStatus{}
+		status.ACME = certapi.ACMEStatus{}
 		setIssuerStatus(tx, t.signer.Issuer, status)
 	}
 	if result.Message != "" {
@@ -143,10 +144,10 @@ func (t *task) annotations() map[string]string {
 	annotations := map[string]string{}
 	maps.Copy(annotations, t.Spec.SecretTemplate.Annotations)
 	maps.Copy(annotations, map[string]string{
-		object.IssuedAnnotation:            t.request,
+		certapi.IssuedAnnotation:           t.request,
 		"cert-manager.io/certificate-name": t.Name,
 		"cert-manager.io/issuer-name":      t.Spec.IssuerRef.Name,
-		"cert-manager.io/issuer-kind":      cmp.Or(t.Spec.IssuerRef.Kind, object.IssuerKind),
+		"cert-manager.io/issuer-kind":      cmp.Or(t.Spec.IssuerRef.Kind, certapi.IssuerKind),
 		"cert-manager.io/common-name":      t.Spec.CommonName,
 		"cert-manager.io/alt-names":        strings.Join(t.Spec.DNSNames, ","),
 	})
@@ -163,8 +164,8 @@ func (t *task) hasOutdatedForm() bool {
 	return !maps.Equal(t.secret.Labels, t.Spec.SecretTemplate.Labels) ||
 		!maps.Equal(t.secret.Annotations, t.annotations()) ||
 		isPKCS8 != usesPKCS8(t.Spec.PrivateKey) ||
-		t.HasFormat(object.FormatDER) != (data[object.DERKey] != nil) ||
-		t.HasFormat(object.FormatCombinedPEM) != (data[object.CombinedPEMKey] != nil)
+		t.HasFormat(certapi.FormatDER) != (data[certapi.DERKey] != nil) ||
+		t.HasFormat(certapi.FormatCombinedPEM) != (data[certapi.CombinedPEMKey] != nil)
 }
 
 // writeSecret writes the Secret, and restarts the workloads that ask for it.
@@ -172,13 +173,13 @@ func (t *task) writeSecret(tx *state.Txn, key crypto.Signer, chain, root []byte)
 	block := encodeKey(key, t.Spec.PrivateKey)
 	data := map[string][]byte{corev1.TLSCertKey: chain, corev1.TLSPrivateKeyKey: pem.EncodeToMemory(block)}
 	if len(root) > 0 {
-		data[object.CAKey] = root
+		data[certapi.CAKey] = root
 	}
-	if t.HasFormat(object.FormatDER) {
-		data[object.DERKey] = block.Bytes
+	if t.HasFormat(certapi.FormatDER) {
+		data[certapi.DERKey] = block.Bytes
 	}
-	if t.HasFormat(object.FormatCombinedPEM) {
-		data[object.CombinedPEMKey] = slices.Concat(data[corev1.TLSPrivateKeyKey], []byte("\n"), chain)
+	if t.HasFormat(certapi.FormatCombinedPEM) {
+		data[certapi.CombinedPEMKey] = slices.Concat(data[corev1.TLSPrivateKeyKey], []byte("\n"), chain)
 	}
 	secret := &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{

@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -95,7 +95,7 @@ func (m *manager) pollBefore(next engine.Task, s *signer, hint renewalHint, now 
 			m.log.Debug("no renewal information", "certificate", name, "err", err)
 		case !updated.renewAt.Equal(hint.renewAt):
 			m.log.Info("certificate renewal scheduled as the CA suggests",
-				"certificate", name, "at", updated.renewAt, "explanation", object.OneLine(info.Explanation))
+				"certificate", name, "at", updated.renewAt, "explanation", display.OneLine(info.Explanation))
 		}
 		return engine.Soon, nil
 	}}

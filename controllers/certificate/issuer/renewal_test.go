@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -103,8 +103,9 @@ func TestDeclaredCertificateIsReplacedIfRevoked(t *testing.T) {
 	for spec, want := range map[string]int{"": 2, "renewBefore: 240h,": 1} {
 		withFakeEnv(t, func(w *fakeEnv) {
 			statetest.Put(w, w.store,
-				parse[object.ClusterIssuer]("", "acme", "acme: {server: '"+real+"', solvers: [{http01: {}}]}"),
-				parse[object.ManagedCertificate]("shop", "web", spec+`secretName: web-tls, dnsNames: [shop.example.com],
+				parse[certapi.ClusterIssuer]("", "acme", "acme: {server: '"+real+"', solvers: [{http01: {}}]}"),
+				parse[certapi.ManagedCertificate]("shop", "web",
+					spec+`secretName: web-tls, dnsNames: [shop.example.com],
  privateKey: {algorithm: ECDSA}, issuerRef: {kind: ClusterIssuer, name: acme}`))
 			begin := time.Now()
 			w.renewalInfo = func([]byte) (acme.RenewalInfo, error) {

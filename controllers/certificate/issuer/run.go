@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"k8s.io/apimachinery/pkg/api/equality"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
@@ -84,7 +85,7 @@ func newTask(at time.Time, issuer state.Key, work func(context.Context) error) e
 }
 
 func (m *manager) nextForIssuer(r state.Reader, key state.Key, now time.Time) engine.Task {
-	issuer := object.AsIssuer(tables.GetIssuer(r, key))
+	issuer := certapi.AsIssuer(tables.GetIssuer(r, key))
 	if issuer == nil {
 		return engine.Task{}
 	}
@@ -93,7 +94,7 @@ func (m *manager) nextForIssuer(r state.Reader, key state.Key, now time.Time) en
 }
 
 func (m *manager) nextForDeclared(r state.Reader, key state.Key, now time.Time) engine.Task {
-	c, ok := state.Get[*object.ManagedCertificate](r, key)
+	c, ok := state.Get[*certapi.ManagedCertificate](r, key)
 	if !ok {
 		return engine.Task{}
 	}
@@ -131,7 +132,7 @@ func (m *manager) nextForImplied(r state.Reader, key state.Key, now time.Time) e
 // update calls write with the current state of a task, unless its Certificate is gone or requests something else.
 func (m *manager) update(ctx context.Context, t *task, write func(*task, *state.Txn)) error {
 	return m.store.Mutate(ctx, func(tx *state.Txn) {
-		if c, ok := state.Get[*object.ManagedCertificate](tx, state.KeyOf(t)); ok {
+		if c, ok := state.Get[*certapi.ManagedCertificate](tx, state.KeyOf(t)); ok {
 			if current := m.taskOf(tx, c, time.Now()); current.request == t.request && current.inert == t.inert {
 				write(current, tx)
 			}
@@ -170,12 +171,12 @@ func (m *manager) issue(ctx context.Context, t *task) error {
 }
 
 // setIssuerStatus writes the status of an issuer, if the issuer is unchanged.
-func setIssuerStatus(tx *state.Txn, issuer *object.Issuer, status object.IssuerStatus) {
+func setIssuerStatus(tx *state.Txn, issuer *certapi.Issuer, status certapi.IssuerStatus) {
 	stored := tables.GetIssuer(tx, state.KeyOf(issuer))
-	if stored == nil || !equality.Semantic.DeepEqual(object.AsIssuer(stored).Spec, issuer.Spec) {
+	if stored == nil || !equality.Semantic.DeepEqual(certapi.AsIssuer(stored).Spec, issuer.Spec) {
 		return
 	}
 	stored = stored.DeepCopyObject().(object.Object)
-	object.AsIssuer(stored).Status = status
+	certapi.AsIssuer(stored).Status = status
 	tx.SetStatus(stored)
 }

@@ -17,6 +17,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -46,11 +47,11 @@ func newChain(t *testing.T, fingerprint string) *state.Store {
 	cluster.Name = "c"
 	store := statetest.New(t, cluster)
 	statetest.Put(t, store,
-		parse[object.ClusterIssuer]("", "self", "selfSigned: {}"),
-		parse[object.ManagedCertificate]("cert-manager", "root", `secretName: root, isCA: true, commonName: root,
+		parse[certapi.ClusterIssuer]("", "self", "selfSigned: {}"),
+		parse[certapi.ManagedCertificate]("cert-manager", "root", `secretName: root, isCA: true, commonName: root,
  duration: 24h, privateKey: {algorithm: ECDSA}, issuerRef: {kind: ClusterIssuer, name: self}`),
-		parse[object.ClusterIssuer]("", "ca", "ca: {secretName: root}"),
-		parse[object.ManagedCertificate]("shop", "web", `secretName: web-tls, dnsNames: [shop.example.com],
+		parse[certapi.ClusterIssuer]("", "ca", "ca: {secretName: root}"),
+		parse[certapi.ManagedCertificate]("shop", "web", `secretName: web-tls, dnsNames: [shop.example.com],
  ipAddresses: [192.0.2.1], duration: 3h, usages: [server auth], privateKey: {algorithm: Ed25519},
  secretTemplate: {labels: {app: web}}, issuerRef: {kind: ClusterIssuer, name: ca}`))
 	return store
@@ -74,9 +75,9 @@ func leadWith(t *testing.T, store *state.Store, cfg Config, d time.Duration) {
 
 var webSecret = state.Key{Namespace: "shop", Name: "web-tls"}
 
-func web(t *testing.T, store *state.Store) (*object.ManagedCertificate, *corev1.Secret) {
+func web(t *testing.T, store *state.Store) (*certapi.ManagedCertificate, *corev1.Secret) {
 	t.Helper()
-	c, _ := state.Get[*object.ManagedCertificate](store.View(), state.Key{Namespace: "shop", Name: "web"})
+	c, _ := state.Get[*certapi.ManagedCertificate](store.View(), state.Key{Namespace: "shop", Name: "web"})
 	secret, ok := state.Get[*corev1.Secret](store.View(), webSecret)
 	if !ok || c.Ready().Status != "True" {
 		t.Fatalf("the certificate is not ready: %+v", c.Status)
@@ -123,7 +124,7 @@ func TestCertificateIsRenewedAcrossLeaders(t *testing.T) {
 func TestOnlyAChangedRequestIsIssuedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newChain(t, "")
-		change := func(edit func(*object.ManagedCertificateSpec)) (*object.ManagedCertificate, *corev1.Secret) {
+		change := func(edit func(*certapi.ManagedCertificateSpec)) (*certapi.ManagedCertificate, *corev1.Secret) {
 			c, _ := web(t, store)
 			c = c.DeepCopy()
 			edit(&c.Spec)
@@ -132,13 +133,13 @@ func TestOnlyAChangedRequestIsIssuedAgain(t *testing.T) {
 			return web(t, store)
 		}
 		lead(t, store, nil, time.Minute)
-		c, secret := change(func(s *object.ManagedCertificateSpec) {
-			s.SecretTemplate.Labels, s.AdditionalOutputFormats = nil, []object.OutputFormat{{Type: "DER"}}
+		c, secret := change(func(s *certapi.ManagedCertificateSpec) {
+			s.SecretTemplate.Labels, s.AdditionalOutputFormats = nil, []certapi.OutputFormat{{Type: "DER"}}
 		})
 		if c.Status.Revision != 1 || len(secret.Labels) > 0 || secret.Data["key.der"] == nil {
 			t.Errorf("revision %d, labels %v, %d keys", c.Status.Revision, secret.Labels, len(secret.Data))
 		}
-		_, secret = change(func(s *object.ManagedCertificateSpec) { s.URIs = []string{"spiffe://example.com/web"} })
+		_, secret = change(func(s *certapi.ManagedCertificateSpec) { s.URIs = []string{"spiffe://example.com/web"} })
 		if leaf := parseCertificates(secret.Data["tls.crt"])[0]; len(leaf.URIs) != 1 || len(leaf.IPAddresses) != 1 {
 			t.Errorf("URIs %v, addresses %v", leaf.URIs, leaf.IPAddresses)
 		}
@@ -193,11 +194,11 @@ func TestNetworkAllowsInternalAddressesOnlyIfListed(t *testing.T) {
 func TestHTTP01IsRefusedForAnotherNamespacesHost(t *testing.T) {
 	store := newChain(t, "")
 	statetest.Put(t, store,
-		parse[object.ClusterIssuer]("", "acme", "acme: {solvers: [{http01: {}}]}"),
+		parse[certapi.ClusterIssuer]("", "acme", "acme: {solvers: [{http01: {}}]}"),
 		parse[networkingv1.Ingress]("shop", "web", `rules: [{host: shop.example.com, http: {paths: [
  {path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]`))
 	for namespace, refused := range map[string]bool{"shop": false, "blog": true} {
-		c := parse[object.ManagedCertificate](namespace, "c",
+		c := parse[certapi.ManagedCertificate](namespace, "c",
 			"secretName: c, dnsNames: [Shop.example.com], issuerRef: {kind: ClusterIssuer, name: acme}")
 		statetest.Put(t, store, c)
 		if err := checkHosts(store.View(), new(manager).taskOf(store.View(), c, time.Now())); (err != nil) != refused {
@@ -228,7 +229,7 @@ func TestFailedRenewalKeepsTheSecretAndBacksOff(t *testing.T) {
 			t.Fatalf("the Secret has changed, or the status is wrong: %+v", c.Status)
 		}
 		lead(t, store, nil, 45*time.Minute)
-		if c, _ = state.Get[*object.ManagedCertificate](store.View(), state.KeyOf(c)); c.Ready().Reason != "Expired" {
+		if c, _ = state.Get[*certapi.ManagedCertificate](store.View(), state.KeyOf(c)); c.Ready().Reason != "Expired" {
 			t.Errorf("after its lifetime, it is %+v", c.Ready())
 		}
 		setCAKey(good)
@@ -247,11 +248,11 @@ func TestRenewalFollowsRenewBefore(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := newChain(t, "")
-			c := parse[object.ManagedCertificate]("shop", "db", spec+`, secretName: db, commonName: db, duration: 3h,
+			c := parse[certapi.ManagedCertificate]("shop", "db", spec+`, secretName: db, commonName: db, duration: 3h,
  privateKey: {algorithm: Ed25519}, issuerRef: {kind: ClusterIssuer, name: self}`)
 			statetest.Put(t, store, c)
 			lead(t, store, nil, minGap/2)
-			c, _ = state.Get[*object.ManagedCertificate](store.View(), state.KeyOf(c))
+			c, _ = state.Get[*certapi.ManagedCertificate](store.View(), state.KeyOf(c))
 			if got := c.Status.RenewalTime.Sub(c.Status.NotBefore.Time); got != want {
 				t.Errorf("%s: renewal starts after %v, want %v", spec, got, want)
 			}

@@ -21,7 +21,8 @@ import (
 	"filippo.io/keygen"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -30,32 +31,32 @@ const pkcs8Type = "PRIVATE KEY"
 var curves = map[int]elliptic.Curve{256: elliptic.P256(), 384: elliptic.P384(), 521: elliptic.P521()}
 
 // keyType returns the algorithm and size of a key, with their defaults.
-func keyType(spec object.PrivateKeySpec) (algorithm string, size int) {
+func keyType(spec certapi.PrivateKeySpec) (algorithm string, size int) {
 	switch spec.Algorithm {
-	case object.KeyECDSA:
-		return object.KeyECDSA, cmp.Or(int(spec.Size), 256)
-	case object.KeyEd25519:
-		return object.KeyEd25519, 0
+	case certapi.KeyECDSA:
+		return certapi.KeyECDSA, cmp.Or(int(spec.Size), 256)
+	case certapi.KeyEd25519:
+		return certapi.KeyEd25519, 0
 	}
-	return object.KeyRSA, cmp.Or(int(spec.Size), 2048)
+	return certapi.KeyRSA, cmp.Or(int(spec.Size), 2048)
 }
 
-func hasType(key crypto.Signer, spec object.PrivateKeySpec) bool {
+func hasType(key crypto.Signer, spec certapi.PrivateKeySpec) bool {
 	algorithm, size := keyType(spec)
 	switch key := key.(type) {
 	case *rsa.PrivateKey:
-		return algorithm == object.KeyRSA && key.N.BitLen() == size
+		return algorithm == certapi.KeyRSA && key.N.BitLen() == size
 	case *ecdsa.PrivateKey:
-		return algorithm == object.KeyECDSA && key.Curve == curves[size]
+		return algorithm == certapi.KeyECDSA && key.Curve == curves[size]
 	}
-	return algorithm == object.KeyEd25519
+	return algorithm == certapi.KeyEd25519
 }
 
 // keyFor returns the key for the next certificate. A CA keeps its key unless it asks for rotation, so that what it has
 // signed stays valid. For the same reason, the first key of a self-signed CA derives from the cluster key.
 func (m *manager) keyFor(t *task) (crypto.Signer, error) {
 	spec := t.Spec.PrivateKey
-	isKept := spec.RotationPolicy == object.RotationNever || spec.RotationPolicy == "" && t.Spec.IsCA
+	isKept := spec.RotationPolicy == certapi.RotationNever || spec.RotationPolicy == "" && t.Spec.IsCA
 	if isKept && t.secret != nil {
 		if key, err := parseKey(t.secret.Data[corev1.TLSPrivateKeyKey]); err == nil && hasType(key, spec) {
 			return key, nil
@@ -82,20 +83,20 @@ func randomSeed() []byte {
 
 func generateKey(algorithm string, size int, seed []byte) (crypto.Signer, error) {
 	switch algorithm {
-	case object.KeyECDSA:
+	case certapi.KeyECDSA:
 		return keygen.ECDSA(curves[size], seed)
-	case object.KeyEd25519:
+	case certapi.KeyEd25519:
 		return ed25519.NewKeyFromSeed(seed), nil
 	}
 	return keygen.RSA(size, seed)
 }
 
-func usesPKCS8(spec object.PrivateKeySpec) bool {
-	return spec.Encoding == object.EncodingPKCS8 || spec.Algorithm == object.KeyEd25519
+func usesPKCS8(spec certapi.PrivateKeySpec) bool {
+	return spec.Encoding == certapi.EncodingPKCS8 || spec.Algorithm == certapi.KeyEd25519
 }
 
 // encodeKey encodes a key of generateKey, which cannot fail.
-func encodeKey(key crypto.Signer, spec object.PrivateKeySpec) *pem.Block {
+func encodeKey(key crypto.Signer, spec certapi.PrivateKeySpec) *pem.Block {
 	if key, ok := key.(*rsa.PrivateKey); ok && !usesPKCS8(spec) {
 		return &pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}
 	}
@@ -161,7 +162,7 @@ func (t *task) template() *x509.Certificate {
 		DNSNames:              t.Spec.DNSNames,
 		EmailAddresses:        t.Spec.EmailAddresses,
 		NotBefore:             t.now,
-		NotAfter:              t.now.Add(object.DefaultCertificateDuration),
+		NotAfter:              t.now.Add(certapi.DefaultCertificateDuration),
 		IsCA:                  t.Spec.IsCA,
 		BasicConstraintsValid: true,
 	}
@@ -200,7 +201,7 @@ func (t *task) sign(key crypto.Signer) outcome {
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
-		return failed("the certificate would be invalid: " + object.OneLine(err.Error()))
+		return failed("the certificate would be invalid: " + display.OneLine(err.Error()))
 	}
 	chain := chainFrom(leaf, t.signer.chain)
 	root := chain[len(chain)-1:]

@@ -13,6 +13,8 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -30,7 +32,7 @@ var (
 
 // signer is an issuer with its Secrets in one snapshot.
 type signer struct {
-	*object.Issuer
+	*certapi.Issuer
 	secrets map[string]*corev1.Secret // by name, if they exist
 	version string                    // a digest of the spec and the versions of the Secrets, never of their values
 	chain   []*x509.Certificate       // of a CA issuer: tls.crt, followed by ca.crt
@@ -38,7 +40,7 @@ type signer struct {
 	settings *object.CertificatesSpec // nil unless the issuer is implied by them
 }
 
-func signerOf(r state.Reader, issuer *object.Issuer) *signer {
+func signerOf(r state.Reader, issuer *certapi.Issuer) *signer {
 	s := &signer{Issuer: issuer, secrets: map[string]*corev1.Secret{}}
 	versions := map[string]string{}
 	for _, name := range secretNames(issuer) {
@@ -50,14 +52,14 @@ func signerOf(r state.Reader, issuer *object.Issuer) *signer {
 	if issuer.Spec.CA != nil {
 		s.chain = parseCertificates(s.caValue(corev1.TLSCertKey))
 		if len(s.chain) > 0 {
-			s.chain = append(s.chain, parseCertificates(s.caValue(object.CAKey))...)
+			s.chain = append(s.chain, parseCertificates(s.caValue(certapi.CAKey))...)
 		}
 	}
 	return s
 }
 
 // secretNames returns the Secrets that an issuer reads if they exist.
-func secretNames(issuer *object.Issuer) (names []string) {
+func secretNames(issuer *certapi.Issuer) (names []string) {
 	for _, ref := range issuer.Secrets() {
 		names = append(names, ref.Name)
 	}
@@ -76,7 +78,7 @@ func digest(parts ...any) string {
 }
 
 // value returns a key of one of the issuer's Secrets, or nil.
-func (s *signer) value(ref object.KeyRef) []byte {
+func (s *signer) value(ref certapi.KeyRef) []byte {
 	if secret := s.secrets[ref.Name]; secret != nil {
 		return secret.Data[ref.Key]
 	}
@@ -84,7 +86,7 @@ func (s *signer) value(ref object.KeyRef) []byte {
 }
 
 func (s *signer) caValue(key string) []byte {
-	return s.value(object.KeyRef{Name: s.Spec.CA.SecretName, Key: key})
+	return s.value(certapi.KeyRef{Name: s.Spec.CA.SecretName, Key: key})
 }
 
 // problem returns what is wrong with the issuer's Secrets, or "".
@@ -124,9 +126,9 @@ func (s *signer) whyNotReady(now time.Time) string {
 }
 
 // statusWith returns the issuer's status with a Ready condition. problem may be "".
-func (s *signer) statusWith(problem string, now time.Time) object.IssuerStatus {
+func (s *signer) statusWith(problem string, now time.Time) certapi.IssuerStatus {
 	status := *s.Status.DeepCopy()
-	ready := metav1.Condition{Type: object.ConditionReady, Status: metav1.ConditionTrue, Reason: "IsReady"}
+	ready := metav1.Condition{Type: addon.ConditionReady, Status: metav1.ConditionTrue, Reason: "IsReady"}
 	switch {
 	case problem != "":
 		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, "ErrInitIssuer", problem
@@ -169,11 +171,15 @@ func (m *manager) syncIssuer(ctx context.Context, s *signer) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		status.ACME = object.ACMEStatus{URI: uri, LastRegisteredEmail: s.Spec.ACME.Email, LastAttemptVersion: s.version}
+		status.ACME = certapi.ACMEStatus{
+			URI:                 uri,
+			LastRegisteredEmail: s.Spec.ACME.Email,
+			LastAttemptVersion:  s.version,
+		}
 		if err != nil {
 			failure := s.explain(err)
 			status = s.statusWith(failure.Message, time.Now())
-			status.ACME = object.ACMEStatus{LastAttemptVersion: s.version, Failures: 1}
+			status.ACME = certapi.ACMEStatus{LastAttemptVersion: s.version, Failures: 1}
 			if s.Status.ACME.LastAttemptVersion == s.version {
 				status.ACME.Failures += s.Status.ACME.Failures
 			}

@@ -9,8 +9,10 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon"
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -20,7 +22,7 @@ const minGap = time.Minute
 
 // task is a declared Certificate, with a snapshot of everything that its issuance depends on.
 type task struct {
-	*object.ManagedCertificate
+	*certapi.ManagedCertificate
 	now      time.Time
 	secret   *corev1.Secret    // nil if it does not exist
 	leaf     *x509.Certificate // the certificate in secret, or nil
@@ -31,15 +33,15 @@ type task struct {
 	hint     renewalHint       // zero unless followsCA
 }
 
-func secretKey(c *object.ManagedCertificate) state.Key {
+func secretKey(c *certapi.ManagedCertificate) state.Key {
 	return state.Key{Namespace: c.Namespace, Name: c.Spec.SecretName}
 }
 
-func issuerKey(c *object.ManagedCertificate) state.Key {
+func issuerKey(c *certapi.ManagedCertificate) state.Key {
 	return state.Key{Namespace: c.IssuerNamespace(), Name: c.Spec.IssuerRef.Name}
 }
 
-func (m *manager) taskOf(r state.Reader, c *object.ManagedCertificate, now time.Time) *task {
+func (m *manager) taskOf(r state.Reader, c *certapi.ManagedCertificate, now time.Time) *task {
 	t := &task{ManagedCertificate: c, now: now}
 	secret, _ := state.Get[*corev1.Secret](r, secretKey(c))
 	t.setSecret(secret)
@@ -71,11 +73,11 @@ func (t *task) setSecret(secret *corev1.Secret) {
 }
 
 // requestDigest omits the fields that can change without a new certificate.
-func requestDigest(spec object.ManagedCertificateSpec, s *signer) string {
-	spec.SecretTemplate, spec.AdditionalOutputFormats = object.SecretTemplateMetadata{}, nil
+func requestDigest(spec certapi.ManagedCertificateSpec, s *signer) string {
+	spec.SecretTemplate, spec.AdditionalOutputFormats = addon.SecretTemplateMetadata{}, nil
 	spec.RenewBefore, spec.RenewBeforePercentage = nil, nil
 	spec.PrivateKey.RotationPolicy, spec.PrivateKey.Encoding = "", ""
-	spec.IssuerRef = object.IssuerRef{}
+	spec.IssuerRef = certapi.IssuerRef{}
 	if acme := s.Spec.ACME; acme != nil {
 		return digest(spec, acme.Server)
 	}
@@ -84,7 +86,7 @@ func requestDigest(spec object.ManagedCertificateSpec, s *signer) string {
 
 // isCurrent reports whether the Secret holds what the Certificate requests. The certificate may have expired.
 func (t *task) isCurrent() bool {
-	return t.inert == "" && t.leaf != nil && t.secret.Annotations[object.IssuedAnnotation] == t.request
+	return t.inert == "" && t.leaf != nil && t.secret.Annotations[certapi.IssuedAnnotation] == t.request
 }
 
 // followsCA reports whether the CA may bring the renewal of a current certificate forward, for example because it has
@@ -153,10 +155,10 @@ func (t *task) dueAt() time.Time {
 
 // ready returns the Ready condition.
 func (t *task) ready() metav1.Condition {
-	c := metav1.Condition{Type: object.ConditionReady, Status: metav1.ConditionFalse}
+	c := metav1.Condition{Type: addon.ConditionReady, Status: metav1.ConditionFalse}
 	switch {
 	case t.provided:
-		c.Status, c.Reason, c.Message = metav1.ConditionTrue, object.ReasonSecretDeclared, t.inert
+		c.Status, c.Reason, c.Message = metav1.ConditionTrue, esapi.ReasonSecretDeclared, t.inert
 	case t.inert != "":
 		c.Reason, c.Message = "NotIssued", t.inert
 	case t.leaf == nil:
@@ -173,7 +175,7 @@ func (t *task) ready() metav1.Condition {
 }
 
 // status returns the status that describes the Secret and the issuer.
-func (t *task) status() object.ManagedCertificateStatus {
+func (t *task) status() certapi.ManagedCertificateStatus {
 	s := *t.Status.DeepCopy()
 	setCondition(&s.Conditions, t.ready(), t.Generation, t.now)
 	s.NotBefore, s.NotAfter, s.RenewalTime = nil, nil, nil
@@ -182,7 +184,7 @@ func (t *task) status() object.ManagedCertificateStatus {
 		s.RenewalTime = timestamp(t.plannedRenewal())
 	}
 	if !t.needsIssuance() {
-		apimeta.RemoveStatusCondition(&s.Conditions, object.ConditionIssuing)
+		apimeta.RemoveStatusCondition(&s.Conditions, certapi.ConditionIssuing)
 		s.FailedIssuanceAttempts, s.LastFailureTime, s.RetryTime = 0, nil, nil
 	} else if why := t.signer.whyNotReady(t.now); why != "" {
 		why = "waiting for its issuer " + t.signer.Name + ": " + why
@@ -195,8 +197,8 @@ func (t *task) status() object.ManagedCertificateStatus {
 	return s
 }
 
-func (t *task) setIssuing(s *object.ManagedCertificateStatus, status metav1.ConditionStatus, reason, message string) {
-	c := metav1.Condition{Type: object.ConditionIssuing, Status: status, Reason: reason, Message: message}
+func (t *task) setIssuing(s *certapi.ManagedCertificateStatus, status metav1.ConditionStatus, reason, message string) {
+	c := metav1.Condition{Type: certapi.ConditionIssuing, Status: status, Reason: reason, Message: message}
 	setCondition(&s.Conditions, c, t.Generation, t.now)
 }
 

@@ -5,6 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -13,8 +15,8 @@ import (
 
 func issuerTriggers() []engine.Trigger {
 	return []engine.Trigger{
-		engine.Each(engine.Self[*object.Issuer]),
-		engine.Each(engine.Self[*object.ClusterIssuer]),
+		engine.Each(engine.Self[*certapi.Issuer]),
+		engine.Each(engine.Self[*certapi.ClusterIssuer]),
 		engine.OnChange(func(r state.Reader, secret *corev1.Secret, add func(state.Key)) {
 			addIssuers(r, state.KeyOf(secret), add)
 		}),
@@ -25,14 +27,14 @@ func issuerTriggers() []engine.Trigger {
 // triggers the Certificates that depend on its Secret.
 func declaredTriggers() []engine.Trigger {
 	return []engine.Trigger{
-		engine.EachMany(func(r state.Reader, c *object.ManagedCertificate, add func(state.Key)) {
+		engine.EachMany(func(r state.Reader, c *certapi.ManagedCertificate, add func(state.Key)) {
 			add(state.KeyOf(c))
 			addDependents(r, secretKey(c), add)
 		}),
-		engine.OnChange(func(r state.Reader, i *object.Issuer, add func(state.Key)) {
+		engine.OnChange(func(r state.Reader, i *certapi.Issuer, add func(state.Key)) {
 			addIssued(r, state.KeyOf(i), add)
 		}),
-		engine.OnChange(func(r state.Reader, i *object.ClusterIssuer, add func(state.Key)) {
+		engine.OnChange(func(r state.Reader, i *certapi.ClusterIssuer, add func(state.Key)) {
 			addIssued(r, state.KeyOf(i), add)
 		}),
 		engine.OnChange(func(r state.Reader, secret *corev1.Secret, add func(state.Key)) {
@@ -43,7 +45,7 @@ func declaredTriggers() []engine.Trigger {
 				addDependents(r, state.Key{Namespace: s.Namespace, Name: s.Spec.Name}, add)
 			}
 		}),
-		engine.EachManyIgnoreStatus(func(r state.Reader, e *object.ExternalSecret, add func(state.Key)) {
+		engine.EachManyIgnoreStatus(func(r state.Reader, e *esapi.ExternalSecret, add func(state.Key)) {
 			addDependents(r, state.Key{Namespace: e.Namespace, Name: e.TargetName()}, add)
 		}),
 	}
@@ -64,22 +66,22 @@ func impliedTriggers() []engine.Trigger {
 
 // addIssuers adds the issuers that read a Secret.
 func addIssuers(r state.Reader, secret state.Key, add func(state.Key)) {
-	addIfReader := func(i *object.Issuer) {
+	addIfReader := func(i *certapi.Issuer) {
 		if i.SecretNamespace() == secret.Namespace && slices.Contains(secretNames(i), secret.Name) {
 			add(state.KeyOf(i))
 		}
 	}
-	for i := range state.List[*object.Issuer](r, secret.Namespace) {
+	for i := range state.List[*certapi.Issuer](r, secret.Namespace) {
 		addIfReader(i)
 	}
-	for i := range state.List[*object.ClusterIssuer](r, "") {
-		addIfReader(object.AsIssuer(i))
+	for i := range state.List[*certapi.ClusterIssuer](r, "") {
+		addIfReader(certapi.AsIssuer(i))
 	}
 }
 
 // addIssued adds the Certificates of an issuer.
 func addIssued(r state.Reader, issuer state.Key, add func(state.Key)) {
-	for c := range state.List[*object.ManagedCertificate](r, issuer.Namespace) {
+	for c := range state.List[*certapi.ManagedCertificate](r, issuer.Namespace) {
 		if issuerKey(c) == issuer {
 			add(state.KeyOf(c))
 		}

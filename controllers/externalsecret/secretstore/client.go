@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 const (
@@ -46,10 +46,10 @@ func unavailable(format string, args ...any) error {
 // Provider reads one store, for one refresh.
 type Provider interface {
 	// Value returns one value, and Values the properties of one secret.
-	Value(ctx context.Context, ref object.RemoteRef) ([]byte, error)
-	Values(ctx context.Context, ref object.RemoteRef) (map[string][]byte, error)
+	Value(ctx context.Context, ref esapi.RemoteRef) ([]byte, error)
+	Values(ctx context.Context, ref esapi.RemoteRef) (map[string][]byte, error)
 	// Find returns the matching secrets by their paths.
-	Find(ctx context.Context, query *object.RemoteFind) (map[string][]byte, error)
+	Find(ctx context.Context, query *esapi.RemoteFind) (map[string][]byte, error)
 }
 
 // DialFunc connects to host:port.

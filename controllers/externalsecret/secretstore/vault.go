@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
@@ -22,10 +23,10 @@ const vaultTimeout = 10 * time.Second
 // Vault is the Provider for the KV secrets engine of Vault and OpenBao.
 type Vault struct {
 	Client *Client
-	Spec   *object.VaultProvider
+	Spec   *esapi.VaultProvider
 	// Secret returns a key of one of the store's Secrets, and AccountToken a new token of its ServiceAccount.
 	Secret       func(*object.SecretKeyRef) string
-	AccountToken func(*object.AccountRef) (string, error)
+	AccountToken func(*esapi.AccountRef) (string, error)
 	// Session must be used only with this Spec and these credentials.
 	Session *Session
 
@@ -201,7 +202,7 @@ func (v *Vault) readSecret(ctx context.Context, mount, path, version string) (se
 	return secret, err
 }
 
-func (v *Vault) read(ctx context.Context, ref object.RemoteRef) (any, error) {
+func (v *Vault) read(ctx context.Context, ref esapi.RemoteRef) (any, error) {
 	id := [2]string{ref.Key, ref.Version}
 	if v.secrets[id] == nil {
 		mount, path := v.locate(ref.Key)
@@ -221,13 +222,13 @@ func (v *Vault) read(ctx context.Context, ref object.RemoteRef) (any, error) {
 }
 
 // Value implements Provider.
-func (v *Vault) Value(ctx context.Context, ref object.RemoteRef) ([]byte, error) {
+func (v *Vault) Value(ctx context.Context, ref esapi.RemoteRef) ([]byte, error) {
 	value, err := v.read(ctx, ref)
 	return bytesOf(value), err
 }
 
 // Values implements Provider.
-func (v *Vault) Values(ctx context.Context, ref object.RemoteRef) (map[string][]byte, error) {
+func (v *Vault) Values(ctx context.Context, ref esapi.RemoteRef) (map[string][]byte, error) {
 	value, err := v.read(ctx, ref)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 )
 
 // Find implements Provider. It searches all directories below the query's path.
-func (v *Vault) Find(ctx context.Context, query *object.RemoteFind) (map[string][]byte, error) {
+func (v *Vault) Find(ctx context.Context, query *esapi.RemoteFind) (map[string][]byte, error) {
 	pattern, err := regexp.Compile(query.Name.Regexp)
 	switch {
 	case err != nil:

@@ -16,6 +16,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -37,7 +38,7 @@ func newClient(t *testing.T, ca []byte) *Client {
 }
 
 // newVault returns a Vault whose Secrets have their own names as values. It uses the static token by default.
-func newVault(t *testing.T, spec object.VaultProvider) *Vault {
+func newVault(t *testing.T, spec esapi.VaultProvider) *Vault {
 	if spec.Auth.AppRole == nil {
 		spec.Auth.TokenSecretRef = cmp.Or(spec.Auth.TokenSecretRef, &object.SecretKeyRef{Name: vaulttest.Token})
 	}
@@ -73,8 +74,8 @@ func TestVaultReadsValues(t *testing.T) {
 		{"kv", "v1", "app/db", "password", "", "hunter2"},
 		{"", "v1", "kv/app/db", "password", "", "hunter2"},
 	} {
-		vault := newVault(t, object.VaultProvider{Server: url, Path: tc.mount, Version: tc.kv})
-		got, err := vault.Value(t.Context(), object.RemoteRef{Key: tc.key, Property: tc.property, Version: tc.version})
+		vault := newVault(t, esapi.VaultProvider{Server: url, Path: tc.mount, Version: tc.kv})
+		got, err := vault.Value(t.Context(), esapi.RemoteRef{Key: tc.key, Property: tc.property, Version: tc.version})
 		if err != nil || string(got) != tc.want {
 			t.Errorf("%v: got %q and %v", tc, got, err)
 		}
@@ -115,10 +116,10 @@ func TestVaultErrors(t *testing.T) {
 		"redirect loop":    {handler: http.RedirectHandler("/again", http.StatusFound), want: "more than 3 times"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			spec := object.VaultProvider{Path: cmp.Or(tc.mount, "secret")}
+			spec := esapi.VaultProvider{Path: cmp.Or(tc.mount, "secret")}
 			spec.Server = serve(t, cmp.Or[http.Handler](tc.handler, sampleVault()))
 			spec.Auth.TokenSecretRef = &object.SecretKeyRef{Name: cmp.Or(tc.token, vaulttest.Token)}
-			ref := object.RemoteRef{Key: cmp.Or(tc.key, "app/db"), Property: "p"}
+			ref := esapi.RemoteRef{Key: cmp.Or(tc.key, "app/db"), Property: "p"}
 			_, err := newVault(t, spec).Value(t.Context(), ref)
 			text := fmt.Sprint(err)
 			if !strings.Contains(text, tc.want) || errors.Is(err, ErrNotFound) != (tc.want == ErrNotFound.Error()) {
@@ -135,8 +136,8 @@ func TestRedirectToAnotherHostIsNotFollowed(t *testing.T) {
 	var reached atomic.Bool
 	other := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached.Store(true) }))
 	redirect := serve(t, http.RedirectHandler(other, http.StatusTemporaryRedirect))
-	vault := newVault(t, object.VaultProvider{Server: redirect, Path: "secret"})
-	_, err := vault.Value(t.Context(), object.RemoteRef{Key: "db"})
+	vault := newVault(t, esapi.VaultProvider{Server: redirect, Path: "secret"})
+	_, err := vault.Value(t.Context(), esapi.RemoteRef{Key: "db"})
 	if reached.Load() || !strings.Contains(fmt.Sprint(err), "redirects to another host") {
 		t.Errorf("reached the other host: %t; error is %v", reached.Load(), err)
 	}
@@ -145,7 +146,7 @@ func TestRedirectToAnotherHostIsNotFollowed(t *testing.T) {
 func TestVaultCertificateIsVerified(t *testing.T) {
 	server := httptest.NewTLSServer(sampleVault())
 	defer server.Close()
-	spec, ref := object.VaultProvider{Server: server.URL, Path: "secret"}, object.RemoteRef{Key: "app/db"}
+	spec, ref := esapi.VaultProvider{Server: server.URL, Path: "secret"}, esapi.RemoteRef{Key: "app/db"}
 	if _, err := newVault(t, spec).Value(t.Context(), ref); !strings.Contains(fmt.Sprint(err), "set caBundle") {
 		t.Errorf("without the CA, the error is %v", err)
 	}
@@ -168,8 +169,8 @@ func TestVaultFindListsAllPages(t *testing.T) {
 			fake.Put("other/x", map[string]any{"k": "v"})
 			url := serve(t, fake)
 			for mount, kv := range map[string]string{"secret": "v2", "kv": "v1"} {
-				query := &object.RemoteFind{Path: "app", Name: object.RemoteName{Regexp: "000|x"}}
-				vault := newVault(t, object.VaultProvider{Server: url, Path: mount, Version: kv})
+				query := &esapi.RemoteFind{Path: "app", Name: esapi.RemoteName{Regexp: "000|x"}}
+				vault := newVault(t, esapi.VaultProvider{Server: url, Path: mount, Version: kv})
 				got, err := vault.Find(t.Context(), query)
 				want := map[string][]byte{"app/000": []byte(`{"k":"v"}`), "app/z/x-last": []byte(`{"k":"v"}`)}
 				if diff := gocmp.Diff(want, got); err != nil || diff != "" {
@@ -185,8 +186,8 @@ func TestVaultFindsByTags(t *testing.T) {
 	fake.Put("web", map[string]any{"k": "v"})
 	fake.Tag("web", map[string]string{"env": "dev"})
 	fake.Tag("app/db", map[string]string{"env": "prod"})
-	vault := newVault(t, object.VaultProvider{Server: serve(t, fake), Path: "secret"})
-	got, err := vault.Find(t.Context(), &object.RemoteFind{Tags: map[string]string{"env": "prod"}})
+	vault := newVault(t, esapi.VaultProvider{Server: serve(t, fake), Path: "secret"})
+	got, err := vault.Find(t.Context(), &esapi.RemoteFind{Tags: map[string]string{"env": "prod"}})
 	if keys := slices.Sorted(maps.Keys(got)); err != nil || !slices.Equal(keys, []string{"app/db"}) {
 		t.Errorf("found %q and %v", keys, err)
 	}
@@ -201,7 +202,7 @@ func TestP3FindFailsIfALaterPageFails(t *testing.T) {
 		}
 		fake.ServeHTTP(w, r)
 	}))
-	got, err := newVault(t, object.VaultProvider{Server: url, Path: "secret"}).Find(t.Context(), &object.RemoteFind{})
+	got, err := newVault(t, esapi.VaultProvider{Server: url, Path: "secret"}).Find(t.Context(), &esapi.RemoteFind{})
 	if err == nil || errors.Is(err, ErrNotFound) {
 		t.Errorf("found %q and %v", got, err)
 	}
@@ -209,7 +210,7 @@ func TestP3FindFailsIfALaterPageFails(t *testing.T) {
 
 func TestFindStopsInEndlessDirectories(t *testing.T) {
 	url := serve(t, respondWith(200, `{"data": {"keys": ["`+strings.Repeat("a", 100)+`/"]}}`))
-	_, err := newVault(t, object.VaultProvider{Server: url, Path: "secret"}).Find(t.Context(), &object.RemoteFind{})
+	_, err := newVault(t, esapi.VaultProvider{Server: url, Path: "secret"}).Find(t.Context(), &esapi.RemoteFind{})
 	if !strings.Contains(fmt.Sprint(err), "narrow the path") {
 		t.Errorf("error is %v", err)
 	}
@@ -218,8 +219,8 @@ func TestFindStopsInEndlessDirectories(t *testing.T) {
 func TestVaultLogsInAgainOnlyAfterARevocation(t *testing.T) {
 	fake := sampleVault()
 	fake.Namespace = "team"
-	spec := object.VaultProvider{Server: serve(t, fake), Path: "secret", Namespace: "team"}
-	spec.Auth.AppRole = &object.VaultAppRole{
+	spec := esapi.VaultProvider{Server: serve(t, fake), Path: "secret", Namespace: "team"}
+	spec.Auth.AppRole = &esapi.VaultAppRole{
 		Path:      "approle",
 		RoleRef:   &object.SecretKeyRef{Name: vaulttest.RoleID},
 		SecretRef: &object.SecretKeyRef{Name: vaulttest.SecretID},
@@ -228,7 +229,7 @@ func TestVaultLogsInAgainOnlyAfterARevocation(t *testing.T) {
 	read := func(key string) error {
 		vault := newVault(t, spec)
 		vault.Session = session
-		_, err := vault.Values(t.Context(), object.RemoteRef{Key: key})
+		_, err := vault.Values(t.Context(), esapi.RemoteRef{Key: key})
 		return err
 	}
 	if first, denied := read("app/db"), read("app/denied"); first != nil || denied == nil || fake.Count("login") != 1 {
@@ -251,10 +252,10 @@ func TestP3WrongKVVersionIsNotAMissingSecret(t *testing.T) {
 		{"secret", "v1", "set `version: v2`"},
 		{"kv", "v2", "set `version: v1`"},
 	} {
-		vault := newVault(t, object.VaultProvider{Server: url, Path: tc.mount, Version: tc.version})
-		_, valueErr := vault.Value(t.Context(), object.RemoteRef{Key: "app/db"})
-		_, valuesErr := vault.Values(t.Context(), object.RemoteRef{Key: "app/db"})
-		_, findErr := vault.Find(t.Context(), &object.RemoteFind{Path: "app"})
+		vault := newVault(t, esapi.VaultProvider{Server: url, Path: tc.mount, Version: tc.version})
+		_, valueErr := vault.Value(t.Context(), esapi.RemoteRef{Key: "app/db"})
+		_, valuesErr := vault.Values(t.Context(), esapi.RemoteRef{Key: "app/db"})
+		_, findErr := vault.Find(t.Context(), &esapi.RemoteFind{Path: "app"})
 		for _, err := range []error{valueErr, valuesErr, findErr} {
 			if errors.Is(err, ErrNotFound) || !strings.Contains(fmt.Sprint(err), tc.want) {
 				t.Errorf("%v: error is %v", tc, err)

@@ -9,17 +9,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
 // Webhook is the Provider that fetches each value with one request.
 type Webhook struct {
 	Client  *Client
-	Spec    *object.WebhookProvider
+	Spec    *esapi.WebhookProvider
 	Secrets map[string]map[string][]byte // the data of Spec.Secrets, by their names in templates
 
-	calls map[object.RemoteRef]webhookCall
+	calls map[esapi.RemoteRef]webhookCall
 }
 
 type webhookCall struct {
@@ -28,7 +28,7 @@ type webhookCall struct {
 }
 
 // Prepare renders the requests for all references that will be read, so that one child process does it all.
-func (w *Webhook) Prepare(ctx context.Context, render gotemplate.Func, refs []object.RemoteRef) error {
+func (w *Webhook) Prepare(ctx context.Context, render gotemplate.Func, refs []esapi.RemoteRef) error {
 	address := []gotemplate.Template{{Name: "url", Text: w.Spec.URL}}
 	others := []gotemplate.Template{
 		{Name: "body", Text: w.Spec.Body},
@@ -48,7 +48,7 @@ func (w *Webhook) Prepare(ctx context.Context, render gotemplate.Func, refs []ob
 	if err != nil {
 		return err
 	}
-	w.calls = map[object.RemoteRef]webhookCall{}
+	w.calls = map[esapi.RemoteRef]webhookCall{}
 	for i, ref := range refs {
 		w.calls[ref] = w.callOf(outputs[i*(len(address)+len(others)):], headers)
 	}
@@ -56,7 +56,7 @@ func (w *Webhook) Prepare(ctx context.Context, render gotemplate.Func, refs []ob
 }
 
 // groups returns the data of the templates for one reference.
-func (w *Webhook) groups(ref object.RemoteRef, escape func(string) string) map[string]map[string][]byte {
+func (w *Webhook) groups(ref esapi.RemoteRef, escape func(string) string) map[string]map[string][]byte {
 	groups := map[string]map[string][]byte{"remoteRef": {
 		"key":      []byte(escape(ref.Key)),
 		"property": []byte(escape(ref.Property)),
@@ -82,7 +82,7 @@ func (w *Webhook) callOf(rendered [][]byte, headers []string) webhookCall {
 }
 
 // read returns the selected part of the response. Without a JSONPath, that is the whole body as a string.
-func (w *Webhook) read(ctx context.Context, ref object.RemoteRef) (any, error) {
+func (w *Webhook) read(ctx context.Context, ref esapi.RemoteRef) (any, error) {
 	call := w.calls[ref]
 	resp, err := w.Client.do(ctx, call.request)
 	switch {
@@ -103,7 +103,7 @@ func (w *Webhook) read(ctx context.Context, ref object.RemoteRef) (any, error) {
 }
 
 // Value implements Provider. As in External Secrets Operator, a list stands for its first item.
-func (w *Webhook) Value(ctx context.Context, ref object.RemoteRef) ([]byte, error) {
+func (w *Webhook) Value(ctx context.Context, ref esapi.RemoteRef) ([]byte, error) {
 	value, err := w.read(ctx, ref)
 	if list, ok := value.([]any); ok {
 		if len(list) == 0 {
@@ -115,7 +115,7 @@ func (w *Webhook) Value(ctx context.Context, ref object.RemoteRef) ([]byte, erro
 }
 
 // Values implements Provider.
-func (w *Webhook) Values(ctx context.Context, ref object.RemoteRef) (map[string][]byte, error) {
+func (w *Webhook) Values(ctx context.Context, ref esapi.RemoteRef) (map[string][]byte, error) {
 	value, err := w.read(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -124,6 +124,6 @@ func (w *Webhook) Values(ctx context.Context, ref object.RemoteRef) (map[string]
 }
 
 // Find implements Provider.
-func (w *Webhook) Find(context.Context, *object.RemoteFind) (map[string][]byte, error) {
+func (w *Webhook) Find(context.Context, *esapi.RemoteFind) (map[string][]byte, error) {
 	return nil, errors.New("a webhook cannot list secrets: use extract")
 }

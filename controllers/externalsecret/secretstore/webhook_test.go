@@ -12,7 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
@@ -31,7 +31,7 @@ func substitute(_ context.Context, requests []gotemplate.Request) (outputs [][]b
 	return outputs, nil
 }
 
-func newWebhook(t *testing.T, spec object.WebhookProvider, refs ...object.RemoteRef) *Webhook {
+func newWebhook(t *testing.T, spec esapi.WebhookProvider, refs ...esapi.RemoteRef) *Webhook {
 	t.Helper()
 	spec.Timeout = &metav1.Duration{Duration: time.Minute}
 	secrets := map[string]map[string][]byte{"auth": {"token": []byte("hunter2")}}
@@ -47,13 +47,13 @@ func TestWebhookSendsTheRenderedRequest(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintf(w, `{"echo": {"p": "%s %s %s %s"}}`, r.Method, r.FormValue("k"), r.Header.Get("X-Key"), body)
 	}))
-	refs := []object.RemoteRef{{Key: "first", Property: "p"}, {Key: "a&k=b", Property: "p"}}
-	w := newWebhook(t, object.WebhookProvider{
+	refs := []esapi.RemoteRef{{Key: "first", Property: "p"}, {Key: "a&k=b", Property: "p"}}
+	w := newWebhook(t, esapi.WebhookProvider{
 		URL:     url + "?k={{.remoteRef.key}}",
 		Method:  http.MethodPost,
 		Headers: map[string]string{"X-Key": "{{.auth.token}}"},
 		Body:    "{{.remoteRef.key}}",
-		Result:  object.WebhookResult{JSONPath: "$.echo.{{.remoteRef.property}}"},
+		Result:  esapi.WebhookResult{JSONPath: "$.echo.{{.remoteRef.property}}"},
 	}, refs...)
 	for _, ref := range refs {
 		want := "POST " + ref.Key + " hunter2 " + ref.Key
@@ -78,8 +78,8 @@ func TestWebhookSelectsTheValue(t *testing.T) {
 		"$.none":                           errNoMatch.Error(),
 		"$..value":                         errPathSyntax.Error(),
 	} {
-		ref := object.RemoteRef{Key: "k"}
-		spec := object.WebhookProvider{URL: url, Result: object.WebhookResult{JSONPath: path}}
+		ref := esapi.RemoteRef{Key: "k"}
+		spec := esapi.WebhookProvider{URL: url, Result: esapi.WebhookResult{JSONPath: path}}
 		got, err := newWebhook(t, spec, ref).Value(t.Context(), ref)
 		if err != nil {
 			got = []byte(err.Error())
@@ -91,8 +91,8 @@ func TestWebhookSelectsTheValue(t *testing.T) {
 }
 
 func TestWebhookExtractsProperties(t *testing.T) {
-	ref := object.RemoteRef{Key: "k"}
-	w := newWebhook(t, object.WebhookProvider{URL: serve(t, respondWith(200, `{"user": "me", "port": 5}`))}, ref)
+	ref := esapi.RemoteRef{Key: "k"}
+	w := newWebhook(t, esapi.WebhookProvider{URL: serve(t, respondWith(200, `{"user": "me", "port": 5}`))}, ref)
 	if got, err := w.Values(t.Context(), ref); err != nil || fmt.Sprintf("%s", got) != "map[port:5 user:me]" {
 		t.Errorf("got %s and %v", got, err)
 	}
@@ -111,8 +111,8 @@ func TestP11WebhookErrorsOmitURLAndResponse(t *testing.T) {
 		"not HTTP":     serve(t, http.HandlerFunc(hangUp)),
 		"invalid URL":  "http://%zz",
 	} {
-		ref := object.RemoteRef{Key: "k"}
-		w := newWebhook(t, object.WebhookProvider{URL: url + "/{{.auth.token}}"}, ref)
+		ref := esapi.RemoteRef{Key: "k"}
+		w := newWebhook(t, esapi.WebhookProvider{URL: url + "/{{.auth.token}}"}, ref)
 		_, err := w.Values(t.Context(), ref)
 		isGone := name == "not found"
 		if err == nil || strings.Contains(err.Error(), "hunter2") || errors.Is(err, ErrNotFound) != isGone {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // Objects looks up the objects that Gateways and routes refer to. Every method except Grants returns nil if the object
@@ -44,7 +45,7 @@ type AttachedListener struct {
 }
 
 // Parents resolves each of a route's parentRefs.
-func Parents(objects Objects, route *object.Route) []Parent {
+func Parents(objects Objects, route *traffic.Route) []Parent {
 	parents := make([]Parent, len(route.Parents))
 	for i, ref := range route.Parents {
 		parents[i] = attach(objects, route, ref)
@@ -52,7 +53,7 @@ func Parents(objects Objects, route *object.Route) []Parent {
 	return parents
 }
 
-func attach(objects Objects, route *object.Route, ref gatewayv1.ParentReference) Parent {
+func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference) Parent {
 	p := Parent{Ref: ref}
 	target := gatewayOf(route, &ref)
 	reject := func(reason gatewayv1.RouteConditionReason, message string) Parent {
@@ -90,16 +91,16 @@ func attach(objects Objects, route *object.Route, ref gatewayv1.ParentReference)
 	return p
 }
 
-func kindOf(route *object.Route) string { return object.KindOf(route.Object).Kind }
+func kindOf(route *traffic.Route) string { return object.KindOf(route.Object).Kind }
 
 // gatewayOf returns the namespace and name of the Gateway that a route refers to.
-func gatewayOf(route *object.Route, ref *gatewayv1.ParentReference) ingress.Origin {
+func gatewayOf(route *traffic.Route, ref *gatewayv1.ParentReference) ingress.Origin {
 	namespace := cmp.Or(string(ptr.Deref(ref.Namespace, "")), route.GetNamespace())
 	return ingress.Origin{Kind: "Gateway", Namespace: namespace, Name: string(ref.Name)}
 }
 
 // GatewaysOf returns the namespace/name of each Gateway that a route refers to.
-func GatewaysOf(route *object.Route) (keys []string) {
+func GatewaysOf(route *traffic.Route) (keys []string) {
 	for i := range route.Parents {
 		target := gatewayOf(route, &route.Parents[i])
 		keys = append(keys, target.Namespace+"/"+target.Name)
@@ -120,7 +121,7 @@ func selectedListeners(gw *gatewayv1.Gateway, ref *gatewayv1.ParentReference) (l
 }
 
 // allowsRoute reports whether a listener's allowedRoutes permit a route to attach.
-func allowsRoute(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, route *object.Route) bool {
+func allowsRoute(objects Objects, gw *gatewayv1.Gateway, l *gatewayv1.Listener, route *traffic.Route) bool {
 	kind := gatewayv1.Kind(kindOf(route))
 	if !slices.ContainsFunc(kindsOf(l), func(k gatewayv1.RouteGroupKind) bool { return k.Kind == kind }) {
 		return false
@@ -170,7 +171,7 @@ func hostName(hostname gatewayv1.Hostname) string {
 func listenerName(l *gatewayv1.Listener) string { return hostName(ptr.Deref(l.Hostname, "")) }
 
 // HostsOf returns the names of the Hosts that a route contributes to if its listeners have no hostnames.
-func HostsOf(route *object.Route) (names []string) {
+func HostsOf(route *traffic.Route) (names []string) {
 	for _, hostname := range route.Hostnames {
 		names = append(names, hostName(hostname))
 	}

@@ -9,12 +9,12 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // Keys returns the keys of all Hosts that a route may contribute to. Some of these Hosts may not exist. find must
 // return nil for a Gateway that does not exist.
-func Keys(route *object.Route, find func(namespace, name string) *gatewayv1.Gateway) (keys []string) {
+func Keys(route *traffic.Route, find func(namespace, name string) *gatewayv1.Gateway) (keys []string) {
 	for i := range route.Parents {
 		ref := &route.Parents[i]
 		target := gatewayOf(route, ref)
@@ -33,7 +33,7 @@ func Keys(route *object.Route, find func(namespace, name string) *gatewayv1.Gate
 }
 
 // Names returns the host names that a route has on one Gateway, sorted.
-func Names(route *object.Route, gw *gatewayv1.Gateway) (names []string) {
+func Names(route *traffic.Route, gw *gatewayv1.Gateway) (names []string) {
 	only := func(namespace, name string) *gatewayv1.Gateway {
 		if namespace != gw.Namespace || name != gw.Name {
 			return nil
@@ -59,7 +59,9 @@ func ListenerKeys(gw *gatewayv1.Gateway) (keys []string) {
 
 // Parts returns what Gateways and routes contribute to the Hosts of one name, on all ports. rules.Join merges the
 // parts. Routes that do not serve the name are ignored.
-func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes []*object.Route) (parts []ingress.Host) {
+func Parts(
+	objects Objects, name string, gateways []*gatewayv1.Gateway, routes []*traffic.Route,
+) (parts []ingress.Host) {
 	for _, gw := range gateways {
 		for i := range gw.Spec.Listeners {
 			if l := &gw.Spec.Listeners[i]; listenerName(l) == name && IsServed(gw) {
@@ -94,7 +96,7 @@ func Parts(objects Objects, name string, gateways []*gatewayv1.Gateway, routes [
 }
 
 // byAge sorts routes oldest first. If two routes match the same requests, the older route wins.
-func byAge(a, b *object.Route) int {
+func byAge(a, b *traffic.Route) int {
 	older := a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time)
 	return cmp.Or(older, strings.Compare(a.GetNamespace(), b.GetNamespace()), strings.Compare(a.GetName(), b.GetName()))
 }

@@ -11,11 +11,11 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // Rules converts a route to one rule per match, in the order in which the matches are written.
-func Rules(objects Objects, route *object.Route) (rules []ingress.Rule) {
+func Rules(objects Objects, route *traffic.Route) (rules []ingress.Rule) {
 	origin := ingress.Origin{
 		Kind:      kindOf(route),
 		Namespace: route.GetNamespace(),
@@ -91,7 +91,7 @@ func convertPath(p *gatewayv1.HTTPPathMatch) ingress.Path {
 	return ingress.Path{Type: ingress.Prefix, Value: "/" + strings.Trim(value, "/")}
 }
 
-func convertFilters(objects Objects, route *object.Route, filters []gatewayv1.HTTPRouteFilter) (out ingress.Filters) {
+func convertFilters(objects Objects, route *traffic.Route, filters []gatewayv1.HTTPRouteFilter) (out ingress.Filters) {
 	for i := range filters {
 		f := &filters[i]
 		switch {
@@ -204,7 +204,7 @@ func convertDuration(text *gatewayv1.Duration) time.Duration {
 // invalidBackend is a backend whose share of the requests gets a 500 response.
 var invalidBackend = ingress.Backend{Weight: 1}
 
-func convertBackends(objects Objects, route *object.Route, refs []gatewayv1.HTTPBackendRef) (out []ingress.Backend) {
+func convertBackends(objects Objects, route *traffic.Route, refs []gatewayv1.HTTPBackendRef) (out []ingress.Backend) {
 	totalWeight := int32(0)
 	for i := range refs {
 		b := convertBackend(route, &refs[i].BackendObjectReference)
@@ -222,7 +222,7 @@ func convertBackends(objects Objects, route *object.Route, refs []gatewayv1.HTTP
 	return out
 }
 
-func convertBackend(route *object.Route, ref *gatewayv1.BackendObjectReference) ingress.Backend {
+func convertBackend(route *traffic.Route, ref *gatewayv1.BackendObjectReference) ingress.Backend {
 	b := ingress.Backend{
 		Namespace: cmp.Or(string(ptr.Deref(ref.Namespace, "")), route.GetNamespace()),
 		Service:   string(ref.Name),
@@ -242,7 +242,7 @@ type Reference struct {
 }
 
 // References returns the Services that a route names.
-func References(route *object.Route) (refs []Reference) {
+func References(route *traffic.Route) (refs []Reference) {
 	mirrors := func(field string, filters []gatewayv1.HTTPRouteFilter) {
 		for i := range filters {
 			if m := filters[i].RequestMirror; m != nil {

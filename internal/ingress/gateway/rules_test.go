@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // A route needs no other objects if all its references are within its own namespace.
@@ -67,7 +68,7 @@ func firstRule(t *testing.T, obj object.Object, rules any, text string) string {
 		t.Fatal(err)
 	}
 	obj.SetNamespace("shop")
-	route, _ := object.RouteOf(obj)
+	route, _ := traffic.RouteOf(obj)
 	rule := Rules(nil, route)[0]
 	rule.Backends = nil
 	out, err := json.Marshal(rule)

@@ -12,7 +12,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // features lists what the routers support, sorted, by the names used in the Gateway API's conformance tests.
@@ -82,7 +82,7 @@ func SetClassStatus(class *gatewayv1.GatewayClass, now time.Time) {
 }
 
 // SetRouteStatus sets the status of a route. parents is the result of Parents for the route.
-func SetRouteStatus(objects Objects, route *object.Route, parents []Parent, now time.Time) {
+func SetRouteStatus(objects Objects, route *traffic.Route, parents []Parent, now time.Time) {
 	c := conditionWriter{route.GetGeneration(), now}
 	reason, problem := unresolvedBackend(objects, route)
 	before := route.Status.Parents
@@ -93,14 +93,14 @@ func SetRouteStatus(objects Objects, route *object.Route, parents []Parent, now 
 			status.Conditions = slices.Clone(before[i].Conditions)
 		}
 		status.ParentRef = parent.Ref
-		status.ControllerName = object.IngressRouter
+		status.ControllerName = traffic.IngressRouter
 		c.set(&status.Conditions, string(gatewayv1.RouteConditionAccepted), string(parent.Reason), parent.Message)
 		c.set(&status.Conditions, string(gatewayv1.RouteConditionResolvedRefs), string(reason), problem)
 	}
 }
 
 // unresolvedBackend returns the first problem with the Services that a route names. problem is "" if there is none.
-func unresolvedBackend(objects Objects, route *object.Route) (reason gatewayv1.RouteConditionReason, problem string) {
+func unresolvedBackend(objects Objects, route *traffic.Route) (reason gatewayv1.RouteConditionReason, problem string) {
 	for _, ref := range References(route) {
 		b := &ref.Backend
 		subject := ref.Field + " refers to Service " + b.Namespace + "/" + b.Service + ", "

@@ -10,7 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // portsOf returns whether rules for these entry points are served with and without TLS. As in Traefik's chart and in
@@ -23,13 +22,13 @@ func portsOf(names []string, hasTLS bool) (plain, secure bool) {
 }
 
 // RouteUsesTLS reports whether an IngressRoute is served with TLS.
-func RouteUsesTLS(r *object.IngressRoute) bool {
+func RouteUsesTLS(r *traefikapi.IngressRoute) bool {
 	_, secure := portsOf(r.Spec.EntryPoints, r.Spec.TLS != nil)
 	return secure
 }
 
 // RouteKeys is like Keys, for an IngressRoute.
-func RouteKeys(r *object.IngressRoute) (keys []string) {
+func RouteKeys(r *traefikapi.IngressRoute) (keys []string) {
 	for _, host := range traefikapi.RouteHosts(r) {
 		keys = append(keys, ingress.Key(host, HTTPPort), ingress.Key(host, HTTPSPort))
 	}
@@ -37,8 +36,8 @@ func RouteKeys(r *object.IngressRoute) (keys []string) {
 }
 
 // RouteCertificate returns the Secret with the certificate of an IngressRoute. ok is false if it names none.
-func RouteCertificate(r *object.IngressRoute) (secret ingress.Secret, ok bool) {
-	tls := ptr.Deref(r.Spec.TLS, object.TraefikTLS{})
+func RouteCertificate(r *traefikapi.IngressRoute) (secret ingress.Secret, ok bool) {
+	tls := ptr.Deref(r.Spec.TLS, traefikapi.TraefikTLS{})
 	if tls.SecretName == "" && tls.CertResolver != "" {
 		tls.SecretName = resolverSecret(r.Name)
 	}
@@ -54,7 +53,7 @@ func resolverSecret(name string) string {
 
 // RoutePart returns what an IngressRoute contributes to a Host. Its middlewares are unresolved. needed is false if the
 // part is no reason for the Host to exist, and only applies if it does.
-func RoutePart(r *object.IngressRoute, name string, port int32) (part ingress.Host, needed bool) {
+func RoutePart(r *traefikapi.IngressRoute, name string, port int32) (part ingress.Host, needed bool) {
 	part = ingress.Host{Name: name, Port: port}
 	plain, secure := portsOf(r.Spec.EntryPoints, r.Spec.TLS != nil)
 	isNamed := slices.Contains(traefikapi.RouteHosts(r), name)
@@ -78,7 +77,7 @@ func RoutePart(r *object.IngressRoute, name string, port int32) (part ingress.Ho
 }
 
 // RouteRules returns the rules of an IngressRoute that may match requests for a host, with unresolved middlewares.
-func RouteRules(r *object.IngressRoute, host string) (all []ingress.Rule) {
+func RouteRules(r *traefikapi.IngressRoute, host string) (all []ingress.Rule) {
 	for i := range r.Spec.Routes {
 		route := &r.Spec.Routes[i]
 		condition, err := traefik.ParseRule(route.Match, route.Syntax)
@@ -108,7 +107,7 @@ func RouteRules(r *object.IngressRoute, host string) (all []ingress.Rule) {
 }
 
 // RouteBackend returns the backend for a Service of an IngressRoute.
-func RouteBackend(r *object.IngressRoute, s *object.TraefikService) ingress.Backend {
+func RouteBackend(r *traefikapi.IngressRoute, s *traefikapi.TraefikService) ingress.Backend {
 	b := ingress.Backend{
 		Namespace:    r.Namespace,
 		Service:      s.Name,

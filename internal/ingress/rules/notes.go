@@ -9,8 +9,8 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // legacyPrefix is the prefix that ingress-nginx used before nginxPrefix. ingress-nginx now ignores such annotations,
@@ -107,7 +107,7 @@ func pathNote(route *Route) string {
 	if prefix, isPattern := LiteralPrefix(route.Path); isPattern && patternSyntax.MatchString(path.Value) {
 		const text = "looks like a pattern, but is compared literally: write %s with pathType Prefix, " +
 			`or set %suse-regex: "true"`
-		return fmt.Sprintf(text, object.Shorten(prefix), nginxPrefix)
+		return fmt.Sprintf(text, display.Shorten(prefix), nginxPrefix)
 	}
 	return ""
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // nginxPrefix is the prefix of ingress-nginx annotations.
@@ -261,7 +262,7 @@ func (s *settings) redirectsToHTTPS(ing *networkingv1.Ingress) bool {
 	if s.sslRedirect != nil || s.forceRedirect {
 		return s.forceRedirect || *s.sslRedirect
 	}
-	class, _ := object.IngressClass(ing)
+	class, _ := traffic.IngressClass(ing)
 	return class == "nginx" || slices.ContainsFunc(slices.Collect(maps.Keys(ing.Annotations)), func(key string) bool {
 		return strings.HasPrefix(key, nginxPrefix)
 	})

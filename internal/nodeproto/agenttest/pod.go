@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // container holds the fields of a container's spec that its status repeats.
@@ -141,7 +141,7 @@ func (a *Agent) node() *corev1.Node {
 			corev1.LabelArchStable: "amd64",
 		}},
 		Status: corev1.NodeStatus{
-			DeclaredFeatures: []string{object.FeatureDockerOptions},
+			DeclaredFeatures: []string{dockeropts.FeatureDockerOptions},
 			Capacity:         capacity,
 			Allocatable:      capacity,
 			Conditions:       nodeConditions(),

@@ -17,6 +17,7 @@ import (
 	"k8s.io/kubernetes/pkg/util/parsers"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // ClaimSettings are the annotations of a claim that configure its volume, backups and moves. A StatefulSet keeps them
@@ -30,8 +31,8 @@ var ClaimSettings = []string{
 	object.BackupContainerAnnotation,
 	object.BackupStopAnnotation,
 	object.MoveAnnotation,
-	object.SizeAnnotation,
-	object.RootModeAnnotation,
+	dockeropts.SizeAnnotation,
+	dockeropts.RootModeAnnotation,
 }
 
 // CopyClaimSettings gives a claim the ClaimSettings among a template's annotations, and removes the others.
@@ -146,11 +147,11 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 			if value != "true" && value != "false" {
 				errs = append(errs, field.Invalid(at.Key(key), value, `must be "true" or "false"`))
 			}
-		case object.SizeAnnotation:
-			if value != object.OpenSize {
-				errs = append(errs, field.NotSupported(at.Key(key), value, []string{object.OpenSize}))
+		case dockeropts.SizeAnnotation:
+			if value != dockeropts.OpenSize {
+				errs = append(errs, field.NotSupported(at.Key(key), value, []string{dockeropts.OpenSize}))
 			}
-		case object.RootModeAnnotation:
+		case dockeropts.RootModeAnnotation:
 			if _, err := strconv.ParseUint(value, 8, 9); err != nil {
 				errs = append(errs, field.Invalid(at.Key(key), value, `must be an octal mode, such as "0755"`))
 			}
@@ -182,7 +183,7 @@ func strictEphemeralClaims(at *field.Path, spec *corev1.PodSpec) (errs field.Err
 		}
 		at := at.Child("volumes").Index(i).Child("ephemeral", "volumeClaimTemplate", "metadata", "annotations")
 		for _, key := range ClaimSettings {
-			isForCreation := key == object.SizeAnnotation || key == object.RootModeAnnotation
+			isForCreation := key == dockeropts.SizeAnnotation || key == dockeropts.RootModeAnnotation
 			if value, set := source.VolumeClaimTemplate.Annotations[key]; set && value != "false" && !isForCreation {
 				errs = append(errs, field.Forbidden(at.Key(key),
 					"ephemeral volumes are never backed up or moved: remove it, or use a PersistentVolumeClaim"))

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // This file evaluates CEL rules. It does not use Kubernetes' Validator, whose errors repeat the values. As in
@@ -117,7 +118,7 @@ func evaluationFailure(err error) string {
 	switch {
 	case errors.As(err, new(interpreter.EvalCancelledError)):
 		return "exceeds the cost limit of this rule"
-	case errors.Is(err, object.ErrQuantityRange):
+	case errors.Is(err, podspec.ErrQuantityRange):
 		return "has a quantity that is out of range for this rule"
 	case strings.HasPrefix(err.Error(), "no such key"):
 		return "is missing a field or key that this rule reads"

@@ -10,11 +10,11 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 	"k8s.io/apiserver/pkg/cel/environment"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // ruleFunctions returns Kubernetes' CEL environment for rules. quantity and isQuantity are overridden to use
-// object.ParseQuantity.
+// podspec.ParseQuantity.
 var ruleFunctions = sync.OnceValues(func() (*environment.EnvSet, error) {
 	text := []*cel.Type{cel.StringType}
 	return environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion()).Extend(environment.VersionedOptions{
@@ -30,7 +30,7 @@ var ruleFunctions = sync.OnceValues(func() (*environment.EnvSet, error) {
 
 func toQuantity(arg ref.Val) ref.Val {
 	text, _ := arg.Value().(string) // CEL has checked the type
-	q, err := object.ParseQuantity(text)
+	q, err := podspec.ParseQuantity(text)
 	if err != nil {
 		return types.WrapErr(err)
 	}

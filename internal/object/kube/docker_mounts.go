@@ -10,11 +10,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // checkMounts checks the option mounts.
-func (c *optionCheck) checkMounts(o *object.ContainerOptions) {
+func (c *optionCheck) checkMounts(o *dockeropts.ContainerOptions) {
 	require := func(valid bool, detail string) { c.require(valid, "mounts", detail) }
 	oneOf := func(name, value string, known ...string) {
 		require(value == "" || slices.Contains(known, value), name+" must be one of "+strings.Join(known, ", "))
@@ -28,15 +29,15 @@ func (c *optionCheck) checkMounts(o *object.ContainerOptions) {
 		}
 		v := volumeOf(c.spec, mounts[i].Name)
 		oneOf("relabel", options.Relabel, "z", "Z")
-		oneOf("propagation", options.Propagation, object.Propagations...)
-		oneOf("recursive", options.Recursive, object.RecursiveModes...)
+		oneOf("propagation", options.Propagation, dockeropts.Propagations...)
+		oneOf("recursive", options.Recursive, dockeropts.RecursiveModes...)
 		require(options.Relabel == "" || !strings.Contains(at, ":"), "relabel needs a mountPath without a colon")
 		require(v.HostPath != nil || !options.MustExist && options.Propagation+options.Recursive == "",
 			"mustExist, propagation and recursive are only valid for a hostPath")
 		isStorage := v.PersistentVolumeClaim != nil || v.HostPath != nil || v.EmptyDir != nil || v.NFS != nil
 		require(!options.Fill || isStorage || options.Share != nil, "fill needs a claim, hostPath, emptyDir or share")
 		if share := options.Share; share != nil {
-			oneOf("share.type", cmp.Or(share.Type, "none"), object.ShareTypes...)
+			oneOf("share.type", cmp.Or(share.Type, "none"), dockeropts.ShareTypes...)
 			require(share.Device != "", "share.device is required")
 			require(share.SubPath == "" || filepath.IsLocal(share.SubPath), "share.subPath must stay inside the share")
 			require(v.Projected != nil && mounts[i].SubPath != "",
@@ -46,7 +47,7 @@ func (c *optionCheck) checkMounts(o *object.ContainerOptions) {
 }
 
 // checkFiles checks the option files.
-func (c *optionCheck) checkFiles(o *object.PodOptions) {
+func (c *optionCheck) checkFiles(o *dockeropts.PodOptions) {
 	require := func(valid bool, detail string) { c.require(valid, "files", detail) }
 	isFilePath := func(name string) bool { return filepath.IsLocal(name) && !strings.HasPrefix(name, "..") }
 	for _, name := range slices.Sorted(maps.Keys(o.Files)) {
@@ -62,7 +63,7 @@ func (c *optionCheck) checkFiles(o *object.PodOptions) {
 }
 
 func mountsRoot(spec *corev1.PodSpec, volume string) bool {
-	for container := range object.Containers(spec) {
+	for container := range podspec.Containers(spec) {
 		if slices.ContainsFunc(container.VolumeMounts, func(m corev1.VolumeMount) bool {
 			return m.Name == volume && path.Clean(m.SubPath) == "."
 		}) {

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/core"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 func TestOptionsOfMountsAreChecked(t *testing.T) {
@@ -41,7 +41,7 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 	} {
 		key, value, _ := strings.Cut(option, "=")
 		if key == "mounts" {
-			key = object.ContainerOptionKey("app", key)
+			key = dockeropts.ContainerOptionKey("app", key)
 		}
 		errs := strictDockerOptions(field.NewPath("metadata"), map[string]string{key: value}, spec)
 		got := strings.Trim(fmt.Sprint(errs), "[]")
@@ -52,7 +52,7 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 }
 
 func TestBoundClaimKeepsItsOpenSize(t *testing.T) {
-	open := metav1.ObjectMeta{Annotations: map[string]string{object.SizeAnnotation: object.OpenSize}}
+	open := metav1.ObjectMeta{Annotations: map[string]string{dockeropts.SizeAnnotation: dockeropts.OpenSize}}
 	old := &core.PersistentVolumeClaim{ObjectMeta: open, Spec: core.PersistentVolumeClaimSpec{VolumeName: "v"}}
 	errs := validateClaimUpdate(&core.PersistentVolumeClaim{Spec: old.Spec}, old)
 	if len(errs) != 1 || !strings.Contains(errs[0].Detail, "size limit") {

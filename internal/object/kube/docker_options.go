@@ -14,7 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 const misplacedOptionAdvice = "is a Docker option, which is only valid as an annotation of a Pod or a Pod template: " +
@@ -22,12 +23,12 @@ const misplacedOptionAdvice = "is a Docker option, which is only valid as an ann
 
 // isKnownOption reports whether a key names a Docker option. Other kinds have annotations in the same domain.
 func isKnownOption(key string) bool {
-	if !object.IsDockerOption(key) {
+	if !dockeropts.IsDockerOption(key) {
 		return false
 	}
-	_, option := object.SplitDockerOption(key)
-	return slices.Contains(object.OptionNames[object.PodOptions](), option) ||
-		slices.Contains(object.OptionNames[object.ContainerOptions](), option)
+	_, option := dockeropts.SplitDockerOption(key)
+	return slices.Contains(dockeropts.OptionNames[dockeropts.PodOptions](), option) ||
+		slices.Contains(dockeropts.OptionNames[dockeropts.ContainerOptions](), option)
 }
 
 // optionCheck collects the errors in the Docker options of a Pod, or of one of its containers.
@@ -41,9 +42,9 @@ type optionCheck struct {
 
 // require reports an option that is set and not valid. detail must not quote the value, which may be encrypted.
 func (c *optionCheck) require(valid bool, option, detail string) {
-	key := object.PodOptionKey(option)
+	key := dockeropts.PodOptionKey(option)
 	if c.container != nil {
-		key = object.ContainerOptionKey(c.container.Name, option)
+		key = dockeropts.ContainerOptionKey(c.container.Name, option)
 	}
 	if value, isSet := c.annotations[key]; isSet && !valid {
 		c.errs = append(c.errs, field.Invalid(c.at.Key(key), value, detail))
@@ -52,13 +53,13 @@ func (c *optionCheck) require(valid bool, option, detail string) {
 
 // strictDockerOptions checks the Docker options among the annotations of a Pod. at is the path of its metadata.
 func strictDockerOptions(at *field.Path, annotations map[string]string, spec *corev1.PodSpec) field.ErrorList {
-	keys := object.DockerOptionKeys(annotations)
+	keys := dockeropts.DockerOptionKeys(annotations)
 	if len(keys) == 0 {
 		return nil
 	}
 	c := &optionCheck{at: at.Child("annotations"), annotations: annotations, spec: spec}
 	var containers []string
-	for container := range object.Containers(spec) {
+	for container := range podspec.Containers(spec) {
 		containers = append(containers, container.Name)
 	}
 	for _, key := range keys {
@@ -71,10 +72,10 @@ func strictDockerOptions(at *field.Path, annotations map[string]string, spec *co
 	if len(c.errs) > 0 {
 		return c.errs
 	}
-	podOptions, _ := object.PodOptionsOf(annotations) // each value was decoded above
+	podOptions, _ := dockeropts.PodOptionsOf(annotations) // each value was decoded above
 	c.checkPodOptions(&podOptions)
-	for c.container = range object.Containers(spec) {
-		options, _ := object.ContainerOptionsOf(annotations, c.container.Name)
+	for c.container = range podspec.Containers(spec) {
+		options, _ := dockeropts.ContainerOptionsOf(annotations, c.container.Name)
 		c.checkContainerOptions(&options)
 	}
 	return c.errs
@@ -82,17 +83,18 @@ func strictDockerOptions(at *field.Path, annotations map[string]string, spec *co
 
 // optionKeyProblem says why a key names no option of the Pod or of one of its containers, or returns "".
 func optionKeyProblem(key string, containers []string) string {
-	container, option := object.SplitDockerOption(key)
-	ofPod, ofContainer := object.OptionNames[object.PodOptions](), object.OptionNames[object.ContainerOptions]()
+	container, option := dockeropts.SplitDockerOption(key)
+	ofPod, ofContainer := dockeropts.OptionNames[dockeropts.PodOptions](),
+		dockeropts.OptionNames[dockeropts.ContainerOptions]()
 	switch {
 	case container != "" && !slices.Contains(containers, container):
 		return "names no container of the Pod" + didYouMean(container, containers)
 	case container == "" && slices.Contains(ofPod, option), container != "" && slices.Contains(ofContainer, option):
 		return ""
 	case slices.Contains(ofPod, option):
-		return "is an option of the Pod: write " + object.PodOptionKey(option)
+		return "is an option of the Pod: write " + dockeropts.PodOptionKey(option)
 	case slices.Contains(ofContainer, option):
-		return "is an option of a container: write " + object.ContainerOptionKey("CONTAINER", option)
+		return "is an option of a container: write " + dockeropts.ContainerOptionKey("CONTAINER", option)
 	}
 	return "is not a Docker option" + didYouMean(option, slices.Concat(ofContainer, ofPod))
 }
@@ -106,10 +108,10 @@ func didYouMean(word string, known []string) string {
 
 // optionSyntaxProblem says why the value of a known option cannot be decoded, or returns "".
 func optionSyntaxProblem(key, value string) string {
-	container, _ := object.SplitDockerOption(key)
+	container, _ := dockeropts.SplitDockerOption(key)
 	alone := map[string]string{key: value}
-	_, podErr := object.PodOptionsOf(alone)
-	_, containerErr := object.ContainerOptionsOf(alone, container)
+	_, podErr := dockeropts.PodOptionsOf(alone)
+	_, containerErr := dockeropts.ContainerOptionsOf(alone, container)
 	err := cmp.Or(podErr, containerErr)
 	if err == nil {
 		return ""
@@ -137,14 +139,14 @@ func jsonTypeName(t reflect.Type) string {
 	return "a whole number in range"
 }
 
-func (c *optionCheck) checkPodOptions(o *object.PodOptions) {
+func (c *optionCheck) checkPodOptions(o *dockeropts.PodOptions) {
 	c.checkFiles(o)
 	c.require(dockerHostPattern(o.Hostname), "hostname", dockerHostDetail)
 	c.require(c.spec.HostnameOverride == nil, "hostname", "conflicts with hostnameOverride: keep one")
-	c.errs = append(c.errs, validateExtraHosts(c.at.Key(object.PodOptionKey("extraHosts")), o.ExtraHosts)...)
+	c.errs = append(c.errs, validateExtraHosts(c.at.Key(dockeropts.PodOptionKey("extraHosts")), o.ExtraHosts)...)
 }
 
-func (c *optionCheck) checkContainerOptions(o *object.ContainerOptions) {
+func (c *optionCheck) checkContainerOptions(o *dockeropts.ContainerOptions) {
 	c.checkUser(o)
 	c.checkCommand(o)
 	c.checkLifecycle(o)

@@ -16,6 +16,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 const (
@@ -52,7 +55,7 @@ func wholeText(pattern string) func(string) bool {
 }
 
 // checkUser also keeps the option from overriding a security context, which policies rely on.
-func (c *optionCheck) checkUser(o *object.ContainerOptions) {
+func (c *optionCheck) checkUser(o *dockeropts.ContainerOptions) {
 	user, group, hasGroup := strings.Cut(o.User, ":")
 	c.require(accountPattern(user) && (!hasGroup || accountPattern(group)), "user",
 		"must be USER or USER:GROUP, by name or number")
@@ -67,7 +70,7 @@ func (c *optionCheck) checkUser(o *object.ContainerOptions) {
 		"must list groups by name or number")
 }
 
-func (c *optionCheck) checkCommand(o *object.ContainerOptions) {
+func (c *optionCheck) checkCommand(o *dockeropts.ContainerOptions) {
 	c.require(!o.NoEntrypoint || len(c.container.Command) == 0, "noEntrypoint", "conflicts with command: keep one")
 	c.require(!o.NoCommand || len(c.container.Args) == 0, "noCommand", "conflicts with args: keep one")
 	c.require(!o.NoCommand || !o.NoEntrypoint, "noCommand", "leaves nothing to run without an entrypoint")
@@ -81,23 +84,24 @@ func (c *optionCheck) checkCommand(o *object.ContainerOptions) {
 	}
 }
 
-func (c *optionCheck) checkLifecycle(o *object.ContainerOptions) {
+func (c *optionCheck) checkLifecycle(o *dockeropts.ContainerOptions) {
 	isApp := slices.ContainsFunc(c.spec.Containers, func(a corev1.Container) bool { return a.Name == c.container.Name })
-	_, ok := object.ParseRestart(o.Restart)
+	_, ok := dockeropts.ParseRestart(o.Restart)
 	c.require(ok, "restart", "must be no, on-failure or on-failure:RETRIES")
 	c.require(isApp && c.spec.RestartPolicy == corev1.RestartPolicyAlways, "restart",
 		"is only valid with restartPolicy Always, and not for an init container")
 	c.require(!o.OneShot || o.Restart != "", "oneShot", "needs the option restart")
-	c.require(c.annotations[object.ContainerOptionKey(c.container.Name, "oneShot")] == strconv.FormatBool(o.OneShot),
+	c.require(c.annotations[dockeropts.ContainerOptionKey(c.container.Name,
+		"oneShot")] == strconv.FormatBool(o.OneShot),
 		"oneShot", "must be true or false")
 	c.require(isSignal(o.StopSignal), "stopSignal", "must be a signal, such as SIGINT or 2")
 	grace := ptr.Deref(c.spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
 	stop := ptr.Deref(o.StopSeconds, 0)
 	c.require(stop >= 0 && stop <= grace, "stopSeconds", "must be between 0 and terminationGracePeriodSeconds")
-	h := ptr.Deref(o.HealthCheck, object.HealthCheck{})
+	h := ptr.Deref(o.HealthCheck, dockeropts.HealthCheck{})
 	c.require(min(h.IntervalSeconds, h.TimeoutSeconds, h.Retries, h.StartPeriodSeconds, h.StartIntervalSeconds) >= 0,
 		"healthCheck", "must not have negative values")
-	c.require(object.IsSidecar(c.container), "awaitReady", "is only valid for a sidecar")
+	c.require(podstatus.IsSidecar(c.container), "awaitReady", "is only valid for a sidecar")
 }
 
 func isSignal(text string) bool {
@@ -108,7 +112,7 @@ func isSignal(text string) bool {
 	return slices.Contains(signalNames, name) || realTimePattern(name)
 }
 
-func (c *optionCheck) checkTmpfs(o *object.ContainerOptions) {
+func (c *optionCheck) checkTmpfs(o *dockeropts.ContainerOptions) {
 	for _, target := range slices.Sorted(maps.Keys(o.Tmpfs)) {
 		c.require(path.IsAbs(target) && path.Clean(target) != "/", "tmpfs", "must have absolute paths other than /")
 		isMounted := func(m corev1.VolumeMount) bool { return path.Join("/", m.MountPath) == path.Clean(target) }
@@ -123,7 +127,7 @@ func (c *optionCheck) checkTmpfs(o *object.ContainerOptions) {
 	c.require(o.ShmSize > 0, "shmSize", mustBePositive)
 }
 
-func (c *optionCheck) checkDevices(o *object.ContainerOptions) {
+func (c *optionCheck) checkDevices(o *dockeropts.ContainerOptions) {
 	for _, d := range o.Devices {
 		c.require(path.IsAbs(d.Host) && path.IsAbs(cmp.Or(d.Path, "/")) || cdiPattern(d.Host), "devices",
 			"must have absolute paths, or CDI names such as vendor.com/class=name")
@@ -136,11 +140,11 @@ func (c *optionCheck) checkDevices(o *object.ContainerOptions) {
 		c.require(r.Count >= -1 && (r.Count == 0 || len(r.IDs) == 0), "deviceRequests",
 			"must have a count or IDs, or neither for all devices")
 	}
-	_, reserves := c.container.Resources.Limits[object.GPU]
-	c.require(!reserves, "deviceRequests", "conflicts with the resource "+string(object.GPU)+": keep one")
+	_, reserves := c.container.Resources.Limits[podspec.GPU]
+	c.require(!reserves, "deviceRequests", "conflicts with the resource "+string(podspec.GPU)+": keep one")
 }
 
-func (c *optionCheck) checkSysctls(o *object.ContainerOptions) {
+func (c *optionCheck) checkSysctls(o *dockeropts.ContainerOptions) {
 	for _, name := range slices.Sorted(maps.Keys(o.Sysctls)) {
 		namespace, normalized, _ := sysctl.GetNamespace(name)
 		isNamespaced := namespace != sysctl.UnknownNamespace || normalized == "kernel.domainname"
@@ -154,7 +158,7 @@ func (c *optionCheck) checkSysctls(o *object.ContainerOptions) {
 	c.require(dockerHostPattern(o.Domainname), "domainname", dockerHostDetail)
 }
 
-func (c *optionCheck) checkLimits(o *object.ContainerOptions) {
+func (c *optionCheck) checkLimits(o *dockeropts.ContainerOptions) {
 	memory := c.container.Resources.Limits.Memory().Value()
 	c.require(o.PidsLimit >= -1, "pidsLimit", "must be greater than 0, or -1")
 	c.require(o.MemorySwap == -1 || memory > 0 && o.MemorySwap >= memory, "memorySwap",

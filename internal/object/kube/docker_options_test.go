@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // optionErrors validates a Pod whose container app has the options, written as OPTION=VALUE or as KEY=VALUE.
@@ -22,7 +22,7 @@ func optionErrors(change func(*corev1.PodSpec), options ...string) (messages []s
 	for _, option := range options {
 		key, value, _ := strings.Cut(option, "=")
 		if !strings.Contains(key, "/") {
-			key = object.ContainerOptionKey("app", key)
+			key = dockeropts.ContainerOptionKey("app", key)
 		}
 		pod.Annotations[key] = value
 	}
@@ -119,9 +119,9 @@ func TestDockerOptionsCannotOverrideTheSpec(t *testing.T) {
 
 func TestDockerOptionsBelongInTheTemplate(t *testing.T) {
 	d := &appsv1.Deployment{}
-	d.Annotations = map[string]string{object.ContainerOptionKey("app", "init"): "true"}
+	d.Annotations = map[string]string{dockeropts.ContainerOptionKey("app", "init"): "true"}
 	d.Spec.Template.Labels = d.Annotations
-	d.Spec.Template.Annotations = map[string]string{object.PodOptionKey("nothing"): ""}
+	d.Spec.Template.Annotations = map[string]string{dockeropts.PodOptionKey("nothing"): ""}
 	errs := strictDeployment(d)
 	if len(errs) != 3 || errs[0].Detail != misplacedOptionAdvice || errs[1].Detail != misplacedOptionAdvice {
 		t.Error(errs)
@@ -133,7 +133,8 @@ func TestEveryDockerOptionIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := slices.Concat(object.OptionNames[object.PodOptions](), object.OptionNames[object.ContainerOptions]())
+	names := slices.Concat(dockeropts.OptionNames[dockeropts.PodOptions](),
+		dockeropts.OptionNames[dockeropts.ContainerOptions]())
 	for _, name := range names {
 		if !strings.Contains(string(page), "| `"+name+"` |") {
 			t.Errorf("docker-options.md has no row for %s", name)

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 const (
@@ -23,8 +23,8 @@ const (
 
 // strictServiceNames checks the annotation that gives a Service names on Docker's networks.
 func strictServiceNames(svc *corev1.Service) field.ErrorList {
-	text, isSet := svc.Annotations[object.NamesAnnotation]
-	at := field.NewPath("metadata", "annotations").Key(object.NamesAnnotation)
+	text, isSet := svc.Annotations[dockeropts.NamesAnnotation]
+	at := field.NewPath("metadata", "annotations").Key(dockeropts.NamesAnnotation)
 	switch {
 	case !isSet:
 		return nil
@@ -33,7 +33,7 @@ func strictServiceNames(svc *corev1.Service) field.ErrorList {
 	case len(text) > maxNamesBytes:
 		return field.ErrorList{field.TooLong(at, "", maxNamesBytes)}
 	}
-	var names object.ServiceNames
+	var names dockeropts.ServiceNames
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
 	if !json.Valid([]byte(text)) || decoder.Decode(&names) != nil {
@@ -43,7 +43,7 @@ func strictServiceNames(svc *corev1.Service) field.ErrorList {
 	return append(validateNetworkNames(at, names), validateNameservers(at, names.Nameservers)...)
 }
 
-func validateNetworkNames(at *field.Path, names object.ServiceNames) (errs field.ErrorList) {
+func validateNetworkNames(at *field.Path, names dockeropts.ServiceNames) (errs field.ErrorList) {
 	all := slices.Concat(slices.Sorted(maps.Keys(names.Links)), slices.Sorted(maps.Values(names.Links)))
 	for _, n := range names.Networks {
 		if n.Network == "" {
@@ -52,7 +52,7 @@ func validateNetworkNames(at *field.Path, names object.ServiceNames) (errs field
 		all = append(append(all, n.Names...), n.Numbered+"1")
 	}
 	for _, name := range all {
-		if !object.IsDockerHostName(name) {
+		if !dockeropts.IsDockerHostName(name) {
 			errs = append(errs, field.Invalid(at, name, hostNameDetail))
 		}
 	}
@@ -75,12 +75,12 @@ func validateNameservers(at *field.Path, servers []string) (errs field.ErrorList
 // validateExtraHosts checks the option extraHosts, which a node writes into /etc/hosts.
 func validateExtraHosts(at *field.Path, hosts map[string][]string) (errs field.ErrorList) {
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
-		if !object.IsDockerHostName(name) {
+		if !dockeropts.IsDockerHostName(name) {
 			errs = append(errs, field.Invalid(at, name, hostNameDetail))
 		}
 		for _, text := range hosts[name] {
-			if a, err := netip.ParseAddr(text); text != object.HostGateway && (err != nil || a.Zone() != "") {
-				errs = append(errs, field.Invalid(at, text, "must be an IP address or "+object.HostGateway))
+			if a, err := netip.ParseAddr(text); text != dockeropts.HostGateway && (err != nil || a.Zone() != "") {
+				errs = append(errs, field.Invalid(at, text, "must be an IP address or "+dockeropts.HostGateway))
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func validateExtraHosts(at *field.Path, hosts map[string][]string) (errs field.E
 }
 
 func strictNetworkPolicy(p *networkingv1.NetworkPolicy) field.ErrorList {
-	const key = object.BlocksExcludePodsAnnotation
+	const key = dockeropts.BlocksExcludePodsAnnotation
 	errs := strictMeta(p)
 	if value, isSet := p.Annotations[key]; isSet && value != "true" && value != "false" {
 		at := field.NewPath("metadata", "annotations").Key(key)

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 func TestServiceNamesAreValidated(t *testing.T) {
@@ -25,12 +25,12 @@ func TestServiceNamesAreValidated(t *testing.T) {
 		`{} {}`:                                               "must be JSON",
 		strings.Repeat(" ", maxNamesBytes) + "{}":             "Too long",
 	} {
-		svc.Annotations = map[string]string{object.NamesAnnotation: text}
+		svc.Annotations = map[string]string{dockeropts.NamesAnnotation: text}
 		if got := fmt.Sprint(strictService(svc)); !strings.Contains(got, want) {
 			t.Errorf("%.80s: problems %s, want %q", text, got, want)
 		}
 	}
-	svc.Spec.Selector, svc.Annotations[object.NamesAnnotation] = nil, "{}"
+	svc.Spec.Selector, svc.Annotations[dockeropts.NamesAnnotation] = nil, "{}"
 	if got := fmt.Sprint(strictService(svc)); !strings.Contains(got, "needs a Service with a selector") {
 		t.Errorf("without a selector: problems %s", got)
 	}
@@ -39,7 +39,7 @@ func TestServiceNamesAreValidated(t *testing.T) {
 func TestBlocksExcludePodsMustBeABoolean(t *testing.T) {
 	for value, want := range map[string]int{"true": 0, "false": 0, "yes": 1} {
 		p := &networkingv1.NetworkPolicy{}
-		p.Annotations = map[string]string{object.BlocksExcludePodsAnnotation: value}
+		p.Annotations = map[string]string{dockeropts.BlocksExcludePodsAnnotation: value}
 		if errs := strictNetworkPolicy(p); len(errs) != want {
 			t.Errorf("%s: problems %v, want %d", value, errs, want)
 		}

@@ -9,6 +9,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // The Gateway API defines its validation as CEL rules in the schemas of its custom resources. The binary does not
@@ -76,10 +77,10 @@ func validateGatewayClassCreate(class *gatewayv1.GatewayClass) field.ErrorList {
 	c := newGatewayValidator(class)
 	at := field.NewPath("spec", "controllerName")
 	c.checkPattern(at, string(class.Spec.ControllerName), controllerPattern, "must be a domain and a path, such as "+
-		object.IngressRouter)
-	if class.Name == object.DefaultIngressClass && class.Spec.ControllerName != object.IngressRouter {
+		traffic.IngressRouter)
+	if class.Name == traffic.DefaultIngressClass && class.Spec.ControllerName != traffic.IngressRouter {
 		c.add(field.Invalid(at, string(class.Spec.ControllerName),
-			"the class "+class.Name+" is built in, with controller "+object.IngressRouter+": use another name"))
+			"the class "+class.Name+" is built in, with controller "+traffic.IngressRouter+": use another name"))
 	}
 	return c.errs
 }

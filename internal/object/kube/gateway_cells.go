@@ -10,6 +10,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 var hostnamesColumn = stringColumn("Hostnames", "The hosts that it serves.")
@@ -48,7 +49,7 @@ func conditionCell(all []metav1.Condition, kind string) string {
 }
 
 func routeCells[T object.Object](obj T) []any {
-	route, _ := object.RouteOf(obj)
+	route, _ := traffic.RouteOf(obj)
 	var names []string
 	for _, name := range route.Hostnames {
 		names = append(names, string(name))

@@ -11,6 +11,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 var (
@@ -52,7 +53,7 @@ func validateGRPCRouteCreate(route *gatewayv1.GRPCRoute) field.ErrorList {
 // validateRouteCreate checks an HTTPRoute, or the fields that a GRPCRoute shares with an HTTPRoute.
 func validateRouteCreate[T object.Object](obj T) field.ErrorList {
 	c := newGatewayValidator(obj)
-	route, _ := object.RouteOf(obj)
+	route, _ := traffic.RouteOf(obj)
 	spec := field.NewPath("spec")
 	seen := map[string]bool{}
 	for i, ref := range route.Parents {

@@ -6,7 +6,7 @@ import (
 	"k8s.io/kubernetes/pkg/apis/networking"
 	networkingvalidation "k8s.io/kubernetes/pkg/apis/networking/validation"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // validateIngressCreate validates a new Ingress. Kubernetes omits "metadata." from the path of one error, so this
@@ -14,8 +14,8 @@ import (
 func validateIngressCreate(ing *networking.Ingress) field.ErrorList {
 	errs := networkingvalidation.ValidateIngressCreate(ing)
 	for _, err := range errs {
-		if err.Field == "annotations."+object.IngressClassAnnotation {
-			err.Field = field.NewPath("metadata", "annotations").Key(object.IngressClassAnnotation).String()
+		if err.Field == "annotations."+traffic.IngressClassAnnotation {
+			err.Field = field.NewPath("metadata", "annotations").Key(traffic.IngressClassAnnotation).String()
 		}
 	}
 	return errs
@@ -26,12 +26,12 @@ func validateIngressCreate(ing *networking.Ingress) field.ErrorList {
 func strictIngressClass(c *networkingv1.IngressClass) field.ErrorList {
 	errs := strictMeta(c)
 	switch spec := field.NewPath("spec"); {
-	case c.Name == object.DefaultIngressClass && c.Spec.Controller != object.IngressRouter:
+	case c.Name == traffic.DefaultIngressClass && c.Spec.Controller != traffic.IngressRouter:
 		errs = append(errs, field.Invalid(spec.Child("controller"), c.Spec.Controller,
-			"the class "+c.Name+" is built in, with controller "+object.IngressRouter+": use another name"))
-	case c.Spec.Controller == object.IngressRouter && c.Spec.Parameters != nil:
+			"the class "+c.Name+" is built in, with controller "+traffic.IngressRouter+": use another name"))
+	case c.Spec.Controller == traffic.IngressRouter && c.Spec.Parameters != nil:
 		errs = append(errs, field.Forbidden(spec.Child("parameters"),
-			object.IngressRouter+" takes no parameters: set spec.router of the Cluster in mainstay.yaml"))
+			traffic.IngressRouter+" takes no parameters: set spec.router of the Cluster in mainstay.yaml"))
 	}
 	return errs
 }

@@ -9,12 +9,12 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 func ingressClassCells(c *networkingv1.IngressClass) []any {
 	name := c.Name
-	if object.IsDefaultIngressClass(c) {
+	if traffic.IsDefaultIngressClass(c) {
 		name += " (default)"
 	}
 	parameters := ""

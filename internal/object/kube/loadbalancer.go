@@ -9,11 +9,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // BalancerRanges returns the address ranges configured for Services of type LoadBalancer. If there are none, every node
 // serves the Services' ports instead. c is nil while there is no Cluster.
-func BalancerRanges(c *object.Cluster) (ranges []object.AddressRange, err error) {
+func BalancerRanges(c *object.Cluster) (ranges []traffic.AddressRange, err error) {
 	if c == nil || c.Spec.LoadBalancer == nil {
 		return nil, nil
 	}
@@ -28,14 +29,14 @@ func BalancerRanges(c *object.Cluster) (ranges []object.AddressRange, err error)
 }
 
 // parseRange parses an address, a first-last range, or a CIDR. why is the reason if text is invalid.
-func parseRange(text string) (r object.AddressRange, why string) {
+func parseRange(text string) (r traffic.AddressRange, why string) {
 	const want = "must be an IPv4 address, a range such as 192.0.2.10-192.0.2.20, or a CIDR such as 192.0.2.16/28"
 	first, last, isRange := strings.Cut(text, "-")
 	if prefix, err := netip.ParsePrefix(text); err == nil && prefix.Addr().Is4() {
 		if prefix.Masked() != prefix {
 			return r, "must not have host bits set: use " + prefix.Masked().String()
 		}
-		return object.AddressRange{First: prefix.Addr(), Last: lastAddress(prefix)}, ""
+		return traffic.AddressRange{First: prefix.Addr(), Last: lastAddress(prefix)}, ""
 	}
 	if !isRange {
 		last = first

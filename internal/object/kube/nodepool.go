@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // maxPoolDuration bounds the timeouts of a pool. Anything longer is probably a typo.
@@ -87,11 +88,11 @@ func validatePoolCapacity(at *field.Path, capacity corev1.ResourceList) (errs fi
 		errs = append(errs, field.Required(at, "set the cpu and memory of one machine, such as {cpu: 4, memory: 15Gi}"))
 	}
 	reported := []corev1.ResourceName{
-		corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage, corev1.ResourcePods, object.GPU,
+		corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage, corev1.ResourcePods, podspec.GPU,
 	}
 	for _, name := range slices.Sorted(maps.Keys(capacity)) {
 		switch amount := capacity[name]; {
-		case !slices.Contains(reported, name) && object.HugePageSize(name) == 0:
+		case !slices.Contains(reported, name) && podspec.HugePageSize(name) == 0:
 			errs = append(errs, field.NotSupported(at.Key(string(name)), name, append(reported, "hugepages-SIZE")))
 		case amount.Sign() < 0:
 			errs = append(errs, field.Invalid(at.Key(string(name)), amount.String(), "must not be negative"))

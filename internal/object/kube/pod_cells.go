@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // nodeLost is the reason in the status of a Pod whose node is considered dead.
@@ -66,24 +66,24 @@ func (r restarts) String() string {
 // not done, else from the first app container with a problem, else from the phase.
 func summarizePod(p *corev1.Pod) podSummary {
 	s := podSummary{status: cmp.Or(p.Status.Reason, string(p.Status.Phase)), total: len(p.Spec.Containers)}
-	if c := object.PodCondition(p, corev1.PodScheduled); c.Reason == corev1.PodReasonSchedulingGated {
+	if c := podstatus.PodCondition(p, corev1.PodScheduled); c.Reason == corev1.PodReasonSchedulingGated {
 		s.status = c.Reason
 	}
 	sidecars := map[string]bool{}
 	for i := range p.Spec.InitContainers {
-		if c := &p.Spec.InitContainers[i]; object.IsSidecar(c) {
+		if c := &p.Spec.InitContainers[i]; podstatus.IsSidecar(c) {
 			sidecars[c.Name] = true
 			s.total++
 		}
 	}
 	initialized := s.addInitContainers(p, sidecars)
-	if initialized || object.PodCondition(p, corev1.PodInitialized).Status == corev1.ConditionTrue {
+	if initialized || podstatus.PodCondition(p, corev1.PodInitialized).Status == corev1.ConditionTrue {
 		s.restarts = s.sidecars
 		s.addAppContainers(p)
 	}
 	if p.DeletionTimestamp != nil && p.Status.Reason == nodeLost {
 		s.status = "Unknown"
-	} else if p.DeletionTimestamp != nil && !object.PodFinished(p) {
+	} else if p.DeletionTimestamp != nil && !podstatus.PodFinished(p) {
 		s.status = "Terminating"
 	}
 	return s
@@ -141,7 +141,7 @@ func (s *podSummary) addAppContainers(p *corev1.Pod) {
 		return
 	}
 	switch {
-	case running && object.PodReady(p):
+	case running && podstatus.PodReady(p):
 		s.status = string(corev1.PodRunning)
 	case failure != "":
 		s.status = failure
@@ -163,7 +163,7 @@ func exitReason(t *corev1.ContainerStateTerminated) string {
 func readinessGates(p *corev1.Pod) string {
 	met := 0
 	for _, gate := range p.Spec.ReadinessGates {
-		if object.PodCondition(p, gate.ConditionType).Status == corev1.ConditionTrue {
+		if podstatus.PodCondition(p, gate.ConditionType).Status == corev1.ConditionTrue {
 			met++
 		}
 	}

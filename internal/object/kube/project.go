@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // dockerVolumeName matches the names that the engine accepts for a volume.
@@ -24,22 +24,22 @@ func strictNamespace(namespace *corev1.Namespace) field.ErrorList {
 	invalid := func(key, value, detail string) {
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "annotations").Key(key), value, detail))
 	}
-	for _, key := range []string{object.AdoptAnnotation, object.SingleNodeAnnotation} {
+	for _, key := range []string{dockeropts.AdoptAnnotation, dockeropts.SingleNodeAnnotation} {
 		if value, ok := namespace.Annotations[key]; ok && value != "true" && value != "false" {
 			invalid(key, value, `must be "true" or "false"`)
 		}
 	}
-	node, ok := namespace.Annotations[object.ProjectNodeAnnotation]
+	node, ok := namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 	if ok && len(validation.IsDNS1123Subdomain(node)) > 0 {
-		invalid(object.ProjectNodeAnnotation, node, "must be the name of a node, as `mainstay get nodes` shows it")
+		invalid(dockeropts.ProjectNodeAnnotation, node, "must be the name of a node, as `mainstay get nodes` shows it")
 	}
-	volumes, err := object.DockerVolumesOf(namespace)
+	volumes, err := dockeropts.DockerVolumesOf(namespace)
 	if err != nil {
-		invalid(object.DockerVolumesAnnotation, "", `must be JSON such as {"data": {"name": "shop_data"}}`)
+		invalid(dockeropts.DockerVolumesAnnotation, "", `must be JSON such as {"data": {"name": "shop_data"}}`)
 	}
 	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
 		if name := volumes[claim].Name; !dockerVolumeName().MatchString(name) {
-			invalid(object.DockerVolumesAnnotation, name, "must name a Docker volume: use letters, digits and _.-")
+			invalid(dockeropts.DockerVolumesAnnotation, name, "must name a Docker volume: use letters, digits and _.-")
 		}
 	}
 	return errs

@@ -11,6 +11,7 @@ import (
 	"k8s.io/kubernetes/pkg/apis/core"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // field returns the node for a key below n, nil if there is none. The keys of a map may be patterns with "*".
@@ -31,12 +32,12 @@ func (n *fieldNode) field(key string) *fieldNode {
 func validateDeclaredNodeCreate(node *core.Node) field.ErrorList {
 	stripped := *node
 	stripped.Annotations = maps.Clone(node.Annotations)
-	delete(stripped.Annotations, object.ResourcesAnnotation) // the only reserved annotation that a Node may set
+	delete(stripped.Annotations, podspec.ResourcesAnnotation) // the only reserved annotation that a Node may set
 	errs := validateNodeCreate(&stripped)
 	metadata := field.NewPath("metadata")
-	offered := node.Annotations[object.ResourcesAnnotation]
-	if _, err := object.ParseResources(offered); err != nil {
-		at := metadata.Child("annotations").Key(object.ResourcesAnnotation)
+	offered := node.Annotations[podspec.ResourcesAnnotation]
+	if _, err := podspec.ParseResources(offered); err != nil {
+		at := metadata.Child("annotations").Key(podspec.ResourcesAnnotation)
 		errs = append(errs, field.Invalid(at, offered, err.Error()))
 	}
 	for _, key := range slices.Sorted(maps.Keys(node.Labels)) {
@@ -51,10 +52,10 @@ func validateDeclaredNodeCreate(node *core.Node) field.ErrorList {
 // strictHugePages rejects emptyDir volumes of huge pages that no node could mount.
 func strictHugePages(at *field.Path, spec *corev1.PodSpec) (errs field.ErrorList) {
 	for i, v := range spec.Volumes {
-		if v.EmptyDir == nil || !object.IsHugePages(v.EmptyDir.Medium) {
+		if v.EmptyDir == nil || !podspec.IsHugePages(v.EmptyDir.Medium) {
 			continue
 		}
-		if _, err := object.MediumPageSize(spec, v.EmptyDir.Medium); err != nil {
+		if _, err := podspec.MediumPageSize(spec, v.EmptyDir.Medium); err != nil {
 			medium := at.Child("volumes").Index(i).Child("emptyDir", "medium")
 			errs = append(errs, field.Invalid(medium, string(v.EmptyDir.Medium), err.Error()))
 		}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // wantOneError checks that there is one error and that it contains want. If want is empty, there must be none.
@@ -66,7 +67,7 @@ func TestNodeExtendedResourcesValidation(t *testing.T) {
 		"kubernetes.io/cpu=1": "reserved",
 		"nvidia.com/gpu=1":    "detected by the node's agent",
 	} {
-		node.Annotations = map[string]string{object.ResourcesAnnotation: offered}
+		node.Annotations = map[string]string{podspec.ResourcesAnnotation: offered}
 		wantOneError(t, offered, Validate(node), want)
 	}
 	node.Annotations, node.Labels = nil, map[string]string{object.RuntimeLabel("runsc"): "true"}

@@ -9,7 +9,8 @@ import (
 	"k8s.io/kubernetes/pkg/apis/core"
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // The cluster also writes its own annotations to volumes and claims, so reserved keys are checked only on creation.
@@ -39,8 +40,8 @@ func validateClaimUpdate(c, old *core.PersistentVolumeClaim) field.ErrorList {
 		errs := corevalidation.ValidateObjectMetaUpdate(&c.ObjectMeta, &old.ObjectMeta, field.NewPath("metadata"))
 		return append(errs, corevalidation.ValidatePersistentVolumeClaim(c, options)...)
 	}
-	if c.Annotations[object.SizeAnnotation] != old.Annotations[object.SizeAnnotation] {
-		return field.ErrorList{field.Forbidden(field.NewPath("metadata", "annotations").Key(object.SizeAnnotation),
+	if c.Annotations[dockeropts.SizeAnnotation] != old.Annotations[dockeropts.SizeAnnotation] {
+		return field.ErrorList{field.Forbidden(field.NewPath("metadata", "annotations").Key(dockeropts.SizeAnnotation),
 			"an existing volume can neither get nor lose a size limit: undo the change, or use a new volume")}
 	}
 	sized := old.DeepCopy()
@@ -60,13 +61,13 @@ func copySize(requests, source core.ResourceList) {
 	}
 }
 
-// sizeParameter is the only parameter of object.LocalVolumes.
+// sizeParameter is the only parameter of provision.LocalVolumes.
 const sizeParameter = "size"
 
 // strictStorageClass rejects parameters that mean nothing to Mainstay's own provisioner.
 func strictStorageClass(c *storagev1.StorageClass) field.ErrorList {
 	errs := strictMeta(c)
-	if c.Provisioner != object.LocalVolumes {
+	if c.Provisioner != provision.LocalVolumes {
 		return errs
 	}
 	at := field.NewPath("parameters")

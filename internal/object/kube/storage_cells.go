@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 const (
@@ -36,7 +36,7 @@ func controllerRevisionCells(r *appsv1.ControllerRevision) []any {
 
 func storageClassCells(c *storagev1.StorageClass) []any {
 	name := c.Name
-	if object.IsDefaultClass(c) {
+	if provision.IsDefaultClass(c) {
 		name += " (default)"
 	}
 	return []any{

@@ -14,6 +14,7 @@ import (
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Limits on values that pass Kubernetes' validation, but would fail on a node or in Kubernetes' allocators.
@@ -84,9 +85,9 @@ func strictPod(pod *corev1.Pod) field.ErrorList {
 func strictPodMeta(at *field.Path, labels, annotations map[string]string) field.ErrorList {
 	const key = object.UsesAnnotation // the only reserved annotation that Pods may have
 	services, isSet := annotations[key]
-	if isSet || object.HasDockerOptions(annotations) {
+	if isSet || dockeropts.HasDockerOptions(annotations) {
 		annotations = maps.Clone(annotations)
-		maps.DeleteFunc(annotations, func(k, _ string) bool { return k == key || object.IsDockerOption(k) })
+		maps.DeleteFunc(annotations, func(k, _ string) bool { return k == key || dockeropts.IsDockerOption(k) })
 	}
 	errs := validateReservedKeys(at, labels, annotations)
 	for _, service := range object.SplitList(services) {

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // Table returns objs, all of kind k, as the table that kubectl shows, with Kubernetes' columns for Kubernetes' kinds.
@@ -36,7 +37,7 @@ func Table(k object.Kind, objs []object.Object) *metav1.Table {
 // rowConditions marks the rows of finished Pods, for clients that show them differently.
 func rowConditions(obj object.Object) []metav1.TableRowCondition {
 	pod, ok := obj.(*corev1.Pod)
-	if !ok || !object.PodFinished(pod) {
+	if !ok || !podstatus.PodFinished(pod) {
 		return nil
 	}
 	return []metav1.TableRowCondition{{

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -108,7 +109,7 @@ func TestManifestDeclaresNamespace(t *testing.T) {
 	}))
 	for _, o := range set.Objects {
 		if namespace, ok := o.Object.(*corev1.Namespace); ok {
-			node := namespace.Annotations[object.ProjectNodeAnnotation]
+			node := namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 			if namespace.Labels["team"] != "shop" || node != "n1" || !strings.Contains(string(o.Declared), `"n1"`) {
 				t.Errorf("Namespace = %s, want the manifest's label and the project's node", o.Declared)
 			}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 const (
@@ -120,7 +120,7 @@ func (a *Announcer) affectsClaims(n *nodeproto.Network, changed nodeproto.Networ
 		}
 	}
 	for _, name := range changed.Services {
-		if svc := n.Services[name]; svc == nil || object.BalancerOf(svc).Address != "" {
+		if svc := n.Services[name]; svc == nil || traffic.BalancerOf(svc).Address != "" {
 			return true
 		}
 	}

@@ -5,13 +5,12 @@ import (
 	"net/netip"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // role is a node's rank among the nodes that could announce an address. Roles are ordered from weakest to strongest.
@@ -37,7 +36,7 @@ type claim struct {
 func claimsOf(n *nodeproto.Network, node string) map[netip.Addr]claim {
 	claims := map[netip.Addr]claim{}
 	for name, svc := range n.Services {
-		address, err := netip.ParseAddr(object.BalancerOf(svc).Address)
+		address, err := netip.ParseAddr(traffic.BalancerOf(svc).Address)
 		if err != nil {
 			continue
 		}

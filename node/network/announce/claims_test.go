@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // networkWithLoadBalancers returns a network with the nodes n1 to n5 and a LoadBalancer at each of these addresses.
@@ -25,7 +25,7 @@ func networkWithLoadBalancers(addresses ...string) *nodeproto.Network {
 	for _, address := range addresses {
 		svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: address}}
 		svc.Spec.Type = corev1.ServiceTypeLoadBalancer
-		object.SetBalancer(svc, object.Balancer{Address: address})
+		traffic.SetBalancer(svc, traffic.Balancer{Address: address})
 		n.Services[types.NamespacedName{Namespace: "default", Name: address}] = svc
 	}
 	return n

@@ -12,13 +12,13 @@ import (
 	"k8s.io/utils/third_party/forked/golang/btree"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
-// member is a Service whose Pods are on Docker's networks; see object.ServiceNames. What a name means there depends on
-// who asks. A member is immutable.
+// member is a Service whose Pods are on Docker's networks; see dockeropts.ServiceNames. What a name means there depends
+// on who asks. A member is immutable.
 type member struct {
-	object.ServiceNames
+	dockeropts.ServiceNames
 	namespace, name string
 	nameservers     []netip.Addr
 	clients         []netip.Addr            // the addresses of all its Pods
@@ -54,10 +54,10 @@ func networkName(network, name string) string { return network + " " + strings.T
 
 // newMember returns nil for an ordinary Service.
 func newMember(svc *corev1.Service, all []*discoveryv1.EndpointSlice) *member {
-	if !object.HasServiceNames(svc) {
+	if !dockeropts.HasServiceNames(svc) {
 		return nil
 	}
-	names, _ := object.ServiceNamesOf(svc) // servers have validated it
+	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated it
 	m := &member{ServiceNames: names, namespace: svc.Namespace, name: svc.Name}
 	m.names = map[string][]netip.Addr{}
 	for _, text := range names.Nameservers {
@@ -78,7 +78,7 @@ func newMember(svc *corev1.Service, all []*discoveryv1.EndpointSlice) *member {
 	return m
 }
 
-func (m *member) addNames(n object.NetworkNames, pods []memberPod) {
+func (m *member) addNames(n dockeropts.NetworkNames, pods []memberPod) {
 	var addresses []netip.Addr
 	for i, p := range pods {
 		addresses = append(addresses, p.address)
@@ -136,8 +136,10 @@ func (m *member) rows() (rows []memberRow) {
 }
 
 func (m *member) sharesNetworkWith(other *member) bool {
-	return slices.ContainsFunc(m.Networks, func(a object.NetworkNames) bool {
-		return slices.ContainsFunc(other.Networks, func(b object.NetworkNames) bool { return a.Network == b.Network })
+	return slices.ContainsFunc(m.Networks, func(a dockeropts.NetworkNames) bool {
+		return slices.ContainsFunc(other.Networks, func(b dockeropts.NetworkNames) bool {
+			return a.Network == b.Network
+		})
 	})
 }
 
@@ -183,14 +185,14 @@ func (t *table) findOnNetworks(client *member, name string) (result lookupResult
 // findName returns the addresses of a name on the client's networks. The client's own namespace comes first, even while
 // its Pods are missing: two projects on one network may both have a service db.
 func (t *table) findName(client *member, name string) (addresses []netip.Addr, ok bool) {
-	isOwn := func(m *member, _ object.NetworkNames, _ string) bool { return m.namespace == client.namespace }
+	isOwn := func(m *member, _ dockeropts.NetworkNames, _ string) bool { return m.namespace == client.namespace }
 	if addresses, ok := t.findAmong(client, name, isOwn); ok {
 		return addresses, true
 	}
 	if t.services.Has(serviceRow{key: client.namespace + "/" + name}) {
 		return nil, false
 	}
-	return t.findAmong(client, name, func(_ *member, n object.NetworkNames, name string) bool {
+	return t.findAmong(client, name, func(_ *member, n dockeropts.NetworkNames, name string) bool {
 		return n.Shared || !strings.Contains(name, ".")
 	})
 }
@@ -198,7 +200,7 @@ func (t *table) findName(client *member, name string) (addresses []netip.Addr, o
 // findAmong returns the addresses from the client's first network on which an accepted member has the name. As in
 // Docker, NAME.NETWORK is the name on that network.
 func (t *table) findAmong(
-	client *member, name string, accepts func(m *member, n object.NetworkNames, name string) bool,
+	client *member, name string, accepts func(m *member, n dockeropts.NetworkNames, name string) bool,
 ) (addresses []netip.Addr, ok bool) {
 	for _, n := range client.Networks {
 		for _, name := range slices.Compact([]string{name, strings.TrimSuffix(name, "."+strings.ToLower(n.Network))}) {

@@ -13,14 +13,16 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // putMember adds a Service with names, and a Pod for each address.
-func putMember(n *nodeproto.Network, id string, names object.ServiceNames, addresses ...string) types.NamespacedName {
+func putMember(
+	n *nodeproto.Network, id string, names dockeropts.ServiceNames, addresses ...string,
+) types.NamespacedName {
 	namespace, name, _ := strings.Cut(id, "/")
 	svc := serviceOf(namespace, name, corev1.ClusterIPNone)
-	svc.Annotations = map[string]string{object.NamesAnnotation: names.String()}
+	svc.Annotations = map[string]string{dockeropts.NamesAnnotation: names.String()}
 	var endpoints []discoveryv1.Endpoint
 	for i, address := range addresses {
 		e := endpoint(address, "")
@@ -30,16 +32,16 @@ func putMember(n *nodeproto.Network, id string, names object.ServiceNames, addre
 	return put(n, svc, slice(name, nil, endpoints...))
 }
 
-func on(networks ...object.NetworkNames) object.ServiceNames {
-	return object.ServiceNames{Networks: networks}
+func on(networks ...dockeropts.NetworkNames) dockeropts.ServiceNames {
+	return dockeropts.ServiceNames{Networks: networks}
 }
 
-func private(network string, names ...string) object.NetworkNames {
-	return object.NetworkNames{Network: network, Names: names}
+func private(network string, names ...string) dockeropts.NetworkNames {
+	return dockeropts.NetworkNames{Network: network, Names: names}
 }
 
-func shared(network string, names ...string) object.NetworkNames {
-	return object.NetworkNames{Network: network, Names: names, Shared: true}
+func shared(network string, names ...string) dockeropts.NetworkNames {
+	return dockeropts.NetworkNames{Network: network, Names: names, Shared: true}
 }
 
 const (
@@ -60,7 +62,7 @@ func composeNetwork() *nodeproto.Network {
 	putMember(n, "shop/web", web, shopWeb)
 	putMember(n, "shop/db", on(private("shop_back", "db", "Shop_DB.local")), shopDB)
 	putMember(n, "shop/log", on(private("shop_other", "log")), shopLog)
-	workers := object.NetworkNames{Network: "shop_back", Names: []string{"my_job"}, Numbered: "shop-my_job-"}
+	workers := dockeropts.NetworkNames{Network: "shop_back", Names: []string{"my_job"}, Numbered: "shop-my_job-"}
 	putMember(n, "shop/my-job", on(workers), "10.244.0.7", "10.244.0.6")
 	putMember(n, "blog/db", on(shared("proxy", "db", "blog", "log", "api", "blog.example.com")), blogDB)
 	putMember(n, "guest/spy", on(shared("shop_back", "spy", "pay.example.com")), "10.244.0.8")

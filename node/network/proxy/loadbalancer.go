@@ -9,20 +9,20 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/knftables"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 )
 
 // loadBalancerRoute returns the route by which external clients reach a port of a LoadBalancer, either at its own
 // address or on all nodes. outside is the route of its node port. ok is false if there is no such route.
 func loadBalancerRoute(svc *corev1.Service, port *corev1.ServicePort, outside route) (r route, ok bool) {
-	assigned := object.BalancerOf(svc)
+	assigned := traffic.BalancerOf(svc)
 	r = outside
 	r.port = uint16(port.Port)
 	r.address, _ = netip.ParseAddr(assigned.Address)
 	r.sourceRanges = sourceRanges(svc)
 	r.balancerPort = !r.address.IsValid()
-	return r, r.address.Is4() || slices.Contains(assigned.Ports, object.FormatPort(port))
+	return r, r.address.Is4() || slices.Contains(assigned.Ports, traffic.FormatPort(port))
 }
 
 // noClients is a range that matches no client.

@@ -13,7 +13,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 const balancerIP = "192.0.2.200"
@@ -45,7 +45,7 @@ func TestLoadBalancerReachability(t *testing.T) {
 	local := func(spec *corev1.ServiceSpec) {
 		spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	}
-	atAddress := object.Balancer{Address: balancerIP}
+	atAddress := traffic.Balancer{Address: balancerIP}
 	plainly := balancer(onNodes)
 	ofClient := balancer(onNodes, onlyFrom("192.0.2.0/24", "192.0.2.2/32"))
 	ofOthers := balancer(onNodes, onlyFrom("198.51.100.0/24"))
@@ -65,7 +65,7 @@ func TestLoadBalancerReachability(t *testing.T) {
 		"Pods see the client":        {byClient(node), balancer(onNodes, local), ep(twoIP), "two " + clientIP},
 		"no Pod here":                {byClient(node), balancer(onNodes, local), ep(twoIP, onOtherNode), refused},
 		"no Pod":                     {byClient(node), plainly, ep(twoIP, unready), refused},
-		"unassigned port":            {byClient(node), balancer(object.Balancer{}), ep(twoIP), refused},
+		"unassigned port":            {byClient(node), balancer(traffic.Balancer{}), ep(twoIP), refused},
 		"allowed source":             {byClient(node), ofClient, ep(twoIP), masqueraded},
 		"denied source":              {byClient(node), ofOthers, ep(twoIP), refused},
 		"only IPv6 sources allowed":  {byClient(node), balancer(onNodes, onlyFrom("::/0")), ep(twoIP), refused},
@@ -92,7 +92,7 @@ func TestLoadBalancerReachability(t *testing.T) {
 func TestLoadBalancerForwardsTCPAndUDP(t *testing.T) {
 	w := newLabWithServers(t)
 	for _, protocol := range []corev1.Protocol{corev1.ProtocolUDP, corev1.ProtocolTCP} {
-		svc := balancer(object.Balancer{Ports: []string{"80/" + string(protocol)}})
+		svc := balancer(traffic.Balancer{Ports: []string{"80/" + string(protocol)}})
 		svc.Spec.Ports[0].Protocol = protocol
 		w.apply(svc, ep(twoIP))
 		if got := w.request(w.client, strings.ToLower(string(protocol)), nodeIP+":80"); got != "two "+gatewayIP {
@@ -161,7 +161,7 @@ func TestP12ServicesYieldTCPAndUDPPorts(t *testing.T) {
 		ofNodePort.Spec.Ports[0].NodePort = 8080
 		ofBalancer.Spec.Type = corev1.ServiceTypeLoadBalancer
 		ofBalancer.Spec.Ports[0].Port = 8080
-		object.SetBalancer(ofBalancer, object.Balancer{Ports: []string{"8080/" + strings.ToUpper(protocol)}})
+		traffic.SetBalancer(ofBalancer, traffic.Balancer{Ports: []string{"8080/" + strings.ToUpper(protocol)}})
 		ofExternalIP := service(ofNodePort.Spec.Ports[0].Protocol, plain)
 		ofExternalIP.Spec.Ports[0].Port = 8080
 		ofExternalIP.Spec.ExternalIPs = []string{nodeIP}

@@ -8,22 +8,22 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // balancer returns the Service "web" as a LoadBalancer that the cluster has given an address or ports.
-func balancer(given object.Balancer, changes ...func(*corev1.ServiceSpec)) *corev1.Service {
+func balancer(given traffic.Balancer, changes ...func(*corev1.ServiceSpec)) *corev1.Service {
 	svc := service(corev1.ProtocolTCP, func(spec *corev1.ServiceSpec) {
 		spec.Type = corev1.ServiceTypeLoadBalancer
 		for _, change := range changes {
 			change(spec)
 		}
 	})
-	object.SetBalancer(svc, given)
+	traffic.SetBalancer(svc, given)
 	return svc
 }
 
-var onNodes = object.Balancer{Ports: []string{"80/TCP"}}
+var onNodes = traffic.Balancer{Ports: []string{"80/TCP"}}
 
 func onlyFrom(ranges ...string) func(*corev1.ServiceSpec) {
 	return func(spec *corev1.ServiceSpec) { spec.LoadBalancerSourceRanges = ranges }

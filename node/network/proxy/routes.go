@@ -9,7 +9,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // frontend is what a client connects to.
@@ -73,7 +73,7 @@ func routesInZone(svc *corev1.Service, slices []*discoveryv1.EndpointSlice, node
 		return nil // headless, or not allocated yet
 	}
 	routes := []route{{frontend: frontend{address: address}}}
-	if balancerIP, err := netip.ParseAddr(object.BalancerOf(svc).Address); err == nil && balancerIP.Is4() {
+	if balancerIP, err := netip.ParseAddr(traffic.BalancerOf(svc).Address); err == nil && balancerIP.Is4() {
 		routes = append(routes, route{frontend: frontend{address: balancerIP}})
 	}
 	for i := range svc.Spec.Ports {

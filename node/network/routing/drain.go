@@ -11,7 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // propagationDelay is the minimum time that other nodes get to stop sending connections to a Pod after this node has
@@ -94,7 +94,7 @@ func isServing(n *nodeproto.Network, uid types.UID) bool {
 		return e.TargetRef != nil && e.TargetRef.UID == uid && ptr.Deref(e.Conditions.Serving, false)
 	}
 	for service, byName := range n.Slices {
-		if object.HasServiceNames(n.Services[service]) {
+		if dockeropts.HasServiceNames(n.Services[service]) {
 			continue
 		}
 		for _, s := range byName {
@@ -111,7 +111,7 @@ func isServing(n *nodeproto.Network, uid types.UID) bool {
 func (f *Follower) routesTo(uid types.UID) (routed, terminating bool) {
 	isPod := func(e discoveryv1.Endpoint) bool { return e.TargetRef != nil && e.TargetRef.UID == uid }
 	for service, byName := range f.view.Slices {
-		if object.HasServiceNames(f.view.Services[service]) {
+		if dockeropts.HasServiceNames(f.view.Services[service]) {
 			continue // such names resolve for as long as the Pod runs
 		}
 		for _, s := range byName {

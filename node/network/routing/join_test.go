@@ -12,13 +12,13 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // responseWithNames is like fullResponse for a Service of Compose.
 func responseWithNames(slices ...discoveryv1.EndpointSlice) nodeproto.NetworkResponse {
 	all := fullResponse(5, slices...)
-	all.Services[0].Annotations = map[string]string{object.NamesAnnotation: "{}"}
+	all.Services[0].Annotations = map[string]string{dockeropts.NamesAnnotation: "{}"}
 	all.Services[0].Spec.PublishNotReadyAddresses = true
 	return all
 }

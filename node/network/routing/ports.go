@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // ServicePorts returns the ports that Services have at this host's addresses. Those on all nodes are given at nodeIP.
@@ -36,7 +36,7 @@ func (f *Follower) HTTPRouterPorts() map[string]bool {
 		return ports
 	}
 	for _, host := range f.received.Hosts {
-		ports[object.FormatPort(&corev1.ServicePort{Port: host.Port})] = true
+		ports[traffic.FormatPort(&corev1.ServicePort{Port: host.Port})] = true
 	}
 	return ports
 }

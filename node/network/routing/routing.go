@@ -21,7 +21,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 const (
@@ -84,7 +84,7 @@ type Follower struct {
 	// The remaining fields are used only by runSyncLoop.
 	view    *nodeproto.Network            // received, with local corrections; routers get this
 	moves   addressMoves                  // the corrections in the policies of view
-	members map[types.NamespacedName]bool // the Services with endpoints and an object.NamesAnnotation
+	members map[types.NamespacedName]bool // the Services with endpoints and an dockeropts.NamesAnnotation
 }
 
 // New returns a Follower that does nothing until Run.
@@ -276,7 +276,7 @@ func (f *Follower) updateServiceView(service types.NamespacedName) {
 		return
 	}
 	svc := f.received.Services[service]
-	if object.HasServiceNames(svc) {
+	if dockeropts.HasServiceNames(svc) {
 		f.members[service] = true
 	}
 	corrected := make(map[string]*discoveryv1.EndpointSlice, len(received))

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -28,6 +28,6 @@ func (f *Fake) Resize(ctx context.Context, id string, spec *corev1.Container) er
 func (p *fakePod) setSize(c *fakeContainer, spec *corev1.Container) {
 	c.SpecHash = runtime.ContainerHash(spec)
 	c.Resources = spec.Resources.DeepCopy()
-	p.pod = object.WithSizesOf(p.pod, &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{*spec}}})
-	p.pod = object.WithImages(p.pod, object.Images{spec.Name: {Name: spec.Image, PullPolicy: spec.ImagePullPolicy}})
+	p.pod = podspec.WithSizesOf(p.pod, &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{*spec}}})
+	p.pod = podspec.WithImages(p.pod, podspec.Images{spec.Name: {Name: spec.Image, PullPolicy: spec.ImagePullPolicy}})
 }

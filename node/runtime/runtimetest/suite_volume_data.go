@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -174,7 +175,7 @@ func testSealVolume(s *suite) {
 
 func testProvisionedVolumeIsNotCreated(s *suite) {
 	pv := volumeAt("pv-lost", 1)
-	pv.Annotations[object.ProvisionedAnnotation] = "true"
+	pv.Annotations[provision.ProvisionedAnnotation] = "true"
 	if err := s.useOnce("volume-lost", pv); !errors.As(err, new(*runtime.MountError)) {
 		s.Errorf("start with a lost volume: %v, want a MountError", err)
 	}

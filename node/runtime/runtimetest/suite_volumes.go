@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -34,7 +34,7 @@ func (s *suite) startWith(p *corev1.Pod, attempt int, volumes map[string]corev1.
 func volume(name string) map[string]corev1.PersistentVolume {
 	v := corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("16Mi")}
-	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: object.LocalVolumes, VolumeHandle: name}
+	v.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes, VolumeHandle: name}
 	return map[string]corev1.PersistentVolume{"data": v}
 }
 

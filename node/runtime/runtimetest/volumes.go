@@ -11,12 +11,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // mount creates the volumes of the claims that a container uses. The caller holds mu.
 func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
-	mounts, kept := cfg.Container.VolumeMounts, object.ImageVolume(cfg.Pod.Annotations, cfg.Container.Name)
+	mounts, kept := cfg.Container.VolumeMounts, dockeropts.ImageVolume(cfg.Pod.Annotations, cfg.Container.Name)
 	if kept != "" && f.behave(cfg).HasVolume {
 		mounts = append(slices.Clip(mounts), corev1.VolumeMount{Name: kept})
 	}
@@ -37,7 +39,7 @@ func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 			pod.claims[claim] = given.Name
 		}
 		if _, exists := f.volumes[pod.claims[claim]]; !exists && m.Name == kept {
-			return &runtime.WaitError{Reason: object.RequestingVolume, Message: "waiting for claim " + claim}
+			return &runtime.WaitError{Reason: dockeropts.RequestingVolume, Message: "waiting for claim " + claim}
 		} else if !exists {
 			return &runtime.MountError{Volume: m.Name, Err: fmt.Errorf("PVC %s is not bound", claim)}
 		}
@@ -58,7 +60,7 @@ func (f *Fake) recordMount(given *corev1.PersistentVolume) error {
 	case f.data.staged[given.Name]:
 		return fmt.Errorf("volume %s is still being filled", given.Name)
 	case f.data.root == "":
-	case recorded == nil && given.Annotations[object.ProvisionedAnnotation] == "true":
+	case recorded == nil && given.Annotations[provision.ProvisionedAnnotation] == "true":
 		return fmt.Errorf("the data of volume %s is no longer on this node", given.Name)
 	default:
 		err = f.data.create(given.Name)

@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -16,7 +17,7 @@ func (m *mounter) adoptVolume(claim, name string) {
 		return
 	}
 	declared := m.project.Volumes[name]
-	volume := object.DockerVolume{Name: cmp.Or(declared.Name, m.project.Name+"_"+name)}
+	volume := dockeropts.DockerVolume{Name: cmp.Or(declared.Name, m.project.Name+"_"+name)}
 	volume.External = bool(declared.External)
 	if volume.External {
 		volume.Name = cmp.Or(declared.Name, name)
@@ -29,7 +30,7 @@ func (m *mounter) adoptVolume(claim, name string) {
 func (m *mounter) recordDockerVolumes() {
 	if len(m.dockerVolumes) > 0 {
 		text, _ := json.Marshal(m.dockerVolumes) // strings and booleans
-		m.annotateNamespace(object.DockerVolumesAnnotation, string(text), project.Key{"volumes"})
+		m.annotateNamespace(dockeropts.DockerVolumesAnnotation, string(text), project.Key{"volumes"})
 	}
 }
 
@@ -53,7 +54,7 @@ func (c *converter) addTakeover() {
 	}
 	settings := c.project.Settings()
 	if settings.Adopt {
-		c.annotateNamespace(object.AdoptAnnotation, "true", project.Key{project.ExtensionKey, "adopt"})
+		c.annotateNamespace(dockeropts.AdoptAnnotation, "true", project.Key{project.ExtensionKey, "adopt"})
 		c.needSingleNode(project.Key{project.ExtensionKey, "adopt"})
 	}
 	if settings.Directory != "" && !path.IsAbs(settings.Directory) {

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -83,13 +84,13 @@ func (s *service) updateDelay() int32 {
 
 // restartPolicy says when a container is restarted.
 type restartPolicy struct {
-	condition string // object.RestartNo, object.RestartOnFailure, or "" for always
+	condition string // dockeropts.RestartNo, dockeropts.RestartOnFailure, or "" for always
 	retries   *int32 // after failures; nil is unlimited
 }
 
 // restartPolicy reads deploy.restart_policy, or else restart.
 func (s *service) restartPolicy(r *report) (policy restartPolicy) {
-	condition, retries, _ := strings.Cut(cmp.Or(s.Restart, object.RestartNo), ":")
+	condition, retries, _ := strings.Cut(cmp.Or(s.Restart, dockeropts.RestartNo), ":")
 	key := s.key.Child("restart")
 	if declared := s.deploy().RestartPolicy; declared != nil {
 		condition, key = cmp.Or(declared.Condition, "any"), s.key.Child("deploy", "restart_policy", "condition")
@@ -97,11 +98,11 @@ func (s *service) restartPolicy(r *report) (policy restartPolicy) {
 	}
 	n, err := strconv.ParseUint(cmp.Or(retries, "0"), 10, 31)
 	switch {
-	case condition == object.RestartNo, condition == "none":
-		return restartPolicy{condition: object.RestartNo}
-	case condition == object.RestartOnFailure && err == nil && n > 0:
+	case condition == dockeropts.RestartNo, condition == "none":
+		return restartPolicy{condition: dockeropts.RestartNo}
+	case condition == dockeropts.RestartOnFailure && err == nil && n > 0:
 		return restartPolicy{condition: condition, retries: new(int32(n))}
-	case condition == object.RestartOnFailure && err == nil:
+	case condition == dockeropts.RestartOnFailure && err == nil:
 		return restartPolicy{condition: condition}
 	case condition != "always" && condition != "unless-stopped" && condition != "any":
 		r.refuse(object.CodeInvalidValue, key, `must be "no", always, unless-stopped, on-failure or on-failure:RETRIES`)

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -24,7 +25,7 @@ const (
 // names are not in the Pod, so that changing them restarts nothing.
 func (b *networkBuilder) addNames(s *service, networks []network) {
 	owner := s.pod.owner
-	names := object.ServiceNames{Links: owner.links(), Internal: isInternal(owner, networks)}
+	names := dockeropts.ServiceNames{Links: owner.links(), Internal: isInternal(owner, networks)}
 	if owner.NetworkMode != modeHost {
 		names.Nameservers = usableNameservers(owner.DNS)
 	}
@@ -33,20 +34,20 @@ func (b *networkBuilder) addNames(s *service, networks []network) {
 	}
 	svc := &corev1.Service{ObjectMeta: b.ownedBy(s, s.name)}
 	svc.APIVersion, svc.Kind = "v1", "Service"
-	svc.Annotations = map[string]string{object.NamesAnnotation: names.String()}
+	svc.Annotations = map[string]string{dockeropts.NamesAnnotation: names.String()}
 	svc.Spec.ClusterIP, svc.Spec.Selector = corev1.ClusterIPNone, b.selector(s)
 	svc.Spec.PublishNotReadyAddresses = true
 	b.add(svc, s.key)
 }
 
 // namesOn returns the names of a service on one network.
-func (b *networkBuilder) namesOn(s *service, n network) object.NetworkNames {
-	names := object.NetworkNames{Network: n.name, Shared: n.isShared}
+func (b *networkBuilder) namesOn(s *service, n network) dockeropts.NetworkNames {
+	names := dockeropts.NetworkNames{Network: n.name, Shared: n.isShared}
 	if !n.hasNames {
 		return names
 	}
 	add := func(name string) {
-		if object.IsDockerHostName(name) && !slices.Contains(names.Names, name) {
+		if dockeropts.IsDockerHostName(name) && !slices.Contains(names.Names, name) {
 			names.Names = append(names.Names, name)
 		}
 	}
@@ -57,12 +58,12 @@ func (b *networkBuilder) namesOn(s *service, n network) object.NetworkNames {
 	add(s.ContainerName)
 	add(s.Hostname)
 	for i, alias := range attachment.Aliases {
-		if !object.IsDockerHostName(alias) {
+		if !dockeropts.IsDockerHostName(alias) {
 			b.refuse(object.CodeInvalidValue, s.key.Child("networks", n.title, "aliases", i), notAHostName)
 		}
 		add(alias)
 	}
-	if prefix := b.project.Name + "-" + s.Name + "-"; s.ContainerName == "" && object.IsDockerHostName(prefix+"1") {
+	if prefix := b.project.Name + "-" + s.Name + "-"; s.ContainerName == "" && dockeropts.IsDockerHostName(prefix+"1") {
 		names.Numbered = prefix
 	}
 	return names
@@ -158,10 +159,10 @@ func (b resolverBuilder) setExtraHosts() {
 func (b resolverBuilder) addExtraHost(key project.Key, name, address string) {
 	ip, err := netip.ParseAddr(address)
 	switch {
-	case !object.IsDockerHostName(name):
+	case !dockeropts.IsDockerHostName(name):
 		b.refuse(object.CodeInvalidValue, key, notAHostName)
-	case address != object.HostGateway && (err != nil || ip.Zone() != ""):
-		b.refuse(object.CodeInvalidValue, key, "needs an IP address or %s", object.HostGateway)
+	case address != dockeropts.HostGateway && (err != nil || ip.Zone() != ""):
+		b.refuse(object.CodeInvalidValue, key, "needs an IP address or %s", dockeropts.HostGateway)
 	case err == nil && len(validation.IsDNS1123Subdomain(name)) == 0:
 		alias := corev1.HostAlias{IP: ip.Unmap().String(), Hostnames: []string{name}}
 		b.pod.template.Spec.HostAliases = append(b.pod.template.Spec.HostAliases, alias)

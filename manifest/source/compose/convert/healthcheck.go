@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // Docker's defaults for a health check.
@@ -40,7 +41,7 @@ func (b containerBuilder) setHealthCheck() {
 		return
 	}
 	h := ptr.Deref(b.HealthCheck, types.HealthCheckConfig{})
-	timing := &object.HealthCheck{
+	timing := &dockeropts.HealthCheck{
 		StartPeriodSeconds:   seconds(h.StartPeriod),
 		StartIntervalSeconds: seconds(h.StartInterval),
 	}

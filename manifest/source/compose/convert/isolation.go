@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // networkLabelPrefix begins the label of the Pods on a network.
@@ -27,8 +28,8 @@ func (b *networkBuilder) addNetworkPolicy(n network) {
 		name = objectName(name + "-" + shortHash(name)) // a_b and a-b are two networks
 	}
 	p := newNetworkPolicy(b.meta(name), map[string]string{networkLabel(n): "true"})
-	p.Labels[object.ComposeNetworkLabel] = labelValue(n.title)
-	p.Annotations = map[string]string{object.BlocksExcludePodsAnnotation: "true"}
+	p.Labels[dockeropts.ComposeNetworkLabel] = labelValue(n.title)
+	p.Annotations = map[string]string{dockeropts.BlocksExcludePodsAnnotation: "true"}
 	nodesAndClients := networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}}
 	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	p.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: append(peersOn(n), nodesAndClients)}}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -29,7 +30,7 @@ type mounter struct {
 	directories map[string]*directory // by the name of the claim
 	mounts      map[*service][]mount  // without secrets and configs
 
-	dockerVolumes map[string]object.DockerVolume // by claim
+	dockerVolumes map[string]dockeropts.DockerVolume // by claim
 }
 
 // mount is something that a container has at a path.
@@ -39,7 +40,7 @@ type mount struct {
 	readOnly bool
 	volume   corev1.Volume
 	subPath  string
-	options  object.MountOptions
+	options  dockeropts.MountOptions
 	files    *fileSet // what the volume projects, or nil
 	isData   bool     // it is a host path with data
 	// relative is the path in the repository that the service asks for, or "".
@@ -203,7 +204,7 @@ func (m *mounter) attach(s *service, mounted mount) {
 		annotations := s.pod.template.Annotations
 		annotations[filesChecksum] = checksum([]byte(annotations[filesChecksum] + files.checksum))
 	}
-	if mounted.options != (object.MountOptions{}) {
+	if mounted.options != (dockeropts.MountOptions{}) {
 		s.options.Mounts = withEntry(s.options.Mounts, mounted.target, mounted.options)
 	}
 	if mounted.isData {

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -132,7 +133,7 @@ func (m *mounter) dataMount(key project.Key, name string) mount {
 	relative := m.git.displayPath(name)
 	if hostPath, ok := m.directoryPath(key, name); ok {
 		mounted := hostMount(hostPath)
-		mounted.volume.Name, mounted.relative = volumeName(object.ComposeDirectoryPrefix, relative), name
+		mounted.volume.Name, mounted.relative = volumeName(dockeropts.ComposeDirectoryPrefix, relative), name
 		return mounted
 	}
 	top, rest := composeview.SplitDirectory(relative)
@@ -142,7 +143,7 @@ func (m *mounter) dataMount(key project.Key, name string) mount {
 	}
 	m.directories[claim].paths = append(m.directories[claim].paths, relative)
 	return mount{
-		volume:   claimVolume(volumeName(object.ComposeDirectoryPrefix, top), claim),
+		volume:   claimVolume(volumeName(dockeropts.ComposeDirectoryPrefix, top), claim),
 		subPath:  rest,
 		relative: name,
 	}
@@ -153,6 +154,6 @@ func (m *mounter) addDirectoryClaims() {
 		d := m.directories[name]
 		slices.Sort(d.paths)
 		claim, _ := m.addClaim(d.key, name, "")
-		claim.Annotations[object.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
+		claim.Annotations[dockeropts.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
 	}
 }

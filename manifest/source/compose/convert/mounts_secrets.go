@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -125,9 +126,9 @@ func (m *mounter) storeFileObject(ctx context.Context, o fileObject) *fileSet {
 	if o.External {
 		return externalFiles(o)
 	}
-	name, label := "config.", object.ComposeConfigLabel
+	name, label := "config.", dockeropts.ComposeConfigLabel
 	if o.isSecret {
-		name, label = "secret.", object.ComposeSecretLabel
+		name, label = "secret.", dockeropts.ComposeSecretLabel
 	}
 	if o.key[1] == objectName(o.key[1]) {
 		name += o.key[1]

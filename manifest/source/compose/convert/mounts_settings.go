@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -54,7 +55,7 @@ func (s claimSettings) apply(key project.Key, value any) {
 				continue
 			}
 			s.claim.Spec.Resources.Requests[corev1.ResourceStorage], s.origins["spec.resources"] = size, at
-			delete(s.claim.Annotations, object.SizeAnnotation)
+			delete(s.claim.Annotations, dockeropts.SizeAnnotation)
 		default:
 			s.refuse(object.CodeUnknownField, at, "is unknown: use backup, move, size or class")
 		}

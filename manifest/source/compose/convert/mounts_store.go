@@ -17,7 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -42,7 +42,7 @@ var plainKey = sync.OnceValue(func() *regexp.Regexp {
 // fileSet is a file or a folder that is stored in ConfigMaps and Secrets.
 type fileSet struct {
 	projected corev1.ProjectedVolumeSource
-	options   object.FileOptions
+	options   dockeropts.FileOptions
 	checksum  string // of the files that are not secret
 }
 
@@ -55,7 +55,7 @@ type fileStore struct {
 // chunk is the content of one ConfigMap or Secret.
 type chunk struct {
 	data  map[string][]byte
-	paths map[string]string // see object.MountedFiles
+	paths map[string]string // see dockeropts.MountedFiles
 	items []corev1.KeyToPath
 	size  int
 }
@@ -148,7 +148,7 @@ func (s *fileStore) chunkMeta(name string, index int, labels map[string]string, 
 	meta := s.meta(name)
 	maps.Copy(meta.Labels, labels)
 	paths, _ := json.Marshal(c.paths)
-	meta.Annotations = map[string]string{object.ComposeFilesAnnotation: string(paths)}
+	meta.Annotations = map[string]string{dockeropts.ComposeFilesAnnotation: string(paths)}
 	return meta
 }
 

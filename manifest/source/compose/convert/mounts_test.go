@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -86,8 +87,8 @@ func (s mountedSet) template(service string) corev1.PodTemplateSpec {
 // seenBy describes what a service has at each path.
 func (s mountedSet) seenBy(service string) map[string]string {
 	template, seen := s.template(service), map[string]string{}
-	podOptions, _ := object.PodOptionsOf(template.Annotations)
-	options, _ := object.ContainerOptionsOf(template.Annotations, service)
+	podOptions, _ := dockeropts.PodOptionsOf(template.Annotations)
+	options, _ := dockeropts.ContainerOptionsOf(template.Annotations, service)
 	for _, m := range template.Spec.Containers[0].VolumeMounts {
 		v := template.Spec.Volumes[slices.IndexFunc(template.Spec.Volumes, func(v corev1.Volume) bool {
 			return v.Name == m.Name
@@ -120,7 +121,7 @@ func (s mountedSet) seenBy(service string) map[string]string {
 }
 
 // projected describes the files of a volume: where they are stored, their mode, owner and content.
-func (s mountedSet) projected(v *corev1.ProjectedVolumeSource, options object.FileOptions) map[string]string {
+func (s mountedSet) projected(v *corev1.ProjectedVolumeSource, options dockeropts.FileOptions) map[string]string {
 	heads, data := map[string]string{}, map[string]string{}
 	add := func(kind string, item corev1.KeyToPath, content string) {
 		mode := ptr.Deref(item.Mode, *v.DefaultMode)
@@ -336,7 +337,7 @@ func TestOnlyHostPathsWithDataKeepAProjectOnItsNode(t *testing.T) {
 		"/srv/media:/a:ro": true, "/var/log:/a": true, "/run/media/disk:/a": true,
 	} {
 		namespace := mountedObject[*corev1.Namespace](webWith("volumes: ['"+volume+"']").load(t), "shop")
-		if got := namespace.Annotations[object.SingleNodeAnnotation] != ""; got != want {
+		if got := namespace.Annotations[dockeropts.SingleNodeAnnotation] != ""; got != want {
 			t.Errorf("%s needs one node: %t", volume, got)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -34,7 +36,8 @@ func (m *mounter) addNamedVolumes() {
 				claim, other)
 		case v.Driver != "" && v.Driver != "local":
 			m.refuse(object.CodeUnsupportedValue, key.Child("driver"), "only the driver local is supported: declare a "+
-				"StorageClass of %s for the plugin, and name it in the volume's x-mainstay.class", object.DockerVolumes)
+				"StorageClass of %s for the plugin, and name it in the volume's x-mainstay.class",
+				provision.DockerVolumes)
 		case len(v.DriverOpts) > 0:
 			owners[claim], m.named[name] = name, m.driverMount(key, claim, v)
 		default:
@@ -45,7 +48,7 @@ func (m *mounter) addNamedVolumes() {
 
 func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConfig) *mount {
 	claim, o := m.addClaim(key, name, key[1])
-	claim.Labels[object.ComposeVolumeLabel] = labelValue(key[1])
+	claim.Labels[dockeropts.ComposeVolumeLabel] = labelValue(key[1])
 	settings := claimSettings{m.report, m.all, claim, o.Origins}
 	settings.apply(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey])
 	return &mount{volume: claimVolume(name, name)}
@@ -55,8 +58,10 @@ func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConf
 func (m *mounter) addClaim(key project.Key, name, volume string) (*corev1.PersistentVolumeClaim, *Object) {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: m.meta(name)}
 	claim.APIVersion, claim.Kind = "v1", "PersistentVolumeClaim"
-	claim.Annotations = map[string]string{object.SizeAnnotation: object.OpenSize, object.RootModeAnnotation: "0755"}
-	claim.Spec.StorageClassName = ptr.To(object.DefaultStorageClass)
+	claim.Annotations = map[string]string{
+		dockeropts.SizeAnnotation: dockeropts.OpenSize, dockeropts.RootModeAnnotation: "0755",
+	}
+	claim.Spec.StorageClassName = ptr.To(provision.DefaultStorageClass)
 	claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(nominalSize)}
 	m.adoptVolume(name, volume)
@@ -81,7 +86,7 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 	mounted, options := *named, ptr.Deref(v.Volume, types.ServiceVolumeVolume{})
 	mounted.options.Fill = !options.NoCopy
 	if share := mounted.options.Share; share != nil {
-		mounted.options.Share = &object.Share{Type: share.Type, Device: share.Device, SubPath: options.Subpath}
+		mounted.options.Share = &dockeropts.Share{Type: share.Type, Device: share.Device, SubPath: options.Subpath}
 	} else {
 		mounted.subPath = options.Subpath
 	}
@@ -92,7 +97,7 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 func (m *mounter) addAnonymousClaim(s *service, key project.Key, target string) *mount {
 	claim, _ := m.addClaim(key, composeview.AnonymousClaim(s.Name, target), "")
 	claim.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
-	claim.Annotations[object.ComposeSourceAnnotation] = target
+	claim.Annotations[dockeropts.ComposeSourceAnnotation] = target
 	if s.GetScale() > 1 {
 		m.note(object.CodeSubstituted, key, "all replicas share this volume: use a tmpfs if each needs its own")
 	}
@@ -121,9 +126,9 @@ func (m *mounter) driverMount(key project.Key, name string, v types.VolumeConfig
 		mounted := hostMount(options["device"])
 		mounted.options.MustExist, mounted.readOnly = true, slices.Contains(flags, "ro")
 		return &mounted
-	case !slices.Contains(object.ShareTypes, options["type"]):
+	case !slices.Contains(dockeropts.ShareTypes, options["type"]):
 		m.refuse(object.CodeUnsupportedValue, at.Child("type"), "must be one of %s: mount any other file system on "+
-			"the node, and use its path", strings.Join(object.ShareTypes, ", "))
+			"the node, and use its path", strings.Join(dockeropts.ShareTypes, ", "))
 	case options["device"] == "":
 		m.refuse(object.CodeMissingField, at, "device is required")
 	case options["type"] == "tmpfs" && m.countUsers(key[1]) > 1:
@@ -153,12 +158,12 @@ func (m *mounter) shareMount(key project.Key, name string, options map[string]st
 	at := key.Child("driver_opts", "o")
 	content := file{data: []byte(options["o"] + "\n"), display: at.String()}
 	content.isSecret = m.project.IsSecret(at) || secretMountOption().MatchString(options["o"])
-	labels := map[string]string{object.ComposeVolumeLabel: labelValue(key[1])}
+	labels := map[string]string{dockeropts.ComposeVolumeLabel: labelValue(key[1])}
 	set := m.store.storeFiles(at, "volume."+name, labels, content)
 	if set == nil {
 		return nil
 	}
 	mounted := set.mount(name)
-	mounted.options.Share = &object.Share{Type: options["type"], Device: options["device"]}
+	mounted.options.Share = &dockeropts.Share{Type: options["type"], Device: options["device"]}
 	return &mounted
 }

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -53,23 +54,23 @@ func TestNamesOfAService(t *testing.T) {
 		"  vpn: {image: vpn, network_mode: 'service:2nd_db'}",
 		"networks: {edge: {external: true, name: proxy}}"))
 	own := []string{"web", "Shop_Web", "www"}
-	for service, want := range map[string]object.ServiceNames{
+	for service, want := range map[string]dockeropts.ServiceNames{
 		"shop/web": {
-			Networks: []object.NetworkNames{
+			Networks: []dockeropts.NetworkNames{
 				{Network: "proxy", Names: own, Shared: true},
 				{Network: "shop_default", Names: append(own, "a.example.com")},
 			},
 			Links:       map[string]string{"sql": "2nd_db", "blog": "blog-db-1"},
 			Nameservers: []string{"192.0.2.53"},
 		},
-		"shop/2nd-db": {Networks: []object.NetworkNames{
+		"shop/2nd-db": {Networks: []dockeropts.NetworkNames{
 			{Network: "shop_default", Names: []string{"2nd_db"}, Numbered: "shop-2nd_db-"},
 		}},
-		"shop/vpn": {Networks: []object.NetworkNames{
+		"shop/vpn": {Networks: []dockeropts.NetworkNames{
 			{Network: "shop_default", Names: []string{"vpn"}, Numbered: "shop-vpn-"},
 		}},
 	} {
-		got, err := object.ServiceNamesOf(networkObjects[*corev1.Service](set)[service])
+		got, err := dockeropts.ServiceNamesOf(networkObjects[*corev1.Service](set)[service])
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%s: %v (-want +got):\n%s", service, err, diff)
 		}
@@ -96,7 +97,7 @@ func connects(t *testing.T, set load.Set, from, to string, port int32) bool {
 		hasPeer := func(peers []networkingv1.NetworkPolicyPeer, name string) bool {
 			return slices.ContainsFunc(peers, func(peer networkingv1.NetworkPolicyPeer) bool {
 				if peer.IPBlock != nil {
-					return name == "outside" || p.Annotations[object.BlocksExcludePodsAnnotation] != "true"
+					return name == "outside" || p.Annotations[dockeropts.BlocksExcludePodsAnnotation] != "true"
 				}
 				return matches(peer.PodSelector, name)
 			})
@@ -212,7 +213,7 @@ func TestResolverSettingsAndExtraHosts(t *testing.T) {
 		"  db: {image: db, network_mode: host, dns: 127.0.0.1}"))
 	deployments := networkObjects[*appsv1.Deployment](set)
 	web, db := deployments["shop/web"].Spec.Template, deployments["shop/db"].Spec.Template.Spec
-	options, _ := object.PodOptionsOf(web.Annotations)
+	options, _ := dockeropts.PodOptionsOf(web.Annotations)
 	got := []any{web.Spec.DNSConfig, web.Spec.HostAliases, options.ExtraHosts, options.DockerDNS, db.DNSPolicy}
 	want := []any{
 		&corev1.PodDNSConfig{

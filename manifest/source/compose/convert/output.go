@@ -5,6 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -60,7 +61,7 @@ func (o *output) annotateNamespace(annotation, value string, key project.Key) {
 
 // needSingleNode keeps all services on one node. Problems point to the first key that needs it.
 func (o *output) needSingleNode(key project.Key) {
-	if o.namespace.Annotations[object.SingleNodeAnnotation] == "" {
-		o.annotateNamespace(object.SingleNodeAnnotation, "true", key)
+	if o.namespace.Annotations[dockeropts.SingleNodeAnnotation] == "" {
+		o.annotateNamespace(dockeropts.SingleNodeAnnotation, "true", key)
 	}
 }

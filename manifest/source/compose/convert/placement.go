@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -19,7 +19,7 @@ func (c *converter) addPlacement() {
 	c.addTakeover()
 	node := c.project.Settings().Node
 	if node != "" {
-		c.annotateNamespace(object.ProjectNodeAnnotation, node, project.Key{project.ExtensionKey, "node"})
+		c.annotateNamespace(dockeropts.ProjectNodeAnnotation, node, project.Key{project.ExtensionKey, "node"})
 	}
 	for _, s := range c.all {
 		switch spec, isGlobal := &s.pod.template.Spec, s.pod.kind() == "DaemonSet"; {

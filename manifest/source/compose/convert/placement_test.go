@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project/projecttest"
 )
 
@@ -32,13 +33,15 @@ func placedObject[T any](r Result) (value T) {
 }
 
 func TestNamespaceHoldsPlacementAndTakeover(t *testing.T) {
-	const single, volumes = object.SingleNodeAnnotation, object.DockerVolumesAnnotation
+	const single, volumes = dockeropts.SingleNodeAnnotation, dockeropts.DockerVolumesAnnotation
 	const db = "services: {db: {image: db, volumes: [data:/data]}}\n"
 	for compose, want := range map[string]map[string]string{
 		"services: {db: {image: db}}":                                             nil,
 		"services: {db: {image: db, volumes: [/srv:/data]}}":                      {single: "true"},
 		"services: {db: {image: db, volumes: [/srv:/d], deploy: {mode: global}}}": nil,
-		"services: {db: {image: db}}\nx-mainstay: {node: n1}":                     {object.ProjectNodeAnnotation: "n1"},
+		"services: {db: {image: db}}\nx-mainstay: {node: n1}": {
+			dockeropts.ProjectNodeAnnotation: "n1",
+		},
 
 		db + "volumes: {data: }":            {volumes: `{"data":{"name":"shop_data"}}`},
 		db + "volumes: {data: {name: own}}": {volumes: `{"own":{"name":"own"}}`},
@@ -46,7 +49,7 @@ func TestNamespaceHoldsPlacementAndTakeover(t *testing.T) {
 			volumes: `{"data":{"name":"data","external":true}}`, single: "true",
 		},
 		db + "volumes: {data: }\nx-mainstay: {adopt: true}": {
-			volumes: `{"data":{"name":"shop_data"}}`, single: "true", object.AdoptAnnotation: "true",
+			volumes: `{"data":{"name":"shop_data"}}`, single: "true", dockeropts.AdoptAnnotation: "true",
 		},
 	} {
 		got := placedObject[*corev1.Namespace](convertPlaced(t, compose)).Annotations
@@ -71,7 +74,7 @@ func TestAdoptNeedsDirectoryForRelativePaths(t *testing.T) {
 func TestReplicasShareNoImageClaim(t *testing.T) {
 	for scale, want := range map[string]bool{"1": true, "2": false} {
 		d := placedObject[*appsv1.Deployment](convertPlaced(t, "services: {db: {image: db, scale: "+scale+"}}"))
-		if got := object.IsImageClaim(d.Spec.Template.Annotations, &d.Spec.Template.Spec, "db.image"); got != want {
+		if got := dockeropts.IsImageClaim(d.Spec.Template.Annotations, &d.Spec.Template.Spec, "db.image"); got != want {
 			t.Errorf("%s replicas: has an image claim: %t", scale, got)
 		}
 	}

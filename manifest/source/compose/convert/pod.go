@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -127,7 +128,7 @@ func (b podBuilder) setHostname() {
 		b.template.Spec.HostnameOverride, b.origins["spec.hostnameOverride"] = &name, key
 	default:
 		b.options.Hostname = name
-		b.origins["metadata.annotations["+object.PodOptionKey("hostname")+"]"] = key
+		b.origins["metadata.annotations["+dockeropts.PodOptionKey("hostname")+"]"] = key
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -178,7 +179,7 @@ func (b portBuilder) publish(ports []publishedPort) {
 	}
 	svc.APIVersion, svc.Kind = "v1", "Service"
 	svc.Spec.Type, svc.Spec.Selector = corev1.ServiceTypeLoadBalancer, b.selector(b.service)
-	svc.Spec.LoadBalancerClass, svc.Spec.AllocateLoadBalancerNodePorts = new(object.BalancerOnNodes), new(false)
+	svc.Spec.LoadBalancerClass, svc.Spec.AllocateLoadBalancerNodePorts = new(traffic.BalancerOnNodes), new(false)
 	origins[""] = b.key.Child("ports")
 	b.add(svc, origins[""]).Origins = origins
 	const text = "several containers share these ports, so they are open on the addresses of all nodes, " +

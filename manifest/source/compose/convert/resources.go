@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 const (
@@ -72,7 +73,7 @@ func (s *service) limit(name corev1.ResourceName, limit *resource.Quantity, shor
 func (s *service) setUlimits() {
 	for name, limit := range s.Ulimits {
 		soft, hard := cmp.Or(limit.Single, limit.Soft), cmp.Or(limit.Single, limit.Hard)
-		s.options.Ulimits = withEntry(s.options.Ulimits, name, object.Ulimit{Soft: int64(soft), Hard: int64(hard)})
+		s.options.Ulimits = withEntry(s.options.Ulimits, name, dockeropts.Ulimit{Soft: int64(soft), Hard: int64(hard)})
 	}
 }
 
@@ -80,7 +81,7 @@ func (s *service) setUlimits() {
 func (s *service) setDevices() {
 	s.options.DeviceCgroupRules = s.DeviceCgroupRules
 	for _, d := range s.Devices {
-		device := object.Device{Host: d.Source}
+		device := dockeropts.Device{Host: d.Source}
 		if d.Target != d.Source {
 			device.Path = d.Target
 		}
@@ -101,7 +102,7 @@ func (s *service) setDevices() {
 }
 
 func (s *service) requestDevices(r types.DeviceRequest) {
-	s.options.DeviceRequests = append(s.options.DeviceRequests, object.DeviceRequest{
+	s.options.DeviceRequests = append(s.options.DeviceRequests, dockeropts.DeviceRequest{
 		Driver:       r.Driver,
 		Count:        max(0, int(r.Count)), // -1 is all
 		IDs:          r.IDs,

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -21,7 +22,7 @@ type service struct {
 	dockerName string      // of its first container under Compose
 	pod        *pod        // shared with the services whose network it uses
 	container  corev1.Container
-	options    object.ContainerOptions
+	options    dockeropts.ContainerOptions
 	origins    map[string]project.Key // by field path below the container
 
 	written      *yamltree.Value // its keys, without defaults
@@ -36,7 +37,7 @@ type pod struct {
 	owner    *service               // the service that the workload is named after
 	services []*service             // the owner first
 	template corev1.PodTemplateSpec // has labels and annotations, but gets its containers and options last
-	options  object.PodOptions
+	options  dockeropts.PodOptions
 	// annotations are those of the workload.
 	annotations map[string]string
 	origins     map[string]project.Key // by field path below the template

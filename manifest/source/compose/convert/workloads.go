@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -110,7 +111,7 @@ func (b workloadBuilder) job(meta metav1.ObjectMeta) *batchv1.Job {
 	j.APIVersion, j.Kind = "batch/v1", "Job"
 	j.Spec.Template = b.template
 	j.Spec.Template.Spec.RestartPolicy, j.Spec.BackoffLimit = corev1.RestartPolicyNever, new(int32(0))
-	if policy := b.owner.restartPolicy(b.report); policy.condition != object.RestartNo {
+	if policy := b.owner.restartPolicy(b.report); policy.condition != dockeropts.RestartNo {
 		j.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
 		j.Spec.BackoffLimit = new(ptr.Deref(policy.retries, math.MaxInt32))
 	}

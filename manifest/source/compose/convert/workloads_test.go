@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project/projecttest"
 )
 
@@ -55,7 +56,7 @@ func fieldOf(result Result, id, path string) any {
 	path = strings.NewReplacer(
 		"container ", "spec template spec containers 0 ",
 		"pod ", "spec template spec ",
-		"option:", "spec template metadata annotations "+object.ContainerOptionKey("web", ""),
+		"option:", "spec template metadata annotations "+dockeropts.ContainerOptionKey("web", ""),
 	).Replace(path)
 	for _, o := range result.Objects {
 		var value any

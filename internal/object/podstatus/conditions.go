@@ -1,10 +1,13 @@
-package object
+// Package podstatus reads and sets the conditions of a Pod. Start at PodReady.
+package podstatus
 
 import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // PodFinished reports whether the Pod has succeeded or failed. It never runs again and no longer uses its node's
@@ -63,7 +66,7 @@ func MarkTerminating(pod *corev1.Pod, now time.Time) *corev1.Pod {
 		grace = *pod.Spec.TerminationGracePeriodSeconds
 	}
 	terminating := pod.DeepCopy()
-	deadline := metav1.NewTime(now.Truncate(time.Second).Add(Seconds(grace)))
+	deadline := metav1.NewTime(now.Truncate(time.Second).Add(object.Seconds(grace)))
 	terminating.DeletionTimestamp, terminating.DeletionGracePeriodSeconds = &deadline, &grace
 	return terminating
 }

@@ -1,4 +1,4 @@
-package object_test
+package podstatus_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 func TestTerminatingSetsTheDeadlineOnlyOnce(t *testing.T) {
@@ -20,7 +20,7 @@ func TestTerminatingSetsTheDeadlineOnlyOnce(t *testing.T) {
 		"90 seconds": {new(int64(90)), 90},
 	} {
 		pod := &corev1.Pod{Spec: corev1.PodSpec{TerminationGracePeriodSeconds: tc.grace}}
-		terminating := object.MarkTerminating(pod, now)
+		terminating := podstatus.MarkTerminating(pod, now)
 		deadline := time.Date(2030, 1, 1, 12, 0, int(tc.want), 0, time.UTC)
 		grace := *terminating.DeletionGracePeriodSeconds
 		if !terminating.DeletionTimestamp.Time.Equal(deadline) || grace != tc.want {
@@ -30,7 +30,7 @@ func TestTerminatingSetsTheDeadlineOnlyOnce(t *testing.T) {
 		if pod.DeletionTimestamp != nil {
 			t.Errorf("%s: the original Pod was modified", name)
 		}
-		if again := object.MarkTerminating(terminating, now.Add(time.Hour)); again != terminating {
+		if again := podstatus.MarkTerminating(terminating, now.Add(time.Hour)); again != terminating {
 			t.Errorf("%s: a second deletion moves the deadline to %v", name, again.DeletionTimestamp)
 		}
 	}

@@ -1,4 +1,5 @@
-package object
+// Package podproblem says why a Pod does not run, from its status alone. Start at PodProblem.
+package podproblem
 
 import (
 	"cmp"
@@ -7,6 +8,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 // PodProblem describes why a Pod is not Ready. The zero value means that nothing is wrong with it.
@@ -55,17 +61,17 @@ const MayStillRun corev1.PodConditionType = "MayStillRun"
 
 // DiagnosePod finds out why a Pod is not Ready. It reports the first container with the most severe problem.
 func DiagnosePod(pod *corev1.Pod) PodProblem {
-	if c := PodCondition(pod, MayStillRun); c.Status == corev1.ConditionTrue {
+	if c := podstatus.PodCondition(pod, MayStillRun); c.Status == corev1.ConditionTrue {
 		return PodProblem{Severity: Broken, Message: c.Message}
 	}
-	if PodReady(pod) || pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded {
+	if podstatus.PodReady(pod) || pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded {
 		return PodProblem{}
 	}
-	if c := PodCondition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse {
+	if c := podstatus.PodCondition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse {
 		return PodProblem{Severity: Unscheduled, Reason: c.Reason, Message: c.Message}
 	}
 	var worst PodProblem
-	if c := StoppedContainer(pod); c != nil {
+	if c := dockeropts.StoppedContainer(pod); c != nil {
 		worst = diagnoseStopped(pod, c)
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
@@ -86,7 +92,7 @@ func DiagnosePod(pod *corev1.Pod) PodProblem {
 
 // ContainerTitle names a container of a Pod in a message. That of a Compose service has the service's own name.
 func ContainerTitle(pod *corev1.Pod, container string) string {
-	service := pod.Labels[ComposeServiceLabel]
+	service := pod.Labels[object.ComposeServiceLabel]
 	if service != "" && strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(service)) == container {
 		return "container " + service
 	}
@@ -98,7 +104,7 @@ func diagnoseContainer(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
 	waiting := c.State.Waiting
 	switch {
 	case IsCrashing(c) && last != nil:
-		nodeMessage, output := SplitMessage(last)
+		nodeMessage, output := object.SplitMessage(last)
 		exited := fmt.Sprintf("%s exited with code %d", ContainerTitle(pod, c.Name), last.ExitCode)
 		problem := PodProblem{
 			Severity:     Broken,
@@ -144,5 +150,5 @@ func IsCrashing(c *corev1.ContainerStatus) bool {
 // isStartupReason reports whether a waiting reason is a normal part of a container's start.
 func isStartupReason(reason string) bool {
 	return reason == "" || reason == "ContainerCreating" || reason == "PodInitializing" ||
-		reason == RequestingVolume || reason == StoppedForCopy
+		reason == dockeropts.RequestingVolume || reason == provision.StoppedForCopy
 }

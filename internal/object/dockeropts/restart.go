@@ -1,4 +1,4 @@
-package object
+package dockeropts
 
 import (
 	"math"
@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // ParseRestart returns how many times in a row the option restart lets a container restart after a failure.
@@ -62,7 +64,7 @@ func StoppedContainer(p *corev1.Pod) *corev1.ContainerStatus {
 	for i := range p.Status.ContainerStatuses {
 		s := &p.Status.ContainerStatuses[i]
 		exit := s.State.Terminated
-		if exit != nil && !PodFinished(p) && !HasCompleted(p, s) &&
+		if exit != nil && !podstatus.PodFinished(p) && !HasCompleted(p, s) &&
 			ForbidsRestart(p, s.Name, int(exit.ExitCode), int(s.RestartCount)) {
 			return s
 		}

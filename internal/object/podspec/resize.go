@@ -1,4 +1,4 @@
-package object
+package podspec
 
 import (
 	"iter"
@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // Containers yields pointers to the init containers of a spec, and then to its app containers.
@@ -88,7 +90,7 @@ func ResizeRestarts(c *corev1.Container, current corev1.ResourceRequirements) bo
 // "" if no resize is pending.
 func ResizeMessage(pod *corev1.Pod) string {
 	for _, condType := range []corev1.PodConditionType{corev1.PodResizePending, corev1.PodResizeInProgress} {
-		if c := PodCondition(pod, condType); c.Status == corev1.ConditionTrue && c.Message != "" {
+		if c := podstatus.PodCondition(pod, condType); c.Status == corev1.ConditionTrue && c.Message != "" {
 			return "not resized yet: " + c.Message
 		}
 	}

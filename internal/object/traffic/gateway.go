@@ -1,4 +1,6 @@
-package object
+// Package traffic interprets the objects that bring traffic into the cluster: the classes of Ingresses, the routes of
+// the Gateway API, and load balancers. Start at IngressController, RouteOf or BalancedByNodes.
+package traffic
 
 import (
 	"regexp"
@@ -6,6 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // BuiltInGatewayClass returns the class that every cluster has. It has the name of the built-in IngressClass.
@@ -19,7 +23,7 @@ func BuiltInGatewayClass() *gatewayv1.GatewayClass {
 // Route is an HTTPRoute or a GRPCRoute. A GRPCRoute's rules are translated to HTTPRoute rules, since a gRPC call is a
 // POST to /SERVICE/METHOD. Each rule, match, filter and backend keeps its field path.
 type Route struct {
-	Object
+	object.Object
 	GRPC      bool
 	Parents   []gatewayv1.ParentReference
 	Hostnames []gatewayv1.Hostname
@@ -28,7 +32,7 @@ type Route struct {
 }
 
 // RouteOf returns an object as a Route, or false if it is not a route.
-func RouteOf(obj Object) (*Route, bool) {
+func RouteOf(obj object.Object) (*Route, bool) {
 	switch o := obj.(type) {
 	case *gatewayv1.HTTPRoute:
 		return &Route{

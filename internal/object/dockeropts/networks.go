@@ -1,4 +1,4 @@
-package object
+package dockeropts
 
 import (
 	"encoding/json"

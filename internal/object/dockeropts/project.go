@@ -1,4 +1,4 @@
-package object
+package dockeropts
 
 import (
 	"encoding/json"
@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // Annotations of the Namespace of a Compose project. They are not in the Pods, so changing one restarts nothing, and
@@ -89,7 +91,7 @@ func ImageClaims(annotations map[string]string, spec *corev1.PodSpec) iter.Seq2[
 			if v.PersistentVolumeClaim == nil {
 				continue
 			}
-			for c := range Containers(spec) {
+			for c := range podspec.Containers(spec) {
 				if ImageVolume(annotations, c.Name) == v.Name && !yield(c.Name, v.PersistentVolumeClaim.ClaimName) {
 					return
 				}

@@ -1,4 +1,6 @@
-package object
+// Package podspec interprets the spec of a Pod: what it refers to, which resources it needs, and what can change while
+// it runs. Start at References.
+package podspec
 
 import (
 	"fmt"
@@ -7,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Reference says that the containers of a Pod need a ConfigMap or a Secret of the Pod's namespace.
@@ -142,7 +146,7 @@ func envFromReference(e *corev1.EnvFromSource) Reference {
 // has a Reference for the object and one for each key.
 func MountedReferences(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		for i, v := range MountedVolumes(spec) {
+		for i, v := range object.MountedVolumes(spec) {
 			for r := range volumeReferences(v) {
 				r.Mounted = true
 				r.location.list, r.location.index = "volumes", i

@@ -1,4 +1,4 @@
-package object_test
+package traffic_test
 
 import (
 	"testing"
@@ -6,22 +6,22 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 func TestBalancerRequiresTypeLoadBalancer(t *testing.T) {
 	svc := &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer}}
-	want := object.Balancer{Ports: []string{"53/UDP", "80/TCP"}}
-	object.SetBalancer(svc, want)
-	if diff := cmp.Diff(want, object.BalancerOf(svc)); diff != "" {
+	want := traffic.Balancer{Ports: []string{"53/UDP", "80/TCP"}}
+	traffic.SetBalancer(svc, want)
+	if diff := cmp.Diff(want, traffic.BalancerOf(svc)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 	svc.Spec.Type = corev1.ServiceTypeClusterIP
-	if got := object.BalancerOf(svc); len(got.Ports) > 0 {
+	if got := traffic.BalancerOf(svc); len(got.Ports) > 0 {
 		t.Errorf("a Service of another type has %v", got)
 	}
-	object.SetBalancer(svc, object.Balancer{})
-	if object.HasBalancerAllocation(svc) {
+	traffic.SetBalancer(svc, traffic.Balancer{})
+	if traffic.HasBalancerAllocation(svc) {
 		t.Errorf("the allocation was not removed: %v", svc.Annotations)
 	}
 }
@@ -34,12 +34,12 @@ func TestUsedPortsRoundTrip(t *testing.T) {
 		"8472/UDP": "the kernel",
 	}
 	node := &corev1.Node{Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{
-		Type:    object.PortsInUse,
+		Type:    traffic.PortsInUse,
 		Status:  corev1.ConditionTrue,
-		Message: object.PortsInUseMessage(used),
+		Message: traffic.PortsInUseMessage(used),
 	}}}}
 	used["443/TCP"] = "we_i_ rd_"
-	if diff := cmp.Diff(used, object.UsedPorts(node)); diff != "" {
+	if diff := cmp.Diff(used, traffic.UsedPorts(node)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }

@@ -1,4 +1,4 @@
-package object
+package podspec
 
 import (
 	"encoding/json"

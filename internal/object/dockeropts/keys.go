@@ -1,11 +1,9 @@
-package object
+package dockeropts
 
 import (
 	"reflect"
 	"slices"
 	"strings"
-
-	corev1 "k8s.io/api/core/v1"
 )
 
 // DockerOptionsLevel is the minimum storage format level at which servers understand Docker options. An older server
@@ -57,15 +55,4 @@ func OptionNames[T PodOptions | ContainerOptions]() (names []string) {
 		names = append(names, optionName(field))
 	}
 	return names
-}
-
-// PodAnnotations returns the annotations of a Pod, or of a workload's Pods. It returns nil for other objects.
-func (k Kind) PodAnnotations(obj Object) map[string]string {
-	if pod, ok := obj.(*corev1.Pod); ok {
-		return pod.Annotations
-	}
-	if k.Workload != nil {
-		return k.Workload.Template(obj).Annotations
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package object
+package traffic
 
 import (
 	"regexp"

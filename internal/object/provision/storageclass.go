@@ -1,4 +1,6 @@
-package object
+// Package provision interprets StorageClasses, volumes and claims: who provisions them, where they are, and which Pods
+// use them. Start at Provisioner.
+package provision
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package object_test
+package provision_test
 
 import (
 	"maps"
@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
 func TestClaimsOfAPod(t *testing.T) {
@@ -21,18 +22,18 @@ func TestClaimsOfAPod(t *testing.T) {
 		{Name: "tmp", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
 	}
 	want := map[string]string{"data": "data-db-0", "scratch": "db-0-scratch"}
-	if diff := cmp.Diff(want, maps.Collect(object.Claims(pod))); diff != "" {
+	if diff := cmp.Diff(want, maps.Collect(provision.Claims(pod))); diff != "" {
 		t.Errorf("claims by volume (-want +got):\n%s", diff)
 	}
 }
 
 func TestVolumeNodeFollowsAffinity(t *testing.T) {
 	volume := &corev1.PersistentVolume{}
-	if node := object.VolumeNode(volume); node != "" {
+	if node := provision.VolumeNode(volume); node != "" {
 		t.Errorf("a volume without affinity is on node %q", node)
 	}
-	volume.Spec.NodeAffinity = object.VolumeAffinityFor("n1")
-	if node := object.VolumeNode(volume); node != "n1" {
+	volume.Spec.NodeAffinity = provision.VolumeAffinityFor("n1")
+	if node := provision.VolumeNode(volume); node != "n1" {
 		t.Errorf("node = %q, want n1", node)
 	}
 }

@@ -1,4 +1,4 @@
-package object
+package traffic
 
 import (
 	"encoding/json"
@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // balancerAnnotation of a Service holds its Balancer as JSON. The Service's status cannot be used for this: it lists
@@ -124,7 +126,7 @@ func PortsInUseMessage(used map[string]string) string {
 // UsedPorts maps each port in a node's PortsInUse condition to the program that occupies it.
 func UsedPorts(node *corev1.Node) map[string]string {
 	used := map[string]string{}
-	condition := NodeCondition(node, PortsInUse)
+	condition := object.NodeCondition(node, PortsInUse)
 	if condition.Status != corev1.ConditionTrue {
 		return used
 	}

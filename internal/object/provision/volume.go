@@ -1,4 +1,4 @@
-package object
+package provision
 
 import (
 	"cmp"
@@ -83,30 +83,6 @@ func VolumeNodes(volume *corev1.PersistentVolume) []string {
 // IsSharedVolume reports whether Pods on several nodes may use a volume with these access modes at the same time.
 func IsSharedVolume(modes []corev1.PersistentVolumeAccessMode) bool {
 	return slices.Contains(modes, corev1.ReadWriteMany) || slices.Contains(modes, corev1.ReadOnlyMany)
-}
-
-// MountedVolumes yields the volumes of a Pod that a container mounts, with their index. As the kubelet does, nodes
-// ignore unmounted volumes.
-func MountedVolumes(spec *corev1.PodSpec) iter.Seq2[int, *corev1.Volume] {
-	return func(yield func(int, *corev1.Volume) bool) {
-		for i := range spec.Volumes {
-			v := &spec.Volumes[i]
-			mounted := anyMounts(spec.Containers, v.Name) || anyMounts(spec.InitContainers, v.Name)
-			if mounted && !yield(i, v) {
-				return
-			}
-		}
-	}
-}
-
-func anyMounts(containers []corev1.Container, volume string) bool {
-	mountsVolume := func(m corev1.VolumeMount) bool { return m.Name == volume }
-	for i := range containers {
-		if slices.ContainsFunc(containers[i].VolumeMounts, mountsVolume) {
-			return true
-		}
-	}
-	return false
 }
 
 // Claims yields the volume name and the claim name of each of a Pod's volumes that uses a PersistentVolumeClaim.

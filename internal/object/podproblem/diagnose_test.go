@@ -1,4 +1,4 @@
-package object_test
+package podproblem_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
 // A container that cannot start matters more than one that has restarted and runs.
@@ -20,21 +20,21 @@ func TestDiagnosePodReportsWorstContainer(t *testing.T) {
 			{Name: "log", State: denied},
 		},
 	}}
-	want := object.PodProblem{Severity: object.Broken, Reason: "ErrImagePull", Message: "denied"}
-	if diff := cmp.Diff(want, object.DiagnosePod(pod)); diff != "" {
+	want := podproblem.PodProblem{Severity: podproblem.Broken, Reason: "ErrImagePull", Message: "denied"}
+	if diff := cmp.Diff(want, podproblem.DiagnosePod(pod)); diff != "" {
 		t.Errorf("problem (-want +got):\n%s", diff)
 	}
 }
 
 func TestDiagnosePodWithoutContainerStatuses(t *testing.T) {
-	for phase, want := range map[corev1.PodPhase]object.PodProblem{
-		corev1.PodPending:   {Severity: object.Starting},
-		corev1.PodRunning:   {Severity: object.NotReady},
+	for phase, want := range map[corev1.PodPhase]podproblem.PodProblem{
+		corev1.PodPending:   {Severity: podproblem.Starting},
+		corev1.PodRunning:   {Severity: podproblem.NotReady},
 		corev1.PodSucceeded: {},
-		corev1.PodFailed:    {Severity: object.Broken, Message: "Evicted"},
+		corev1.PodFailed:    {Severity: podproblem.Broken, Message: "Evicted"},
 	} {
 		pod := &corev1.Pod{Status: corev1.PodStatus{Phase: phase, Reason: "Evicted"}}
-		if diff := cmp.Diff(want, object.DiagnosePod(pod)); diff != "" {
+		if diff := cmp.Diff(want, podproblem.DiagnosePod(pod)); diff != "" {
 			t.Errorf("problem of a %s Pod (-want +got):\n%s", phase, diff)
 		}
 	}

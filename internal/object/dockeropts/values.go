@@ -1,4 +1,4 @@
-package object
+package dockeropts
 
 // Values of ContainerOptions.Restart.
 const (

@@ -1,4 +1,6 @@
-package object
+// Package dockeropts reads and writes the annotations with options of Docker and Compose that Kubernetes has no fields
+// for. Start at PodOptions and ContainerOptions.
+package dockeropts
 
 import "encoding/json"
 
